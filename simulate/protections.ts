@@ -42,7 +42,10 @@ const shopProtections: readonly Protection[] = [
   { name: 'a counter drops only published messages', bug: remove },
   { name: 'a group that was not published stays in its counter', bug: rewrite('$_.size === $_.length', 'true') },
   { name: 'a relay moves messages from counters to the outbox', bug: setValue('0') },
-  { name: 'a message gets a dedup record if its cursor did not move', bug: rewrite('$asked.standIn($_)', '$asked.standIn()') },
+  {
+    name: 'a message gets a dedup record if its cursor did not move',
+    bug: rewrite('$asked.recordInCursor($_)', '$asked.recordInCursor()'),
+  },
   { name: 'the cursor replaces the dedup record only for the first run', bug: setValue('true') },
   { name: 'a counter assigns each sequence number once', bug: rewrite('$batch.update($ref, $fields, $_)', '$batch.update($ref, $fields)') },
   { name: 'a key keeps its sequence number', bug: remove },

@@ -1,4 +1,4 @@
-import type { HttpAnswer, HttpCall } from '../src/runtime/context/http.ts';
+import type { HttpCall, HttpReply } from '../src/runtime/context/http.ts';
 import type { Scheduler, Task, TaskName } from '../src/shared/core/ports.ts';
 import type { ReleaseTarget } from '../src/shared/delay/tasks.ts';
 import type { BrokerTrouble } from './broker.ts';
@@ -6,7 +6,7 @@ import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
 import type { VirtualTime } from './time.ts';
 
-export type Releaser = { readonly machine: Machine; readonly answer: (call: HttpCall) => Promise<HttpAnswer> };
+export type Releaser = { readonly machine: Machine; readonly answer: (call: HttpCall) => Promise<HttpReply> };
 
 export type QueueParts = {
   /** No task is dispatched before this instant. */
@@ -54,7 +54,7 @@ export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble 
         [`x-${kind}-taskname`]: task.id,
         [`x-${kind}-taskretrycount`]: String(retries),
       };
-      const answered = ({ status }: HttpAnswer) => {
+      const answered = ({ status }: HttpReply) => {
         if (!releaser.machine.isAlive()) return;
         cancel();
         if (status >= 200 && status < 300) waiting.delete(nameOf(task));

@@ -7,7 +7,7 @@ import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import type { AccountDefinition } from '../emulator/iam/accounts.ts';
 import { savedJson } from '../emulator/saved-json.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
-import { bare, type Environment } from '../shared/core/options.ts';
+import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
@@ -36,7 +36,7 @@ export async function runEmulator(
   const options: EmulatorOptions = {
     strict: flags.strict === true,
     accounts: definitions,
-    host: bare(flags.host),
+    host: trimAndUnquote(flags.host),
     ports: {
       pubsub: whole('--pubsub-port', flags['pubsub-port'], 65_535),
       firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
@@ -110,7 +110,7 @@ function variablesOf(flags: Invocation<'emulator'>['flags']): Variables {
 const defaultProject = 'local';
 
 function exportsOf(variables: Variables, environment: Environment): string {
-  const project = bare(environment.GOOGLE_CLOUD_PROJECT ?? '') || defaultProject;
+  const project = trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT ?? '') || defaultProject;
   return assignmentsOf({ ...variables, GOOGLE_CLOUD_PROJECT: project })
     .map((assignment) => `export ${assignment}`)
     .join('\n');
@@ -131,13 +131,14 @@ function readJson(flag: string, file: string): unknown {
 }
 
 function whole(flag: string, text: string, most: number): number {
-  const number = Number(bare(text));
-  if (!/^\d+$/.test(bare(text)) || number > most) throw new UsageError(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
+  const number = Number(trimAndUnquote(text));
+  if (!/^\d+$/.test(trimAndUnquote(text)) || number > most)
+    throw new UsageError(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
   return number;
 }
 
 function oneOf<const Choice extends string>(flag: string, text: string, choices: readonly Choice[]): Choice {
-  const found = choices.find((choice) => choice === bare(text).toLowerCase());
+  const found = choices.find((choice) => choice === trimAndUnquote(text).toLowerCase());
   if (found === undefined) throw new UsageError(`${flag} is "${text}"; it must be ${choices.join(' or ')}`);
   return found;
 }

@@ -2,7 +2,7 @@ import { findConsumer, findConsumers } from '../runtime/admin/find-consumer.ts';
 import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';
 import { topicName } from '../shared/core/names.ts';
-import { bare, type Environment } from '../shared/core/options.ts';
+import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -17,7 +17,7 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
   const [stream = '', extra] = operands;
   if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; a command takes one stream`);
   const act = verb === 'blocked' ? undefined : checkedVerb(invocation, stream);
-  const topic = flags['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
+  const topic = flags['dead-letter-topic'] ?? trimAndUnquote(environment.DEAD_LETTER_TOPIC ?? '');
   if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is not a valid topic name`);
   const report = (answer: object, lines: readonly string[]) => {
     for (const line of flags.json ? [JSON.stringify({ fifo: answer })] : lines) print(line);

@@ -2,7 +2,7 @@ import { sourcesOf } from '../runtime/admin/sources.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { type Life, readMessage } from '../shared/diagnosis/read-message.ts';
+import { type MessageHistory, readMessage } from '../shared/diagnosis/read-message.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
@@ -43,8 +43,8 @@ export async function runMessage({ flags, operands }: Invocation<'message'>, env
 }
 
 /** @throws UsageError if the message is retrying at several consumers */
-async function retry({ config, retryNow }: OpenRuntime, key: string, lives: readonly Life[]) {
-  const consumersOf = (some: readonly Life[]) => [...new Set(some.flatMap(({ consumer }) => consumer ?? []))];
+async function retry({ config, retryNow }: OpenRuntime, key: string, lives: readonly MessageHistory[]) {
+  const consumersOf = (some: readonly MessageHistory[]) => [...new Set(some.flatMap(({ consumer }) => consumer ?? []))];
   const retrying = consumersOf(lives.filter(({ diagnosis }) => diagnosis.state === 'retrying'));
   if (retrying.length > 1)
     throw new UsageError(`the message is retrying at several consumers (${retrying.map(quoted).join(', ')}): pass --consumer`);
@@ -53,7 +53,7 @@ async function retry({ config, retryNow }: OpenRuntime, key: string, lives: read
   return { consumer, ...(await retryNow({ consumer, key })) };
 }
 
-function explained(key: string, { consumer, place, topic, messageId, delayId, diagnosis, steps }: Life, shell: Shell) {
+function explained(key: string, { consumer, place, topic, messageId, delayId, diagnosis, steps }: MessageHistory, shell: Shell) {
   const subject = { key, ...(consumer && { consumer }), ...(place && { stream: place.stream }), ...(topic && { topic }) };
   const own: Problem = { ...subject, diagnosis };
   // A parked message moves only once the head of its stream does.

@@ -1,11 +1,11 @@
 import type { ConsumerConfig } from '../runtime/consume/layers.ts';
-import { type Delivered, delivered } from '../runtime/context/message.ts';
+import { type Delivered, toDelivered } from '../runtime/context/message.ts';
 import { invalid } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { checkValue, type Hints, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
-import { fingerprintSuiting, keyRulesOf } from '../shared/keys/key-rules.ts';
+import { defaultFingerprintFor, keyRulesOf } from '../shared/keys/key-rules.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 
 /** The options of `subscribe` for topics whose publishers do not use the toolkit, and for handlers that call other services. */
@@ -123,9 +123,9 @@ export function adoptionOf({ key, fingerprint, shadow, onOutage, effects, reconc
   const lease = { ...(shadow && { shadow }), ...(onOutage && { onOutage }), ...(effects && { effects }), ...(reconcile && { reconcile }) };
   if (!key && !fingerprint) return { lease };
   const keys = keyRulesOf({
-    key: key && ((message: Message) => key(delivered(message))),
-    fingerprint: fingerprint && ((message: Message) => fingerprint(delivered(message))),
-    defaultFingerprint: fingerprintSuiting(key),
+    key: key && ((message: Message) => key(toDelivered(message))),
+    fingerprint: fingerprint && ((message: Message) => fingerprint(toDelivered(message))),
+    defaultFingerprint: defaultFingerprintFor(key),
   });
   return { keys, lease };
 }

@@ -248,16 +248,14 @@ export type TransactionHandler<Transaction = FirestoreTransaction, Value = Parse
  * The overloads of `subscribe`. `Default` is the type of `message.value` without a schema, and `Preset` names the options that a typed topic
  * sets.
  */
-export type Subscribe<Transaction = FirestoreTransaction, Default = Parsed, Preset extends keyof SubscribeOptions = never> = Handling<
-  Transaction,
-  Default,
-  Preset,
-  unknown,
-  Subscribed
->;
+export type Subscribe<
+  Transaction = FirestoreTransaction,
+  Default = Parsed,
+  Preset extends keyof SubscribeOptions = never,
+> = ReplaceableCalls<Transaction, Default, Preset, unknown, Subscribed>;
 
 /** The overloads of `receive`, which match those of `subscribe`. */
-export type Receive<Transaction = FirestoreTransaction, Default = Parsed, Preset extends keyof SubscribeOptions = never> = Handling<
+export type Receive<Transaction = FirestoreTransaction, Default = Parsed, Preset extends keyof SubscribeOptions = never> = ReplaceableCalls<
   Transaction,
   Default,
   Preset | 'pull',
@@ -292,7 +290,7 @@ type WithoutSchema<Transaction, Value, Given, Result> = {
   <None extends never>(subscription: string, handle: SingleHandler<Value> | None, options: Given & Single): Result;
 };
 
-type Handling<Transaction, Default, Preset extends keyof SubscribeOptions, More, Result> = WithoutSchema<
+type ReplaceableCalls<Transaction, Default, Preset extends keyof SubscribeOptions, More, Result> = WithoutSchema<
   Transaction,
   Default,
   Omit<SubscribeOptions, Preset | 'schema'> & More & { readonly schema?: undefined },

@@ -1,4 +1,4 @@
-import { delivered } from '../runtime/context/message.ts';
+import { toDelivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { type DeadLetterFilter, explicitSelectionOf, selectionOf } from '../shared/dead-letters/filter.ts';
@@ -29,7 +29,7 @@ export function deadLetterCallsOf<Transaction>({
       for (;;) {
         const next = await whileOpen(() => letters.next());
         if (next.done) return;
-        yield { ...next.value, message: delivered(next.value.message, next.value.key) };
+        yield { ...next.value, message: toDelivered(next.value.message, next.value.key) };
       }
     },
     async count(filter) {

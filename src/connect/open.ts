@@ -61,10 +61,10 @@ async function checkServices(
 }
 
 /** The calls of a runtime that `underFaults` replaces. */
-export type Handling = Pick<Runtime, 'subscribe' | 'receive' | 'settled'>;
+export type ReplaceableCalls = Pick<Runtime, 'subscribe' | 'receive' | 'settled'>;
 
 /** Loads the clients. @returns a function that connects synchronously; its `started` resolves once background work is running */
-export async function loadConnect(replace?: (own: Handling) => Handling, needsFirestore = true) {
+export async function loadConnect(replace?: (own: ReplaceableCalls) => ReplaceableCalls, needsFirestore = true) {
   const createFirestore = needsFirestore ? await loadFirestore(true) : undefined;
   return <Transaction = FirestoreTransaction>(
     options: ConnectOptions<Transaction>,

@@ -95,7 +95,7 @@ const receiveShape = {
   endpoint: is.matching(/^https?:\/\/[^\s/?#@]+([/?][^\s#]*)?$/i, 'a URL such as https://shop.example.com/pubsub'),
 };
 
-export const ofConnect = hint(Object.keys(connectShape), 'It is an option of connect');
+export const connectOptionHints = hint(Object.keys(connectShape), 'It is an option of connect');
 const ofSubscribe = hint(
   Object.entries(subscribeShape).flatMap(([option, { shape = {} }]) => [option, ...Object.keys(shape)]),
   'It is an option of subscribe',
@@ -136,7 +136,7 @@ export function checkedSubscribe(
 ): AnySubscribeOptions {
   checkValue(call, 'the subscription', subscription, name);
   const hints = {
-    ...ofConnect,
+    ...connectOptionHints,
     ...adoptionHints,
     flowControl: 'Use concurrency',
     ...hint(['tx', 'trx', 'txn'], 'Did you mean transaction?'),
@@ -187,7 +187,7 @@ const isPlain = (value: unknown): value is object =>
  * Describes an options object passed after a call's last parameter. Other extra values are allowed: `map` passes an index, and an event its
  * name.
  */
-export function surplusIn(call: string, given: readonly unknown[], count: number): string | undefined {
+export function describeExtraOptions(call: string, given: readonly unknown[], count: number): string | undefined {
   const index = given.findIndex((value, at) => at >= count && isPlain(value) && Object.keys(value).length > 0);
   if (index === -1) return undefined;
   const takes = ['no arguments', 'one argument'][count] ?? `${count} arguments`;
@@ -203,7 +203,7 @@ const hasOption = (value: unknown): boolean =>
  * @param counts the number of parameters of each call
  * @param warn if given, an object without any of the toolkit's options is only a warning
  */
-export function refusingSurplus<Calls extends object>(
+export function rejectingExtraOptions<Calls extends object>(
   prefix: string,
   calls: Calls,
   counts: Readonly<Record<keyof Calls, number>>,
@@ -211,7 +211,7 @@ export function refusingSurplus<Calls extends object>(
 ): Calls {
   const refusing = Object.entries<number>(counts).map(([name, count]) => {
     const call = (...given: unknown[]) => {
-      const surplus = surplusIn(`${prefix}${name}`, given, count);
+      const surplus = describeExtraOptions(`${prefix}${name}`, given, count);
       const isHarmless = surplus !== undefined && warn !== undefined && !given.slice(count).some(hasOption);
       if (isHarmless) warn(surplus);
       if (surplus === undefined || isHarmless) return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
@@ -248,7 +248,7 @@ export function transactionIn<Transaction>(
     ['getAll', 'query', 'execute', 'executeQuery', '$queryRawUnsafe'].some((method) => typeof Object(value)[method] === 'function');
   const suspects = Object.entries(how ?? {}).flatMap(([option, value]) => (runsStatements(value) ? [option] : []));
   const aliases = how?.transaction ? [] : ['t', 'tx', 'trx', 'txn', 'client', ...suspects];
-  const hints = { ...ofConnect, ...ofMessage, ...hint(aliases, 'Did you mean transaction?') };
+  const hints = { ...connectOptionHints, ...ofMessage, ...hint(aliases, 'Did you mean transaction?') };
   return checkedOptions('publish', how, { transaction }, hints, warn).transaction || undefined;
 }
 

@@ -26,10 +26,10 @@ import {
   checkedRetryNow,
   checkedState,
   checkedSubscribe,
+  describeExtraOptions,
   dueTimeIn,
   ignoredVariables,
-  refusingSurplus,
-  surplusIn,
+  rejectingExtraOptions,
   transactionIn,
 } from './options.ts';
 import { retryPolicyOf } from './retry-option.ts';
@@ -110,28 +110,28 @@ export function toolkitOf<Transaction>(
     get firestore() {
       return clients.firestore();
     },
-    ...refusingSurplus('', { publish, subscribe }, { publish: 3, subscribe: 3 }, warn),
-    ...refusingSurplus('', strictCalls, { receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1, retryNow: 3 }),
+    ...rejectingExtraOptions('', { publish, subscribe }, { publish: 3, subscribe: 3 }, warn),
+    ...rejectingExtraOptions('', strictCalls, { receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1, retryNow: 3 }),
     topic: topicCallOf(runtime, calls),
-    delays: refusingSurplus(
+    delays: rejectingExtraOptions(
       'delays.',
       withOwnCallErrors(delaysOf(runtime, warn)),
       { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 },
       warn,
     ),
-    streams: refusingSurplus(
+    streams: rejectingExtraOptions(
       'streams.',
       streamsOf(runtime, warn),
       { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 },
       warn,
     ),
-    deadLetters: refusingSurplus('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),
+    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),
     health: async () => runtime.health(),
     release: runtime.delays.release,
     work: runtime.work,
     close(...given: unknown[]) {
       // Throwing would leave the connection open.
-      const surplus = surplusIn('close', given, 0);
+      const surplus = describeExtraOptions('close', given, 0);
       if (surplus !== undefined) runtime.log.warn({}, surplus);
       return runtime.closeWith(clients.close);
     },

@@ -7,7 +7,7 @@ import { checkedAttributes, checkedText, typeNameOf } from '../shared/core/messa
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import { jsonTextOf } from '../shared/core/publishing.ts';
 import type { SubscribeOptions, Toolkit, Topic } from './api.ts';
-import { ofConnect, refusingSurplus, transactionIn } from './options.ts';
+import { connectOptionHints, rejectingExtraOptions, transactionIn } from './options.ts';
 import type { TopicOptions, TopicPublishOptions } from './topic-api.ts';
 
 type Rules = TopicOptions<unknown>;
@@ -34,7 +34,7 @@ export function topicCallOf<Transaction>(
 ): Toolkit<Transaction>['topic'] {
   const topic = (name: string, given?: Rules) => {
     checkTopicName(name);
-    const rules = checkedOptions('topic', given, topicShape, ofConnect);
+    const rules = checkedOptions('topic', given, topicShape, connectOptionHints);
     const handling = (call: 'subscribe' | 'receive') => async (subscription: string, handle: never, options?: SubscribeOptions) => {
       const preset = (['topic', 'schema'] as const).find((option) => (options?.[option] ?? undefined) !== undefined);
       if (preset) throw invalid(`topic.${call} has no option ${preset}; it takes that from ptk.topic(name, { schema })`);
@@ -46,7 +46,7 @@ export function topicCallOf<Transaction>(
     const calls = {
       async publish(values: unknown, options?: TopicPublishOptions<Transaction>) {
         const isList = Array.isArray(values);
-        const { transaction: within, ...head } = checkedOptions('topic.publish', options, publishShape, ofConnect);
+        const { transaction: within, ...head } = checkedOptions('topic.publish', options, publishShape, connectOptionHints);
         const transaction = transactionIn({ transaction: within as Transaction | undefined });
         const shared = isList && values.length > 1 ? (['key', 'id'] as const).find((option) => option in head) : undefined;
         if (shared)
@@ -62,7 +62,11 @@ export function topicCallOf<Transaction>(
       subscribe: handling('subscribe'),
       receive: handling('receive'),
     };
-    return { name, ...refusingSurplus('topic.', calls, { publish: 2, subscribe: 3, receive: 3 }) } as Topic<unknown, unknown, Transaction>;
+    return { name, ...rejectingExtraOptions('topic.', calls, { publish: 2, subscribe: 3, receive: 3 }) } as Topic<
+      unknown,
+      unknown,
+      Transaction
+    >;
   };
   return topic as Toolkit<Transaction>['topic'];
 }

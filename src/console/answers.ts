@@ -1,6 +1,6 @@
 import { lazy } from '../shared/core/lazy.ts';
 import type { Clock } from '../shared/core/ports.ts';
-import type { Answer } from '../shared/diagnosis/sources.ts';
+import type { ReadResult } from '../shared/diagnosis/sources.ts';
 import type { PageSources } from './reads/registered.ts';
 import type { View } from './view/view.ts';
 
@@ -10,19 +10,19 @@ const sharedMs = 5_000;
 const movingMs = 30_000;
 const sharedWhileMovingMs = 500;
 
-type Shared = { readonly untilMs: number; readonly answer: Promise<Answer> };
+type Shared = { readonly untilMs: number; readonly answer: Promise<ReadResult> };
 
 /** What was read within the last seconds, for all viewers of a console. */
 export type Answers = {
   /** @param onAnswer hears of each answer; one that was read for somebody else cost nothing */
-  reader(onAnswer: (answer: Answer) => void): View['read'];
+  reader(onAnswer: (answer: ReadResult) => void): View['read'];
   /** After an action everything is read anew. */
   forget(): void;
 };
 
 /** @param isFree an emulator bills no reads, so that each viewer has its own */
 export function createAnswers(
-  readSources: () => Promise<Answer & { readonly sources: PageSources }>,
+  readSources: () => Promise<ReadResult & { readonly sources: PageSources }>,
   clock: Pick<Clock, 'monotonicMs'>,
   isFree: boolean,
 ): Answers {
@@ -30,7 +30,7 @@ export function createAnswers(
   let movingUntilMs = Number.NEGATIVE_INFINITY;
 
   /** The answer that another viewer has just got, at no cost, or else a new one. */
-  async function shared<A extends Answer>(of: unknown, asked: string, ask: () => Promise<A>): Promise<A> {
+  async function shared<A extends ReadResult>(of: unknown, asked: string, ask: () => Promise<A>): Promise<A> {
     const nowMs = clock.monotonicMs();
     const ofFunction = known.get(of) ?? new Map<string, Shared>();
     for (const [key, { untilMs }] of ofFunction) if (untilMs <= nowMs) ofFunction.delete(key);
@@ -48,7 +48,7 @@ export function createAnswers(
 
   return {
     reader(onAnswer) {
-      const counted = <A extends Answer>(answer: A): A => {
+      const counted = <A extends ReadResult>(answer: A): A => {
         onAnswer(answer);
         return answer;
       };

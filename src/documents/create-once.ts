@@ -3,8 +3,8 @@ import { ack, deadLetter, type Verdict } from '../shared/core/delivery.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 import type { System } from '../shared/core/ports.ts';
-import { jittered, pause, system as realSystem, within } from '../shared/core/time.ts';
-import { refusal } from '../shared/firestore/errors.ts';
+import { jittered, pause, system as realSystem, withTimeout } from '../shared/core/time.ts';
+import { refusedWriteError } from '../shared/firestore/errors.ts';
 import { committed } from '../shared/firestore/versions.ts';
 import { codeOf } from '../shared/google/grpc.ts';
 
@@ -55,13 +55,13 @@ export async function createOnce<Ref extends CreatableDocument>(
   const { clock } = system;
   const untilMs = clock.monotonicMs() + storeTimeoutMs;
   const bounded = <T>(what: string, work: Promise<T>) =>
-    within(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', what, work);
+    withTimeout(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', what, work);
   for (;;) {
     try {
       await bounded('create', created(ref, data));
       return ack('processed');
     } catch (error) {
-      const refused = refusal(error);
+      const refused = refusedWriteError(error);
       // An error without a code was thrown by the client before it sent anything.
       if (refused || codeOf(error) === undefined) throw refused ?? error;
       const found = await bounded('get', ref.get()).catch((): undefined => undefined);

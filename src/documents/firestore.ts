@@ -1,6 +1,6 @@
 import type { DocumentReference, Firestore } from '@google-cloud/firestore';
 import { malformed } from '../shared/core/errors.ts';
-import { isConflict, refusal, storeError } from '../shared/firestore/errors.ts';
+import { isConflict, refusedWriteError, storeError } from '../shared/firestore/errors.ts';
 import { withWorkarounds } from '../shared/firestore/internals.ts';
 import { committed, unchangedSince, versionSeen } from '../shared/firestore/versions.ts';
 import type { VersionedDocuments } from './versioned.ts';
@@ -29,7 +29,7 @@ export function firestoreVersionedDocuments<D extends object>(db: Firestore, col
         if (!data || !snapshot.updateTime) return undefined;
         return { data: data as D, version: versionSeen(db, snapshot.updateTime) };
       } catch (error) {
-        throw refusal(error) ?? storeError(error);
+        throw refusedWriteError(error) ?? storeError(error);
       }
     },
     async save(id, data, expected) {
@@ -43,7 +43,7 @@ export function firestoreVersionedDocuments<D extends object>(db: Firestore, col
         return 'saved';
       } catch (error) {
         if (isConflict(error)) return 'conflict';
-        throw refusal(error) ?? storeError(error);
+        throw refusedWriteError(error) ?? storeError(error);
       }
     },
   };

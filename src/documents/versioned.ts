@@ -2,6 +2,7 @@ import { hash as digest } from 'node:crypto';
 import type { Context, LayerParts, Verdict, VerdictHandler } from '../shared/core/delivery.ts';
 import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf } from '../shared/core/delivery.ts';
 import { errorCodeOf, malformed, ToolkitError } from '../shared/core/errors.ts';
+import { forwardedKeyOf } from '../shared/core/forwarded-messages.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import {
   attribute,
@@ -13,11 +14,10 @@ import {
   type Message,
   senderOf,
 } from '../shared/core/message.ts';
-import { keyOnward } from '../shared/core/onward.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Clock, Version } from '../shared/core/ports.ts';
 import { type Formatted, isReadable } from '../shared/core/records.ts';
-import { jittered, pause, timed, within } from '../shared/core/time.ts';
+import { jittered, pause, withStoreTimeouts, withTimeout } from '../shared/core/time.ts';
 import { versionedOptions } from '../shared/dedup/options.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
 import { keyUnderSender } from '../shared/dedup/senders.ts';
@@ -95,7 +95,7 @@ export function createVersioned<D extends object>(parts: VersionedParts<D>): (ap
   const { consumer, documentOf, orderOf = firstPublishedMs, keyOf, system, log } = parts;
   const { clock } = system;
   const { maxEvents, conflictTries, storeTimeoutMs } = readOptions(versionedOptions, parts.options);
-  const documents = timed(parts.documents, clock, storeTimeoutMs);
+  const documents = withStoreTimeouts(parts.documents, clock, storeTimeoutMs);
   const scope = consumerScope(consumer);
   const { count } = telemetry(parts);
   const inTurn = createTurns(clock, storeTimeoutMs);
@@ -161,7 +161,7 @@ export function createVersioned<D extends object>(parts: VersionedParts<D>): (ap
     neverThrowing(log, async (message, context) => {
       if (isTombstone(message)) return ack('tombstone');
       const id = checkedId(callUserFunction('documentOf', documentOf, message));
-      const key = keyOnward(dedupKeyOf(message, keyOf), context.idempotencyKey ?? '');
+      const key = forwardedKeyOf(dedupKeyOf(message, keyOf), context.idempotencyKey ?? '');
       return inTurn(id, () => untilSaved(() => tryOnce(apply, message, context, id, key)));
     });
 }
@@ -223,7 +223,7 @@ function createTurns(clock: Clock, mostMs: number): <T>(id: string, work: () => 
   const last = new Map<string, Promise<unknown>>();
   return (id, work) => {
     const before = last.get(id);
-    const turn = before && within(clock, mostMs, 'SERVICE_UNAVAILABLE', 'the event before', before).catch(() => {});
+    const turn = before && withTimeout(clock, mostMs, 'SERVICE_UNAVAILABLE', 'the event before', before).catch(() => {});
     const done = (turn ?? Promise.resolve()).then(work);
     const ended = done
       .catch(() => {})
@@ -247,7 +247,7 @@ function firstPublishedMs({ attributes, publishTimeMs }: Message): number | unde
 
 /** When an operator accepted the event, despite its age or as a replacement. In the same process, only the key marks a replacement. */
 const acceptedMs = ({ attributes, publishTimeMs }: Message, { idempotencyKey = '' }: Context): number | undefined =>
-  instantMsOf(attributes[attribute.acceptedAt]) ?? (keyOnward('', idempotencyKey) === '' ? undefined : publishTimeMs);
+  instantMsOf(attributes[attribute.acceptedAt]) ?? (forwardedKeyOf('', idempotencyKey) === '' ? undefined : publishTimeMs);
 
 function checkedId(id: string): string {
   if (typeof id !== 'string' || id === '') throw malformed('the document id made by documentOf is empty');

@@ -1,10 +1,10 @@
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
-import { system, within } from '../shared/core/time.ts';
+import { system, withTimeout } from '../shared/core/time.ts';
 import { readRegistry } from '../shared/services/registry.ts';
 import { configOf } from './config/config.ts';
-import { type DatabaseFlags, decideDatabase, type Look, type PostgresAddress } from './config/decide-database.ts';
+import { type DatabaseFlags, type DatabaseProbe, decideDatabase, type PostgresAddress } from './config/decide-database.ts';
 import { readSettings } from './config/settings.ts';
 import { isDataInFirestore, postgresOf } from './open.ts';
 
@@ -37,7 +37,7 @@ export async function withRegisteredProject(
   const timeoutMs = timeoutMsOf(environment);
   const store = (await postgresOf(address)).openStore({ system, log });
   // Errors are reported by the next caller that opens the database.
-  const registry = await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', readRegistry(store))
+  const registry = await withTimeout(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', readRegistry(store))
     .catch(() => undefined)
     .finally(store.close);
   const projects = registry?.projects ?? [];
@@ -46,13 +46,13 @@ export async function withRegisteredProject(
   return projects[0] === undefined ? environment : { ...environment, GOOGLE_CLOUD_PROJECT: projects[0] };
 }
 
-async function lookInto(address: PostgresAddress, environment: Environment, log: Log): Promise<Look> {
+async function lookInto(address: PostgresAddress, environment: Environment, log: Log): Promise<DatabaseProbe> {
   const timeoutMs = timeoutMsOf(environment);
   const database = await postgresOf(address).catch(() => undefined);
   if (!database) return 'no driver';
   const store = database.openStore({ system, log });
   try {
-    const health = await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', Promise.resolve(store.inspect.health?.()));
+    const health = await withTimeout(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', Promise.resolve(store.inspect.health?.()));
     return health?.version === 0 ? 'no schema' : 'schema';
   } catch (error) {
     const probe = async () => isDataInFirestore(configOf('console', environment, { relay: false }), timeoutMs);

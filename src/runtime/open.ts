@@ -2,7 +2,7 @@ import type { PubSub } from '@google-cloud/pubsub';
 import { invalid, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { system as machine, within } from '../shared/core/time.ts';
+import { system as machine, withTimeout } from '../shared/core/time.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { restKeyStore } from '../shared/firestore/rest.ts';
 import { firestoreStore } from '../shared/firestore/store.ts';
@@ -23,7 +23,7 @@ import type { PostgresAddress } from './config/decide-database.ts';
 import type { EmbeddedEmulator, Ports } from './context/ports.ts';
 import { createRuntime } from './runtime.ts';
 
-export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {
+export type RuntimeDependencies = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {
   /** Clients that the caller closes. */
   readonly pubsub?: PubSub | undefined;
   readonly firestore?: (() => FirestoreClient) | undefined;
@@ -39,7 +39,7 @@ export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator
 export type OpenRuntime = ReturnType<typeof openRuntime>;
 
 /** A runtime on Google's services, or on their emulators. Each client is loaded and created at its first use. */
-export function openRuntime(config: Config, given: Given) {
+export function openRuntime(config: Config, given: RuntimeDependencies) {
   const { projectId, settings, emulators, preset } = config;
   const { log, meter, tracing, emulator, restIn } = given;
   const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;
@@ -50,7 +50,7 @@ export function openRuntime(config: Config, given: Given) {
 
   /** @throws INVALID_SETTINGS if the service does not respond in time */
   const reach = (service: string, probe: Promise<unknown>) =>
-    within(machine.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', service, probe).catch((error: unknown) => {
+    withTimeout(machine.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', service, probe).catch((error: unknown) => {
       throw invalid(`${service} cannot be reached: ${textOf(error)}`);
     });
 
@@ -145,7 +145,13 @@ export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<u
 export async function isDataInFirestore(config: Config, timeoutMs: number): Promise<boolean> {
   const db = (await loadFirestore(false))(databaseOf(config));
   try {
-    return await within(machine.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Firestore', hasToolkitData(db, config.settings.COLLECTION_PREFIX));
+    return await withTimeout(
+      machine.clock,
+      timeoutMs,
+      'STORE_UNAVAILABLE',
+      'Firestore',
+      hasToolkitData(db, config.settings.COLLECTION_PREFIX),
+    );
   } finally {
     // Not awaited, because closing waits for a read that has timed out.
     void closeFirestore(db).catch(() => {});
@@ -153,7 +159,7 @@ export async function isDataInFirestore(config: Config, timeoutMs: number): Prom
 }
 
 /** A command or the console leaves no record: it may look at a developer's database without an emulator. */
-function brokerOf({ emulators, registers, projectId }: Config, { pubsub }: Given): DatabaseParts['broker'] {
+function brokerOf({ emulators, registers, projectId }: Config, { pubsub }: RuntimeDependencies): DatabaseParts['broker'] {
   if (emulators.pubsub || pubsub?.isEmulator) return 'emulator';
   return registers ? { cloudProject: projectId } : undefined;
 }

@@ -1,7 +1,7 @@
 import { textOf } from '../shared/core/errors.ts';
-import { within } from '../shared/core/time.ts';
+import { withTimeout } from '../shared/core/time.ts';
 import type { SubscriptionConfig } from './consume/subscription.ts';
-import type { Context } from './context/context.ts';
+import type { RuntimeContext } from './context/context.ts';
 import { shutdownLimits } from './shutdown.ts';
 import type { RunningReceiver } from './transports/receive.ts';
 
@@ -12,7 +12,7 @@ const checkMs = 3_000;
 
 /** Behaviour that depends on the platform, and on whether the connection pulls or receives pushes. */
 export function createPlatform(
-  { config, system, log }: Pick<Context, 'config' | 'system' | 'log'>,
+  { config, system, log }: Pick<RuntimeContext, 'config' | 'system' | 'log'>,
   { receivers, setTimers }: PlatformParts,
 ) {
   const { cpu, isThrottled, mayThrottle, killsSoon } = config.platform;
@@ -46,7 +46,7 @@ export function createPlatform(
     async check(): Promise<void> {
       const [receiver] = receivers;
       if (!receiver) return;
-      await within(system.clock, checkMs, 'SERVICE_UNAVAILABLE', 'Cloud Tasks', receiver.check()).catch((error: unknown) =>
+      await withTimeout(system.clock, checkMs, 'SERVICE_UNAVAILABLE', 'Cloud Tasks', receiver.check()).catch((error: unknown) =>
         log.warn({ reason: textOf(error) }, 'wake-up not created; the next tick finishes what is left'),
       );
     },

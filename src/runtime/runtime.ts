@@ -11,16 +11,16 @@ import type { Config } from './config/config.ts';
 import { executorOf } from './consume/handler.ts';
 import { healthOf } from './consume/health.ts';
 import { type ConsumerConfig, createConsumer, keyLayerOf, type Sink } from './consume/layers.ts';
-import type { ConsumingParts, RunningSubscription, SubscriptionConfig } from './consume/subscription.ts';
-import { createContext } from './context/context.ts';
+import type { RunningSubscription, SubscriptionConfig, SubscriptionConsumerParts } from './consume/subscription.ts';
+import { createRuntimeContext } from './context/context.ts';
 import { withFields } from './context/log.ts';
 import type { Published } from './context/message.ts';
 import type { Ports } from './context/ports.ts';
 import { createReadiness } from './context/readiness.ts';
-import { createDelayParts } from './delays/delays.ts';
+import { createRuntimeDelays } from './delays/delays.ts';
 import { createSettling } from './local/settled.ts';
 import { createPlatform } from './platform.ts';
-import { createCommits } from './publish/commits.ts';
+import { createCommitPublisher } from './publish/commit-publisher.ts';
 import { createPublishing } from './publish/publisher.ts';
 import { beforeKill, shutdownLimits } from './shutdown.ts';
 import { createCallers } from './transports/caller-auth.ts';
@@ -31,16 +31,16 @@ export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Tra
 
 /** Assembles the product from a configuration and its ports. Nothing is opened or sent before the first call. */
 export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
-  const context = createContext(config, ports);
+  const context = createRuntimeContext(config, ports);
   const { store, records, registration, system, log } = context;
   const contextOf = ({ name }: SubscriptionConfig) => ({ ...context, log: withFields(context.log, { subscription: shortName(name) }) });
   const receivers = new Set<RunningReceiver>();
-  const delays = createDelayParts(context, async (wakeUp) =>
+  const delays = createRuntimeDelays(context, async (wakeUp) =>
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
   );
   const background = createBackground(context, delays);
   const platform = createPlatform(context, { receivers, setTimers: background.setTimers });
-  const commits = createCommits(context, {
+  const commits = createCommitPublisher(context, {
     finish: background.finish,
     standby: background.standby,
     mayLoseCpu: platform.mayLoseCpu,
@@ -115,7 +115,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     }
   };
 
-  const partsOf = (handler: UserHandler): ConsumingParts<Transaction> => ({
+  const partsOf = (handler: UserHandler): SubscriptionConsumerParts<Transaction> => ({
     handler,
     waitForHook(running) {
       runningHooks.add(running);

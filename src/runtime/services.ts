@@ -13,7 +13,7 @@ import { duringRequests } from '../shared/scheduling/request-driver.ts';
 import { createPush } from '../shared/transports/push.ts';
 import { checkedFifoSubscription, checkedSubscription } from '../shared/transports/subscription.ts';
 import { expireEveryMs, expirySource } from './background/expiry.ts';
-import { doubtAbout } from './config/settings.ts';
+import { consumerNameWarning } from './config/settings.ts';
 import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
 import { type DeadLetterContext, deadLettersOf } from './context/dead-letters.ts';
 import { recordReleaseDatabase } from './delays/release-database.ts';
@@ -100,7 +100,7 @@ async function checkedConsumer<Transaction>(runtime: Runtime<Transaction>, { rec
   const { CONSUMER: name, DEDUP_MODE: mode, DEDUP_MISSING_KEY, DEDUP_ON_OUTAGE, DEDUP_EFFECTS } = config.settings;
   const dedup = readOptions(dedupOptions, {}, config.tuning);
   const keys = readingOfSettings(config.settings);
-  const doubt = doubtAbout(config.settings);
+  const doubt = consumerNameWarning(config.settings);
   if (doubt) log.warn({ consumer: name }, doubt);
   if (mode === 'inbox') await runtime.store();
   const subscription = pushSubscriptionOf(runtime);

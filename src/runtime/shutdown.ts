@@ -1,5 +1,5 @@
 import type { Clock, Log } from '../shared/core/ports.ts';
-import { within } from '../shared/core/time.ts';
+import { withTimeout } from '../shared/core/time.ts';
 
 // Protection: close resolves before the process is killed.
 /** Cloud Run kills a process 10 s after SIGTERM. Handlers get a second more once their signals have aborted, and the rest is for the outbox. */
@@ -9,7 +9,7 @@ export const shutdownLimits = { handlersMs: 5_000, totalMs: 9_000 } as const;
 export async function beforeKill(clock: Clock, log: Log, shutdown: Promise<void>): Promise<void> {
   let hasEnded = false;
   const ending = shutdown.finally(() => (hasEnded = true));
-  await within(clock, shutdownLimits.totalMs, 'SERVICE_UNAVAILABLE', 'close', ending).catch((error: unknown) => {
+  await withTimeout(clock, shutdownLimits.totalMs, 'SERVICE_UNAVAILABLE', 'close', ending).catch((error: unknown) => {
     if (hasEnded) throw error;
     log.warn({}, 'closed with unfinished work; it is stored or will be redelivered, and another process finishes it');
   });

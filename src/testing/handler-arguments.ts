@@ -1,5 +1,5 @@
 import type { HandlerContext, TransactionHandler } from '../connect/api.ts';
-import { type Delivered, delivered, type Parsed } from '../runtime/context/message.ts';
+import { type Delivered, type Parsed, toDelivered } from '../runtime/context/message.ts';
 import type { SentMessage } from '../runtime/publish/send.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { attribute, keyOrIdOf, type Message } from '../shared/core/message.ts';
@@ -47,7 +47,7 @@ export function testMessage<Value = Parsed>(given: MessageFields<Value> = {}): D
     },
     data: typeof body === 'string' ? Buffer.from(body) : body,
   };
-  const result = Object.assign(delivered(message, key), value !== undefined && { value });
+  const result = Object.assign(toDelivered(message, key), value !== undefined && { value });
   // Tests of the low-level API compare and clone the result, so with only their fields it must look like a plain `Message`.
   if ([json, text, value, key, stream].every((field) => field === undefined))
     for (const name of Object.keys(result)) Object.defineProperty(result, name, { enumerable: name in message });

@@ -1,5 +1,5 @@
 import type { Clock, PayloadRef, PayloadStore } from '../shared/core/ports.ts';
-import type { DelayLedger, DelayRecord, DelayState, Listed, Page } from '../shared/delay/ledger.ts';
+import type { DelayLedger, DelayRecord, DelayState, LedgerPageCursor, Listed } from '../shared/delay/ledger.ts';
 import { chunkId, chunksOf, isPayload } from '../shared/delay/payloads.ts';
 import type { LatenessHour, LatenessStore } from '../shared/delay/status.ts';
 import { memoryRecordStore } from './memory.ts';
@@ -31,8 +31,9 @@ export function memoryDelayLedger(clock: Pick<Clock, 'nowMs'>): DelayLedger {
   };
 }
 
-const pageOf = ({ key, stored }: Listed): Page => ({ key, dueAtMs: stored.record.dueAtMs });
-const compared = (a: Page, b: Page): number => a.dueAtMs - b.dueAtMs || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
+const pageOf = ({ key, stored }: Listed): LedgerPageCursor => ({ key, dueAtMs: stored.record.dueAtMs });
+const compared = (a: LedgerPageCursor, b: LedgerPageCursor): number =>
+  a.dueAtMs - b.dueAtMs || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 
 /** An in-memory store of lateness counts for tests. */
 export function memoryLatenessStore(): LatenessStore {

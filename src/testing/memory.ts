@@ -1,7 +1,7 @@
 import type { Message } from '../shared/core/message.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../shared/core/ports.ts';
 import { type Cursor, cursorKeyOf } from '../shared/fifo/cursor.ts';
-import type { FifoStore, Parked, Place } from '../shared/fifo/store.ts';
+import type { FifoStore, Parked, StreamPosition } from '../shared/fifo/store.ts';
 
 type Entry<R> = { record: R; version: string; writtenAtMs: number };
 
@@ -44,7 +44,7 @@ export function memoryFifoStore(
   cursors: RecordStore<Cursor> = memoryRecordStore(clock),
   park = new Map<string, Parked>(),
 ): FifoStore {
-  const keyOf = ({ consumer, stream, epoch, seq }: Place) => JSON.stringify([consumer, stream, epoch, seq]);
+  const keyOf = ({ consumer, stream, epoch, seq }: StreamPosition) => JSON.stringify([consumer, stream, epoch, seq]);
   const lowestOf = (consumer: string, stream: string) =>
     [...park.values()]
       .filter((parked) => parked.consumer === consumer && parked.stream === stream)

@@ -1,10 +1,10 @@
-import type { Handling } from '../connect/open.ts';
+import type { ReplaceableCalls } from '../connect/open.ts';
 import { hashOf, seededRandom } from '../emulator/core/faults.ts';
 import type { Delivered } from '../runtime/context/message.ts';
 import { verdictOf } from '../shared/core/delivery.ts';
 import { retry } from '../shared/retries/verdict.ts';
 
-type Subscribe = Handling['subscribe'];
+type Subscribe = ReplaceableCalls['subscribe'];
 type Subscribed = Awaited<ReturnType<Subscribe>>;
 
 /** The share of messages whose first successful run is interrupted. */
@@ -43,7 +43,7 @@ export function createRestarts(seed: number) {
 
   /** A receiver keeps nothing between requests, so only its runs are interrupted. */
   const interrupting =
-    (receive: Handling['receive']): Handling['receive'] =>
+    (receive: ReplaceableCalls['receive']): ReplaceableCalls['receive'] =>
     (config, sink) =>
       receive(
         config,

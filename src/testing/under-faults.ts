@@ -1,6 +1,6 @@
 import { clearInterval, setInterval } from 'node:timers';
 import type { ConnectOptions, FirestoreTransaction, Toolkit } from '../connect/api.ts';
-import type { Handling } from '../connect/open.ts';
+import type { ReplaceableCalls } from '../connect/open.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { FaultRule } from '../emulator/core/faults.ts';
 import { type ManualTime, manualTime, realTime, type Time } from '../emulator/core/time.ts';
@@ -99,7 +99,7 @@ async function runSeed(scenario: Scenario, seed: number, options: UnderFaultsOpt
   const expediting = startExpediting(emulator);
   /** Goes on until no restart is under way and no fault holds a message back. */
   const outlastingFaults =
-    (settled: Handling['settled']): Handling['settled'] =>
+    (settled: ReplaceableCalls['settled']): ReplaceableCalls['settled'] =>
     async (limits) => {
       const removeRule = emulator.faults.add(lostCommit);
       try {

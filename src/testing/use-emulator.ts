@@ -1,5 +1,5 @@
 import type { ConnectOptions, FirestoreTransaction, Toolkit } from '../connect/api.ts';
-import { checkedConnect, ofConnect } from '../connect/options.ts';
+import { checkedConnect, connectOptionHints } from '../connect/options.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { Time } from '../emulator/core/time.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
@@ -62,7 +62,7 @@ export function useEmulator<T extends Time = Time, Transaction = FirestoreTransa
   const connecting = checkedConnect(given as ConnectOptions | undefined, "useEmulator's connect");
   if ('emulator' in connecting) throw invalid("useEmulator's connect has no option emulator; it connects to the emulator of useEmulator");
   // `startEmulator` warns about the options that it ignores.
-  checkedOptions('useEmulator', options, emulatorShape, ofConnect, () => {});
+  checkedOptions('useEmulator', options, emulatorShape, connectOptionHints, () => {});
   let running: EmulatorInUse<T, Transaction> | undefined;
   let connection: { readonly toolkit: Toolkit; readonly started: Promise<void> } | undefined;
   let database: TestDatabase | undefined;

@@ -5,7 +5,7 @@ import { PubSub as OldestPubSub } from 'pubsub-oldest';
 import { expect, onTestFinished, test } from 'vitest';
 import { healthServer } from '../../examples/health.ts';
 import { deadLetter } from '../../src/shared/core/delivery.ts';
-import { toldOrdering } from '../../src/shared/google/pubsub-internals.ts';
+import { orderingReportedByStream } from '../../src/shared/google/pubsub-internals.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { hangMs } from '../support/until.ts';
@@ -122,6 +122,6 @@ test.each([
   const [ordered] = await pubsub.topic('orders').createSubscription('ordered', { enableMessageOrdering: true });
   await ptk.publish('orders', { text: 'a' });
   await once(ordered, 'message');
-  expect(toldOrdering(ordered)).toBe(true);
+  expect(orderingReportedByStream(ordered)).toBe(true);
   await Promise.all([ordered.close(), ptk.close()]);
 });

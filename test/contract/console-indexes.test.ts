@@ -2,11 +2,11 @@ import { expect, test } from 'vitest';
 import { readDuplicates } from '../../src/console/reads/duplicates.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
-import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { consoleWorlds, shippedIndexes } from '../support/emulator-console.ts';
 
 const { indexes = [], fieldOverrides = [] } = shippedIndexes;
-const reads: Record<string, (sources: Sources) => Promise<Answer>> = {
+const reads: Record<string, (sources: Sources) => Promise<ReadResult>> = {
   now: readProblems,
   message: (sources) => readMessage(sources, 'k'),
   duplicates: readDuplicates,

@@ -6,7 +6,7 @@ import { hash } from '../../src/shared/core/message.ts';
 import type { QueueState } from '../../src/shared/core/ports.ts';
 import { notingLongRuns } from '../../src/shared/dedup/long-runs.ts';
 import { createTaskChecks } from '../../src/shared/delay/task-checks.ts';
-import { type ProblemsAnswer, readProblems, thorough } from '../../src/shared/diagnosis/read-problems.ts';
+import { type ProblemsReport, readProblems, thorough } from '../../src/shared/diagnosis/read-problems.ts';
 import type { Page } from '../../src/shared/diagnosis/sources.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 import { consoleWorlds, minute } from '../support/emulator-console.ts';
@@ -126,7 +126,7 @@ describe('the outbox', () => {
 });
 
 describe('problems', () => {
-  const causesIn = ({ groups }: ProblemsAnswer) =>
+  const causesIn = ({ groups }: ProblemsReport) =>
     groups.map(
       ({ cause, problems, isMore }) =>
         `${cause}: ${problems.map(({ stream, queue, key }) => stream ?? queue ?? key).join(' ')}${isMore ? ' and more' : ''}`,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mostCounted } from '../../src/shared/diagnosis/sources.ts';
+import { maxCounted } from '../../src/shared/diagnosis/sources.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages, type Size } from '../support/full-console.ts';
@@ -52,7 +52,7 @@ if (onPostgres)
       const isCount = text.includes('count(*)');
       const { rows } = await (isCount ? withoutSort : testPool()).query(`explain (analyze, format json) ${text}`, values);
       const scanned = rowsScanned(rows[0]['QUERY PLAN'][0].Plan);
-      if (scanned > (isCount ? mostCounted + 1 : 300)) beyondLimit.push([text, scanned]);
+      if (scanned > (isCount ? maxCounted + 1 : 300)) beyondLimit.push([text, scanned]);
     }
     expect(beyondLimit).toEqual([]);
   });

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { hash } from '../../src/shared/core/message.ts';
 import { type Cursor, cursorKeyOf, freshCursor } from '../../src/shared/fifo/cursor.ts';
-import { type FifoStore, type Place, parkedFor } from '../../src/shared/fifo/store.ts';
+import { type FifoStore, parkedFor, type StreamPosition } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { fifoStoreContract } from '../../src/testing/contracts/fifo-store.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
@@ -21,9 +21,15 @@ const cursor = (rev: number, changes: Partial<Cursor> = {}): Cursor => ({
   ...changes,
 });
 const key = cursorKeyOf('c', 's');
-const at = (seq: number, changes: Partial<Place> = {}): Place => ({ consumer: 'c', stream: 's', epoch: 100, seq, ...changes });
+const at = (seq: number, changes: Partial<StreamPosition> = {}): StreamPosition => ({
+  consumer: 'c',
+  stream: 's',
+  epoch: 100,
+  seq,
+  ...changes,
+});
 const message = testMessage({ messageId: 'm', data: Buffer.from([0, 255, 128]), attributes: { 'ptk-key': 'k', at: 'noon' } });
-const parked = (place: Place, parkedAtMs = 1_000) => parkedFor(place, message, 'early', parkedAtMs, 60_000);
+const parked = (place: StreamPosition, parkedAtMs = 1_000) => parkedFor(place, message, 'early', parkedAtMs, 60_000);
 
 describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],

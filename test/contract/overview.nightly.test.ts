@@ -5,7 +5,7 @@ import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
 import type { OverviewRow } from '../../src/shared/overview/overview.ts';
 import { readOverview, readTotals } from '../../src/shared/overview/read.ts';
-import type { SubscriptionFacts } from '../../src/shared/services/store.ts';
+import type { SubscriptionRegistration } from '../../src/shared/services/store.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { consoleWorlds, minute, shippedIndexes } from '../support/emulator-console.ts';
 import { documentsOf, type Planted } from '../support/full-console.ts';
@@ -15,7 +15,7 @@ const at = (minutes: number) => new Date(time.nowMs() + minutes * minute);
 const exactly = (count: number) => ({ count, isMore: false });
 const times = (count: number, plant: (n: number) => Planted) => Array.from({ length: count }, (_, n) => plant(n));
 
-function service(name: string, facts: Partial<SubscriptionFacts> = {}): Planted {
+function service(name: string, facts: Partial<SubscriptionRegistration> = {}): Planted {
   const topic = `projects/shop-1/topics/${name}-topic`;
   const subscription = {
     consumer: name,

@@ -66,7 +66,7 @@ describe('a running relay', () => {
   test('that stands by leaves a new entry to its writer, and publishes it once it is abandoned', async () => {
     const { strict, running, passes } = setUp('manual time');
     const standby = createStandby(manual.time);
-    for (let count = 0; count < standbyRules.vainCount; count++) standby.passed({ published: 0, failed: 0, held: 1 });
+    for (let count = 0; count < standbyRules.idleWakeupCount; count++) standby.passed({ published: 0, failed: 0, held: 1 });
     await strict.publish(draft('k1'));
     let rests = 0;
     const watching: typeof standby.watching =

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../../src/emulator/core/faults.ts';
-import { atOnce } from '../../src/shared/core/time.ts';
+import { forEachConcurrently } from '../../src/shared/core/time.ts';
 import { seedOf } from '../support/seed.ts';
 import { createBook } from './book.ts';
 import type { CrashTest } from './figures.ts';
@@ -89,7 +89,7 @@ export const crashTest: CrashTest = async (args) => {
       const broken = cells.filter((cell) => cell.without === 'nothing' && seen.get(cell)?.findings.length);
       mark(`${cells.length} cells ${isKilled ? 'killed' : 'cut'}${broken.map(({ id }) => `, ${id} is broken`).join('')}`);
     };
-    await atOnce(roundsAtOnce, [...chunksOf(survived), ...chunksOf(killed)], play, () => true);
+    await forEachConcurrently(roundsAtOnce, [...chunksOf(survived), ...chunksOf(killed)], play, () => true);
   };
 
   /** All situations share one schema here, as the services of a team do. */

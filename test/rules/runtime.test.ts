@@ -16,7 +16,7 @@ const callers = (pattern: RegExp): string[] => programs.filter((path) => callsIn
 const storeFactory =
   /^((firestore|redis|rest|twoTier|memory)\w*(Store|Inbox|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
 const layerFactory =
-  /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|Inbox|InboxFifo|Outbox|Sequencer|Relay|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|Pull|SharedPull|Sources)|redrive|fifoWith|transactionalFifoWith)$/;
+  /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|Inbox|InboxFifo|Outbox|Sequencer|Relay|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|Pull|SharedPull|Sources)|redrive|createFifoHandler|transactionalFifoWith)$/;
 const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
 
 describe('the runtime', () => {

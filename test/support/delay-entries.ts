@@ -1,5 +1,5 @@
 import type { Stored } from '../../src/entry/index.ts';
-import type { DelayRecord, Instruction, Wanted } from '../../src/shared/delay/ledger.ts';
+import type { DelayRecord, Instruction, RequestedEntry } from '../../src/shared/delay/ledger.ts';
 
 export const instruction = (changes: Partial<Instruction> = {}): Instruction => ({
   ...{ publishTimeMs: 1_000, messageId: '50', key: 'instruction 1' },
@@ -31,7 +31,7 @@ export const storedEntry = (changes: Partial<DelayRecord> = {}, ageMs = 0): Stor
 });
 
 /** What is to be delayed under the same id instead. */
-export const wanted = (changes: Partial<Wanted> = {}): Wanted => ({
+export const wanted = (changes: Partial<RequestedEntry> = {}): RequestedEntry => ({
   ...{ id: 'order 7', dueAtMs: 95_000, target: 'other', key: 'l', seqRef: null, queue: 'q2', shard: 3, recurrence: null },
   ...{ instr: instruction({ publishTimeMs: 2_000, messageId: '60', key: 'instruction 2' }), incarnation: 'second', opId: 'op 2' },
   ...{ packed: { message: { data: Buffer.from('b'), attributes: { 'ptk-key': 'l' } } } },

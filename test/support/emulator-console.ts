@@ -12,7 +12,7 @@ import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
 import { diagnoseStream } from '../../src/shared/diagnosis/read-stream.ts';
-import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../src/shared/fifo/options.ts';
@@ -125,7 +125,7 @@ export async function consoleWorlds(indexes = shippedIndexes) {
           scheduler: { schedule: async () => {}, remove: async () => {}, exists: async () => true, stateOf: async () => 'running' },
         }),
       /** What a page reads; it must tell what it costs. */
-      async read<Given extends readonly unknown[], A extends Answer>(
+      async read<Given extends readonly unknown[], A extends ReadResult>(
         of: (sources: Sources, ...given: Given) => Promise<A>,
         ...given: Given
       ): Promise<A> {

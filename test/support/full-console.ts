@@ -11,7 +11,7 @@ import { hash, keyHashOf, shardOf } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
-import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
 import { readOverview } from '../../src/shared/overview/read.ts';
@@ -107,7 +107,7 @@ export async function writeDocuments(db: Firestore, planted: Iterable<Planted>, 
 }
 
 /** What each page reads, and what its next one does. */
-export const pages: Readonly<Record<string, (sources: Sources) => Promise<Answer>>> = {
+export const pages: Readonly<Record<string, (sources: Sources) => Promise<ReadResult>>> = {
   Now: readProblems,
   Message: (sources) => readMessage(sources, 'k2'),
   'Message, delayed': (sources) => readMessage(sources, 'delayed-7'),

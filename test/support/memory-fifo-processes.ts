@@ -54,7 +54,10 @@ type ProcessParts = Partial<Omit<FifoParts, 'store'>> & {
 export function dying(records: RecordStore<Cursor>): RecordStore<Cursor> {
   const silent = silentStore<Cursor>();
   let claims = 0;
-  return { get: records.get, put: (...args) => (++claims === 1 || (claims === 2 && args[1].phase?.name === 'isolated') ? records.put(...args) : silent.put(...args)) };
+  return {
+    get: records.get,
+    put: (...args) => (++claims === 1 || (claims === 2 && args[1].phase?.name === 'isolated') ? records.put(...args) : silent.put(...args)),
+  };
 }
 
 /** A store that parks as it is told to, alone and beside the cursor. */

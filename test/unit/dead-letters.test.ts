@@ -11,7 +11,7 @@ import {
   isAvailable,
   isNearExpiry,
   isRunByService,
-  mostStarts,
+  maxStarts,
 } from '../../src/shared/dead-letters/decide.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import { deadLetterRecordOf as recordOf } from '../../src/testing/contracts/dead-letter-store.ts';
@@ -92,7 +92,7 @@ describe('a retry', () => {
   });
 
   test('that never finishes is a dead letter again', () => {
-    expect(decideStart(stored({ ...running, starts: mostStarts }, 1_000), 'next', 1_000, 0)).toMatchObject({ state: 'dead', runId: '' });
+    expect(decideStart(stored({ ...running, starts: maxStarts }, 1_000), 'next', 1_000, 0)).toMatchObject({ state: 'dead', runId: '' });
   });
 
   test.each([

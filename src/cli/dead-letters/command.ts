@@ -4,8 +4,8 @@ import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { readDeadLetterBody } from '../../shared/dead-letters/body.ts';
-import type { Verb } from '../../shared/dead-letters/commands.ts';
-import type { Selection } from '../../shared/dead-letters/filter.ts';
+import type { DeadLetterAction } from '../../shared/dead-letters/commands.ts';
+import type { DeadLetterSelection } from '../../shared/dead-letters/filter.ts';
 import { findGroup, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { GroupRange } from '../../shared/dead-letters/inspection.ts';
 import type { Queries } from '../../shared/store/inspection.ts';
@@ -60,7 +60,7 @@ const groups: Runner =
 const missingIndex = () => invalid('an index of ptk-dead-letters is missing or still being built: run terraform apply');
 
 /** `undefined` for a group without dead letters. */
-async function targetOf(queries: Queries, choice: Choice): Promise<Selection | GroupRange | undefined> {
+async function targetOf(queries: Queries, choice: Choice): Promise<DeadLetterSelection | GroupRange | undefined> {
   if (!('groupId' in choice)) return choice;
   const group = await findGroup(queries, choice.groupId);
   if (queries.summary().lacksIndex) throw missingIndex();
@@ -112,7 +112,7 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
 };
 
 const changing =
-  (verb: Verb): Runner =>
+  (verb: DeadLetterAction): Runner =>
   (call, { print, say }) => {
     const [choice, limit, { json, yes, 'dry-run': isDryRun }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
     const id = 'groupId' in choice ? undefined : choice.id;

@@ -1,11 +1,11 @@
 import { isDeadLetterId } from '../../shared/dead-letters/decide.ts';
-import { type Selection, selectionOf } from '../../shared/dead-letters/filter.ts';
+import { type DeadLetterSelection, selectionOf } from '../../shared/dead-letters/filter.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { checkedReason } from '../redrive/input.ts';
 
 /** A group by its short id, or the dead letters that match a filter. */
-export type Choice = { readonly groupId: string } | Selection;
+export type Choice = { readonly groupId: string } | DeadLetterSelection;
 
 export function checkedId(id: string): string {
   if (isDeadLetterId(id)) return id;

@@ -1,4 +1,4 @@
-import { instantOf } from '../../shared/core/due.ts';
+import { dueTimestampOf } from '../../shared/core/due.ts';
 import { type DelayState, ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
@@ -43,7 +43,7 @@ function commandOf({ verb, operands, flags }: Invocation<'delay'>) {
       // A duration counts from the database's clock.
       const at = flags.at === 'now' ? 'PT0S' : flags.at;
       if (at === undefined) throw new UsageError('reschedule needs --at');
-      instantOf({ at }, 0);
+      dueTimestampOf({ at }, 0);
       return { verb, id, at, generation: wholeNumber('generation', flags.generation, mostGenerations) };
     }
   }

@@ -3,7 +3,7 @@ import type { Settings } from '../../runtime/config/settings.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { system, within } from '../../shared/core/time.ts';
+import { system, withTimeout } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import type { Place, PostgresPlace, Reach, ServiceName, Told } from './facts.ts';
 
@@ -18,7 +18,7 @@ export function placeOf(settings: Settings, environment: Environment, folder: st
 }
 
 export const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>
-  within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'it', work());
+  withTimeout(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'it', work());
 
 /** The status of the call that went wrong, however the library wrapped it. */
 export function statusOf(error: unknown): unknown {

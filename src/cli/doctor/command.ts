@@ -3,7 +3,7 @@ import { configOf } from '../../runtime/config/config.ts';
 import { decideDatabase } from '../../runtime/config/decide-database.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { bare } from '../../shared/core/options.ts';
+import { trimAndUnquote } from '../../shared/core/options.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
@@ -59,7 +59,7 @@ export async function runDoctor(
   // Without --live a subscription is compared with the variables, which are those of one function.
   const applied = (live ? output : (output?.root ?? output))?.subscriptions ?? [];
   const named = subscription.length > 0 ? subscription : applied;
-  const subscriptions = [...new Set([...named, bare(environment.SUBSCRIPTION ?? '')])].filter((name) => name !== '');
+  const subscriptions = [...new Set([...named, trimAndUnquote(environment.SUBSCRIPTION ?? '')])].filter((name) => name !== '');
   if (live) return (await import('./live.ts')).runLive({ flags, environment, scope, subscriptions, postgres, location, print, say });
 
   const sound = soundSettings(await withRegisteredProject(environment, postgres?.address, commandLog()));

@@ -1,4 +1,4 @@
-import { bare, type Environment } from '../../shared/core/options.ts';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
 /** The functions of the root module. Doctor takes the variables of the first one that is deployed. */
 export const features = ['fifo', 'delay', 'dedup'] as const;
@@ -39,7 +39,9 @@ function functionOf(environment: Environment): Feature | undefined {
 export function scopeOf(environment: Environment, deployed?: readonly Feature[]): Scope {
   const own = functionOf(environment);
   const present = deployed ?? (own && [own]);
-  const [store, mode, delayMode] = [environment.STORE, environment.DEDUP_MODE, environment.DELAY_MODE].map((value) => bare(value ?? ''));
+  const [store, mode, delayMode] = [environment.STORE, environment.DEDUP_MODE, environment.DELAY_MODE].map((value) =>
+    trimAndUnquote(value ?? ''),
+  );
   const has = (feature: Feature) => present?.includes(feature) ?? true;
   const isKeysOnly = !has('fifo') && !has('delay') && mode !== 'inbox';
   const subject = deployed ? `the deployment has only ${deployed.join(' and ')}` : `the variables are those of the ${own} function`;

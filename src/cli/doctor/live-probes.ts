@@ -1,13 +1,13 @@
 import { configOf } from '../../runtime/config/config.ts';
 import { type ReleaseServer, serveReleases } from '../../runtime/delays/release-server.ts';
-import { type Given, openRuntime } from '../../runtime/open.ts';
+import { openRuntime, type RuntimeDependencies } from '../../runtime/open.ts';
 import { deadLetter } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Log, Meter, Task } from '../../shared/core/ports.ts';
 import { selectionOf } from '../../shared/dead-letters/filter.ts';
 import { dedupIdOf } from '../../shared/dead-letters/record.ts';
-import { armEntry, taskNamesOf } from '../../shared/delay/entries.ts';
+import { createEntryTask, taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { ProbeRun } from '../../shared/store/probes.ts';
 import { told } from './ask.ts';
@@ -27,7 +27,7 @@ const cancelledDelayMs = 3 * 3_600_000;
 export type Probes = ReturnType<typeof createProbes>;
 
 /** The probes of one run. They use the runtime of `connect`, without its relay and without the user's dead-letter topic. */
-export function createProbes(live: Live, run: ProbeRun, topic: string, clients: Pick<Given, 'authClient'>) {
+export function createProbes(live: Live, run: ProbeRun, topic: string, clients: Pick<RuntimeDependencies, 'authClient'>) {
   const { place, environment, settings, admin } = live;
   const names = namesOf(run);
   const {
@@ -117,7 +117,7 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
         const { kind } = await release({ id, queue: shortName(record.queue), body: Buffer.from(body).toString(), attempt: 1 });
         hasStoodIn ||= kind === 'published';
       };
-      await armEntry({ ...scheduler, schedule }, record);
+      await createEntryTask({ ...scheduler, schedule }, record);
       return undefined;
     });
   };

@@ -1,4 +1,4 @@
-import type { Given } from '../../runtime/open.ts';
+import type { RuntimeDependencies } from '../../runtime/open.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { fullTopicName, hash } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -28,7 +28,7 @@ const temporarySubscription = {
 };
 
 /** Prepares the topic, the subscription and the lock for one run's probes, and removes everything afterwards. */
-export async function createStage(live: Live, clients: Pick<Given, 'authClient'>, onLost: () => void) {
+export async function createStage(live: Live, clients: Pick<RuntimeDependencies, 'authClient'>, onLost: () => void) {
   const { place, settings, account, runtime, pubsub } = live;
   const { probes: store, name: product } = await runtime.uncheckedStore();
   const { storesTasks } = runtime.config.delays;

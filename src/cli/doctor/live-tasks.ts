@@ -1,6 +1,6 @@
 import type { TaskName } from '../../shared/core/ports.ts';
 import type { DelayRecord } from '../../shared/delay/ledger.ts';
-import { ledgerTaskId, queueOf } from '../../shared/delay/tasks.ts';
+import { ledgerTaskId, taskQueueOf } from '../../shared/delay/tasks.ts';
 
 /** The least time between two of these tasks. */
 const intervalMs = 60_000;
@@ -15,5 +15,5 @@ const mostFollowUps = 100;
 export function followUpsOf(record: DelayRecord, queues: readonly string[], nowMs: number): TaskName[] {
   const count = Math.min(Math.floor((nowMs - record.dueAtMs) / intervalMs) + 2, mostFollowUps);
   const ids = Array.from({ length: Math.max(count, 0) }, (_, index) => ledgerTaskId(record, index + 2));
-  return ids.map((id) => ({ id, queue: queues.length > 0 ? queueOf(id, queues) : record.queue }));
+  return ids.map((id) => ({ id, queue: queues.length > 0 ? taskQueueOf(id, queues) : record.queue }));
 }

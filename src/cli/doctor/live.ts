@@ -2,8 +2,8 @@ import { configOf } from '../../runtime/config/config.ts';
 import { findProject, openRuntime } from '../../runtime/open.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { bare, type Environment } from '../../shared/core/options.ts';
-import { system, within } from '../../shared/core/time.ts';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import { system, withTimeout } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';
 import { findIdentity } from '../../shared/google/identity.ts';
 import { UsageError } from '../command-line/failure.ts';
@@ -67,7 +67,12 @@ export async function runLive({
   });
   // A request times out before its step does, so that the step can say which one it was.
   const place = { ...placeOf(settings, environment, ownPackage().folder, postgres?.place), timeoutMs: timeoutMs / 2 };
-  checkProbeTopicName(bare(probeTopic ?? ''), [...flags.topic, ...subscriptions, settings.DEAD_LETTER_TOPIC, settings.FINAL_TOPIC]);
+  checkProbeTopicName(trimAndUnquote(probeTopic ?? ''), [
+    ...flags.topic,
+    ...subscriptions,
+    settings.DEAD_LETTER_TOPIC,
+    settings.FINAL_TOPIC,
+  ]);
   const isLocal = Object.keys(place.emulators).length > 0;
   const impersonated = flags['impersonate-service-account'];
   if (isLocal && impersonated !== undefined)
@@ -123,7 +128,7 @@ export async function runLive({
     }
   } finally {
     for (const signal of signals) process.off(signal, interrupt);
-    await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', runtime.close()).catch(() => {});
+    await withTimeout(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', runtime.close()).catch(() => {});
   }
   const outcome = merged(steps);
   const { aborted, reason } = stop.signal;

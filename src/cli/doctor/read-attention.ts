@@ -4,12 +4,12 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
-import { type ProblemsAnswer, readProblems, thorough } from '../../shared/diagnosis/read-problems.ts';
+import { type ProblemsReport, readProblems, thorough } from '../../shared/diagnosis/read-problems.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
-  readonly problems: Pick<ProblemsAnswer, 'groups' | 'notChecked' | 'nowMs'>;
+  readonly problems: Pick<ProblemsReport, 'groups' | 'notChecked' | 'nowMs'>;
   /** Absent where dead letters are not stored. */
   readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'retrying' | 'isMore'> | undefined;
   readonly topics: readonly TopicCheck[];

@@ -1,6 +1,6 @@
 import { readSettings, settings } from '../../runtime/config/settings.ts';
 import { errorCodeOf, invalid, textOf } from '../../shared/core/errors.ts';
-import { bare, type Environment, readOptions } from '../../shared/core/options.ts';
+import { type Environment, readOptions, trimAndUnquote } from '../../shared/core/options.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { delayOptions } from '../../shared/delay/options.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
@@ -9,7 +9,7 @@ import type { WrongSetting } from './facts.ts';
 
 /** Every setting, with its default where the variable is wrong, and what is wrong with each of these. */
 export function soundSettings(given: Environment) {
-  if (bare(given.GOOGLE_CLOUD_PROJECT ?? '') === '')
+  if (trimAndUnquote(given.GOOGLE_CLOUD_PROJECT ?? '') === '')
     throw invalid(`GOOGLE_CLOUD_PROJECT is not set; doctor needs it. ${settings.GOOGLE_CLOUD_PROJECT.about}`);
   const wrong: WrongSetting[] = [];
   let environment = given;

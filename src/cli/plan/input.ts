@@ -1,4 +1,4 @@
-import { mostMessageBytes } from '../../shared/core/message-limits.ts';
+import { maxMessageBytes } from '../../shared/core/message-limits.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { delays, orders, planFlags, stores } from '../command-line/definitions.ts';
 import { UsageError } from '../command-line/failure.ts';
@@ -16,7 +16,7 @@ const share = [shareOf, 0, 1, 'a share from 0% to 100%, such as 5% or 0.05'] as 
 
 const quantities = {
   rate: [perSecondOf, 1e-9, 1e6, 'above 0 and at most a million messages a second, such as 50, 600/min or 2M/day'],
-  size: [bytesOf, 0, mostMessageBytes, 'a size of at most 10MB, such as 300, 4kB or 1MiB'],
+  size: [bytesOf, 0, maxMessageBytes, 'a size of at most 10MB, such as 300, 4kB or 1MiB'],
   streams: [wholeOf, 1, 1e9, 'a whole number from 1 to a billion'],
   queues: [wholeOf, 1, 10_000, 'a whole number from 1 to 10000'],
   delay: [millisecondsOf, 1, 36_500 * dayMs, 'a time with its unit, from 1ms to 100y, such as 90s, 15min or 3d'],

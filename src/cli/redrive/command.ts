@@ -9,7 +9,7 @@ import { deadLetterSubscription } from '../../shared/google/dead-letter-subscrip
 import { keyOfSetting } from '../../shared/keys/keys.ts';
 import { warningOfHiding } from '../../shared/redrive/decide.ts';
 import type { RedriveCounts } from '../../shared/redrive/redrive.ts';
-import { forEachDeadLetter, type Selection } from '../../shared/redrive/scan.ts';
+import { forEachDeadLetter, type RedriveSelection } from '../../shared/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/redrive/subscription.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
@@ -38,7 +38,7 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
         'this subscription has a filter, so imported dead letters are left out; use the dead-letters command',
       );
     let found = 0;
-    const selection: Selection = {
+    const selection: RedriveSelection = {
       deadLetters: deadLetterSubscription(await runtime.pubsub(), name),
       isChosen(info) {
         const isOne = isChosen(choice, info, system.clock.nowMs());
@@ -82,7 +82,7 @@ async function withStore(
   }
 }
 
-async function list({ json }: RedriveCommand, selection: Selection, print: Print): Promise<RedriveCounts> {
+async function list({ json }: RedriveCommand, selection: RedriveSelection, print: Print): Promise<RedriveCounts> {
   const show = withHeader(print, json ? undefined : listHeader);
   const left = await forEachDeadLetter(selection, async ({ info }) => {
     const nowMs = system.clock.nowMs();

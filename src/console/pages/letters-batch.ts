@@ -1,7 +1,7 @@
 import { malformed } from '../../shared/core/errors.ts';
-import type { Verb } from '../../shared/dead-letters/commands.ts';
+import type { DeadLetterAction } from '../../shared/dead-letters/commands.ts';
 import { decodeGroup, encodeGroup } from '../../shared/dead-letters/group-key.ts';
-import { mostCountedLetters } from '../../shared/dead-letters/groups.ts';
+import { maxCountedLetters } from '../../shared/dead-letters/groups.ts';
 import type { GroupKey } from '../../shared/dead-letters/inspection.ts';
 import type { Count } from '../../shared/store/inspection.ts';
 import { type BatchCounts, readBatch } from '../reads/dead-letters.ts';
@@ -29,7 +29,7 @@ import {
 export type ShownGroup = { readonly group: GroupKey; readonly untilMs: number; readonly untilOrderMs: number };
 type Batch = ShownGroup & { readonly id: string };
 
-const labels: Readonly<Record<Verb, string>> = { retry: 'Retry all', discard: 'Discard all' };
+const labels: Readonly<Record<DeadLetterAction, string>> = { retry: 'Retry all', discard: 'Discard all' };
 
 /** The script takes the field `form` for a nonce. */
 const fieldsOf = ({ id, group, untilMs, untilOrderMs }: Batch) => ({
@@ -51,7 +51,7 @@ function batchIn(fields: URLSearchParams): Batch {
   };
 }
 
-const batchButton = (view: View, verb: Verb, batch: Batch, label = labels[verb]) =>
+const batchButton = (view: View, verb: DeadLetterAction, batch: Batch, label = labels[verb]) =>
   confirmButton(
     view,
     { action: `letters.${verb}All`, label, fields: fieldsOf(batch) },
@@ -66,14 +66,14 @@ const jobs = createJobs<Map<string, number>>();
 const mostReasons = 5;
 
 export const actOnGroup =
-  (verb: Verb): Action =>
+  (verb: DeadLetterAction): Action =>
   async (view, form): Promise<Outcome> => {
     const batch = batchIn(form);
     const { id, group, untilMs, untilOrderMs } = batch;
     const about = { ...group, batch: id };
     const queries = view.sources.store.inspect.begin();
     const [count, latest] = await Promise.all([
-      queries.countDeadLetterGroup(batch, mostCountedLetters),
+      queries.countDeadLetterGroup(batch, maxCountedLetters),
       queries.latestOfDeadLetterGroup(group),
     ]);
     if (queries.summary().lacksIndex) return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
@@ -157,7 +157,12 @@ ${facts(factsOfGroup(group))}
 const readBatchAt = (sources: View['sources'], range: Parameters<typeof readBatch>[1], id: string, _isOver: boolean) =>
   readBatch(sources, range, id);
 
-function statusOf(verb: Verb, { pending, retrying, done, failed, lacksIndex }: BatchCounts, isRunning: boolean, error: string | undefined) {
+function statusOf(
+  verb: DeadLetterAction,
+  { pending, retrying, done, failed, lacksIndex }: BatchCounts,
+  isRunning: boolean,
+  error: string | undefined,
+) {
   const safe = 'No dead letter is lost, and it is safe to continue.';
   if (error !== undefined) return { kind: 'refused', text: `This was interrupted: ${error}. ${safe}` };
   if (isRunning) return { kind: 'wait', text: 'In progress. You can leave this page.' };

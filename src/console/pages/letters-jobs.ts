@@ -1,5 +1,5 @@
 import { failureOf, textOf } from '../../shared/core/errors.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { type Html, html } from '../view/html.ts';
 import type { View } from '../view/view.ts';
 
@@ -31,7 +31,7 @@ export function createJobs<Progress>() {
         .finally(() => {
           job.isRunning = false;
         });
-      await within(view.system.clock, patienceMs, 'SERVICE_UNAVAILABLE', 'the job', ended).catch(() => {});
+      await withTimeout(view.system.clock, patienceMs, 'SERVICE_UNAVAILABLE', 'the job', ended).catch(() => {});
       return true;
     },
   };

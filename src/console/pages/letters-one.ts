@@ -1,6 +1,6 @@
 import { malformed } from '../../shared/core/errors.ts';
-import type { Result, Verb } from '../../shared/dead-letters/commands.ts';
-import { heldMs, isDeadLetterId } from '../../shared/dead-letters/decide.ts';
+import type { DeadLetterAction, DeadLetterCommandResult } from '../../shared/dead-letters/commands.ts';
+import { isDeadLetterId, retryLeaseRemainingMs } from '../../shared/dead-letters/decide.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { encodeGroup, groupOf } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
@@ -36,13 +36,14 @@ function idIn(fields: URLSearchParams): string {
   return id;
 }
 
-const labels: Readonly<Record<Verb, string>> = { retry: 'Retry', discard: 'Discard' };
+const labels: Readonly<Record<DeadLetterAction, string>> = { retry: 'Retry', discard: 'Discard' };
 
 /** In place of the buttons while a run holds the letter. A retry that no service has started can be discarded. */
 export function letterButtons(view: View, letter: DeadLetterRow, nowMs: number, kind: 'main' | 'quiet'): Html {
   const { id, rev, state, reason } = letter;
-  if (heldMs({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }) > 0) return stateBadge('running', { label: 'being retried' });
-  const deedOf = (verb: Verb) => ({ action: `letters.${verb}`, label: labels[verb], fields: { id, rev } });
+  if (retryLeaseRemainingMs({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }) > 0)
+    return stateBadge('running', { label: 'being retried' });
+  const deedOf = (verb: DeadLetterAction) => ({ action: `letters.${verb}`, label: labels[verb], fields: { id, rev } });
   const retry =
     state === 'dead' && (isRiskyToRetry(reason) ? confirmButton(view, deedOf('retry'), 'quiet') : button(view, deedOf('retry'), kind));
   return html`${retry}${confirmButton(view, deedOf('discard'), 'quiet')}`;
@@ -141,14 +142,14 @@ export const showError: Action = async (view, posted) => {
   return { kind: 'done', text: failureDetails(view.redactError(failure)), about: { id } };
 };
 
-const resultTexts: Readonly<Record<Exclude<Result['kind'], 'left'>, string>> = {
+const resultTexts: Readonly<Record<Exclude<DeadLetterCommandResult['kind'], 'left'>, string>> = {
   requested: 'will be retried by its service; a push service waits for its next tick',
   published: 'was published to its topic again',
   discarded: 'was discarded',
 };
 
 export const actOnLetter =
-  (verb: Verb): Action =>
+  (verb: DeadLetterAction): Action =>
   async (view, posted) => {
     const [id, rev] = [idIn(posted), wholeNumberIn(posted, 'rev')];
     const { letter } = await readLetter(view.sources, id);
@@ -174,8 +175,11 @@ export const actOnLetter =
             ? consequenceOfRetry(letter.reason, Boolean(letter.imported))
             : 'The message is deleted and never handled. This cannot be undone.',
       });
-    const results: Result[] = [];
-    const work = { of: { id, rev, query: { state: letter.state } }, onResult: (_: unknown, result: Result) => void results.push(result) };
+    const results: DeadLetterCommandResult[] = [];
+    const work = {
+      of: { id, rev, query: { state: letter.state } },
+      onResult: (_: unknown, result: DeadLetterCommandResult) => void results.push(result),
+    };
     await withCheckedRuntime(view, async (runtime) => (await runtime.deadLetterCommands()).work(verb, work));
     const [result] = results;
     if (!result) return changed;

@@ -1,6 +1,6 @@
-import { type Life, type MessageAnswer, readMessage } from '../../shared/diagnosis/read-message.ts';
-import { readStream, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
-import type { Step } from '../../shared/diagnosis/steps.ts';
+import type { HistoryEvent } from '../../shared/diagnosis/history.ts';
+import { type MessageHistory, type MessageReport, readMessage } from '../../shared/diagnosis/read-message.ts';
+import { readStream, type StreamReport } from '../../shared/diagnosis/read-stream.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
@@ -38,7 +38,7 @@ ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
 
-function notChecked({ key, unchecked, hasMoreConsumers }: MessageAnswer, stream: string | undefined): Html {
+function notChecked({ key, unchecked, hasMoreConsumers }: MessageReport, stream: string | undefined): Html {
   const links = unchecked.map((consumer, index) => html`${index > 0 && ', '}${linkTo('message', { key, stream, consumer }, consumer)}`);
   return html`${links.length > 0 && html`<p class="cut">Not checked, because there are too many consumers for one page: ${links}.</p>`}${hasMoreConsumers && html`<p class="cut">Some consumers that are not registered may be missing. <code>pubsub-toolkit message</code> checks more.</p>`}`;
 }
@@ -48,11 +48,11 @@ const notFound = html`
 <span class="hint">Check the spelling. A message that waits in Pub/Sub may have no record yet, and the record of a handled message expires after 8 days (DEDUP_TTL_SECONDS).</span></section>`;
 
 /** It is the next message of its stream, or is parked behind that. */
-const waitsInStream = ({ consumer, place, diagnosis }: Life): boolean =>
+const waitsInStream = ({ consumer, place, diagnosis }: MessageHistory): boolean =>
   consumer !== undefined && place !== undefined && (diagnosis.sequence !== undefined || diagnosis.behind !== undefined);
 
 /** @param stream the stream in which it waits, if that was read */
-function panelOf(view: View, key: string, life: Life, nowMs: number, stream: StreamAnswer | undefined): Html {
+function panelOf(view: View, key: string, life: MessageHistory, nowMs: number, stream: StreamReport | undefined): Html {
   const { consumer, place, topic, messageId, delayId, diagnosis, steps, body, result } = life;
   const about = [
     ['Stream', place && html`${streamLink(place.stream, consumer)}, sequence number ${place.sequence}`],
@@ -76,7 +76,7 @@ ${diagnosisOf(diagnosis, nowMs, about)}
 </section>`;
 }
 
-function remediesOf(view: View, key: string, life: Life, stream: StreamAnswer | undefined) {
+function remediesOf(view: View, key: string, life: MessageHistory, stream: StreamReport | undefined) {
   const { consumer, place, diagnosis } = life;
   if (!waitsInStream(life)) return remedies(view, diagnosis, { consumer, key });
   // The stream was read after the message, and its buttons must act on what this panel says.
@@ -87,13 +87,13 @@ function remediesOf(view: View, key: string, life: Life, stream: StreamAnswer | 
     : html`${shown === diagnosis && shown.delay && remedies(view, shown, {})}${linkTo('stream', { stream: place?.stream, consumer }, 'Open the stream')}`;
 }
 
-function stepOf({ what, atMs }: Step, index: number, steps: readonly Step[]): Html {
+function stepOf({ what, atMs }: HistoryEvent, index: number, steps: readonly HistoryEvent[]): Html {
   const beforeMs = steps[index - 1]?.atMs;
   const since = atMs !== undefined && beforeMs !== undefined && atMs > beforeMs && html` <small>+${lengthOf(atMs - beforeMs)}</small>`;
   return html`<li class="${what}"><b>${stepNames[what]}</b> ${atMs === undefined ? 'time not recorded' : instant(atMs)}${since}</li>`;
 }
 
-const stepNames: Readonly<Record<Step['what'], string>> = {
+const stepNames: Readonly<Record<HistoryEvent['what'], string>> = {
   written: 'added to outbox',
   numbered: 'numbered',
   published: 'published',

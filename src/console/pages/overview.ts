@@ -1,6 +1,6 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import type { Cause, ProblemGroup } from '../../shared/core/diagnosis.ts';
-import { type ProblemsAnswer, readProblems } from '../../shared/diagnosis/read-problems.ts';
+import { type ProblemsReport, readProblems } from '../../shared/diagnosis/read-problems.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import type { Overview } from '../../shared/overview/overview.ts';
 import type { Registry } from '../../shared/services/registry.ts';
@@ -17,7 +17,7 @@ import { subscriptionTable } from './subscriptions.ts';
 
 /** One thing that needs attention: its line in the summary, and its panel. */
 type Finding = { readonly id: string; readonly title: string; readonly amount: string; readonly tone?: string; readonly panel: Html };
-type NotChecked = ProblemsAnswer['notChecked'];
+type NotChecked = ProblemsReport['notChecked'];
 
 const page: Page = async (view, query) => {
   const { registry, whyUnread } = await view.read(readRegistered);

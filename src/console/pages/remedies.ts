@@ -1,5 +1,5 @@
 import type { Diagnosis, SafeAction } from '../../shared/core/diagnosis.ts';
-import type { StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
+import type { StreamReport } from '../../shared/diagnosis/read-stream.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { askedButton, button, count, type Deed } from '../view/parts.ts';
@@ -9,7 +9,7 @@ import type { View } from '../view/view.ts';
 export type Target = {
   readonly consumer?: string | undefined;
   readonly key?: string | undefined;
-  readonly stream?: StreamAnswer | undefined;
+  readonly stream?: StreamReport | undefined;
 };
 
 /** A button for each action of a diagnosis, the recommended one first. An action that the console cannot do gets the reason instead. */
@@ -56,7 +56,7 @@ const delayDeed = (view: View, { id, generation }: NonNullable<Diagnosis['delay'
   fields: { form: view.system.randomId(), id, generation, at },
 });
 
-function skip(view: View, stream: StreamAnswer, sequence: number, kind: string): Html | undefined {
+function skip(view: View, stream: StreamReport, sequence: number, kind: string): Html | undefined {
   const { parked, squares, key } = stream;
   const isParked = squares.some(({ seq, state }) => seq === sequence && state === 'parked');
   const behind = parked.isMore ? parked : { count: parked.count - Number(isParked), isMore: false };
@@ -68,7 +68,7 @@ function skip(view: View, stream: StreamAnswer, sequence: number, kind: string):
 }
 
 /** What `stream-actions.ts` compares with the stored cursor when a button is pressed. */
-export const shownFields = ({ consumer, stream, position }: StreamAnswer, number?: number): Deed['fields'] => ({
+export const shownFields = ({ consumer, stream, position }: StreamReport, number?: number): Deed['fields'] => ({
   consumer,
   stream,
   number,

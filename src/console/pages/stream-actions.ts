@@ -4,7 +4,7 @@ import type { Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';
 import type { CommandOutcome, FifoCommands } from '../../shared/fifo/commands.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
-import { heldMs } from '../../shared/fifo/decide.ts';
+import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 
@@ -147,7 +147,7 @@ async function run({ runtime, log }: View, shown: Shown, plan: Plan, store: Fifo
 
 function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown): Now {
   const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
-  const isHeld = heldMs(current) > 0;
+  const isHeld = streamLeaseRemainingMs(current) > 0;
   // A sweep holds streams in nobody's name too; only a command leaves `started` at 0.
   const isOfCommand = isHeld && cursor.by === 0 && cursor.started === 0;
   return { cursor, isSameVersion: (current?.version ?? '') === version, isOfCommand, isRunning: isHeld && !isOfCommand };

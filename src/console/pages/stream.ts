@@ -1,6 +1,6 @@
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { readStream, type Square, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
+import { readStream, type SequenceState, type StreamReport } from '../../shared/diagnosis/read-stream.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { readConsumers } from '../reads/streams.ts';
@@ -63,7 +63,7 @@ function mayReceive({ subscriptions }: Registry, consumer: string, topic = ''): 
   return ofTopic.length === 0 || own.length === 0 || own.some((one) => one.topic === '' || ofTopic.includes(one));
 }
 
-function sequence(view: View, { squares, parked, nowMs, diagnosis }: StreamAnswer): Html | undefined {
+function sequence(view: View, { squares, parked, nowMs, diagnosis }: StreamReport): Html | undefined {
   if (squares.length === 0) return undefined;
   const rows = squares
     .filter((square) => square.state === 'parked')
@@ -87,18 +87,18 @@ ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked<
 }
 
 /** The next message shows the state of the diagnosis. Of a later one that has not arrived, nothing else is known. */
-function stateOf({ seq, state }: Square, { sequence: next, state: ofNext, cause }: Diagnosis): ShownState {
+function stateOf({ seq, state }: SequenceState, { sequence: next, state: ofNext, cause }: Diagnosis): ShownState {
   if (seq !== next || cause === 'diverted' || cause === 'new-epoch' || cause === 'parked') return state;
   if (cause === 'process-died') return 'retrying';
   return ofNext === 'done' || ofNext === 'unknown' ? state : ofNext;
 }
 
-function squareOf(square: Square, diagnosis: Diagnosis): Html {
+function squareOf(square: SequenceState, diagnosis: Diagnosis): Html {
   const state = stateOf(square, diagnosis);
   return html`<li class="${state}" title="${state}"${square.seq === diagnosis.sequence && html` aria-current="true"`}>${square.seq}<span> ${state}</span></li>`;
 }
 
-function position({ position: at, numbering }: StreamAnswer): Html {
+function position({ position: at, numbering }: StreamReport): Html {
   return facts([
     ['Done up to', at?.last],
     ['Assigned up to', numbering && numbering.next - 1],
@@ -109,7 +109,7 @@ function position({ position: at, numbering }: StreamAnswer): Html {
   ]);
 }
 
-function replay(view: View, answer: StreamAnswer): Html | undefined {
+function replay(view: View, answer: StreamReport): Html | undefined {
   const { position: at } = answer;
   if (!at || at.last < at.start) return undefined;
   const deed = { action: 'fifo.replay', label: 'Replay', fields: shownFields(answer) };

@@ -1,12 +1,12 @@
 import { graceMs } from '../../shared/diagnosis/decide.ts';
-import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import { countedInOneRead, countOf } from '../../shared/overview/decide.ts';
 import type { Totals } from '../../shared/overview/overview.ts';
 import { readTotals } from '../../shared/overview/read.ts';
 import type { Count } from '../../shared/store/inspection.ts';
 
 /** The counts in the menu. */
-export type Badges = Answer & Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count };
+export type Badges = ReadResult & Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count };
 
 /** These two have no count query, so their rows are read. */
 const mostListed = 5;

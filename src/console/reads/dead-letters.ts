@@ -1,10 +1,10 @@
-import { type DeadLetterGroups, mostCountedLetters, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import { type DeadLetterGroups, maxCountedLetters, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow, GroupKey, GroupRange } from '../../shared/dead-letters/inspection.ts';
 import { dedupIdOf } from '../../shared/dead-letters/record.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
 import { resultName } from '../../shared/diagnosis/read-message.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
-import type { Count, Slice, Summary } from '../../shared/store/inspection.ts';
+import type { Count, ReadSummary, RowPage } from '../../shared/store/inspection.ts';
 
 const pageSize = 50;
 /** With the menu's badges a page must stay within 300 reads. */
@@ -14,8 +14,8 @@ export const readGroups = (sources: Sources, subscription: string | undefined, a
   readDeadLetterGroups(sources, { mostGroups, subscription, after });
 
 /** `latest`: only for a group that has letters. `startedAtMs`: the store's clock before anything else was read. */
-export type LetterList = Summary &
-  Slice<DeadLetterRow> & { readonly total: Count; readonly startedAtMs: number; readonly latest?: DeadLetterRow | undefined };
+export type LetterList = ReadSummary &
+  RowPage<DeadLetterRow> & { readonly total: Count; readonly startedAtMs: number; readonly latest?: DeadLetterRow | undefined };
 
 export async function readLetters(
   { store }: Sources,
@@ -25,14 +25,14 @@ export async function readLetters(
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
   if (!('group' in of)) {
-    const [page, total] = await Promise.all([queries.deadLetters(of, pageSize, after), queries.countDeadLetters(of, mostCountedLetters)]);
+    const [page, total] = await Promise.all([queries.deadLetters(of, pageSize, after), queries.countDeadLetters(of, maxCountedLetters)]);
     return { ...page, total, startedAtMs, ...queries.summary() };
   }
   const latest = await queries.latestOfDeadLetterGroup(of.group);
   const range = { ...of, untilOrderMs: latest?.orderMs };
   const [page, total] = await Promise.all([
     queries.deadLettersOfGroup(range, pageSize, after),
-    queries.countDeadLetterGroup(range, mostCountedLetters),
+    queries.countDeadLetterGroup(range, maxCountedLetters),
   ]);
   return { ...page, total, startedAtMs, latest, ...queries.summary() };
 }
@@ -41,7 +41,7 @@ export async function readLetters(
 export type Handled = { readonly messageId: string; readonly doneAtMs: number; readonly body: string | undefined; readonly result: string };
 
 /** `handled`: only for a conflict whose key is still done with the same content. */
-export type LetterAnswer = Summary & { readonly letter: DeadLetterRow | undefined; readonly handled?: Handled | undefined };
+export type LetterAnswer = ReadSummary & { readonly letter: DeadLetterRow | undefined; readonly handled?: Handled | undefined };
 
 export async function readLetter({ store, redis }: Sources, id: string): Promise<LetterAnswer> {
   const queries = store.inspect.begin();
@@ -56,13 +56,13 @@ export async function readLetter({ store, redis }: Sources, id: string): Promise
   return { ...queries.summary(), letter, handled: { messageId, doneAtMs: done.writtenAtMs, body, result: resultName(recordKey) } };
 }
 
-export type BatchCounts = Summary & Readonly<Record<'pending' | 'retrying' | 'done' | 'failed', Count>>;
+export type BatchCounts = ReadSummary & Readonly<Record<'pending' | 'retrying' | 'done' | 'failed', Count>>;
 
 /** In the order in which a letter passes through the states, so that none is missed while it moves on. */
 export async function readBatch({ store }: Sources, range: GroupRange, batch: string): Promise<BatchCounts> {
   const queries = store.inspect.begin();
-  const inState = (state: DeadLetterQuery['state']) => queries.countDeadLetters({ state, batch }, mostCountedLetters);
-  const pending = await queries.countDeadLetterGroup(range, mostCountedLetters);
+  const inState = (state: DeadLetterQuery['state']) => queries.countDeadLetters({ state, batch }, maxCountedLetters);
+  const pending = await queries.countDeadLetterGroup(range, maxCountedLetters);
   const retrying = await inState('retrying');
   const [done, failed] = await Promise.all([inState('closed'), inState('dead')]);
   return { pending, retrying, done, failed, ...queries.summary() };

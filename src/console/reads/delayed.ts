@@ -1,9 +1,9 @@
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { countOf, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
+import { histogramTotal, hourOf, mergeHistograms, quantileMs } from '../../shared/delay/status.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { beginReading } from '../../shared/diagnosis/reading.ts';
-import { type Answer, mostCounted, type Page, type Sources } from '../../shared/diagnosis/sources.ts';
+import { maxCounted, type Page, type ReadResult, type Sources } from '../../shared/diagnosis/sources.ts';
 import type { Count, DelayRow } from '../../shared/store/inspection.ts';
 
 export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
@@ -28,7 +28,7 @@ export async function readDelayed(sources: Sources, after?: string, topic?: stri
 }
 
 /** One delayed message, with the state of its queue and its task. @throws MALFORMED_MESSAGE, STORE_UNAVAILABLE */
-export async function readDelay(sources: Sources, id: string): Promise<Answer & { readonly found: DiagnosedDelay | undefined }> {
+export async function readDelay(sources: Sources, id: string): Promise<ReadResult & { readonly found: DiagnosedDelay | undefined }> {
   const { queries, withQueue, summary } = beginReading(sources);
   const row = await queries.delayById(id);
   const found = row && { ...row, diagnosis: diagnose({ of: 'message', delay: await withQueue(row), nowMs: queries.nowMs() }) };
@@ -36,10 +36,10 @@ export async function readDelay(sources: Sources, id: string): Promise<Answer & 
 }
 
 /** How late delayed messages were published in this hour and the one before. `count` is 0 if there were none. @throws STORE_UNAVAILABLE */
-export async function readLateness({ store }: Sources): Promise<Answer & Readonly<Record<'count' | 'p50Ms' | 'p99Ms', number>>> {
+export async function readLateness({ store }: Sources): Promise<ReadResult & Readonly<Record<'count' | 'p50Ms' | 'p99Ms', number>>> {
   const queries = store.inspect.begin();
-  const all = merged(await queries.lateness(hourOf((await queries.fetchNowMs()) - hourMs), 25));
-  return { count: countOf(all), p50Ms: quantileMs(all, 50) ?? 0, p99Ms: quantileMs(all, 99) ?? 0, ...queries.summary() };
+  const all = mergeHistograms(await queries.lateness(hourOf((await queries.fetchNowMs()) - hourMs), 25));
+  return { count: histogramTotal(all), p50Ms: quantileMs(all, 50) ?? 0, p99Ms: quantileMs(all, 99) ?? 0, ...queries.summary() };
 }
 
 /** How many messages are due from `fromMs` on and before `untilMs`. The first bar has the overdue messages, the last bar all later ones. */
@@ -55,7 +55,7 @@ const barEndsMs: readonly number[] = [
 ];
 
 /** 20 bars that widen with their distance from now, each one bounded count. @throws STORE_UNAVAILABLE */
-export async function readDueTimes({ store }: Sources, limit = mostCounted): Promise<Answer & { readonly bars: readonly Bar[] }> {
+export async function readDueTimes({ store }: Sources, limit = maxCounted): Promise<ReadResult & { readonly bars: readonly Bar[] }> {
   const queries = store.inspect.begin();
   const nowMs = await queries.fetchNowMs();
   const ends = [0, ...barEndsMs.map((endMs) => nowMs + endMs), Number.POSITIVE_INFINITY];

@@ -1,8 +1,8 @@
 import { consumerIn } from '../../shared/core/message.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { hourMs, hourOf } from '../../shared/delay/status.ts';
-import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
-import type { DuplicatesRow, Some } from '../../shared/store/inspection.ts';
+import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
+import type { DuplicatesRow, LimitedRows } from '../../shared/store/inspection.ts';
 
 /** The duplicates of the hour that begins at `hourAtMs`, by the kinds of the metric `ptk.dedup.duplicates`. */
 export type DuplicatesHour = { readonly hourAtMs: number; readonly consumer: string; readonly counts: Readonly<Record<string, number>> };
@@ -13,7 +13,7 @@ const mostCounters = 200;
  * The duplicates that were dropped in the last 24 hours, latest first. `isMore`: too many processes have counted, so the earlier hours are left out.
  * @throws STORE_UNAVAILABLE
  */
-export async function readDuplicates({ store, redis }: Sources): Promise<Answer & Some<DuplicatesHour>> {
+export async function readDuplicates({ store, redis }: Sources): Promise<ReadResult & LimitedRows<DuplicatesHour>> {
   const queries = store.inspect.begin();
   const nowMs = await queries.fetchNowMs();
   const { rows, isMore } = await queries.duplicates(nowMs - 24 * hourMs, mostCounters);

@@ -2,7 +2,7 @@ import { sourcesOf } from '../../runtime/admin/sources.ts';
 import { resolveSettings } from '../../runtime/config/resolve-settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../../shared/services/registry.ts';
 
 /** What a page reads from, with the registry as it was a moment ago. */
@@ -15,7 +15,7 @@ type Registered = { readonly registry: Registry; readonly whyUnread: string | un
 const mostRegistrations = 50;
 
 /** Services register while the console is open, so the sources are made anew. The pages also work for an account that may not read the registry. */
-export async function readSources(runtime: OpenRuntime): Promise<Answer & { readonly sources: PageSources }> {
+export async function readSources(runtime: OpenRuntime): Promise<ReadResult & { readonly sources: PageSources }> {
   let whyUnread: string | undefined;
   const registry = await runtime.registry(mostRegistrations).catch((error: unknown) => {
     whyUnread = textOf(error);
@@ -26,7 +26,7 @@ export async function readSources(runtime: OpenRuntime): Promise<Answer & { read
 }
 
 /** The registry, which is already paid for. */
-export const readRegistered = async ({ registry, whyUnread, clock }: PageSources): Promise<Answer & Registered> => ({
+export const readRegistered = async ({ registry, whyUnread, clock }: PageSources): Promise<ReadResult & Registered> => ({
   registry,
   whyUnread,
   reads: 0,

@@ -4,8 +4,8 @@ import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { readOverdueRetries } from '../../shared/diagnosis/read-overdue.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
-import { type Answer, mostCounted, type Sources } from '../../shared/diagnosis/sources.ts';
-import type { Count, RetryingRow, Some } from '../../shared/store/inspection.ts';
+import { maxCounted, type ReadResult, type Sources } from '../../shared/diagnosis/sources.ts';
+import type { Count, LimitedRows, RetryingRow } from '../../shared/store/inspection.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
@@ -21,7 +21,10 @@ const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string => recordIdOf(cons
  * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was requested are only counted, in `letters`.
  * @throws STORE_UNAVAILABLE
  */
-export async function readRetrying(sources: Sources, consumer?: string): Promise<Answer & Some<Retrying> & { readonly letters: Count }> {
+export async function readRetrying(
+  sources: Sources,
+  consumer?: string,
+): Promise<ReadResult & LimitedRows<Retrying> & { readonly letters: Count }> {
   const reading = beginReading(sources);
   const { queries } = reading;
   // Only the list of all consumers has the records of version 0.2.0.
@@ -37,7 +40,7 @@ export async function readRetrying(sources: Sources, consumer?: string): Promise
     const problem = problems[index];
     return problem ? [{ ...problem, consumer, key, attempts, failure }] : [];
   });
-  const letters = await queries.countDeadLetters({ state: 'retrying', ...(consumer !== undefined && { consumer }) }, mostCounted);
+  const letters = await queries.countDeadLetters({ state: 'retrying', ...(consumer !== undefined && { consumer }) }, maxCounted);
   return {
     rows: [...overdue.rows, ...rows],
     letters,
@@ -47,7 +50,7 @@ export async function readRetrying(sources: Sources, consumer?: string): Promise
 }
 
 /** The long runs and the retries that are under way, and those whose process died. @throws STORE_UNAVAILABLE */
-export async function readRunning(sources: Sources, only?: string): Promise<Answer & Some<Problem>> {
+export async function readRunning(sources: Sources, only?: string): Promise<ReadResult & LimitedRows<Problem>> {
   const reading = beginReading(sources);
   const found = await reading.queries.longRuns(only === undefined ? mostRunning : mostSearched);
   const own = found.rows.map(({ record }) => record).filter(({ consumer }) => only === undefined || consumer === only);

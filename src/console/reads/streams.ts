@@ -5,10 +5,10 @@ import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
-import type { Answer, Page, Sources } from '../../shared/diagnosis/sources.ts';
+import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
-import { heldMs } from '../../shared/fifo/decide.ts';
-import type { ConsumerStream, CounterRow, ParkedRow, Some } from '../../shared/store/inspection.ts';
+import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
+import type { ConsumerStream, CounterRow, LimitedRows, ParkedRow } from '../../shared/store/inspection.ts';
 
 /** Where a consumer stands in a stream of a list. */
 export type Progress = {
@@ -53,7 +53,7 @@ export async function readStreams({ store }: Sources, prefix = '', after?: strin
 function progressOf(cursor: Stored<Cursor> | undefined, consumer: string, { next, epoch }: CounterRow): Progress | undefined {
   if (!cursor) return undefined;
   const { blocked, last } = cursor.record;
-  const moving = heldMs(cursor) > 0 ? 'held' : 'idle';
+  const moving = streamLeaseRemainingMs(cursor) > 0 ? 'held' : 'idle';
   const state = !blocked ? moving : blocked.lane === undefined ? 'blocked' : 'diverted';
   return { consumer, last, state, behind: cursor.record.epoch === epoch ? Math.max(next - 1 - last, 0) : undefined };
 }
@@ -61,7 +61,7 @@ function progressOf(cursor: Stored<Cursor> | undefined, consumer: string, { next
 const blockedInPage = 20;
 
 /** The blocked and diverted streams of all consumers, the longest blocked first. @throws STORE_UNAVAILABLE */
-export async function readBlocked(sources: Sources): Promise<Answer & Some<Problem>> {
+export async function readBlocked(sources: Sources): Promise<ReadResult & LimitedRows<Problem>> {
   const reading = beginReading(sources);
   const { rows, isMore } = await reading.queries.blocked(blockedInPage);
   const problems = await Promise.all(rows.map((row) => streamProblemOf(reading, row)));
@@ -85,7 +85,7 @@ export async function readWaiting({ store }: Sources, consumer: string, after = 
 }
 
 /** The consumers that the caller knows, then those with a cursor, a parked message or a dedup record; 40 at most. @throws STORE_UNAVAILABLE */
-export async function readConsumers({ store, consumers }: Sources): Promise<Answer & { readonly consumers: readonly string[] }> {
+export async function readConsumers({ store, consumers }: Sources): Promise<ReadResult & { readonly consumers: readonly string[] }> {
   const queries = store.inspect.begin();
   return { consumers: await consumersIn(queries, consumers), ...queries.summary() };
 }

@@ -1,4 +1,4 @@
-import type { Count, Some } from '../../shared/store/inspection.ts';
+import type { Count, LimitedRows } from '../../shared/store/inspection.ts';
 import { type Fields, hiddenFields } from './fields.ts';
 import { type Html, html, link, type Shown } from './html.ts';
 import type { View } from './view.ts';
@@ -135,7 +135,7 @@ export const tabs = (label: string, all: readonly Tab[]): Html =>
   html`<nav class="tabs" aria-label="${label}">${all.map((tab) => html`<a href="${tab.href}"${tab.isCurrent && html` aria-current="true"`}>${tab.label}</a>`)}</nav>`;
 
 /** Below a list that has more rows than it shows, and no next page. `rest` says where the others are. */
-export const cutNote = ({ rows, isMore }: Some<unknown>, rest?: Shown): Html | undefined =>
+export const cutNote = ({ rows, isMore }: LimitedRows<unknown>, rest?: Shown): Html | undefined =>
   isMore ? html`<p class="cut">Showing the first ${grouped(rows.length)}; there are more. ${rest}</p>` : undefined;
 
 /** Below a list that has a next page. */

@@ -6,7 +6,7 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
-import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import type { Database } from '../../shared/store/database.ts';
 import type { Count } from '../../shared/store/inspection.ts';
 import type { Badges } from '../reads/badges.ts';
@@ -49,7 +49,7 @@ export type View = Connection & {
   /** Where the console is mounted, with a slash at its end. */
   readonly mount: string;
   /** What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. Its reads are added to the page's. */
-  read<Given extends readonly unknown[], A extends Answer>(
+  read<Given extends readonly unknown[], A extends ReadResult>(
     of: (sources: PageSources, ...given: Given) => Promise<A>,
     ...given: Given
   ): Promise<A>;

@@ -2,9 +2,14 @@ import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { isReadable, settledGet } from '../../shared/core/records.ts';
-import { createDeadLetterCommands, type Retrier, type Verb, type Work } from '../../shared/dead-letters/commands.ts';
+import {
+  createDeadLetterCommands,
+  type DeadLetterAction,
+  type DeadLetterCommandWork,
+  type Retrier,
+} from '../../shared/dead-letters/commands.ts';
 import { isRunByService, type ServiceKind } from '../../shared/dead-letters/decide.ts';
-import type { Selection } from '../../shared/dead-letters/filter.ts';
+import type { DeadLetterSelection } from '../../shared/dead-letters/filter.ts';
 import type { DeadLetterParts } from '../../shared/dead-letters/parts.ts';
 import { createRepublish } from '../../shared/dead-letters/republish.ts';
 import type { DeadLetterRecord, RetryOwner } from '../../shared/dead-letters/store.ts';
@@ -13,12 +18,12 @@ import { keyOfSetting } from '../../shared/keys/keys.ts';
 import { acceptNew } from '../../shared/redrive/redrive.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/services/registry.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
 import { redrivePartsOf } from './redrive.ts';
 
 /** Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns it. */
-export const deadLetterCommandsOf = <Transaction>(context: Context<Transaction>, subscriptions: ReadonlySet<RunningSubscription>) =>
+export const deadLetterCommandsOf = <Transaction>(context: RuntimeContext<Transaction>, subscriptions: ReadonlySet<RunningSubscription>) =>
   lazy(async () => {
     const { config, publisher, system, log } = context;
     const { streams, inspect } = await context.store();
@@ -30,14 +35,19 @@ export const deadLetterCommandsOf = <Transaction>(context: Context<Transaction>,
     const parts = await deadLetterPartsOf(context);
     const newRetrier = () => createRetrier(context, parts);
     const commands = createDeadLetterCommands({ ...parts, inspect, republish, newRetrier, onRequested });
-    const work = async (verb: Verb, given: Work): Promise<number> => {
+    const work = async (verb: DeadLetterAction, given: DeadLetterCommandWork): Promise<number> => {
       const count = await commands.work(verb, given);
       // An earlier call may have stored a retry and ended before its wake-up. This call no longer finds that dead letter.
       // Protection: a retried dead letter gets a wake-up.
       if (verb === 'retry') await Promise.all([...subscriptions].map((subscription) => subscription.checkRetries?.()));
       return count;
     };
-    return { ...commands, work, retry: (of: Selection) => work('retry', { of }), discard: (of: Selection) => work('discard', { of }) };
+    return {
+      ...commands,
+      work,
+      retry: (of: DeadLetterSelection) => work('retry', { of }),
+      discard: (of: DeadLetterSelection) => work('discard', { of }),
+    };
   });
 
 /**
@@ -49,7 +59,7 @@ export const registrationOf = ({ subscriptions }: Pick<Registry, 'subscriptions'
     .filter(({ name, service }) => fullSubscriptionName(name, service.project) === source)
     .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs)[0];
 
-function createRetrier<Transaction>(context: Context<Transaction>, parts: DeadLetterParts): Retrier {
+function createRetrier<Transaction>(context: RuntimeContext<Transaction>, parts: DeadLetterParts): Retrier {
   const { resources, broker } = context;
   const registry = lazy(() => context.registry());
 

@@ -15,12 +15,12 @@ import {
 } from '../../shared/redrive/decide.ts';
 import type { SubscriptionSetup } from '../../shared/redrive/subscription.ts';
 import type { Registry } from '../../shared/services/registry.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterContext, deadLetterPartsOf } from '../context/dead-letters.ts';
 import { defaultDeadLetterTopic } from '../context/resources.ts';
 import { registrationOf } from './dead-letter-commands.ts';
 
-type TopicContext = DeadLetterContext & Pick<Context, 'registry' | 'storeSetup'> & { pubsub(): Promise<PubSub> };
+type TopicContext = DeadLetterContext & Pick<RuntimeContext, 'registry' | 'storeSetup'> & { pubsub(): Promise<PubSub> };
 
 /** With the keys in Redis alone, or Pub/Sub alone on an emulator, there may be no database to query. */
 export const hasDeadLetterStore = async ({ config, storeSetup }: TopicContext): Promise<boolean> =>
@@ -123,7 +123,7 @@ export type TopicCheck = { readonly subscription: string } & (
 );
 
 /** The attributes of the first messages of a subscription, read without a delivery. Only an emulator in this process can do that. */
-export type Peek = (subscription: string) => readonly Message['attributes'][];
+type Peek = (subscription: string) => readonly Message['attributes'][];
 
 const peekedAtOnce = 100;
 

@@ -1,15 +1,15 @@
 import { invalid } from '../../shared/core/errors.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
-type Parts = Pick<Context, 'config' | 'store' | 'resolvedSettings'>;
+type Parts = Pick<RuntimeContext, 'config' | 'store' | 'resolvedSettings'>;
 
-const mostConsumers = 200;
-const mostNamed = 10;
+const maxConsumers = 200;
+const maxNamed = 10;
 
 /** The consumer that the operator has named; or else the registered ones and those with a stream in the store, sorted. @throws STORE_UNAVAILABLE */
 export async function findConsumers({ config, store, resolvedSettings }: Parts): Promise<readonly string[]> {
   if (config.settings.CONSUMER !== '') return [config.settings.CONSUMER];
-  const [{ consumers }, stored] = await Promise.all([resolvedSettings(), (await store()).inspect.begin().cursorConsumers(mostConsumers)]);
+  const [{ consumers }, stored] = await Promise.all([resolvedSettings(), (await store()).inspect.begin().cursorConsumers(maxConsumers)]);
   return [...new Set([...consumers, ...stored])].sort();
 }
 
@@ -30,8 +30,8 @@ export async function findConsumer(parts: Parts, stream: string): Promise<string
   const found = all.filter((_, index) => have[index]);
   if (found[0] !== undefined && found.length === 1) return found[0];
   const candidates = found.length > 0 ? found : all;
-  const names = candidates.slice(0, mostNamed).map((name) => JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?'));
-  const list = `${names.join(', ')}${candidates.length > mostNamed ? ', …' : ''}`;
+  const names = candidates.slice(0, maxNamed).map((name) => JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?'));
+  const list = `${names.join(', ')}${candidates.length > maxNamed ? ', …' : ''}`;
   if (found.length > 0) throw invalid(`several consumers have this stream (${list}): ${fix}`);
   throw invalid(`no consumer has received this stream (${list}): check its name; if it is right, ${fix}`);
 }

@@ -1,22 +1,22 @@
+import { forwarded } from '../../shared/core/forwarded-messages.ts';
 import { keyOrIdOf, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { forwarded } from '../../shared/core/onward.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { diagnoseStream } from '../../shared/diagnosis/read-stream.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../../shared/fifo/commands.ts';
 import type { StartAt } from '../../shared/fifo/decide.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { withFields } from '../context/log.ts';
-import type { DelayParts } from '../delays/delays.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';
 
 /** Operator commands, used by `connect`, the CLI and the console. */
-export function createOperations<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
+export function createOperations<Transaction>(context: RuntimeContext<Transaction>, delays: RuntimeDelays<Transaction>) {
   const { broker, publisher, resources, system, log } = context;
 
   /** A skipped message goes where the subscription's other dead letters go. The CLI and the console find that topic in the registry. */
@@ -56,7 +56,7 @@ export function createOperations<Transaction>(context: Context<Transaction>, del
         log,
         store: sources.store.cursors,
         diagnose: (stream) =>
-          within(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the diagnosis', diagnoseStream(limited, consumer, stream)),
+          withTimeout(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the diagnosis', diagnoseStream(limited, consumer, stream)),
         deadLetters: loggingDeadLetters(
           deadLettersFor(consumer, subscription),
           withFields(log, { consumer, subscription: subscription && shortName(subscription) }),

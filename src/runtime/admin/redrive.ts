@@ -4,12 +4,12 @@ import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/redrive/parse.ts';
 import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from '../../shared/redrive/redrive.ts';
-import type { Selection } from '../../shared/redrive/scan.ts';
+import type { RedriveSelection } from '../../shared/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../../shared/redrive/send-next.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { letterStorePartsOf } from '../context/dead-letters.ts';
 
-export type RedriveRequest = Selection &
+export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
     /** The consumer whose records are reset if a dead letter does not identify its record; empty for none. */
     readonly consumer: string;
@@ -20,7 +20,7 @@ export type RedriveRequest = Selection &
   };
 
 /** Publishes dead letters again, or drops them. */
-export async function runRedrive<Transaction>(context: Context<Transaction>, given: RedriveRequest): Promise<RedriveCounts> {
+export async function runRedrive<Transaction>(context: RuntimeContext<Transaction>, given: RedriveRequest): Promise<RedriveCounts> {
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
   const parts = await redrivePartsOf(context, consumer, keyOf);
   if (!(await context.storesDeadLetters().catch(() => false))) return redrive({ ...request, ...parts });
@@ -29,7 +29,7 @@ export async function runRedrive<Transaction>(context: Context<Transaction>, giv
 }
 
 export async function redrivePartsOf<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   consumer: string,
   keyOf: KeyOf | undefined,
 ): Promise<Omit<AcceptParts, 'deadLetters' | 'as' | 'dryRun'>> {

@@ -5,11 +5,11 @@ import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/retries/decide-now.ts';
 import { requestRetry } from '../../shared/retries/now.ts';
-import { createWakes } from '../background/wake-ups.ts';
+import { createWakeUps } from '../background/wake-ups.ts';
 import { waitPartsOf } from '../consume/retries.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
-import type { Context } from '../context/context.ts';
-import type { DelayParts } from '../delays/delays.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 import { endpointOf } from '../transports/push-subscription.ts';
 
 const isName = (name: unknown) => typeof name === 'string' && name !== '';
@@ -25,8 +25,8 @@ const atNextPass =
 
 /** "Retry now" for a message without a stream. @returns a function that @throws INVALID_SETTINGS, MALFORMED_MESSAGE, STORE_UNAVAILABLE */
 export function createRetryNow<Transaction>(
-  context: Context<Transaction>,
-  delays: DelayParts<Transaction>,
+  context: RuntimeContext<Transaction>,
+  delays: RuntimeDelays<Transaction>,
   subscriptions: ReadonlySet<RunningSubscription>,
 ): (request: RetryNowRequest) => Promise<RetryNowResult> {
   const { resources, log } = context;
@@ -41,7 +41,7 @@ export function createRetryNow<Transaction>(
     const push = await resources.pushConfig(subscription);
     if (!push) return delivery === undefined;
     const endpoint = async () => endpointOf(push);
-    return createWakes(context, { subscription, endpoint, delays, timers: undefined }).now();
+    return createWakeUps(context, { subscription, endpoint, delays, timers: undefined }).now();
   };
 
   return async (given) => {

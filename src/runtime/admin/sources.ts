@@ -1,17 +1,17 @@
 import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { readOptions } from '../../shared/core/options.ts';
-import { timed } from '../../shared/core/time.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { createTaskChecks } from '../../shared/delay/task-checks.ts';
 import type { Limits } from '../../shared/diagnosis/facts.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
-import type { Context } from '../context/context.ts';
-import type { DelayParts } from '../delays/delays.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 
-type Parts<Transaction> = Pick<Context<Transaction>, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
-  readonly delays: Pick<DelayParts<Transaction>, 'services'>;
+type Parts<Transaction> = Pick<RuntimeContext<Transaction>, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
+  readonly delays: Pick<RuntimeDelays<Transaction>, 'services'>;
 };
 
 /**
@@ -44,7 +44,7 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
     queues: {
       names: resolved?.queues ?? [],
       stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
-      tasks: createTaskChecks(timed(store.delays, system.clock, storeTimeoutMs), async (name) =>
+      tasks: createTaskChecks(withStoreTimeouts(store.delays, system.clock, storeTimeoutMs), async (name) =>
         (await schedulerFor(name.queue)).exists(name),
       ),
     },

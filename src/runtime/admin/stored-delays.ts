@@ -1,5 +1,5 @@
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 const sampleSize = 50;
 
@@ -9,7 +9,7 @@ const sampleSize = 50;
  * @returns why no task may be created, or `undefined`
  */
 export async function queueMismatch(
-  { store, resolvedSettings }: Pick<Context, 'store' | 'resolvedSettings'>,
+  { store, resolvedSettings }: Pick<RuntimeContext, 'store' | 'resolvedSettings'>,
   id?: string,
 ): Promise<string | undefined> {
   const [queries, { queueOf }] = [(await store()).inspect.begin(), await resolvedSettings()];

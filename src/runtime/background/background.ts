@@ -13,9 +13,9 @@ import type { StreamStore } from '../../shared/outbox/store.ts';
 import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
 import { runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
 import { recheckTimeOf } from '../../shared/wake/decide.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
-import type { DelayParts } from '../delays/delays.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 import { expirySource } from './expiry.ts';
 
 /** A program without timers may make only one pass a minute. */
@@ -34,7 +34,7 @@ const horizonMs = 3_600_000;
 export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
 
 /** Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the deletion of expired rows. */
-export function createBackground<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
+export function createBackground<Transaction>(context: RuntimeContext<Transaction>, delays: RuntimeDelays<Transaction>) {
   const { config, publisher, ownWrites, system, log } = context;
 
   const relayParts = async (tuning = config.tuning) => {

@@ -1,12 +1,12 @@
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import { startDueWork } from '../../shared/scheduling/timer-driver.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 export const expireEveryMs = 60_000;
 
 /** Deletes expired rows, in a database that does not do so itself. */
 export function expirySource<Transaction>(
-  { store, system: { clock }, log }: Pick<Context<Transaction>, 'store' | 'system' | 'log'>,
+  { store, system: { clock }, log }: Pick<RuntimeContext<Transaction>, 'store' | 'system' | 'log'>,
   batchesInPass: number,
 ): DueSource {
   const pass = async () => (await store.current()?.expire?.()) ?? false;

@@ -1,23 +1,28 @@
 import { textOf } from '../../shared/core/errors.ts';
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import { allEnded, type Pass, runSources } from '../../shared/scheduling/request-driver.ts';
-import type { PushPlaces } from '../../shared/transports/push-places.ts';
+import type { PushSlots } from '../../shared/transports/push-slots.ts';
 import { checkTimeOf, isEarly, isFullPassDue, nextPassOf, type WakeUp } from '../../shared/wake/decide.ts';
-import type { Consuming } from '../consume/subscription.ts';
-import type { Context } from '../context/context.ts';
+import type { SubscriptionConsumer } from '../consume/subscription.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { startSubscriptionSources } from './subscription-sources.ts';
-import type { Wakes } from './wake-ups.ts';
+import type { WakeUps } from './wake-ups.ts';
 
 /** The sources that belong to no subscription. */
 export type SharedWork = () => Promise<readonly DueSource[]>;
 
-type PassParts = { readonly consuming: Consuming; readonly places: PushPlaces; readonly wakes: Wakes; readonly shared: SharedWork };
+type PassParts = {
+  readonly consuming: SubscriptionConsumer;
+  readonly slots: PushSlots;
+  readonly wakes: WakeUps;
+  readonly shared: SharedWork;
+};
 
 /** The stored work of a receiver: retries, retried dead letters and parked messages. It runs only within requests. */
-export function createRequestPasses<Transaction>(context: Context<Transaction>, { consuming, places, wakes, shared }: PassParts) {
+export function createRequestPasses<Transaction>(context: RuntimeContext<Transaction>, { consuming, slots, wakes, shared }: PassParts) {
   const { config, storeSetup, log } = context;
   const { list, stop } = startSubscriptionSources(context, consuming, {
-    inRequest: places.inRequest,
+    inRequest: slots.inRequest,
     wake: (dueAtMs) => wakes.orNextTick(wakes.at(dueAtMs)),
     listenerOf: ({ run, source }) => ({
       // Protection: a stored retry gets a wake-up.
@@ -25,7 +30,7 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
       expect: wakes.at,
       // Protection: a message that is queued behind a retry gets a wake-up.
       async offer(id) {
-        await places.inRequest((scope) => run(id, scope));
+        await slots.inRequest((scope) => run(id, scope));
         const dueAtMs = await source.nextDueAtMs();
         if (dueAtMs !== undefined) await wakes.at(dueAtMs);
       },
@@ -46,7 +51,7 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
       log.warn({ reason: textOf(error) }, 'relay pass failed'),
     );
     const done = (await allEnded([runSources(own), relaying.then(() => [])])).flat();
-    await places.inRequest(async () => {
+    await slots.inRequest(async () => {
       // Protection: a pass schedules a wake-up for the next retry.
       const dueAtMs = await Promise.all([...own, ...others].map((source) => source.nextDueAtMs?.()));
       // Protection: a partial pass schedules a wake-up for a full one.

@@ -1,16 +1,20 @@
-import { inTimeOf } from '../../shared/core/time.ts';
+import { withStoreClock } from '../../shared/core/time.ts';
 import { deadLetterRetries } from '../../shared/dead-letters/retries.ts';
 import { startSources } from '../../shared/scheduling/due-source.ts';
 import { createLeasedRunner, type LeasedRunner } from '../../shared/scheduling/leased-runner.ts';
 import type { RetryListener } from '../consume/retries.ts';
-import type { Consuming } from '../consume/subscription.ts';
+import type { SubscriptionConsumer } from '../consume/subscription.ts';
 import { parkedSource, type SweepDriver } from '../consume/sweeps.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 type Transport = SweepDriver & { listenerOf(runner: LeasedRunner): RetryListener };
 
 /** Lists and starts the due work of a subscription. Stored retries join the list once there is a database. */
-export function startSubscriptionSources<Transaction>(context: Context<Transaction>, consuming: Consuming, transport: Transport) {
+export function startSubscriptionSources<Transaction>(
+  context: RuntimeContext<Transaction>,
+  consuming: SubscriptionConsumer,
+  transport: Transport,
+) {
   const { waits, sweep, described, deadLetterRetries: letters } = consuming;
   const { sources, add, stop } = startSources([]);
 
@@ -19,7 +23,7 @@ export function startSubscriptionSources<Transaction>(context: Context<Transacti
     add(runner.source);
     return transport.listenerOf(runner);
   });
-  const system = inTimeOf(context.store.current()?.retries ?? {}, context.system);
+  const system = withStoreClock(context.store.current()?.retries ?? {}, context.system);
   const deadLetters = letters && createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source;
   // Protection: a pass runs retried dead letters.
   if (deadLetters) add(deadLetters);

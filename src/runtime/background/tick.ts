@@ -1,6 +1,6 @@
 import { allEnded, type Pass } from '../../shared/scheduling/request-driver.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { type CallerCheck, type HttpHandler, httpHandlerOf } from '../context/http.ts';
 
 /** The result of one `tick`. */
@@ -34,7 +34,7 @@ export async function tick(shared: Promise<Pass>, subscriptions: Iterable<Runnin
 }
 
 /** The handler that a schedule calls. */
-export const workHandlerOf = ({ log }: Pick<Context, 'log'>, checkCaller: CallerCheck, run: () => Promise<Tick>): HttpHandler =>
+export const workHandlerOf = ({ log }: Pick<RuntimeContext, 'log'>, checkCaller: CallerCheck, run: () => Promise<Tick>): HttpHandler =>
   httpHandlerOf(async (call) => (await checkCaller(call)) ?? { status: 200, type: 'application/json', text: JSON.stringify(await run()) }, {
     log,
     logText: 'tick failed',

@@ -1,5 +1,5 @@
 import { textOf } from '../../shared/core/errors.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 export type WakeTimers = ReturnType<typeof startWakeTimers>;
 
@@ -7,7 +7,7 @@ export type WakeTimers = ReturnType<typeof startWakeTimers>;
 const passEveryMs = 60_000;
 
 /** Wakes a receiver in a process that always has CPU, which then needs neither a queue nor a schedule. */
-export function startWakeTimers({ system: { clock }, log }: Pick<Context, 'system' | 'log'>, wake: () => Promise<unknown>) {
+export function startWakeTimers({ system: { clock }, log }: Pick<RuntimeContext, 'system' | 'log'>, wake: () => Promise<unknown>) {
   const timers = new Map<number | 'periodic', () => void>();
   let isStopped = false;
 

@@ -3,14 +3,14 @@ import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { hash } from '../../shared/core/message.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
-import { timed } from '../../shared/core/time.ts';
-import { queueOf } from '../../shared/delay/tasks.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
+import { taskQueueOf } from '../../shared/delay/tasks.ts';
 import { checkTimeOf, wakeBodyOf, wakeTimeOf } from '../../shared/wake/decide.ts';
-import type { Context } from '../context/context.ts';
-import type { DelayParts } from '../delays/delays.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 import type { WakeTimers } from './wake-timers.ts';
 
-export type Wakes = ReturnType<typeof createWakes>;
+export type WakeUps = ReturnType<typeof createWakeUps>;
 
 const clockTimeoutMs = 10_000;
 
@@ -18,12 +18,12 @@ type WakeParts = {
   readonly subscription: string;
   /** The receiver's own URL, if it is known. */
   readonly endpoint: () => Promise<TaskEndpoint | undefined>;
-  readonly delays: Pick<DelayParts<unknown>, 'services' | 'client'>;
+  readonly delays: Pick<RuntimeDelays<unknown>, 'services' | 'client'>;
   readonly timers: WakeTimers | undefined;
 };
 
 /** Creates the Cloud Tasks that call a receiver when its stored work is due: at its push endpoint, or else at the release service. */
-export function createWakes<Transaction>(context: Context<Transaction>, { subscription, endpoint, delays, timers }: WakeParts) {
+export function createWakeUps<Transaction>(context: RuntimeContext<Transaction>, { subscription, endpoint, delays, timers }: WakeParts) {
   const { config, resources, log } = context;
   const { queues, release, hasQueue } = config.delays;
   const created = new BoundedCache<number, Promise<boolean>>(1_000);
@@ -33,7 +33,7 @@ export function createWakes<Transaction>(context: Context<Transaction>, { subscr
   /** The store knows its clock only from a response. */
   const retries = lazy(async () => {
     const store = (await context.store()).retries;
-    await timed(store, context.system.clock, clockTimeoutMs).nextDueAtMs({ consumer: '', subscription: '' });
+    await withStoreTimeouts(store, context.system.clock, clockTimeoutMs).nextDueAtMs({ consumer: '', subscription: '' });
     return store;
   });
   const storeNowMs = async () => (await retries()).nowMs();
@@ -53,7 +53,7 @@ export function createWakes<Transaction>(context: Context<Transaction>, { subscr
     const [{ scheduler }] = await Promise.all([delays.services(), open()]);
     const id = hash(JSON.stringify(['wake', scheduler.ledgerLocation, subscription, callTo?.url, scheduledForMs, ...salt]));
     const body = Buffer.from(wakeBodyOf({ subscription, atMs: scheduledForMs }));
-    await scheduler.schedule({ queue: queueOf(id, queues), id, scheduledForMs, body, ...(callTo && { callTo }) });
+    await scheduler.schedule({ queue: taskQueueOf(id, queues), id, scheduledForMs, body, ...(callTo && { callTo }) });
     return true;
   };
 

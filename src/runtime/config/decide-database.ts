@@ -1,7 +1,7 @@
 import { invalid } from '../../shared/core/errors.ts';
-import { bare, type Environment } from '../../shared/core/options.ts';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import { defaultSchema } from '../../shared/postgres/decide.ts';
-import { schemaName, schemaRule } from '../../shared/postgres/options.ts';
+import { schemaName, schemaNameRule } from '../../shared/postgres/options.ts';
 import { withoutSecret } from './settings.ts';
 
 /** `--database-url` and `--database-schema`. */
@@ -10,7 +10,7 @@ export type DatabaseFlags = { readonly url?: string | undefined; readonly schema
 export type PostgresAddress = { readonly url: string; readonly schema: string };
 
 /** The result of inspecting the database at DATABASE_URL. */
-export type Look = 'schema' | 'no schema' | 'no driver' | 'unreachable, data in Firestore';
+export type DatabaseProbe = 'schema' | 'no schema' | 'no driver' | 'unreachable, data in Firestore';
 
 export type DatabaseChoice =
   | { readonly database: 'firestore'; readonly warning?: string }
@@ -18,22 +18,22 @@ export type DatabaseChoice =
   | { readonly database: 'postgres'; readonly address: PostgresAddress; readonly isImplied: boolean };
 
 const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
-const storeOf = (environment: Environment): string => bare(environment.STORE ?? '').toLowerCase();
+const storeOf = (environment: Environment): string => trimAndUnquote(environment.STORE ?? '').toLowerCase();
 
 const givenSchema = (environment: Environment, flags: DatabaseFlags): string =>
-  flags.schema ?? (bare(environment.DATABASE_SCHEMA ?? '') || defaultSchema);
+  flags.schema ?? (trimAndUnquote(environment.DATABASE_SCHEMA ?? '') || defaultSchema);
 
 /** @throws INVALID_SETTINGS */
 export function schemaOf(environment: Environment, flags: DatabaseFlags): string {
   const schema = givenSchema(environment, flags);
   if (schemaName.test(schema)) return schema;
   const name = flags.schema === undefined ? 'DATABASE_SCHEMA' : '--database-schema';
-  throw invalid(`${name} is ${JSON.stringify(withoutSecret(schema))}; it must be ${schemaRule}`);
+  throw invalid(`${name} is ${JSON.stringify(withoutSecret(schema))}; it must be ${schemaNameRule}`);
 }
 
 /** @param askedBy what needs Postgres, for the error @throws INVALID_SETTINGS */
 export function postgresAddressOf(environment: Environment, flags: DatabaseFlags, askedBy: string): PostgresAddress {
-  const url = bare(flags.url ?? environment.DATABASE_URL ?? '');
+  const url = trimAndUnquote(flags.url ?? environment.DATABASE_URL ?? '');
   const name = flags.url === undefined ? 'DATABASE_URL' : '--database-url';
   if (url === '' && flags.url === undefined) throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
   if (!isPostgresUrl(url)) throw invalid(`${name} is not a Postgres URL; it must begin with postgres:// or postgresql://`);
@@ -45,14 +45,14 @@ export function postgresAddressOf(environment: Environment, flags: DatabaseFlags
  * @param look absent if the database was not inspected
  * @throws INVALID_SETTINGS if Postgres is asked for without a usable URL
  */
-export function decideDatabase(environment: Environment, flags: DatabaseFlags = {}, look?: Look): DatabaseChoice {
+export function decideDatabase(environment: Environment, flags: DatabaseFlags = {}, look?: DatabaseProbe): DatabaseChoice {
   const store = storeOf(environment);
   const askedBy =
     (flags.url !== undefined && '--database-url') ||
     (store === 'postgres' && 'STORE=postgres') ||
     (flags.schema !== undefined && '--database-schema');
   if (askedBy) return { database: 'postgres', address: postgresAddressOf(environment, flags, askedBy), isImplied: false };
-  const url = bare(environment.DATABASE_URL ?? '');
+  const url = trimAndUnquote(environment.DATABASE_URL ?? '');
   if (url === '' || store === 'firestore') return { database: 'firestore' };
 
   // With keys in Redis, STORE is already set to another value.
@@ -62,7 +62,7 @@ export function decideDatabase(environment: Environment, flags: DatabaseFlags = 
     warning: `DATABASE_URL is ignored and Firestore is used, because ${why}. For Postgres, ${fix}; for Firestore without this warning, ${silence}`,
   });
   if (!isPostgresUrl(url)) return ignored('it is not a Postgres URL', 'use a URL that begins with postgres://');
-  if (bare(environment.FIRESTORE_DATABASE ?? '') !== '') return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
+  if (trimAndUnquote(environment.FIRESTORE_DATABASE ?? '') !== '') return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
   const schema = givenSchema(environment, flags);
   if (!schemaName.test(schema)) return ignored('DATABASE_SCHEMA is not a valid schema name for the toolkit', 'pass --database-schema');
   if (look === 'unreachable, data in Firestore')

@@ -1,6 +1,6 @@
 import { invalid } from '../../shared/core/errors.ts';
 import { accountName, queuePattern as queue, topicPattern as topic, topicName } from '../../shared/core/names.ts';
-import { bare, type Environment } from '../../shared/core/options.ts';
+import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
 /** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
@@ -306,16 +306,16 @@ export function readSettings(program: Program, environment: Environment): Settin
 const trailingComment = /^[^\s'"[]*\s+#/;
 
 /** A warning if the consumer name looks mistyped. The name is still used unchanged, because keys may already be stored under it. */
-export function doubtAbout({ CONSUMER }: Pick<Settings, 'CONSUMER'>): string | undefined {
-  if (CONSUMER === bare(CONSUMER)) return undefined;
+export function consumerNameWarning({ CONSUMER }: Pick<Settings, 'CONSUMER'>): string | undefined {
+  if (CONSUMER === trimAndUnquote(CONSUMER)) return undefined;
   return `CONSUMER is ${JSON.stringify(CONSUMER)}, white space and quotes included: keys are stored under that exact name, and are not found if you change it`;
 }
 
 /** Normalises a variable's value, undoing what a shell, an editor or YAML did to it. */
 function normalise({ isVerbatim, isList, hasKind, oneOf }: Setting, given: string): string {
   if (isVerbatim) return given;
-  const value = bare(given);
-  if (isList) return value.split(',').map(bare).join(',');
+  const value = trimAndUnquote(given);
+  if (isList) return value.split(',').map(trimAndUnquote).join(',');
   if (hasKind) return value.replace(/^[a-z-]+(:\s*|$)/i, (kind) => kind.trim().toLowerCase());
   if (!oneOf) return value;
   const choice = value.toLowerCase();

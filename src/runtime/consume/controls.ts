@@ -3,7 +3,7 @@ import { shortName } from '../../shared/core/names.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { type ShadowCounts, type SlotLimits, type SubscriptionHealth, slotStateOf } from './health.ts';
 
 export type Controls = {
@@ -21,7 +21,7 @@ const stopMs = 500;
 
 /** The rate, pause and health of one subscription. Call it in the async context of `subscribe`. */
 export function createControls(
-  { system, log, isolation }: Pick<Context, 'system' | 'log' | 'isolation'>,
+  { system, log, isolation }: Pick<RuntimeContext, 'system' | 'log' | 'isolation'>,
   name: string,
   perSecond: number | undefined,
 ) {

@@ -4,7 +4,7 @@ import { attribute, hasDueTime, type Message, traceIdOf } from '../../shared/cor
 import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
 import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, noTopic } from '../context/dead-letters.ts';
 import { waitUntilDue } from './early-messages.ts';
 import type { IsExpiring } from './retention.ts';
@@ -26,7 +26,7 @@ const nearExpiry = (reason: string) => `it was not handled (${reason}), and the 
 
 /** Takes a subscription's messages to its layers, and decides where those wait that are not done. */
 export function createDelivery(
-  { system, log }: Pick<Context, 'system' | 'log'>,
+  { system, log }: Pick<RuntimeContext, 'system' | 'log'>,
   { layers, retries, deadLetters, isExpiring, deliverEarly }: DeliveryParts,
 ) {
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {

@@ -7,8 +7,8 @@ import { createAdmission } from '../../shared/execution/admission.ts';
 import { createExecutor, type Executor, type ExecutorOptions, type UserHandler } from '../../shared/execution/executor.ts';
 import type { Sender } from '../../shared/execution/sends.ts';
 import { createOutbox } from '../../shared/outbox/outbox.ts';
-import type { Context } from '../context/context.ts';
-import { copyOf, delivered, type Published } from '../context/message.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
 import { createSentMessages, type SentMessage } from '../publish/send.ts';
 import { refusalIfEarly } from './early-messages.ts';
@@ -21,7 +21,7 @@ export type Send<Transaction> = (transaction: Transaction, consumer: string, pre
 
 /** The executor of a consumer, with the preset's `send` and error rules. */
 export async function executorOf<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   { name: consumer, mode, dedup, retry, errorDetails }: ConsumerConfig,
   { handler, write }: { readonly handler: UserHandler; readonly write: Send<Transaction> },
   options?: ExecutorOptions,
@@ -51,7 +51,7 @@ export type InputRules = { readonly schema?: StandardSchema<unknown, unknown> | 
 /** Turns a message into the argument of a `subscribe` handler, unless it is early or fails the schema. */
 export const inputBy =
   (
-    { system }: Pick<Context, 'system'>,
+    { system }: Pick<RuntimeContext, 'system'>,
     { schema, deliverEarly }: InputRules,
     onRun?: (message: Message) => void,
   ): NonNullable<ExecutorOptions['prepare']> =>
@@ -59,6 +59,6 @@ export const inputBy =
     const refusal = !deliverEarly && hasDueTime(message) && refusalIfEarly(system.clock, message);
     if (refusal) return refusal;
     onRun?.(message);
-    const input = delivered(copyOf(message), key);
+    const input = toDelivered(copyOf(message), key);
     return schema ? withValue(schema, input) : input;
   };

@@ -2,11 +2,11 @@ import type { AsyncResource } from 'node:async_hooks';
 import type { DeadLetter } from '../../shared/core/dead-letter.ts';
 import { failureOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import type { Jobs } from '../../shared/execution/executor.ts';
 import type { FailedCall as AnyFailedCall, Middleware as AnyMiddleware } from '../../shared/execution/hooks.ts';
-import type { Context } from '../context/context.ts';
-import { copyOf, type Delivered, delivered } from '../context/message.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import { copyOf, type Delivered, toDelivered } from '../context/message.ts';
 
 /** Runs around a handler call. `call` has `subscription`, `messages`, `attempt` and `signal`; `next` calls the handler. */
 export type Middleware = AnyMiddleware<Delivered>;
@@ -31,19 +31,19 @@ const hookMs = 3_000;
 
 /** @param waitFor receives each hook that is running; no message waits for it */
 export function hooksOf(
-  { log, system }: Pick<Context, 'log' | 'system'>,
+  { log, system }: Pick<RuntimeContext, 'log' | 'system'>,
   { subscription, scope }: { readonly subscription: string; readonly scope: AsyncResource },
   all: readonly Hooks[],
   waitFor: (running: Promise<unknown>) => void,
 ) {
   const notify = (name: string, hook: () => unknown) => {
     const running = (async () => hook())().catch((error: unknown) => log.error(failureOf(error), `${name} failed`));
-    waitFor(within(system.clock, hookMs, 'SERVICE_UNAVAILABLE', name, running).catch(() => {}));
+    waitFor(withTimeout(system.clock, hookMs, 'SERVICE_UNAVAILABLE', name, running).catch(() => {}));
   };
   return {
     middleware: all.flatMap(({ middleware = [] }) => middleware) as AnyMiddleware[],
     onError(error: unknown, jobs: Jobs, next: FailedCall['next']): void {
-      const messages = jobs.map(({ input, message, key }) => input ?? delivered(copyOf(message), key)) as [Delivered];
+      const messages = jobs.map(({ input, message, key }) => input ?? toDelivered(copyOf(message), key)) as [Delivered];
       const attempt = jobs[0].context.attempt ?? 1;
       for (const { onError } of all) if (onError) notify('onError', () => onError(error, { subscription, messages, attempt, next }));
     },
@@ -51,7 +51,7 @@ export function hooksOf(
       for (const { onDeadLetter } of all)
         if (onDeadLetter)
           notify('onDeadLetter', () =>
-            scope.runInAsyncScope(() => onDeadLetter({ subscription, message: delivered(copyOf(stored), key), reason })),
+            scope.runInAsyncScope(() => onDeadLetter({ subscription, message: toDelivered(copyOf(stored), key), reason })),
           );
     },
   };

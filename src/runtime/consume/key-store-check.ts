@@ -1,6 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
-import { within } from '../../shared/core/time.ts';
-import type { Context } from '../context/context.ts';
+import { withTimeout } from '../../shared/core/time.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { ConsumerConfig } from './layers.ts';
 
 /**
@@ -8,8 +8,8 @@ import type { ConsumerConfig } from './layers.ts';
  * command for each `subscribe`; the database is not queried, since a program with Redis may have none.
  * @param isNew whether this process has just created the subscription
  */
-export async function checkKeyPlace<Transaction>(
-  { config, redis, system, log }: Context<Transaction>,
+export async function warnIfKeyStoreChanged<Transaction>(
+  { config, redis, system, log }: RuntimeContext<Transaction>,
   { name: consumer, mode }: ConsumerConfig,
   isNew: boolean,
 ): Promise<void> {
@@ -19,7 +19,7 @@ export async function checkKeyPlace<Transaction>(
   if (!hasRedis || typeof keyStore === 'object') return;
   const now = keyStore === 'redis' && mode !== 'inbox' ? 'redis' : 'database';
   const swap = async () => (await redis()).swapKeyPlace?.(consumer, now);
-  const before = await within(system.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'Redis', swap()).catch(
+  const before = await withTimeout(system.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'Redis', swap()).catch(
     (error: unknown) => log.debug({ consumer, reason: textOf(error) }, 'could not check where the deduplication keys were stored before'),
   );
   // Redis has no record of a consumer that ran without it, or in version 0.2.0.

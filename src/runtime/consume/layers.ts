@@ -13,11 +13,11 @@ import type { RetryFacts } from '../../shared/dedup/run.ts';
 import { withoutDedup } from '../../shared/dedup/without-dedup.ts';
 import type { Executor } from '../../shared/execution/executor.ts';
 import { retryBackOffMs } from '../../shared/fifo/decide.ts';
-import { type FifoHandler, fifoWith } from '../../shared/fifo/fifo.ts';
+import { createFifoHandler, type FifoHandler } from '../../shared/fifo/fifo.ts';
 import { transactionalFifoWith } from '../../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../../shared/fifo/options.ts';
 import { createRun } from '../../shared/fifo/run.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
 
@@ -54,11 +54,11 @@ export type Sink = Handler;
 /** `sweep` is present if the consumer keeps streams in order. */
 export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 
-export type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & { readonly batch?: BatchLimits | undefined };
+type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & { readonly batch?: BatchLimits | undefined };
 
 /** Puts the commit strategy of a consumer in front of its executor. @throws INVALID_SETTINGS */
 export async function keyLayerOf<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   { name: consumer, mode, keys, lease, fifo, dedup, retry, retryNow }: ConsumerConfig,
   executor: Executor,
   { batch, ...more }: LayerOptions = {},
@@ -81,7 +81,7 @@ export async function keyLayerOf<Transaction>(
 
 /** Adds the ordering layer, if the consumer has one. @throws INVALID_SETTINGS */
 export async function createConsumer<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   { name, mode, lease, fifo, retry }: ConsumerConfig,
   { parts, keys, batches }: Awaited<ReturnType<typeof keyLayerOf>>,
   deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name, mode }),
@@ -102,8 +102,8 @@ export async function createConsumer<Transaction>(
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
     options: readOptions(fifoOptions, fifo.options, config.tuning),
   };
-  if (batches) return fifoWith(fifoParts)((layer) => createLineRun(layer, batches), keys);
-  if (mode !== 'inbox') return fifoWith(fifoParts)(createRun, keys);
+  if (batches) return createFifoHandler(fifoParts)((layer) => createLineRun(layer, batches), keys);
+  if (mode !== 'inbox') return createFifoHandler(fifoParts)(createRun, keys);
   const watch = notingOpenRuns({ ...parts, ...parts.options, process: processName, store: async () => records });
   return transactionalFifoWith({ ...fifoParts, shadow: lease?.shadow, dedup: parts.options, records, transactions, watch })(keys);
 }

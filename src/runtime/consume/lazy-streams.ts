@@ -2,7 +2,7 @@ import { neverThrowing, type VerdictHandler } from '../../shared/core/delivery.t
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute } from '../../shared/core/message.ts';
 import type { FifoHandler } from '../../shared/fifo/fifo.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { Consumer } from './layers.ts';
 import { noSweep } from './sweeps.ts';
 
@@ -13,7 +13,7 @@ const streamAttributes = [attribute.stream, attribute.sequence, attribute.epoch]
  * that finds a database: an earlier process may have left parked messages or outbox entries there.
  */
 export function withLazyStreams(
-  { log, storeSetup }: Pick<Context, 'log' | 'storeSetup'>,
+  { log, storeSetup }: Pick<RuntimeContext, 'log' | 'storeSetup'>,
   unordered: VerdictHandler,
   openOrdered: () => Promise<Consumer>,
 ): Consumer {
@@ -23,7 +23,7 @@ export function withLazyStreams(
     (streamAttributes.some((name) => name in message.attributes) ? inOrder : unordered)(message, context);
 
   const hasDatabase = async (): Promise<boolean> => Boolean(await ordered.opened()) || storeSetup.exists();
-  const sweep: FifoHandler['sweep'] = async (stream, places) =>
-    (stream !== undefined || (await hasDatabase()) ? (await ordered()).sweep?.(stream, places) : undefined) ?? noSweep;
+  const sweep: FifoHandler['sweep'] = async (stream, slots) =>
+    (stream !== undefined || (await hasDatabase()) ? (await ordered()).sweep?.(stream, slots) : undefined) ?? noSweep;
   return Object.assign(handle, { sweep });
 }

@@ -15,7 +15,7 @@ export type Expiry = {
 };
 
 /** @param facts `undefined` if the subscription is not found under its name, or may not be read */
-export function expiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>, isPushed = false): Expiry {
+export function messageExpiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>, isPushed = false): Expiry {
   const { minimumSeconds = 0, maximumSeconds = 0 } = facts?.retryPolicy ?? {};
   let known: Retention | undefined = facts && {
     retentionMs: Math.max(facts.retentionSeconds, facts.topicRetentionSeconds ?? 0) * 1_000,

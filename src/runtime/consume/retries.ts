@@ -5,23 +5,23 @@ import { attribute, type Message, traceIdOf } from '../../shared/core/message.ts
 import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
 import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
-import { timed } from '../../shared/core/time.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
 import type { Wait } from '../../shared/core/wait.ts';
 import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { createCopies } from '../../shared/retries/copies.ts';
-import { queueOf } from '../../shared/retries/decide.ts';
+import { orderingQueueOf } from '../../shared/retries/decide.ts';
 import type { WaitParts } from '../../shared/retries/parts.ts';
-import { type QueuePlace, type Recorded, recordTimer, recordWait, removeWait } from '../../shared/retries/record.ts';
+import { type QueuePosition, type Recorded, recordTimer, recordWait, removeWait } from '../../shared/retries/record.ts';
 import { type RetryHandlers, storedRetries } from '../../shared/retries/run.ts';
 import type { Alarm, LeasedRecords } from '../../shared/scheduling/leased-runner.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Expiry } from './retention.ts';
 import { retriesAtOnce } from './subscription-streams.ts';
 
-export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
+type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly owner: RetryOwner;
   /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
   readonly isOrdered: () => boolean;
@@ -34,7 +34,7 @@ export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
 
-export type StoredRetries = RetryHandlers & {
+type StoredRetries = RetryHandlers & {
   /** The short names of deleted subscriptions that this subscription replaces. */
   readonly replaces: readonly string[];
 };
@@ -48,7 +48,7 @@ export type RetryListener = {
 type Schedule = (records: LeasedRecords) => RetryListener;
 
 /** Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would redeliver a failed message at once. */
-export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
+export function defaultPolicyOf(context: Pick<RuntimeContext, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
   const hasNoPolicy = known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
   // Protection: a subscription without a policy gets a back-off.
   return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
@@ -58,7 +58,7 @@ const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
 /** Opens the store. */
 export async function waitPartsOf<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   dedup?: RetryRules['dedup'],
 ): Promise<Omit<WaitParts, 'owner'>> {
   const { config, system, log } = context;
@@ -66,13 +66,13 @@ export async function waitPartsOf<Transaction>(
   // Protection: a stored duplicate is deleted before its dedup record expires.
   const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
   const { retries, payloads } = await context.store();
-  const store = timed(retries, system.clock, storeTimeoutMs);
+  const store = withStoreTimeouts(retries, system.clock, storeTimeoutMs);
   return { store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, checkEveryMs, log };
 }
 
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   { owner, isOrdered, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
@@ -103,7 +103,7 @@ export function createRetries<Transaction>(
     ),
   );
 
-  const store = async (message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> => {
+  const store = async (message: Message, verdict: Verdict, place: QueuePosition | undefined): Promise<Verdict> => {
     const parts = await open();
     if (!parts) return warnOfNoDatabase().then(() => verdict);
     const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
@@ -116,7 +116,7 @@ export function createRetries<Transaction>(
   };
 
   /** Stores a failed message that Pub/Sub might delete instead of redelivering it. */
-  const keepIfMayExpire = async (message: Message, verdict: Verdict, place: QueuePlace | undefined, hasQueue: boolean) => {
+  const keepIfMayExpire = async (message: Message, verdict: Verdict, place: QueuePosition | undefined, hasQueue: boolean) => {
     if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message))) return verdict;
     // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the message in order.
     const isNacked = isPushed || isInStream(message) || (hasQueue && !place);
@@ -124,8 +124,8 @@ export function createRetries<Transaction>(
     return isNacked ? verdict : acked;
   };
 
-  const placeOf = async (message: Message): Promise<QueuePlace | undefined> => {
-    const queue = queueOf(owner, message.orderingKey);
+  const placeOf = async (message: Message): Promise<QueuePosition | undefined> => {
+    const queue = orderingQueueOf(owner, message.orderingKey);
     const parts = await open();
     return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
   };
@@ -146,7 +146,7 @@ export function createRetries<Transaction>(
     /** The position of a message in the stored queue of its ordering key; `undefined` if it has none. @throws STORE_UNAVAILABLE */
     placeOf: async (message: Message) => (hasQueue(message) && storesQueues ? placeOf(message) : undefined),
     /** Stores a nacked message that must wait, so that it can be acked. @throws STORE_UNAVAILABLE */
-    async keep(message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> {
+    async keep(message: Message, verdict: Verdict, place: QueuePosition | undefined): Promise<Verdict> {
       if (!waitOf(verdict) && !place?.last) return keepIfMayExpire(message, verdict, place, hasQueue(message));
       return hasQueue(message) && !place ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
     },
@@ -184,7 +184,7 @@ const emulatorPollMs = 500;
 
 /** Follows the clock of an emulator, which may jump. */
 export function alarmOf(
-  { emulator, config, system: { clock } }: Pick<Context, 'emulator' | 'config' | 'system'>,
+  { emulator, config, system: { clock } }: Pick<RuntimeContext, 'emulator' | 'config' | 'system'>,
   unlessPaused: (work: Promise<unknown>) => Promise<unknown>,
 ): Alarm | undefined {
   if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));

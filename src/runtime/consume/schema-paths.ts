@@ -3,21 +3,21 @@ import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
 // Reports where a value violates a schema without quoting the value. An issue's message quotes it, so it is never used. A path may quote it too: the
 // keys of a record, and unexpected keys, are data. So a path shows only names that the schema itself declares.
 
-const mostPaths = 5;
-const mostSegments = 12;
+const maxPaths = 5;
+const maxSegments = 12;
 
 /** The paths of some issues, such as `$.items[2].price, $.balances.*`. */
 export function pathsOf(schema: StandardSchema, issues: readonly SchemaIssue[], value: unknown): string {
   const isShown = nameTestOf(schema);
   const paths = [...new Set(Array.from(issues, ({ path = [] }) => pathOf(path, value, isShown)))];
-  const more = paths.length > mostPaths ? ` and ${paths.length - mostPaths} more` : '';
-  return `${paths.slice(0, mostPaths).join(', ') || '$'}${more}`;
+  const more = paths.length > maxPaths ? ` and ${paths.length - maxPaths} more` : '';
+  return `${paths.slice(0, maxPaths).join(', ') || '$'}${more}`;
 }
 
 function pathOf(path: NonNullable<SchemaIssue['path']>, value: unknown, isShown: NameTest): string {
   let text = '$';
   let parent = value;
-  for (const segment of [...path].slice(0, mostSegments)) {
+  for (const segment of [...path].slice(0, maxSegments)) {
     const key = typeof segment === 'object' ? segment.key : segment;
     // A number that is the key of a record may be an account number.
     if (Array.isArray(parent) && typeof key === 'number') text += `[${key}]`;
@@ -58,14 +58,14 @@ function definitionsOf(schema: object): unknown[] {
 }
 
 /** A recursive schema may create new objects at each level. */
-const mostNodes = 20_000;
+const maxNodes = 20_000;
 
 /** The property names in definitions: the keys of Zod's `shape`, Valibot's `entries` and JSON Schema's `properties`, and ArkType's `key`. */
 function namesIn(definitions: readonly unknown[]): ReadonlySet<string> {
   const names = new Set<string>();
   const nodes = new Set(definitions);
   for (const node of nodes) {
-    if (nodes.size > mostNodes) break;
+    if (nodes.size > maxNodes) break;
     if (Object(node) !== node) continue;
     for (const child of orNothing(() => childrenOf(Object(node), names)) ?? []) nodes.add(child);
   }

@@ -2,7 +2,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { type Message, traceIdOf } from '../../shared/core/message.ts';
 import { claimedBy } from '../../shared/dedup/dedup.ts';
 import { lenient } from '../../shared/keys/key-rules.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { ShadowCounts } from './health.ts';
 import type { ConsumerConfig } from './layers.ts';
 
@@ -15,10 +15,10 @@ const countNames: Readonly<Record<string, keyof ShadowCounts>> = {
 };
 
 /** Shadow mode for a subscription: counts what the layers report, and lets the messages run that its key rules do not fit. */
-export function createShadow(context: Pick<Context, 'meter' | 'log'>, { name: consumer, keys: strict = {} }: ConsumerConfig) {
+export function createShadow(context: Pick<RuntimeContext, 'meter' | 'log'>, { name: consumer, keys: strict = {} }: ConsumerConfig) {
   const counts = { duplicates: 0, conflicts: 0, malformed: 0 };
   const keys = lenient(strict);
-  const meter: Context['meter'] = {
+  const meter: RuntimeContext['meter'] = {
     ...context.meter,
     record(name, attributes, value) {
       context.meter.record(name, attributes, value);

@@ -3,12 +3,12 @@ import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
-import { timed } from '../../shared/core/time.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { retryBackOffMs } from '../../shared/fifo/decide.ts';
 import { parseFilter } from '../../shared/fifo/filter.ts';
 import { createMembership, type MembershipParts } from '../../shared/fifo/membership.ts';
 import { fifoOptions, type SubscriptionParts } from '../../shared/fifo/options.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { ConsumerConfig, FifoConfig } from './layers.ts';
 
@@ -19,19 +19,19 @@ const longestRetentionSeconds = 2_678_400;
  * The store's clock, or 0 if it cannot be read. Read before a subscription is created, it identifies the messages that the subscription will never
  * receive.
  */
-export async function storeTimeOf<Transaction>({ config, store, system }: Context<Transaction>): Promise<number> {
+export async function storeTimeOf<Transaction>({ config, store, system }: RuntimeContext<Transaction>): Promise<number> {
   if (!config.hasDatabase) return 0;
-  const read = async () => timed((await store()).streams, system.clock, fifoOptions.storeTimeoutMs.default).readClock?.();
+  const read = async () => withStoreTimeouts((await store()).streams, system.clock, fifoOptions.storeTimeoutMs.default).readClock?.();
   return (await read().catch(() => undefined)) ?? 0;
 }
 
 /** In manual time a default back-off would not end by itself. A test that sets a retry policy advances the time anyway. */
-export const retriesAtOnce = ({ emulator }: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): boolean =>
+export const retriesAtOnce = ({ emulator }: Pick<RuntimeContext, 'emulator'>, known: KnownSubscription | undefined): boolean =>
   emulator !== undefined && 'advance' in emulator.time && !known?.facts.retryPolicy;
 
 /** A consumer's rules for streams, with those that depend on the subscription that is pulled. @throws INVALID_SETTINGS */
 export async function streamRulesOf<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   name: string,
   known: KnownSubscription | undefined,
   { name: consumer, fifo, mode, retry }: ConsumerConfig,
@@ -67,7 +67,7 @@ function pushAgainMsOf(known: KnownSubscription | undefined): number {
 }
 
 async function subscriptionPartsOf<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   name: string,
   known: KnownSubscription | undefined,
   { name: consumer, mode }: Pick<ConsumerConfig, 'name' | 'mode'>,
@@ -77,7 +77,7 @@ async function subscriptionPartsOf<Transaction>(
   const { config, resources, system, log } = context;
   const { storeTimeoutMs } = readOptions(fifoOptions, fifo.options, config.tuning);
   // With Redis alone, the database is opened only for the first message of a stream.
-  const streams = async () => timed((await context.store()).streams, system.clock, storeTimeoutMs);
+  const streams = async () => withStoreTimeouts((await context.store()).streams, system.clock, storeTimeoutMs);
   const store: MembershipParts['store'] = {
     get: async (key) => (await context.store()).consumers.get(key),
     put: async (...call) => (await context.store()).consumers.put(...call),

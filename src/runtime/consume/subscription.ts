@@ -14,17 +14,17 @@ import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
 import type { Pass } from '../../shared/scheduling/request-driver.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Controls, createControls } from './controls.ts';
 import { createDelivery, limitsOf } from './delivery.ts';
 import { executorOf, type InputRules, inputBy, type Send } from './handler.ts';
 import { type Hooks, hooksOf } from './hooks.ts';
-import { checkKeyPlace } from './key-store-check.ts';
+import { warnIfKeyStoreChanged } from './key-store-check.ts';
 import { type ConsumerConfig, createConsumer, type FifoConfig, keyLayerOf } from './layers.ts';
 import { withLazyStreams } from './lazy-streams.ts';
-import { expiryOf } from './retention.ts';
+import { messageExpiryOf } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
 import { streamRulesOf } from './subscription-streams.ts';
@@ -79,7 +79,7 @@ export type RunningSubscription = {
 };
 
 /** The runtime's dependencies for each subscription. */
-export type ConsumingParts<Transaction> = {
+export type SubscriptionConsumerParts<Transaction> = {
   readonly handler: UserHandler;
   readonly waitForHook: (running: Promise<unknown>) => void;
   /** Starts the relay, which publishes what handlers send. */
@@ -99,16 +99,16 @@ type TransportRules = {
   readonly isPushed?: boolean;
 };
 
-export type Consuming = Awaited<ReturnType<typeof openConsuming>>;
+export type SubscriptionConsumer = Awaited<ReturnType<typeof openSubscriptionConsumer>>;
 
 /**
  * Checks a subscription, and assembles everything between its transport, pull or push, and its handler. Nothing runs yet.
  * @throws NOT_FOUND, INVALID_SETTINGS
  */
-export async function openConsuming<Transaction>(
-  context: Context<Transaction>,
+export async function openSubscriptionConsumer<Transaction>(
+  context: RuntimeContext<Transaction>,
   config: SubscriptionConfig,
-  parts: ConsumingParts<Transaction>,
+  parts: SubscriptionConsumerParts<Transaction>,
   given: TransportRules,
 ) {
   const { resources } = context;
@@ -119,7 +119,7 @@ export async function openConsuming<Transaction>(
   if (route.topic !== undefined) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
-  const { isExpiring, mayExpire, forgetRetention } = expiryOf(known?.facts, context.system.clock, given.isPushed);
+  const { isExpiring, mayExpire, forgetRetention } = messageExpiryOf(known?.facts, context.system.clock, given.isPushed);
   const rules = await streamRulesOf(context, name, known, consumer, given.isPushed);
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retry = consumer.retry ?? given.defaultPolicy;
@@ -172,7 +172,7 @@ export async function openConsuming<Transaction>(
   };
   const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
   const layers = hasDatabase ? await openStreams() : withLazyStreams(context, keyed.keys.deliver, openStreams);
-  await checkKeyPlace(context, consumer, resources.hasCreated(name));
+  await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
   const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
   const delivery = createDelivery(context, { layers, retries: waits, deadLetters, isExpiring, deliverEarly });
@@ -199,7 +199,7 @@ export async function openConsuming<Transaction>(
       handle: delivery.fromStore,
       deadLetters,
       leaseMs,
-      sweep: async (stream: string, places: SweepPlaces) => layers.sweep?.(stream, places),
+      sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),
       replaces: rules?.receives?.membership.replaces().map(shortName) ?? [],
     },
     /** The same for dead letters whose retry was requested; `undefined` if dead letters are not stored. */
@@ -227,7 +227,12 @@ function lifetimesFor(known: KnownSubscription | undefined): typeof defaults {
 }
 
 /** @throws INVALID_SETTINGS with every reason why messages would be lost, duplicated or stuck */
-function checkFits({ log, config }: Pick<Context, 'log' | 'config'>, name: string, facts: SubscriptionFacts, rules: typeof defaults): void {
+function checkFits(
+  { log, config }: Pick<RuntimeContext, 'log' | 'config'>,
+  name: string,
+  facts: SubscriptionFacts,
+  rules: typeof defaults,
+): void {
   const ofStreams = checkStreamAttempts(facts, { early: 'park', leaseMs: rules.leaseMs });
   const findings = [...checkSubscription(facts, rules), ...ofStreams];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));

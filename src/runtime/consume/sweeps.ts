@@ -5,7 +5,7 @@ import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import type { Driver } from '../../shared/scheduling/leased-runner.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
 import { recheckTimeOf } from '../../shared/wake/decide.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 /** While nothing is parked, a sweep only covers a listener that has stopped responding. */
 const idleSweepMs = 1_800_000;
@@ -16,13 +16,13 @@ export const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 /** Longer than any wait. */
 const horizonMs = 400 * 86_400_000;
 /** If more streams than this have parked messages, the next sweep is scheduled soon without reading each stream. */
-const mostStreamsRead = 50;
+const maxStreamsRead = 50;
 
 export type SweepDriver = Driver & Partial<Pick<SharedPull, 'startSweeps'>>;
 
 /** The parked messages of a consumer. */
 export const parkedSource = <Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   consumer: string,
   sweep: FifoHandler['sweep'],
   driver: SweepDriver,
@@ -34,7 +34,7 @@ export const parkedSource = <Transaction>(
     const nowMs = context.system.clock.nowMs();
     const times: number[] = [];
     for await (const { dueAtMs } of (await context.store()).cursors.due(consumer, nowMs + horizonMs))
-      if (times.push(dueAtMs) > mostStreamsRead) return recheckTimeOf(nowMs);
+      if (times.push(dueAtMs) > maxStreamsRead) return recheckTimeOf(nowMs);
     return times.length === 0 ? undefined : Math.min(...times);
   },
   start() {
@@ -49,7 +49,7 @@ export const parkedSource = <Transaction>(
  * each change would cost a read, and opened again after the next sweep.
  */
 export function skippingIdleSweeps<Transaction>(
-  { store, system: { clock } }: Pick<Context<Transaction>, 'store' | 'system'>,
+  { store, system: { clock } }: Pick<RuntimeContext<Transaction>, 'store' | 'system'>,
   consumer: string,
   sweepAll: FifoHandler['sweep'],
 ): { readonly sweep: FifoHandler['sweep']; stop(): Promise<void> } {
@@ -69,11 +69,11 @@ export function skippingIdleSweeps<Transaction>(
   };
 
   return {
-    async sweep(stream, places) {
-      if (stream !== undefined) return sweepAll(stream, places);
+    async sweep(stream, slots) {
+      if (stream !== undefined) return sweepAll(stream, slots);
       if (isIdle && clock.monotonicMs() < nextSweepAtMs) return noSweep;
       nextSweepAtMs = clock.monotonicMs() + idleSweepMs;
-      const found = await sweepAll(stream, places);
+      const found = await sweepAll(stream, slots);
       if (found === noSweep) return found;
       const { cursors } = await store();
       if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
@@ -91,12 +91,12 @@ export function skippingIdleSweeps<Transaction>(
  * The command does not wait for a slot: its caller may be the handler that holds the last slot.
  */
 export const sweepingInPull =
-  ({ log }: Pick<Context, 'log'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
+  ({ log }: Pick<RuntimeContext, 'log'>, { slots, hasFreeSlot }: SharedPull, sweep: FifoHandler['sweep']) =>
   async (stream: string): Promise<Sweep> => {
-    const startsAtOnce = hasFreePlace();
+    const startsAtOnce = hasFreeSlot();
     let found = noSweep;
-    const swept = places.inPlace(async () => {
-      found = await sweep(stream, places);
+    const swept = slots.inPlace(async () => {
+      found = await sweep(stream, slots);
     });
     if (startsAtOnce) await swept;
     else swept.catch((error: unknown) => log.error({ stream, reason: textOf(error) }, 'stream not swept'));

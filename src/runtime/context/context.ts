@@ -22,12 +22,12 @@ import { createStoreSetup } from './store-setup.ts';
 import { noTracing } from './tracing.ts';
 
 /** A command reads the whole registry, up to this many records. */
-const mostRegistrations = 1_000;
+const maxRegistrations = 1_000;
 
-export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
+export type RuntimeContext<Transaction = unknown> = ReturnType<typeof createRuntimeContext<Transaction>>;
 
 /** What the parts of a runtime share: its configuration, and its ports with each store opened at most once. */
-export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
+export function createRuntimeContext<Transaction>(config: Config, ports: Ports<Transaction>) {
   const { keyStore, preset } = config;
   const { system, log, tracing = noTracing } = ports;
   const { deployment } = config.platform;
@@ -66,7 +66,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
   };
   const registration = createRegistration(config, { store: registryStore, system, log });
   onStoreOpened = registration.touch;
-  const registry = async (limit = mostRegistrations) => readRegistry(await store(), limit);
+  const registry = async (limit = maxRegistrations) => readRegistry(await store(), limit);
 
   const records = lazy(async () => {
     const opened = await openRecords();
@@ -133,5 +133,5 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
 }
 
 /** Whether a timer or a tick will publish a delayed message that waits in the database. */
-export const releasesWithoutQueue = ({ config, ticks }: Pick<Context, 'config' | 'ticks'>): boolean =>
+export const releasesWithoutQueue = ({ config, ticks }: Pick<RuntimeContext, 'config' | 'ticks'>): boolean =>
   config.delays.releasesByTimer || ticks.areExpected;

@@ -7,7 +7,7 @@ import { fullTopicName, keyOrIdOf, type Message, validSequenceRefOf } from '../.
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters, Log, RecordStore } from '../../shared/core/ports.ts';
-import { timed } from '../../shared/core/time.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { copyMarkOf } from '../../shared/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../../shared/dead-letters/decide.ts';
 import type { DeadLetterParts, LetterStoreParts } from '../../shared/dead-letters/parts.ts';
@@ -19,7 +19,7 @@ import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { deadLetterCopies, rejectedDeadLetters } from '../../shared/transports/dead-letters.ts';
-import type { Context } from './context.ts';
+import type { RuntimeContext } from './context.ts';
 import { defaultDeadLetterTopic } from './resources.ts';
 import { absentMs } from './store-setup.ts';
 
@@ -39,7 +39,7 @@ export type DeadLetterRoute = DeadLetters & {
   refuses(): Promise<boolean>;
 };
 
-export type DeadLetterSource = {
+type DeadLetterSource = {
   /** Absent for the release of delayed messages. */
   readonly consumer?: string;
   /** The topic of the subscription's dead-letter policy. */
@@ -49,10 +49,10 @@ export type DeadLetterSource = {
 };
 
 export type DeadLetterContext = Pick<
-  Context,
+  RuntimeContext,
   'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'recordsOf' | 'storesDeadLetters'
 > & {
-  store(): Promise<Pick<Awaited<ReturnType<Context['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
+  store(): Promise<Pick<Awaited<ReturnType<RuntimeContext['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
 };
 
 /**
@@ -141,7 +141,7 @@ function markingRecords(
 }
 
 /** A topic without a subscription drops what is published to it. */
-async function createWithSubscription({ resources, log }: Pick<Context, 'resources' | 'log'>, topic: string): Promise<void> {
+async function createWithSubscription({ resources, log }: Pick<RuntimeContext, 'resources' | 'log'>, topic: string): Promise<void> {
   await resources.topic(topic);
   try {
     await resources.subscription(shortName(topic), topic);
@@ -162,7 +162,7 @@ export async function letterStorePartsOf({ config, store, system, log, meter }: 
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
   const { deadLetters, payloads, cursors } = await store();
   return {
-    store: timed(deadLetters, system.clock, storeTimeoutMs),
+    store: withStoreTimeouts(deadLetters, system.clock, storeTimeoutMs),
     payloads: timedPayloads(payloads, system, storeTimeoutMs),
     ...{ cursors, system, storeTimeoutMs, log, meter },
   };
@@ -176,7 +176,7 @@ export const deadLetterPartsOf = async (context: DeadLetterContext, isTransactio
 
 /** The parts that run requested retries. Until an optional database is found, nothing is due and nothing is watched. */
 export async function retryPartsOf(
-  context: DeadLetterContext & Pick<Context, 'storeSetup'>,
+  context: DeadLetterContext & Pick<RuntimeContext, 'storeSetup'>,
   isTransactional: boolean,
 ): Promise<DeadLetterParts | undefined> {
   const { config, storeSetup } = context;

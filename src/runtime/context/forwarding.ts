@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { forwardedAttributes } from '../../shared/core/forwarded-messages.ts';
 import { attribute, fingerprintOf, fittingKey, hash, type Message, positionOf } from '../../shared/core/message.ts';
 import { bytesOf } from '../../shared/core/message-limits.ts';
-import { onwardAttributes } from '../../shared/core/onward.ts';
 import type { Draft } from '../../shared/core/publishing.ts';
 import { isTraceAttribute } from '../../shared/core/trace-context.ts';
 import { keyUnderSender } from '../../shared/dedup/senders.ts';
@@ -104,7 +104,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       if (!source) return draft;
       const { stream, orderingKey, id, delayMs, deliverAt } = given;
       const isOwn = (name: string, value: string) => !isOurs(name) || (!isStamp(name) && value !== source[name]);
-      const own = Object.fromEntries(Object.entries(onwardAttributes(attributes)).filter(([name, value]) => isOwn(name, value)));
+      const own = Object.fromEntries(Object.entries(forwardedAttributes(attributes)).filter(([name, value]) => isOwn(name, value)));
       const when = [id, delayMs, deliverAt, own[attribute.delayMs], own[attribute.deliverAt], own[attribute.delayId]];
       // A message that is delayed again continues its delay count.
       const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];

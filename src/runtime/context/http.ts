@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { Log } from '../../shared/core/ports.ts';
 
-export type HttpAnswer = { readonly status: number; readonly text?: string; readonly type?: string };
+export type HttpReply = { readonly status: number; readonly text?: string; readonly type?: string };
 
 /** A request with lower-case header names, as in Node's `http`. */
 export type HttpCall = {
@@ -12,7 +12,7 @@ export type HttpCall = {
   readonly body: unknown;
   readonly rawBody?: Uint8Array | undefined;
   /** Present if no parser has read the body, which is then read only once the caller is known. It may return an error response instead. */
-  readonly readBody?: (maxBytes: number) => Promise<Buffer | HttpAnswer>;
+  readonly readBody?: (maxBytes: number) => Promise<Buffer | HttpReply>;
 };
 
 type NodeRequest = IncomingMessage & { readonly body?: unknown; readonly rawBody?: unknown };
@@ -27,8 +27,8 @@ export type HttpHandler = {
 type Failing = { readonly log: Log; readonly logText: string; readonly answerText: string };
 
 /** Both forms of a handler of POST requests. @param answer if it rejects, the error is logged and the status is 503 */
-export function httpHandlerOf(answer: (call: HttpCall) => Promise<HttpAnswer>, { log, logText, answerText }: Failing): HttpHandler {
-  const answerTo = async (method: string | undefined, call: HttpCall): Promise<HttpAnswer> => {
+export function httpHandlerOf(answer: (call: HttpCall) => Promise<HttpReply>, { log, logText, answerText }: Failing): HttpHandler {
+  const answerTo = async (method: string | undefined, call: HttpCall): Promise<HttpReply> => {
     if (method !== 'POST') return { status: 405, text: 'only POST is answered' };
     try {
       return await answer(call);
@@ -65,7 +65,7 @@ function nodeCallOf(request: NodeRequest): HttpCall {
 type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;
 
 /** @throws INVALID_SETTINGS if the body is gone: an empty body would end a task as a dead letter without its message */
-async function bytesOf(source: Chunks, isRead: boolean, maxBytes: number): Promise<Buffer | HttpAnswer> {
+async function bytesOf(source: Chunks, isRead: boolean, maxBytes: number): Promise<Buffer | HttpReply> {
   if (isRead)
     throw invalid('the body was read before the toolkit got the request; put it in request.body, or pass a clone of a web Request');
   const chunks: Buffer[] = [];
@@ -93,4 +93,4 @@ export const bearerTokenOf = ({ headers }: Pick<HttpCall, 'headers'>): string | 
   /^Bearer (.+)$/i.exec(headers.authorization?.toString() ?? '')?.[1];
 
 /** Resolves to an error response if the caller is rejected, and to `undefined` otherwise. */
-export type CallerCheck = (call: Pick<HttpCall, 'headers'>) => Promise<HttpAnswer | undefined>;
+export type CallerCheck = (call: Pick<HttpCall, 'headers'>) => Promise<HttpReply | undefined>;

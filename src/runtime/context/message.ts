@@ -153,7 +153,7 @@ const lazyValue: PropertyDescriptor = {
 };
 
 /** Adds the properties and methods that `subscribe` handlers use. */
-export function delivered(message: Message, key = keyOrIdOf(message)): Delivered {
+export function toDelivered(message: Message, key = keyOrIdOf(message)): Delivered {
   const eager = { ...message, key, ...positionOf(message), text: () => decodeBody(message), json: () => parseBody(message) };
   return Object.defineProperty(eager, 'value', lazyValue) as Delivered;
 }

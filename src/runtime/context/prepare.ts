@@ -1,11 +1,11 @@
-import { instantOf } from '../../shared/core/due.ts';
+import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, malformed } from '../../shared/core/errors.ts';
 import { attribute, dataFingerprintOf, fittingKey, fullTopicName } from '../../shared/core/message.ts';
-import { mostMessageBytes } from '../../shared/core/message-limits.ts';
+import { maxMessageBytes } from '../../shared/core/message-limits.ts';
 import type { Log, System } from '../../shared/core/ports.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import type { Unnumbered } from '../../shared/outbox/decide.ts';
-import { keyed, messageBytes, plain, type SequencedDraft, sequenced } from '../../shared/outbox/outbox.ts';
+import { messageBytes, prepareSequenced, prepareUnsequenced, requireKey, type SequencedDraft } from '../../shared/outbox/outbox.ts';
 import type { Config } from '../config/config.ts';
 import { decideForward } from './decide-forwarding.ts';
 import type { createForwarding } from './forwarding.ts';
@@ -38,7 +38,7 @@ type Preparing = {
 const addedToDelayedBytes = 200;
 
 /** Validates and copies a message. @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
-export function prepared(context: Preparing, topic: string, given: Outgoing, isInTransaction: boolean): Prepared {
+export function prepareMessage(context: Preparing, topic: string, given: Outgoing, isInTransaction: boolean): Prepared {
   const one = preparedAsGiven(context, topic, given, isInTransaction);
   return given.stream === undefined ? keepingOrder(context, one, given, isInTransaction) : one;
 }
@@ -65,7 +65,7 @@ function keepingOrder({ config, system, log, forwarding }: Preparing, one: Prepa
   const draft = { ...one.draft, stream: decision.stream };
   try {
     // Never marked as compact: the key may also be used in other streams, so subscribers must deduplicate it.
-    return { ...one, draft, unnumbered: sequenced(draft, { system }), mostBytes: messageBytes, isForwarded: true };
+    return { ...one, draft, unnumbered: prepareSequenced(draft, { system }), mostBytes: messageBytes, isForwarded: true };
   } catch (error) {
     if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
     return unordered(`it exceeds the ${messageBytes} bytes that a stream allows`);
@@ -76,21 +76,21 @@ function preparedAsGiven(context: Preparing, topic: string, given: Outgoing, isI
   const { system } = context;
   const { projectId, numbering: mode } = context.config;
   const draft = { ...context.forwarding.cleaned(draftOf(given), topic, given), topic: fullTopicName(topic, projectId) };
-  if (isInTransaction) keyed(draft);
+  if (isInTransaction) requireKey(draft);
   const { stream } = given;
   const isInOutbox = isInTransaction || stream !== undefined;
   const rules = isDelayed(given)
-    ? { system, mostBytes: mostMessageBytes - addedToDelayedBytes }
-    : { system, mode, ...(!isInOutbox && { mostBytes: mostMessageBytes }) };
+    ? { system, mostBytes: maxMessageBytes - addedToDelayedBytes }
+    : { system, mode, ...(!isInOutbox && { mostBytes: maxMessageBytes }) };
   const { mostBytes = messageBytes } = rules;
-  const unnumbered = stream === undefined ? plain(draft, rules) : sequenced({ ...draft, stream }, rules);
+  const unnumbered = stream === undefined ? prepareUnsequenced(draft, rules) : prepareSequenced({ ...draft, stream }, rules);
   const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
   const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
   // Different data under the same key must reach the subscriber, which reports the conflict. Without a fingerprint it would replace the entry.
   const digest = isInTransaction && stream === undefined && { fingerprint: dataFingerprintOf(unnumbered.message) };
   if (!delay) return { draft: keyedDraft, unnumbered: { ...unnumbered, ...digest }, delay, mostBytes };
   // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence number.
-  const dueAtMs = instantOf(delay.when, system.clock.nowMs(), delay.name);
+  const dueAtMs = dueTimestampOf(delay.when, system.clock.nowMs(), delay.name);
   return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay, mostBytes };
 }
 

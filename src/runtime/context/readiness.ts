@@ -1,6 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import type { Clock, Log } from '../../shared/core/ports.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 
 /** Health checks wait for a second or two, and come from every machine that watches the service. */
 const timeoutMs = 2_000;
@@ -10,7 +10,7 @@ const cacheMs = 5_000;
 export function createReadiness(probes: readonly (() => Promise<unknown>)[], clock: Clock, log: Log): () => Promise<boolean> {
   const check = async () => {
     try {
-      await within(clock, timeoutMs, 'STORE_UNAVAILABLE', 'a store', Promise.all(probes.map((probe) => probe())));
+      await withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', 'a store', Promise.all(probes.map((probe) => probe())));
       return true;
     } catch (error) {
       log.warn({ reason: textOf(error) }, 'not ready');

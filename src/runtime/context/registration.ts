@@ -9,7 +9,7 @@ import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
 import { registrationKeyOf } from '../../shared/services/decide.ts';
 import { createRenewal, type RenewalParts } from '../../shared/services/renewal.ts';
-import type { KeyPlace, Registration, ServiceFacts } from '../../shared/services/store.ts';
+import type { KeyStoreKind, Registration, ServiceFacts } from '../../shared/services/store.ts';
 import type { Config } from '../config/config.ts';
 import type { KnownSubscription } from './resources.ts';
 
@@ -98,8 +98,8 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
     if (running.size > 0) await waitAtMost(clock, patienceMs, Promise.all(running));
   };
 
-  const keyPlaceOf = ({ mode }: Handled['consumer']): KeyPlace =>
-    mode !== 'lease' ? 'database' : typeof keyStore === 'object' ? 'custom' : (keyStore as KeyPlace);
+  const keyPlaceOf = ({ mode }: Handled['consumer']): KeyStoreKind =>
+    mode !== 'lease' ? 'database' : typeof keyStore === 'object' ? 'custom' : (keyStore as KeyStoreKind);
 
   return {
     /** A heartbeat: starts the renewals that are due. */

@@ -1,6 +1,6 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import type { Log, System } from '../../shared/core/ports.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import type { SetupFault, Store } from '../../shared/store/store.ts';
 import type { Config } from '../config/config.ts';
@@ -25,7 +25,7 @@ export function createStoreSetup(
   let absentUntilMs = Number.NEGATIVE_INFINITY;
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
-    within(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
+    withTimeout(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
   const look = async () => {
     const faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
     stopsRelay = faults.filter((fault) => fault.stopsRelay);

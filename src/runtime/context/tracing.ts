@@ -1,5 +1,5 @@
 import { attribute, type Message } from '../../shared/core/message.ts';
-import { most, sizeOf } from '../../shared/core/message-limits.ts';
+import { messageLimits, sizeOf } from '../../shared/core/message-limits.ts';
 import { ownAttributes } from '../../shared/core/publishing.ts';
 import { type TraceContext, traceAttributesFor, traceContextIn } from '../../shared/core/trace-context.ts';
 import type { ExecutorOptions } from '../../shared/execution/executor.ts';
@@ -35,7 +35,7 @@ export function withTraceContext(one: Prepared, context: TraceContext): Prepared
   const room = {
     count: ownAttributes - Object.keys(draft.attributes ?? {}).length,
     bytes: mostBytes - sizeOf(numbered),
-    valueBytes: most.value,
+    valueBytes: messageLimits.value,
   };
   const added = traceAttributesFor(message.attributes, traceContextIn(message.attributes) ?? context, room);
   return {

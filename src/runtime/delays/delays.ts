@@ -4,7 +4,7 @@ import { lazy } from '../../shared/core/lazy.ts';
 import { hash } from '../../shared/core/message.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Scheduler } from '../../shared/core/ports.ts';
-import { timed } from '../../shared/core/time.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { createDelays } from '../../shared/delay/client.ts';
 import type { ReleaseParts } from '../../shared/delay/dispatch.ts';
 import { createMissingTasks } from '../../shared/delay/missing-tasks.ts';
@@ -19,7 +19,7 @@ import { createStoredTasks, isStoredQueue, storedQueueOf } from '../../shared/re
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import type { Config } from '../config/config.ts';
 import { alarmOf } from '../consume/retries.ts';
-import { type Context, releasesWithoutQueue } from '../context/context.ts';
+import { type RuntimeContext, releasesWithoutQueue } from '../context/context.ts';
 import { deadLettersOf } from '../context/dead-letters.ts';
 import { type HttpHandler, httpHandlerOf } from '../context/http.ts';
 import { createDelayCommands } from './delay-commands.ts';
@@ -27,11 +27,11 @@ import { checkReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
 import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
 
-export type DelayParts<Transaction> = ReturnType<typeof createDelayParts<Transaction>>;
-export type DelayCommands = Awaited<ReturnType<DelayParts<unknown>['commands']>>;
+export type RuntimeDelays<Transaction> = ReturnType<typeof createRuntimeDelays<Transaction>>;
+export type DelayCommands = Awaited<ReturnType<RuntimeDelays<unknown>['commands']>>;
 
 /** Everything about delayed messages: scheduling, changing and releasing them. */
-export function createDelayParts<Transaction>(context: Context<Transaction>, wake: TaskCallsParts['wake']) {
+export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transaction>, wake: TaskCallsParts['wake']) {
   const { config, publisher, tasks, resources, registration, system, log, meter } = context;
   const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
@@ -40,7 +40,10 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
   const storedTasks = lazy(async () => {
     const { storeTimeoutMs } = readOptions(delayOptions, {}, config.tuning);
     const { retries, payloads } = await context.store();
-    const stores = { store: timed(retries, system.clock, storeTimeoutMs), payloads: timedPayloads(payloads, system, storeTimeoutMs) };
+    const stores = {
+      store: withStoreTimeouts(retries, system.clock, storeTimeoutMs),
+      payloads: timedPayloads(payloads, system, storeTimeoutMs),
+    };
     return createStoredTasks({ ...stores, system, storeTimeoutMs, log });
   });
 

@@ -1,11 +1,11 @@
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { isReleaseRecorded, type ReleaseAddress, type ReleaseRecord, recordRelease } from '../../shared/delay/release-record.ts';
 import { type Config, terraformDatabase } from '../config/config.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
-type Parts = Pick<Context, 'config' | 'system' | 'log' | 'readTerraformStore'> & {
+type Parts = Pick<RuntimeContext, 'config' | 'system' | 'log' | 'readTerraformStore'> & {
   store(): Promise<{ readonly releases: RecordStore<ReleaseRecord> }>;
 };
 
@@ -13,7 +13,7 @@ const addressesOf = ({ delays: { queues, release } }: Config): ReleaseAddress[] 
   'url' in release ? [] : queues.map((queue) => ({ queue, service: release.service ?? '' }));
 
 const inTime = <T>({ config, system }: Parts, work: Promise<T>): Promise<T> =>
-  within(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
+  withTimeout(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
 
 /** Records, for `checkReleaseDatabase`, that the deployed release service reads this database. It never throws. */
 export async function recordReleaseDatabase(parts: Parts): Promise<void> {

@@ -1,5 +1,5 @@
 import { textOf } from '../../shared/core/errors.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { HttpHandler } from '../context/http.ts';
 import { serveOnLoopback } from '../context/loopback-server.ts';
 import type { ReleaseScope } from '../context/ports.ts';
@@ -12,7 +12,7 @@ export type ReleaseServer = { close(): Promise<void> };
 
 /** Releases delayed messages for an emulator, which has no App Engine. A server on standby takes only the tasks that no other server takes. */
 export async function serveReleases(
-  { config, emulator, log, restore }: Pick<Context, 'config' | 'emulator' | 'log' | 'restore'>,
+  { config, emulator, log, restore }: Pick<RuntimeContext, 'config' | 'emulator' | 'log' | 'restore'>,
   listener: HttpHandler,
   scope: ReleaseScope,
 ): Promise<ReleaseServer> {

@@ -4,13 +4,13 @@ import type { Log, Meter } from '../../shared/core/ports.ts';
 import type { DispatchedTask, Released } from '../../shared/delay/dispatch.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
-import { bearerTokenOf, type HttpAnswer, type HttpCall, textOfBody } from '../context/http.ts';
+import { bearerTokenOf, type HttpCall, type HttpReply, textOfBody } from '../context/http.ts';
 
 export type TaskCallsParts = {
   /** The function that `createRelease` returns. */
   readonly release: (task: DispatchedTask) => Promise<Released>;
   /** Handles the wake-up of a receiver; `undefined` if this process has none for that subscription. */
-  readonly wake?: ((wakeUp: WakeUp) => Promise<HttpAnswer | undefined>) | undefined;
+  readonly wake?: ((wakeUp: WakeUp) => Promise<HttpReply | undefined>) | undefined;
   /** Full names of the accepted queues. Tasks from other queues are rejected. */
   readonly queues: readonly string[];
   /** Verifies a task's OIDC token and rejects if it is invalid. If absent, only App Engine's own header authenticates a request. */
@@ -38,7 +38,7 @@ const headersOf = ({ headers }: HttpCall, kind: 'appengine' | 'cloudtasks'): Tas
  * OIDC token does. 200 completes the task, and any other status retries it. 503 means a service is down and also slows the whole queue; 500 means only this
  * task failed. If another dispatch holds the task, the status is 409 or 429, whichever does not slow the queue (`docs/internals/facts.md` C.5).
  */
-export function createTaskCalls({ release, wake, queues, verify, log, meter }: TaskCallsParts): (call: HttpCall) => Promise<HttpAnswer> {
+export function createTaskCalls({ release, wake, queues, verify, log, meter }: TaskCallsParts): (call: HttpCall) => Promise<HttpReply> {
   const busy = verify ? 409 : 429;
   const names = new Set(queues.map(shortName));
 
@@ -60,7 +60,7 @@ export function createTaskCalls({ release, wake, queues, verify, log, meter }: T
     return 'queue';
   };
 
-  const notReceivedHere = (subscription: string): HttpAnswer => {
+  const notReceivedHere = (subscription: string): HttpReply => {
     const fix = 'pass the endpoint option to its receive call; until then its retries run at the next tick';
     log.warn({ subscription }, `a wake-up came for a subscription that this service does not receive: ${fix}`);
     return { status: 200 };

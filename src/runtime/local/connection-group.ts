@@ -4,19 +4,19 @@ import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import type { Log } from '../../shared/core/ports.ts';
 
 /** Unfinished work. `id` stays the same across retries. */
-export type Busy = { readonly id: string; readonly what: string; readonly isHandler?: boolean };
+export type UnfinishedWork = { readonly id: string; readonly what: string; readonly isHandler?: boolean };
 
 /** Runs what is due in a store. `run` resolves to whether something is left. One job of an owner runs at a time. */
 type Job = { readonly owner: object; readonly what: string; run(): Promise<boolean>; isPaused?(): boolean };
 
 /** One connection. */
-export type Member = {
+export type GroupConnection = {
   readonly log: Log;
   /** How many handler runs have ended. Each may have left work in the store. */
   runs(): number;
-  busy(): readonly Busy[];
+  busy(): readonly UnfinishedWork[];
   /** Messages that the emulator has yet to deliver to this connection, or has in flight. */
-  unfinished(): Promise<readonly Busy[]>;
+  unfinished(): Promise<readonly UnfinishedWork[]>;
   jobs(isCaller: boolean): readonly Job[];
   flush(): void;
   /** The number of writes to the emulator's Firestore, excluding writes that make no work due. */
@@ -28,7 +28,7 @@ export type Member = {
 };
 
 type Step = 'start' | 'timers' | 'end';
-type JobRun = Busy & Pick<Job, 'isPaused'> & { readonly ended: Promise<void>; isOver: boolean; left?: string | undefined };
+type JobRun = UnfinishedWork & Pick<Job, 'isPaused'> & { readonly ended: Promise<void>; isOver: boolean; left?: string | undefined };
 
 const pollMs = 2;
 /** After this long without progress, no more messages are expected for a batch. */
@@ -53,18 +53,18 @@ function idleWatch(): () => number {
 /** A job of a paused subscription waits for its slot until the resume. */
 const isRunning = ({ isOver, isPaused }: JobRun): boolean => !isOver && !isPaused?.();
 
-const namesOf = (busy: readonly Busy[]): string => [...new Set(busy.map(({ what }) => what))].slice(0, 10).join('; ');
+const namesOf = (busy: readonly UnfinishedWork[]): string => [...new Set(busy.map(({ what }) => what))].slice(0, 10).join('; ');
 
-export type SettlingGroup = ReturnType<typeof createSettlingGroup>;
+export type ConnectionGroup = ReturnType<typeof createConnectionGroup>;
 
 /**
  * Waits until the connections to one emulator have nothing to do. That is the case when their jobs have found nothing left in the stores, no handler has
  * run since those jobs began, and neither the emulator nor a connection is busy.
  */
-export function createSettlingGroup() {
-  const members = new Set<Member>();
+export function createConnectionGroup() {
+  const members = new Set<GroupConnection>();
   /** The members that an advance of manual time calls. The first member waits for all of them. */
-  const advancing = new Set<Member>();
+  const advancing = new Set<GroupConnection>();
   const jobRuns = new Map<object, JobRun>();
   /** Work that an advance gave up waiting for. Later advances skip it until the connections are idle again. */
   const givenUp = new Set<string>();
@@ -98,9 +98,13 @@ export function createSettlingGroup() {
    * @param caller flushes even if it does not relay
    * @param skipped ids of the work to ignore
    */
-  async function* looks(caller: Member | undefined, skipped: ReadonlySet<string>, mustRunJobs: boolean): AsyncGenerator<readonly Busy[]> {
-    const counted = (busy: readonly Busy[]) => busy.filter(({ id }) => !skipped.has(id));
-    const look = async (): Promise<readonly Busy[]> => {
+  async function* looks(
+    caller: GroupConnection | undefined,
+    skipped: ReadonlySet<string>,
+    mustRunJobs: boolean,
+  ): AsyncGenerator<readonly UnfinishedWork[]> {
+    const counted = (busy: readonly UnfinishedWork[]) => busy.filter(({ id }) => !skipped.has(id));
+    const look = async (): Promise<readonly UnfinishedWork[]> => {
       const before = counted(busyHere());
       const unfinished = (await Promise.all([...members].map((member) => member.unfinished()))).flat();
       return [...before, ...counted([...unfinished, ...busyHere()])];
@@ -129,9 +133,9 @@ export function createSettlingGroup() {
 
   /** @param onBusy receives the unfinished work, and the time since new work last appeared */
   const wait = async (
-    all: AsyncIterable<readonly Busy[]>,
+    all: AsyncIterable<readonly UnfinishedWork[]>,
     { call, timeoutMs }: { readonly call: string; readonly timeoutMs: number },
-    onBusy?: (busy: readonly Busy[], stalledMs: number) => void,
+    onBusy?: (busy: readonly UnfinishedWork[], stalledMs: number) => void,
   ): Promise<void> => {
     const untilMs = performance.now() + timeoutMs;
     const seen = new Set<string>();
@@ -148,7 +152,7 @@ export function createSettlingGroup() {
     }
   };
 
-  const beginAdvance = ({ log }: Member) => {
+  const beginAdvance = ({ log }: GroupConnection) => {
     const here = busyHere();
     if (here.length === 0) givenUp.clear();
     const held = new Set(here.filter(({ isHandler }) => isHandler).map(({ id }) => id));
@@ -174,8 +178,8 @@ export function createSettlingGroup() {
   };
 
   return {
-    add: (member: Member) => void members.add(member),
-    async remove(member: Member): Promise<void> {
+    add: (member: GroupConnection) => void members.add(member),
+    async remove(member: GroupConnection): Promise<void> {
       members.delete(member);
       advancing.delete(member);
       [cleanAtRuns, cleanAtWrites] = [-1, -1];
@@ -183,9 +187,9 @@ export function createSettlingGroup() {
       await jobRuns.get(member)?.ended;
     },
     isEmpty: () => members.size === 0,
-    settled: (caller: Member, timeoutMs: number) => wait(looks(caller, new Set(), true), { call: 'settled', timeoutMs }),
+    settled: (caller: GroupConnection, timeoutMs: number) => wait(looks(caller, new Set(), true), { call: 'settled', timeoutMs }),
     /** @returns the function that manual time waits for */
-    advanceWaits(member: Member): () => (step: Step) => Promise<void> {
+    advanceWaits(member: GroupConnection): () => (step: Step) => Promise<void> {
       advancing.add(member);
       return () => ([...advancing][0] === member ? beginAdvance(member) : async () => {});
     },

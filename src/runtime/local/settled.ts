@@ -2,8 +2,8 @@ import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { SubscriptionWork } from '../consume/subscription.ts';
-import type { Context } from '../context/context.ts';
-import { type Busy, createSettlingGroup, type Member, type SettlingGroup } from './connection-group.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import { type ConnectionGroup, createConnectionGroup, type GroupConnection, type UnfinishedWork } from './connection-group.ts';
 
 type Parts = {
   readonly subscriptions: ReadonlySet<{ readonly name: string; readonly consumer: string; readonly work?: SubscriptionWork }>;
@@ -20,21 +20,21 @@ const horizonMs = 400 * 86_400_000;
 const instead = 'wait for the effect of the handler instead';
 
 /** The connections of this process, by the address of their Pub/Sub emulator: what one publishes, another may handle. */
-const groups = new Map<string, SettlingGroup>();
+const groups = new Map<string, ConnectionGroup>();
 
 /** A connection's part in `settled` and in the advance of manual time. It does nothing without an emulator. */
 export function createSettling<Transaction>(
-  { config, emulator, log, registration, store, system }: Context<Transaction>,
+  { config, emulator, log, registration, store, system }: RuntimeContext<Transaction>,
   { subscriptions, calls, runDue }: Parts,
 ) {
   const { projectId, emulators } = config;
   const host = emulators.pubsub;
   const fullName = (name: string) => fullSubscriptionName(name, projectId);
-  let group: SettlingGroup | undefined;
+  let group: ConnectionGroup | undefined;
   let stopWaiting: (() => void) | undefined;
 
   const active = () => [...subscriptions].flatMap(({ name, work }) => (work && !work.isPaused() ? [{ name: fullName(name), work }] : []));
-  const member: Member = {
+  const member: GroupConnection = {
     log,
     runs: () => [...subscriptions].reduce((sum, { work }) => sum + (work?.calls.endedCount ?? 0), 0),
     busy: () => [
@@ -88,7 +88,7 @@ export function createSettling<Transaction>(
   return {
     join(): void {
       if (host === undefined) return;
-      group = groups.get(host) ?? createSettlingGroup();
+      group = groups.get(host) ?? createConnectionGroup();
       groups.set(host, group);
       group.add(member);
       const beginAdvance = group.advanceWaits(member);
@@ -121,7 +121,7 @@ export function createSettling<Transaction>(
 }
 
 /** Asks an emulator in another process. @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE */
-async function askEmulator(host: string | undefined, query: object): Promise<readonly Busy[]> {
+async function askEmulator(host: string | undefined, query: object): Promise<readonly UnfinishedWork[]> {
   const request = { method: 'POST', body: JSON.stringify(query), signal: AbortSignal.timeout(askTimeoutMs) };
   const response = await fetch(`http://${host}/unfinished`, request).catch((error: unknown) => {
     const reason = `settled got no response from the emulator at ${host}, which must be started with "pubsub-toolkit emulator": ${textOf(error)}`;

@@ -1,10 +1,10 @@
 import { lazy } from '../../shared/core/lazy.ts';
-import { timed, within } from '../../shared/core/time.ts';
+import { withStoreTimeouts, withTimeout } from '../../shared/core/time.ts';
 import { type Entry, orderedEntry, orderingStreamOf, type Unnumbered } from '../../shared/outbox/decide.ts';
 import { createOutboxFlush } from '../../shared/outbox/flush.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
-import { isHopeless } from '../../shared/outbox/publishing.ts';
-import type { Context } from '../context/context.ts';
+import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { Prepared } from '../context/prepare.ts';
 
 /** Longer than the lease of a relay that has died. */
@@ -13,7 +13,7 @@ const flushMs = 45_000;
 export type OrderingKeys = ReturnType<typeof createOrderingKeys>;
 
 /** Keeps the order of Pub/Sub's ordering keys for messages that wait in the outbox (protocol 3.10). */
-export function createOrderingKeys<Transaction>(context: Context<Transaction>) {
+export function createOrderingKeys<Transaction>(context: RuntimeContext<Transaction>) {
   const { publisher, ownWrites, system, log } = context;
   const warned = new Set<string>();
   let last = { epoch: 0, seq: 0 };
@@ -26,10 +26,10 @@ export function createOrderingKeys<Transaction>(context: Context<Transaction>) {
     const ended = new AbortController();
     const work = streamFlush().then((flushStream) => flushStream(stream, ended.signal));
     try {
-      await within(system.clock, flushMs, 'SERVICE_UNAVAILABLE', 'the earlier messages of an ordering key', work);
+      await withTimeout(system.clock, flushMs, 'SERVICE_UNAVAILABLE', 'the earlier messages of an ordering key', work);
     } catch (error) {
       // An earlier message that was permanently rejected does not block later messages.
-      if (!isHopeless(error)) throw error;
+      if (!isPermanentPublishError(error)) throw error;
     } finally {
       ended.abort();
     }
@@ -67,7 +67,7 @@ export function createOrderingKeys<Transaction>(context: Context<Transaction>) {
       const ordered = group.filter(({ stream, message }) => stream === '' && message.orderingKey !== undefined);
       if (ordered.length === 0) return new Map();
       const { streams } = await context.store();
-      const nowMs = await timed(streams, system.clock, outboxOptions.storeTimeoutMs.default).readClock?.();
+      const nowMs = await withStoreTimeouts(streams, system.clock, outboxOptions.storeTimeoutMs.default).readClock?.();
       if (nowMs === undefined) return new Map();
       return new Map(
         ordered.map((one) => {

@@ -2,23 +2,23 @@ import { bisect } from '../../shared/core/bisect.ts';
 import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullTopicName, keyHashOf } from '../../shared/core/message.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
-import { createBatches } from '../../shared/outbox/batches.ts';
-import { createCallOrder, type Run } from '../../shared/outbox/call-order.ts';
+import { createBatchPublisher } from '../../shared/outbox/batch-publisher.ts';
+import { createCallOrder, type PublishRun } from '../../shared/outbox/call-order.ts';
 import { createLimiter } from '../../shared/outbox/limiter.ts';
-import { isHopeless } from '../../shared/outbox/publishing.ts';
+import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
 import { createRuntimeSequencer, type SequencerParts } from '../../shared/outbox/sequencer.ts';
 import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { keyedByData } from '../context/decide-forwarding.ts';
 import type { Outgoing, Published } from '../context/message.ts';
-import { type Prepared, prepared, refuseSameId } from '../context/prepare.ts';
+import { type Prepared, prepareMessage, refuseSameId } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
 import { createSchemaCheck } from './schemas.ts';
 import { createStartOrder } from './start-order.ts';
-import { type Route, stepsOf } from './steps.ts';
+import { publishStepsOf, type Route } from './steps.ts';
 import { createTransactionWriter } from './transaction-writer.ts';
 
 /** How long the toolkit's own transaction may take. */
@@ -32,7 +32,7 @@ const transactionsAtOnce = 50;
  * @param onWritten called after each write into a transaction of the user or of a handler
  */
 export function createPublishing<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   startRelay: () => Promise<void>,
   delays: () => Promise<DelaysWithin<Transaction>>,
   onWritten: (transaction: Transaction) => void,
@@ -46,7 +46,7 @@ export function createPublishing<Transaction>(
     tracing,
   } = context;
   const { clock } = system;
-  const publishAtOnce = createBatches(publisher, clock);
+  const publishAtOnce = createBatchPublisher(publisher, clock);
   let leftCount = 0;
   const outbox = lazy(async () => {
     const store = await context.store();
@@ -85,7 +85,7 @@ export function createPublishing<Transaction>(
       if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
       return writer.writeOwn(transaction, group, (entries) => refuseOvertaken(entries, clock.monotonicMs() - calledAtMs));
     });
-    const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
+    const { published, written } = await withTimeout(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
     const haveTasks = await Promise.all(written.map((entry) => later.makeTask(entry)));
     if (haveTasks.includes(false)) leftCount += 1;
     return published;
@@ -98,7 +98,7 @@ export function createPublishing<Transaction>(
       try {
         for (const value of await limited(() => commitDelayed(part, calledAtMs))) outcomes.push({ status: 'fulfilled', value });
       } catch (reason) {
-        if (!isHopeless(reason)) {
+        if (!isPermanentPublishError(reason)) {
           while (outcomes.length < group.length) outcomes.push({ status: 'rejected', reason });
           return 'stop';
         }
@@ -123,7 +123,7 @@ export function createPublishing<Transaction>(
   };
 
   /** Opens what a route needs. */
-  const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<Run<Published>>> = {
+  const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<PublishRun<Published>>> = {
     async atOnce(group) {
       await orderingKeys.publishEarlier(group);
       return () => group.map(({ unnumbered }) => publishAtOnce(unnumbered));
@@ -160,7 +160,7 @@ export function createPublishing<Transaction>(
     const checked = resources.topic(topic);
     const outcomes = new Map<Prepared, Outcome | undefined>();
     // Before the first await: each step is queued behind the steps of earlier calls.
-    const steps = stepsOf(messages).map(async ({ route, group, ...place }) => {
+    const steps = publishStepsOf(messages).map(async ({ route, group, ...place }) => {
       const ready = checked.then(() => routes[route](group, calledAtMs));
       const settled = await inOrder(ready, place).catch((reason: unknown) => group.map((): Outcome => ({ status: 'rejected', reason })));
       group.forEach((one, index) => void outcomes.set(one, settled[index]));
@@ -192,7 +192,8 @@ export function createPublishing<Transaction>(
     transaction: Transaction | undefined,
   ): Promise<Published[]> => {
     checkTopicName(topic);
-    const prepare = (list: readonly Outgoing[]) => list.map((one) => warnIfOwnCopy(prepared(context, topic, one, Boolean(transaction))));
+    const prepare = (list: readonly Outgoing[]) =>
+      list.map((one) => warnIfOwnCopy(prepareMessage(context, topic, one, Boolean(transaction))));
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
     // Protection: publish copies its messages before it returns.
     const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
@@ -213,7 +214,7 @@ export function createPublishing<Transaction>(
 
 type Outcome = PromiseSettledResult<Published>;
 
-const isRetryable = (outcome: Outcome | undefined): boolean => outcome?.status === 'rejected' && !isHopeless(outcome.reason);
+const isRetryable = (outcome: Outcome | undefined): boolean => outcome?.status === 'rejected' && !isPermanentPublishError(outcome.reason);
 
 function publishedOf(outcome: Outcome | undefined): Published {
   if (outcome?.status !== 'fulfilled') throw outcome?.reason;

@@ -1,16 +1,16 @@
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { textWithGrant } from '../../shared/core/grants.ts';
-import { within } from '../../shared/core/time.ts';
+import { withTimeout } from '../../shared/core/time.ts';
 import { type SchemaRevision, schemaSettingsOf } from '../../shared/google/broker.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { allowedRevisions, type Unnumbered } from '../../shared/outbox/decide.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 /** The calls count towards the project's quota of administrator operations, which a busy publisher must not use up. */
 const callsPerMinute = 1_200;
 const messagesAtOnce = 20;
 /** An oversized request fails with the same status as data that does not match the schema. */
-const mostBytes = 1_000_000;
+const maxBytes = 1_000_000;
 /** A transaction may be waiting. */
 const answerMs = 6_000;
 const pauseMs = { denied: 300_000, failed: 10_000 };
@@ -26,7 +26,7 @@ export type SchemaCheck = ReturnType<typeof createSchemaCheck>;
  *
  * @returns the error of each message that does not fit. All must be of one topic, which `resources.topic` has looked up.
  */
-export function createSchemaCheck({ broker, resources, system, log }: Pick<Context, 'broker' | 'resources' | 'system' | 'log'>) {
+export function createSchemaCheck({ broker, resources, system, log }: Pick<RuntimeContext, 'broker' | 'resources' | 'system' | 'log'>) {
   const { clock } = system;
   const accepted = new Map<string, Promise<Accepted>>();
   const pausedUntilMs = new Map<string, number>();
@@ -37,7 +37,7 @@ export function createSchemaCheck({ broker, resources, system, log }: Pick<Conte
     if (clock.monotonicMs() >= minute.endMs) minute = { endMs: clock.monotonicMs() + 60_000, calls: 0 };
     if (minute.calls >= callsPerMinute) throw new Error(`a process makes at most ${callsPerMinute} such calls a minute`);
     minute.calls += 1;
-    return within(clock, answerMs, 'SERVICE_UNAVAILABLE', 'the schema service', call());
+    return withTimeout(clock, answerMs, 'SERVICE_UNAVAILABLE', 'the schema service', call());
   };
 
   const lookUp = async (topic: string): Promise<Accepted> => {
@@ -94,7 +94,7 @@ export function createSchemaCheck({ broker, resources, system, log }: Pick<Conte
     if (topic === undefined || !resources.hasSchema(topic)) return refusals;
     const old = accepted.get(topic);
     const check = async (one: Unnumbered) => {
-      if (one.message.data.length > mostBytes) return;
+      if (one.message.data.length > maxBytes) return;
       const refusal = await refusalOf(topic, one.message.data, old).catch((error: unknown) => pause(topic, error));
       if (refusal) refusals.set(one, refusal);
     };

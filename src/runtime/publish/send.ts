@@ -1,4 +1,4 @@
-import { instantOf } from '../../shared/core/due.ts';
+import { dueTimestampOf } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { attribute, fittingKey } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -6,9 +6,9 @@ import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import type { SendSource } from '../../shared/execution/sends.ts';
 import { type Counter, withSender } from '../../shared/outbox/decide.ts';
-import { type Context, releasesWithoutQueue } from '../context/context.ts';
+import { type RuntimeContext, releasesWithoutQueue } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
-import { type Prepared, prepared } from '../context/prepare.ts';
+import { type Prepared, prepareMessage } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
 
 /** The argument of a handler's `send`: a message as for `publish`, with a `topic`. Without a `key`, one is derived from the incoming key. */
@@ -19,7 +19,7 @@ export type SentMessage = Outgoing & {
 };
 
 /** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
-export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>) {
+export function createSentMessages(context: Pick<RuntimeContext, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>) {
   const prepare = (given: SentMessage, derivedKey: string, consumer: string): Prepared => {
     if (typeof given !== 'object' || given === null) throw malformed('send takes one object: the message with its topic');
     const { topic, deliverAtMs, delayMs, ...rest } = given;
@@ -34,7 +34,7 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
       deliverAt: rest.deliverAt ?? deliverAtMs,
       delayMs: isNumeral ? Number(delayMs) : delayMs,
     };
-    const one = prepared(context, topic, message, true);
+    const one = prepareMessage(context, topic, message, true);
     const { delay } = one;
     if (!delay || message.id !== undefined) return one;
     // These attributes are instructions for a delay function, and the release service would remove them.
@@ -50,8 +50,13 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
         { consumer },
       );
     }
-    const now = prepared(context, topic, { ...message, attributes: one.draft.attributes, deliverAt: undefined, delayMs: undefined }, true);
-    const dueAt = new Date(instantOf(delay.when, context.system.clock.nowMs(), delay.name));
+    const now = prepareMessage(
+      context,
+      topic,
+      { ...message, attributes: one.draft.attributes, deliverAt: undefined, delayMs: undefined },
+      true,
+    );
+    const dueAt = new Date(dueTimestampOf(delay.when, context.system.clock.nowMs(), delay.name));
     return withAttributes(now, { ...now.unnumbered.message.attributes, [attribute.deliverAt]: dueAt.toISOString() });
   };
 

@@ -1,11 +1,11 @@
-import { fitting, placeOf } from '../../shared/outbox/publishing.ts';
+import { countThatFits, destinationOf } from '../../shared/outbox/publishing.ts';
 import type { Prepared } from '../context/prepare.ts';
 
 /** Straight to the topic, through the stream's sequencer, or through the delay ledger. */
 export type Route = 'atOnce' | 'numbered' | 'later';
 
 /** Messages of one call that take one route together. `queues` names what they must not overtake: streams, ordering keys and delay ids. */
-export type PublishStep = {
+type PublishStep = {
   readonly route: Route;
   readonly group: readonly Prepared[];
   readonly queues: readonly unknown[];
@@ -17,7 +17,7 @@ const transactionMessages = 100;
 const transactionBytes = 4_000_000;
 
 /** Splits the messages of a call into steps. When a stream switches between delayed and other messages, a new step begins. */
-export function stepsOf(messages: readonly Prepared[]): PublishStep[] {
+export function publishStepsOf(messages: readonly Prepared[]): PublishStep[] {
   // Even phases hold the messages that are not delayed, odd ones the delayed messages of all streams.
   const phases: Prepared[][] = [[], []];
   const phaseOfQueue = new Map<string, number>();
@@ -40,7 +40,7 @@ const streamQueueOf = ({ unnumbered: { stream } }: Prepared): string[] => (strea
 const queuesOf = (one: Prepared): string[] =>
   one.delay || one.unnumbered.message.orderingKey === undefined
     ? streamQueueOf(one)
-    : [...streamQueueOf(one), `ordering key ${placeOf(one.unnumbered)}`];
+    : [...streamQueueOf(one), `ordering key ${destinationOf(one.unnumbered)}`];
 
 /** A message joins the last step of its pipeline, unless a later step has its ordering key. */
 function immediateSteps(messages: readonly Prepared[]): PublishStep[] {
@@ -68,7 +68,7 @@ function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[
   const steps: PublishStep[] = [];
   for (let from = 0; from < messages.length; ) {
     const next = messages.slice(from, from + transactionMessages);
-    const count = fitting(next, ({ unnumbered }) => unnumbered.message, transactionBytes);
+    const count = countThatFits(next, ({ unnumbered }) => unnumbered.message, transactionBytes);
     const group = next.slice(0, count);
     const queues = [call, ...group.flatMap(queuesOf), ...group.map(({ delay }) => `id ${delay?.id}`)];
     steps.push({ route: 'later', group, queues, pipeline: undefined });

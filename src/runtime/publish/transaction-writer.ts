@@ -1,13 +1,13 @@
-import { instantOf } from '../../shared/core/due.ts';
+import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, failOwnCall } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { keptSequenceOf } from '../../shared/delay/decide.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../../shared/delay/transactional.ts';
-import { callsIn } from '../../shared/outbox/calls.ts';
 import { type Entry, keptAttributesOf, keyedBy, numbered, type Unnumbered } from '../../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../../shared/outbox/outbox.ts';
 import { delayedIdOf } from '../../shared/outbox/store.ts';
-import type { Context } from '../context/context.ts';
+import { callsIn } from '../../shared/outbox/transaction-calls.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { keyedByData } from '../context/decide-forwarding.ts';
 import type { Published } from '../context/message.ts';
 import { type Prepared, refuseSameId } from '../context/prepare.ts';
@@ -36,7 +36,7 @@ type WriterParts<Transaction> = {
 };
 
 /** Writes prepared messages into a transaction. */
-export function createTransactionWriter<Transaction>(context: Context<Transaction>, parts: WriterParts<Transaction>) {
+export function createTransactionWriter<Transaction>(context: RuntimeContext<Transaction>, parts: WriterParts<Transaction>) {
   const { startRelay, delays, orderingKeys, checkSchema } = parts;
   const { resources, system, tracing } = context;
 
@@ -54,7 +54,7 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
       const found = delay && lookedUp.get(delay);
       if (!delay || !found) return { unnumbered };
       const { key, topic: target, stream, message } = unnumbered;
-      const request = { id: delay.id, dueAtMs: instantOf(delay.when, found.nowMs, delay.name), target, key };
+      const request = { id: delay.id, dueAtMs: dueTimestampOf(delay.when, found.nowMs, delay.name), target, key };
       // Protection: a delayed message that is published again keeps its sequence number.
       return { unnumbered, found, request, kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs) };
     });

@@ -1,8 +1,8 @@
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { CallerToken } from '../../shared/core/ports.ts';
 import { oidcVerifier } from '../../shared/google/oidc.ts';
-import type { Context } from '../context/context.ts';
-import { bearerTokenOf, type CallerCheck, type HttpAnswer, type HttpCall } from '../context/http.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import { bearerTokenOf, type CallerCheck, type HttpCall, type HttpReply } from '../context/http.ts';
 
 /** Who may call an HTTP handler: the bearer of an OIDC token, or (`'platform'`) any caller that the platform admits. */
 export type Callers = CallerToken | 'platform';
@@ -11,7 +11,7 @@ const fix =
   "pass token: { audience, account } to receive, or set PUSH_AUDIENCE and PUSH_ACCOUNT; if the platform lets only authenticated callers through, use token: 'platform'";
 
 /** Verifies the callers of receivers and of `work`. */
-export function createCallers({ config, log }: Pick<Context, 'config' | 'log'>) {
+export function createCallers({ config, log }: Pick<RuntimeContext, 'config' | 'log'>) {
   const { token: ofEnvironment, certsUrl } = config.push;
   const verifiers = new Map<string, (token: string) => Promise<void>>();
   let trustsPlatform = false;
@@ -47,7 +47,7 @@ export function createCallers({ config, log }: Pick<Context, 'config' | 'log'>) 
       return { token: callers, check: (call) => check(call, [verify]) };
     },
     /** `work` runs only what is due anyway, so it accepts every caller that the release service or a receiver accepts. */
-    async checkWork(call: Pick<HttpCall, 'headers'>): Promise<HttpAnswer | undefined> {
+    async checkWork(call: Pick<HttpCall, 'headers'>): Promise<HttpReply | undefined> {
       if (trustsPlatform || config.isLocal) return undefined;
       if (verifiers.size > 0) return check(call, [...verifiers.values()]);
       log.error({}, 'work does not know who may call it: set PUSH_AUDIENCE and PUSH_ACCOUNT, or call ptk.tick() from your own handler');

@@ -2,7 +2,7 @@ import { invalid } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { messageOf } from '../../shared/transports/push.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
-import { type HttpAnswer, type HttpCall, textOfBody } from '../context/http.ts';
+import { type HttpCall, type HttpReply, textOfBody } from '../context/http.ts';
 
 /** A message of 10 MB in base64, with its attributes. */
 const maxPushBytes = 16_000_000;
@@ -11,7 +11,7 @@ const maxPushBytes = 16_000_000;
  * Parses a request to a receiver, or returns an error response if its body cannot be read.
  * @throws MALFORMED_MESSAGE for a body that is not a push; INVALID_SETTINGS if a parser has changed the data
  */
-export async function readPush(call: HttpCall): Promise<{ readonly message: Message } | { readonly wakeUp: WakeUp } | HttpAnswer> {
+export async function readPush(call: HttpCall): Promise<{ readonly message: Message } | { readonly wakeUp: WakeUp } | HttpReply> {
   const bytes = (await call.readBody?.(maxPushBytes)) ?? call.rawBody;
   if (bytes && 'status' in bytes) return bytes;
   const { headers } = call;

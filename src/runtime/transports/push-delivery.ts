@@ -4,36 +4,36 @@ import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
-import type { PushPlaces } from '../../shared/transports/push-places.ts';
+import type { PushSlots } from '../../shared/transports/push-slots.ts';
 import { needsCheck } from '../../shared/wake/decide.ts';
 import { createRequestPasses, type SharedWork } from '../background/request-passes.ts';
-import type { Wakes } from '../background/wake-ups.ts';
+import type { WakeUps } from '../background/wake-ups.ts';
 import type { createControls } from '../consume/controls.ts';
 import { defaultPolicyOf } from '../consume/retries.ts';
-import { type ConsumingParts, openConsuming, type SubscriptionConfig } from '../consume/subscription.ts';
-import type { Context } from '../context/context.ts';
+import { openSubscriptionConsumer, type SubscriptionConfig, type SubscriptionConsumerParts } from '../consume/subscription.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 
-export type ReceivingParts<Transaction> = ConsumingParts<Transaction> & {
+type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
   readonly shared: SharedWork;
   readonly controls: ReturnType<typeof createControls>;
-  readonly places: PushPlaces;
-  readonly wakes: Wakes;
+  readonly slots: PushSlots;
+  readonly wakes: WakeUps;
 };
 
 /** The layers of a receiver, based on its subscription's known settings. @throws INVALID_SETTINGS, NOT_FOUND */
-export async function openReceiving<Transaction>(
-  context: Context<Transaction>,
+export async function openPushDelivery<Transaction>(
+  context: RuntimeContext<Transaction>,
   config: SubscriptionConfig,
-  parts: ReceivingParts<Transaction>,
+  parts: PushDeliveryParts<Transaction>,
   known: KnownSubscription | undefined,
 ) {
   const { log, storeSetup } = context;
   const { name, consumer } = config;
-  const { controls, places, wakes, shared } = parts;
+  const { controls, slots, wakes, shared } = parts;
   // A request that waits for an earlier message costs money, and that message may be at another instance.
   const fifo = consumer.fifo && { ...consumer.fifo, options: { holdMs: 0, ...consumer.fifo.options } };
-  const consuming = await openConsuming(context, { ...config, consumer: { ...consumer, fifo } }, parts, {
+  const consuming = await openSubscriptionConsumer(context, { ...config, consumer: { ...consumer, fifo } }, parts, {
     ...{ known, controls, isPushed: true },
     // Pub/Sub pushes one message of an ordering key at a time.
     isOrdered: () => known?.facts.ordering ?? true,
@@ -61,7 +61,7 @@ export async function openReceiving<Transaction>(
   return {
     ...consuming,
     known,
-    passes: createRequestPasses(context, { consuming, places, wakes, shared }),
+    passes: createRequestPasses(context, { consuming, slots, wakes, shared }),
     answer: (message: Message, signal: AbortSignal) =>
       answerPush(
         { handle, deadLetters, log },

@@ -3,7 +3,7 @@ import { lazy } from '../../shared/core/lazy.ts';
 import type { CallerToken, TaskEndpoint } from '../../shared/core/ports.ts';
 import { pushDeadline } from '../../shared/google/safe-resources.ts';
 import { storeTimeOf } from '../consume/subscription-streams.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { HttpHandler } from '../context/http.ts';
 import { serveOnLoopback } from '../context/loopback-server.ts';
 import type { KnownSubscription, PushConfig } from '../context/resources.ts';
@@ -27,7 +27,7 @@ const lookUpEveryMs = 60_000;
  * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
  */
 export async function openPushSubscription<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   { name, topic, endpoint, token }: PushedSubscription,
   listener: (...call: Parameters<HttpHandler>) => Promise<void>,
 ) {

@@ -4,27 +4,27 @@ import { fullSubscriptionName, type Message } from '../../shared/core/message.ts
 import { shortName } from '../../shared/core/names.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
-import { createPushPlaces } from '../../shared/transports/push-places.ts';
+import { createPushSlots } from '../../shared/transports/push-slots.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
 import type { SharedWork } from '../background/request-passes.ts';
 import { startWakeTimers } from '../background/wake-timers.ts';
-import { createWakes } from '../background/wake-ups.ts';
+import { createWakeUps } from '../background/wake-ups.ts';
 import { createControls } from '../consume/controls.ts';
-import type { ConsumingParts, RunningSubscription, SubscriptionConfig } from '../consume/subscription.ts';
+import type { RunningSubscription, SubscriptionConfig, SubscriptionConsumerParts } from '../consume/subscription.ts';
 import { noSweep } from '../consume/sweeps.ts';
-import type { Context } from '../context/context.ts';
-import { type HttpAnswer, type HttpCall, type HttpHandler, httpHandlerOf } from '../context/http.ts';
-import type { DelayParts } from '../delays/delays.ts';
+import type { RuntimeContext } from '../context/context.ts';
+import { type HttpCall, type HttpHandler, type HttpReply, httpHandlerOf } from '../context/http.ts';
+import type { RuntimeDelays } from '../delays/delays.ts';
 import type { Callers, createCallers } from './caller-auth.ts';
 import { readPush } from './push-calls.ts';
-import { openReceiving } from './push-delivery.ts';
+import { openPushDelivery } from './push-delivery.ts';
 import { openPushSubscription } from './push-subscription.ts';
 
 export type ReceiverConfig = SubscriptionConfig & { readonly token?: Callers | undefined; readonly endpoint?: string | undefined };
 
-export type ReceiverParts<Transaction> = ConsumingParts<Transaction> & {
+type ReceiverParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
   readonly callers: ReturnType<typeof createCallers>;
-  readonly delays: DelayParts<Transaction>;
+  readonly delays: RuntimeDelays<Transaction>;
   readonly shared: SharedWork;
   /** Waits for the work that handlers have left to the background. It never rejects. */
   readonly beforeAnswer: () => Promise<void>;
@@ -33,19 +33,19 @@ export type ReceiverParts<Transaction> = ConsumingParts<Transaction> & {
 export type RunningReceiver = RunningSubscription & {
   readonly listener: HttpHandler;
   event(event: unknown, context?: unknown): Promise<void>;
-  wake(wakeUp: WakeUp): Promise<HttpAnswer>;
+  wake(wakeUp: WakeUp): Promise<HttpReply>;
   /** Schedules a pass to look for unfinished work soon. */
   check(): Promise<void>;
 };
 
-const notNow: HttpAnswer = { status: 429, text: 'the receiver is busy, paused or closing' };
+const notNow: HttpReply = { status: 429, text: 'the receiver is busy, paused or closing' };
 
 /**
  * Handles the pushed messages of a subscription. All work happens within requests, and later work is scheduled as a separate request.
  * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
  */
 export async function receive<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   config: ReceiverConfig,
   parts: ReceiverParts<Transaction>,
 ): Promise<RunningReceiver> {
@@ -56,17 +56,17 @@ export async function receive<Transaction>(
   const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
   const ownName = fullSubscriptionName(name, context.config.projectId);
   // The server of an emulator's subscription listens before the layers are open.
-  const opened = Promise.withResolvers<(call: HttpCall) => Promise<HttpAnswer>>();
+  const opened = Promise.withResolvers<(call: HttpCall) => Promise<HttpReply>>();
   const failing = { log, logText: 'push not handled', answerText: 'the message was not handled; see the log' };
   const answer = async (call: HttpCall) => (await opened.promise)(call);
   const subscription = await openPushSubscription(context, { name, topic, endpoint, token }, httpHandlerOf(answer, failing));
 
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
-  const places = createPushPlaces(concurrency, system.clock, batch ? undefined : controls.pace);
+  const slots = createPushSlots(concurrency, system.clock, batch ? undefined : controls.pace);
   const timers = context.config.platform.cpu === 'always' ? startWakeTimers(context, () => wake(undefined)) : undefined;
-  const wakes = createWakes(context, { subscription: shortName(name), endpoint: subscription.endpoint, delays: parts.delays, timers });
-  const receivingParts = { ...parts, controls, places, wakes };
-  const first = await openReceiving(context, config, receivingParts, subscription.known).catch(async (error: unknown) => {
+  const wakes = createWakeUps(context, { subscription: shortName(name), endpoint: subscription.endpoint, delays: parts.delays, timers });
+  const receivingParts = { ...parts, controls, slots, wakes };
+  const first = await openPushDelivery(context, config, receivingParts, subscription.known).catch(async (error: unknown) => {
     timers?.stop();
     await subscription.close();
     throw error;
@@ -75,14 +75,14 @@ export async function receive<Transaction>(
 
   /** A subscription that is created after the service may have a filter, ordering and a longer retention. */
   const reopen = lazy(async () => {
-    current = await openReceiving(context, config, receivingParts, await subscription.appeared());
+    current = await openPushDelivery(context, config, receivingParts, await subscription.appeared());
   });
   const refresh = async (isNamed: boolean) => {
     if (!current.known && (await subscription.appeared(isNamed))) await reopen();
   };
 
-  const take = (pushed: Message): Promise<HttpAnswer> =>
-    places.inRequest(async ({ inPlace, signal }) => {
+  const take = (pushed: Message): Promise<HttpReply> =>
+    slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
       if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name)) current.forgetRetention();
       // Parked messages and dead letters belong to the name that `receive` was given, whatever Eventarc calls its subscription.
@@ -95,16 +95,16 @@ export async function receive<Transaction>(
       return result;
     });
 
-  const wake = async (wakeUp: WakeUp | undefined): Promise<HttpAnswer> => {
+  const wake = async (wakeUp: WakeUp | undefined): Promise<HttpReply> => {
     // Protection: a closing receiver leaves a wake-up to another instance.
-    if (places.isPaused() || places.isClosing()) return notNow;
+    if (slots.isPaused() || slots.isClosing()) return notNow;
     context.registration.touch();
     await refresh(false);
     await current.passes.wake(wakeUp).finally(parts.beforeAnswer);
     return { status: 204 };
   };
 
-  const refused = (reason: string): HttpAnswer => {
+  const refused = (reason: string): HttpReply => {
     log.error({ subscription: name, reason }, 'push request rejected');
     return { status: 400, text: reason };
   };
@@ -128,7 +128,7 @@ export async function receive<Transaction>(
     controls.close(timeoutMs);
     timers?.stop();
     const ending = [...new Set([first, current])].map(({ passes }) => passes.stop());
-    const [left] = await Promise.all([places.close(timeoutMs), ...ending]);
+    const [left] = await Promise.all([slots.close(timeoutMs), ...ending]);
     if (left > 0) log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
     await subscription.close();
   };
@@ -137,14 +137,14 @@ export async function receive<Transaction>(
   timers?.begin();
 
   const pause = () => {
-    places.pause();
+    slots.pause();
     if (current.known?.deadLetterTopic !== undefined)
       log.warn(
         { subscription: name },
         'each push during a pause is a delivery attempt, so the dead-letter policy may take messages that never ran',
       );
   };
-  const transport = { pause, resume: places.resume, fault: () => undefined };
+  const transport = { pause, resume: slots.resume, fault: () => undefined };
   return {
     ...first.described,
     listener: httpHandlerOf(async (call) => (await checkCaller(call)) ?? answer(call), failing),
@@ -161,7 +161,7 @@ export async function receive<Transaction>(
     ...(first.sweep && {
       async sweep(stream) {
         // The caller may be the handler that holds the last concurrency slot.
-        const found = places.hasFreePlace() && (await places.inRequest(async (scope) => current.sweep?.(stream, scope)));
+        const found = slots.hasFreeSlot() && (await slots.inRequest(async (scope) => current.sweep?.(stream, scope)));
         await wakes.orNextTick(wakes.check());
         return found || noSweep;
       },
@@ -177,8 +177,8 @@ export async function receive<Transaction>(
     },
     work: {
       calls: controls.admission.calls,
-      isIdle: places.isIdle,
-      isPaused: places.isPaused,
+      isIdle: slots.isIdle,
+      isPaused: slots.isPaused,
       flush: () => current.flush(),
       runDue: () => current.passes.runDue(),
     },

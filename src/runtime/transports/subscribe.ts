@@ -4,19 +4,24 @@ import { pullOptions, startSharedPull } from '../../shared/transports/pull.ts';
 import { startSubscriptionSources } from '../background/subscription-sources.ts';
 import { createControls, noControls } from '../consume/controls.ts';
 import { alarmOf, defaultPolicyOf } from '../consume/retries.ts';
-import { type ConsumingParts, openConsuming, type RunningSubscription, type SubscriptionConfig } from '../consume/subscription.ts';
+import {
+  openSubscriptionConsumer,
+  type RunningSubscription,
+  type SubscriptionConfig,
+  type SubscriptionConsumerParts,
+} from '../consume/subscription.ts';
 import { storeTimeOf } from '../consume/subscription-streams.ts';
 import { sweepingInPull } from '../consume/sweeps.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 
 /**
  * Pulls the messages of a subscription into a consumer, and runs what is due later by timers.
  * @throws NOT_FOUND, INVALID_SETTINGS
  */
 export async function subscribe<Transaction>(
-  context: Context<Transaction>,
+  context: RuntimeContext<Transaction>,
   config: SubscriptionConfig,
-  parts: ConsumingParts<Transaction>,
+  parts: SubscriptionConsumerParts<Transaction>,
 ): Promise<RunningSubscription> {
   const { name, topic, pull: options, batch } = config;
   const controls = createControls(context, name, config.perSecond);
@@ -24,7 +29,7 @@ export async function subscribe<Transaction>(
   const { closing } = parts;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
   const rules = { known, controls, isOrdered: (): boolean => pull.isOrdered(), defaultPolicy: defaultPolicyOf(context, known) };
-  const consuming = await openConsuming(context, config, parts, rules);
+  const consuming = await openSubscriptionConsumer(context, config, parts, rules);
   const { described, deliver: handle, sweep, deadLetters } = consuming;
   const client = await broker.pull(name);
   // Protection: a subscription does not start after close.
@@ -35,13 +40,13 @@ export async function subscribe<Transaction>(
   const pullRules = { ordering: known?.facts.ordering ?? 'unknown', pace: batch ? undefined : controls.pace, ackDelayMs } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options }, pullRules);
-  const { places } = pull;
+  const { slots } = pull;
   const sources = startSubscriptionSources(context, consuming, {
-    inRequest: (pass) => pass(places),
-    timers: { scope: places, alarm: alarmOf(context, controls.unlessPaused) },
+    inRequest: (pass) => pass(slots),
+    timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused) },
     startSweeps: pull.startSweeps,
     // During a pause or close there is no slot, and `run` only hands the message over.
-    listenerOf: ({ begin, run, expect }) => ({ expect, offer: (id) => (places.mayBegin() ? begin : run)(id, places) }),
+    listenerOf: ({ begin, run, expect }) => ({ expect, offer: (id) => (slots.mayBegin() ? begin : run)(id, slots) }),
   });
   const runDue = (except?: DueSource) =>
     controls.unlessPaused(sources.list().then((all) => settleSources(all.filter((source) => source !== except))));

@@ -8,7 +8,7 @@ import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Executor } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
 import { createCollector } from './collector.ts';
-import { batchWaitMs, headsOf, isOvertaking, jointOf } from './decide.ts';
+import { batchWaitMs, entriesSharingTransaction, headsOf, isOvertaking } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
 /** A message whose key is claimed, and that waits for its outcome. */
@@ -74,7 +74,7 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
 
   const handle = async (entries: readonly Entry[]): Promise<'done' | 'split'> => {
     for (let left = entries.filter(isLeft); left.length > 0; left = left.filter(isLeft)) {
-      const [first, ...rest] = jointOf(left);
+      const [first, ...rest] = entriesSharingTransaction(left);
       if (first && (await call(first, ...rest)) === 'split') return 'split';
       const heads = first ? [] : headsOf(left);
       await Promise.all(heads.map(({ outcome, end }) => outcome && end(outcome)));

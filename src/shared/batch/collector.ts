@@ -2,7 +2,7 @@ import type { Clock } from '../core/ports.ts';
 import { decideBatch, type Sortable } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
-export type Collector<Entry> = {
+type Collector<Entry> = {
   add(entry: Entry, waitMs: number): void;
   /**
    * Registers a claim in flight. A batch whose wait has expired still waits for earlier claims.

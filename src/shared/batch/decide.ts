@@ -36,7 +36,7 @@ export function isOvertaking(entries: readonly Sortable[], outcomes: readonly Ou
 }
 
 /** The entries that can share a call now. Excludes entries that must run alone and any that follow them in a stream. */
-export function jointOf<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
+export function entriesSharingTransaction<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
   const held = new Set<object>();
   return entries.filter((entry) => {
     if (entry.isAlone) held.add(entry.line ?? entry);

@@ -3,7 +3,7 @@ import { ToolkitError } from '../core/errors.ts';
 import type { BatchOrderGate, Line } from '../dedup/strategy.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
-import type { Passes } from '../fifo/failures.ts';
+import type { SequenceDone } from '../fifo/failures.ts';
 import type { FifoLayer } from '../fifo/options.ts';
 import {
   commitCursor,
@@ -14,16 +14,16 @@ import {
   mayRun,
   performGroup,
   planCursorMove,
-  type Run,
+  type RunStream,
 } from '../fifo/run.ts';
-import type { Item } from '../fifo/waiting.ts';
+import type { StreamItem } from '../fifo/waiting.ts';
 import type { Batches } from './batches.ts';
 
 type LineParts = {
   readonly layer: FifoLayer;
   readonly group: Group;
   /** Starts a message. @returns resolves once the next message may join a batch or must be nacked */
-  start(item: Item, earlier: Promise<unknown>): Promise<unknown>;
+  start(item: StreamItem, earlier: Promise<unknown>): Promise<unknown>;
   /** Called once the line is closed and all its messages have joined a batch or ended. */
   onComplete(): void;
 };
@@ -63,7 +63,7 @@ function fillLine({ layer, group, start, onComplete }: LineParts): Line['close']
  * which the stream might still stop. The cursor advances with each transaction, and otherwise once per line.
  */
 async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSuspect: () => void): Promise<GroupEnd> {
-  const started = new Map<Item, { readonly outcome: Promise<Outcome>; decide(): void }>();
+  const started = new Map<StreamItem, { readonly outcome: Promise<Outcome>; decide(): void }>();
   const line: Line = { isStopped: false, close: async () => {} };
   /** The last cursor write that was part of a transaction, and how many messages the cursor has passed with it. */
   let moved: { readonly end: GroupEnd; readonly count: number } | undefined;
@@ -73,12 +73,12 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
     return { ...group, guard: end.guard, item: (index) => group.item(count + index) };
   };
 
-  const moveCursorPast = async (last: Item): ReturnType<BatchOrderGate['moveCursor']> => {
+  const moveCursorPast = async (last: StreamItem): ReturnType<BatchOrderGate['moveCursor']> => {
     await line.close();
     if (isUnsettled) return undefined;
     const items = [...started.keys()];
     const count = items.indexOf(last) + 1;
-    const passes: Passes = { kind: 'passes', verdict: ack('processed'), blocked: group.blocked };
+    const passes: SequenceDone = { kind: 'passes', verdict: ack('processed'), blocked: group.blocked };
     const move = await planCursorMove(
       layer,
       rest(),
@@ -99,7 +99,7 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
   };
 
   const first = Promise.withResolvers<void>();
-  const start = (item: Item, earlier: Promise<unknown>): Promise<unknown> => {
+  const start = (item: StreamItem, earlier: Promise<unknown>): Promise<unknown> => {
     const [joined, decided] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const [context, turn] = group.begin(item);
     const onJoined = (isSuspect: boolean) => {
@@ -130,7 +130,7 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
     if (index >= started.size) await line.close();
     return index === 0 || (index < started.size && !isDiverted) ? group.item(index) : undefined;
   };
-  const outcomeFor = async (one: Item) => started.get(one)?.outcome ?? notStarted;
+  const outcomeFor = async (one: StreamItem) => started.get(one)?.outcome ?? notStarted;
   const performing = performGroup(layer, { ...group, item }, outcomeFor, (one, end) => {
     isDiverted = end.kind === 'passes' && end.blocked?.lane !== undefined;
     if (end.kind === 'stops' || isDiverted) line.isStopped = true;
@@ -157,7 +157,7 @@ const longestBatchMs = 60_000;
 
 /** Runs a stream in groups of up to the batch size. A message that has failed or is a suspect is a group of its own, and the groups after it double. */
 export const createLineRun =
-  (layer: FifoLayer, batches: Batches): Run =>
+  (layer: FifoLayer, batches: Batches): RunStream =>
   (turn, guard) => {
     let size = batches.size;
     /** The next message may have been in the same crash. */

@@ -22,7 +22,7 @@ export type Context = {
   /** The transport's concurrency, if known. Layers that make deliveries wait use it to leave slots free for other messages. */
   readonly places?: number;
   /** Lets a layer release the delivery's concurrency slot while it waits, if the transport supports that. */
-  readonly aside?: () => Aside;
+  readonly aside?: () => ReleasableSlot;
   /** Increases each time an operator replays the stream. Dedup keys are scoped to one round. */
   readonly round?: number;
   /** The attempt number, starting at 1. Failures and crashes increase it; a retry delay requested by the handler does not. */
@@ -32,7 +32,7 @@ export type Context = {
 };
 
 /** Releases and reacquires a delivery's concurrency slot. After `leave`, do no work until `back` resolves or `inherit` is called. */
-export type Aside = {
+export type ReleasableSlot = {
   hasRoom(): boolean;
   leave(): void;
   /** Waits for a free slot. */
@@ -52,8 +52,8 @@ export type Verdict =
   | { readonly kind: 'nack'; readonly reason: NackReason; readonly retryAfterMs?: number; readonly wait?: Wait }
   | DeadLetter;
 
-export type AckReason = 'processed' | 'duplicate' | 'old' | 'parked' | 'tombstone' | 'scheduled' | 'superseded' | 'skipped';
-export type NackReason = 'inProgress' | 'early' | 'blocked' | 'failed' | 'storeUnavailable' | 'leaseLost' | 'retry';
+type AckReason = 'processed' | 'duplicate' | 'old' | 'parked' | 'tombstone' | 'scheduled' | 'superseded' | 'skipped';
+type NackReason = 'inProgress' | 'early' | 'blocked' | 'failed' | 'storeUnavailable' | 'leaseLost' | 'retry';
 
 /** A global symbol, so that verdicts from another copy of this package are recognised. Its value is the underlying failure, if any. */
 const brand = Symbol.for('pubsub-toolkit.verdict');
@@ -62,7 +62,7 @@ const branded = (verdict: Verdict, failure?: Failure): Verdict =>
   Object.freeze(Object.defineProperty(verdict, brand, { value: failure ?? true }));
 
 /** The handler failure that caused this verdict, if any. */
-export function failureBehind(verdict: Verdict): Failure | undefined {
+export function failureOfVerdict(verdict: Verdict): Failure | undefined {
   const failure: unknown = Reflect.get(verdict, brand);
   return typeof failure === 'object' ? (failure as Failure) : undefined;
 }
@@ -87,7 +87,7 @@ export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
  * A nack that prevents every delivery of the message from running until the wait ends. A transport that cannot store the message holds it
  * for as long as possible.
  */
-export const waiting = (wait: Wait, reason: NackReason = 'retry', failure?: Failure): Verdict =>
+export const nackWithWait = (wait: Wait, reason: NackReason = 'retry', failure?: Failure): Verdict =>
   branded({ kind: 'nack', reason, retryAfterMs: wait.untilMs > 0 ? 1_000 : wait.forMs, wait }, failure);
 export const waitOf = (verdict: Verdict): Wait | undefined => (verdict.kind === 'nack' ? verdict.wait : undefined);
 
@@ -114,7 +114,7 @@ type LetterFacts = { readonly key?: string | undefined; readonly attempts?: numb
 
 /** A dead letter with the dedup key of its message, the number of attempts that it had, or the failure of the last attempt. */
 export function deadLetterWith(verdict: DeadLetter, facts: LetterFacts): DeadLetter {
-  const { key, attempts = verdict.attempts, failure = failureBehind(verdict) } = facts;
+  const { key, attempts = verdict.attempts, failure = failureOfVerdict(verdict) } = facts;
   const letter = Object.defineProperty({ ...verdict, ...(key !== undefined && { key }) }, 'attempts', { value: attempts });
   return branded(letter, failure) as DeadLetter;
 }
@@ -127,7 +127,7 @@ export function verdictOf(returned: unknown): Verdict {
 const kinds: readonly unknown[] = ['ack', 'nack', 'deadLetter'] satisfies Verdict['kind'][];
 
 /** Like `verdictOf`, for transports: also accepts a verdict written as a plain object. */
-export function toldVerdict(returned: unknown): Verdict {
+export function transportVerdictOf(returned: unknown): Verdict {
   const { kind } = Object(returned) as { readonly kind?: unknown };
   return kinds.includes(kind) ? (returned as Verdict) : ack('processed');
 }
@@ -244,7 +244,7 @@ const { throwIfAborted } = AbortSignal.prototype;
  * Makes a signal re-check its abort condition on every read. A process that was frozen handles pending I/O before its timers, so a signal
  * that depends only on a timer would let the handler continue.
  */
-export const askingSignal = (signal: AbortSignal, look: () => void): AbortSignal =>
+export const recheckOnRead = (signal: AbortSignal, look: () => void): AbortSignal =>
   Object.defineProperties(signal, {
     aborted: asking(look, aborted?.get),
     reason: asking(look, reason?.get),
@@ -265,7 +265,7 @@ const asking = (look: () => void, answer: (() => unknown) | undefined): Property
 
 /** Aborts when any of the signals does. Reading the result re-checks each of them. */
 export const anySignal = (...signals: readonly AbortSignal[]): AbortSignal =>
-  askingSignal(AbortSignal.any([...signals]), () => {
+  recheckOnRead(AbortSignal.any([...signals]), () => {
     for (const signal of signals) if (signal.aborted) return;
   });
 

@@ -50,7 +50,7 @@ export function dueOf({ attributes, publishTimeMs }: Pick<Message, 'attributes' 
  * @param name the option name to use in error messages
  * @throws MALFORMED_MESSAGE for an invalid time, a timestamp in seconds, a negative or infinite delay, or a year after 9999
  */
-export function instantOf(when: When, nowMs: number, name = 'at'): number {
+export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
   if ('inMs' in when) {
     const { inMs } = when;
     if (!(typeof inMs === 'number' && inMs >= 0)) throw malformed(`inMs is ${shown(String(inMs))}; it must be a number of ms from 0`);

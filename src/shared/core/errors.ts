@@ -182,7 +182,7 @@ function detailsOf(error: unknown): Pick<Failure, 'message' | 'stack'> {
 
 function causesOf(error: unknown): Error[] {
   const causes: Error[] = [];
-  for (let { cause } = Object(error); cause instanceof Error && causes.length < mostCauses; cause = cause.cause) causes.push(cause);
+  for (let { cause } = Object(error); cause instanceof Error && causes.length < maxCauses; cause = cause.cause) causes.push(cause);
   return causes;
 }
 
@@ -209,18 +209,18 @@ function causeCodesOf(error: unknown): string[] {
   const errors = [error];
   for (const one of errors) {
     const { cause, errors: members } = Object(one);
-    const inner = [cause, ...(Array.isArray(members) ? members.slice(0, mostSearched) : [])].filter(Boolean);
-    errors.push(...inner.slice(0, mostSearched - errors.length));
+    const inner = [cause, ...(Array.isArray(members) ? members.slice(0, maxSearched) : [])].filter(Boolean);
+    errors.push(...inner.slice(0, maxSearched - errors.length));
   }
   const codes = errors.slice(1).map((one) => wordOf(Object(one).code));
-  return [...new Set(codes)].filter((code) => code !== '').slice(0, mostCauses);
+  return [...new Set(codes)].filter((code) => code !== '').slice(0, maxCauses);
 }
 
 /** Causes may form a cycle. */
-const mostSearched = 20;
+const maxSearched = 20;
 
 /** The maximum number of causes reported for an error. */
-const mostCauses = 3;
+const maxCauses = 3;
 
 /**
  * The log fields for an error. For an error from user code they include its class, its code, the codes of its causes, and `stack_trace`,
@@ -240,15 +240,15 @@ export function failureOf(
   if (!(error instanceof Error) || (errorCodeOf(error) && !isHandlerFailure(error))) return { reason };
   const lines = [
     `${error.name}: ${reason}`,
-    ...placesOf(error),
-    ...causesOf(error).flatMap((one) => [causeLine(one, hasDetails), ...placesOf(one)]),
+    ...sourceLocationsOf(error),
+    ...causesOf(error).flatMap((one) => [causeLine(one, hasDetails), ...sourceLocationsOf(one)]),
   ];
   const [code, causes] = [wordOf(Object(error).code), causeCodesOf(error)];
   return { reason, error: error.name, ...(code !== '' && { code }), ...(causes.length > 0 && { causes }), stack_trace: lines.join('\n') };
 }
 
 /** Without the head of the stack, which repeats the message. */
-const placesOf = ({ stack = '' }: Error): string[] => stack.split('\n').filter((line) => /^\s+at /.test(line));
+const sourceLocationsOf = ({ stack = '' }: Error): string[] => stack.split('\n').filter((line) => /^\s+at /.test(line));
 
 /** The error of a user's transaction whose commit was sent, and whose outcome the database could not report. */
 export function unknownCommit(database: string, cause: unknown): ToolkitError {

@@ -22,21 +22,22 @@ const kinds = {
 
 type Kind = keyof typeof kinds | { readonly members: readonly string[]; readonly from: string };
 
-export const nameOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
+export const describeType = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
 
 /**
  * Validates dependencies at startup for JavaScript callers; otherwise a missing one would fail every message. Warns about ignored members.
  * @throws INVALID_SETTINGS with the dependency's name, the value received and how to create a valid one
  */
 export function checkParts(taker: string, parts: unknown, wanted: Readonly<Record<string, Kind>>): void {
-  if (typeof parts !== 'object' || parts === null) throw invalid(`${taker} takes an object with its parts, and was given ${nameOf(parts)}`);
+  if (typeof parts !== 'object' || parts === null)
+    throw invalid(`${taker} takes an object with its parts, and was given ${describeType(parts)}`);
   if (hasKnownMembers(taker)) warnOfIgnored(taker, parts);
   for (const [name, kind] of Object.entries(wanted)) {
     const part: unknown = Reflect.get(parts, name);
     const { members, from } = typeof kind === 'string' ? kinds[kind] : kind;
     if (part === undefined || part === null) throw invalid(`${taker} was given no ${name}; it needs ${from}`);
     const missing = members.find((member) => Reflect.get(Object(part), member) === undefined);
-    if (missing !== undefined) throw invalid(`${taker} was given ${nameOf(part)} without ${missing} as ${name}; it needs ${from}`);
+    if (missing !== undefined) throw invalid(`${taker} was given ${describeType(part)} without ${missing} as ${name}; it needs ${from}`);
   }
 }
 
@@ -45,7 +46,7 @@ export function checkParts(taker: string, parts: unknown, wanted: Readonly<Recor
  * @throws INVALID_SETTINGS if the handler is not a function, or is a fifo layer inside dedup, which would stall its streams
  */
 export function checkHandler(taker: string, handle: unknown, inner = false): void {
-  if (typeof handle !== 'function') throw invalid(`${taker} takes a handler function, and was given ${nameOf(handle)}`);
+  if (typeof handle !== 'function') throw invalid(`${taker} takes a handler function, and was given ${describeType(handle)}`);
   if (inner && 'sweep' in handle)
     throw invalid(`${taker} was given a fifo layer; it belongs outside: fifo(dedup(handle)), never dedup(fifo(handle))`);
 }

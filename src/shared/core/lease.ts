@@ -1,7 +1,7 @@
-import { askingSignal } from './delivery.ts';
+import { recheckOnRead } from './delivery.ts';
 import { ToolkitError, textOf } from './errors.ts';
 import type { Log, RecordStore, Revised, Version } from './ports.ts';
-import { isWrite, patientGet, type StoreParts, settledGet, settledPut } from './records.ts';
+import { getWithRetries, isWrite, type StoreParts, settledGet, settledPut } from './records.ts';
 
 export type Leased = Revised & { readonly leaseMs: number };
 
@@ -15,7 +15,7 @@ export type ClaimedRecord<R> = {
 };
 
 /** A run that exceeds `runMs` is abandoned: its signal aborts and renewals stop. If it finishes anyway, its outcome is still recorded. */
-export type Longest<R> = { readonly runMs: number; over(record: R): void };
+export type RunTimeLimit<R> = { readonly runMs: number; over(record: R): void };
 
 /** `recordLost`: written, but the store had lost the claim, so another run may have had the key meanwhile. */
 export type LeaseEnd = 'applied' | 'recordLost' | 'lost';
@@ -63,14 +63,14 @@ export class Lease<R extends Leased> {
   #lostBecause: Error | undefined;
   /** Resolves when the renewal in flight succeeds or fails. */
   #renewing: Promise<void> | undefined;
-  readonly #longest: Longest<R> | undefined;
+  readonly #longest: RunTimeLimit<R> | undefined;
   readonly #beganAtMs: number;
   /** A locked lease is protected by its transaction, so it does not expire locally. */
   #isLocked = false;
   #stopBeat: () => void;
   #stopDeadline: (() => void) | undefined;
 
-  constructor(parts: StoreParts<R>, log: Log, { key, record, version, sentAtMs, keepMs }: ClaimedRecord<R>, longest?: Longest<R>) {
+  constructor(parts: StoreParts<R>, log: Log, { key, record, version, sentAtMs, keepMs }: ClaimedRecord<R>, longest?: RunTimeLimit<R>) {
     this.#parts = parts;
     this.#log = log;
     this.#key = key;
@@ -100,7 +100,7 @@ export class Lease<R extends Leased> {
   signal(): AbortSignal {
     if (!this.#abort) {
       this.#abort = new AbortController();
-      askingSignal(this.#abort.signal, () => {
+      recheckOnRead(this.#abort.signal, () => {
         // Protection: reading a signal checks its lease.
         if (this.isOver()) this.#loseToTime();
       });
@@ -190,7 +190,7 @@ export class Lease<R extends Leased> {
       if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
     };
     const readBack: LeaseLock<R>['settle'] = async (sent, isFinal) => {
-      const found = isFinal ? { record: sent, version: '' } : await patientGet(this.#parts, this.#key);
+      const found = isFinal ? { record: sent, version: '' } : await getWithRetries(this.#parts, this.#key);
       if ((found?.version ?? 'absent') === version) return 'unchanged';
       // Protection: the cursor shows whether a transaction committed.
       const isApplied = found !== undefined && isWrite(sent, found.record);
@@ -264,7 +264,7 @@ export class Lease<R extends Leased> {
     return end !== 'lost';
   }
 
-  #giveUp({ runMs, over }: Longest<R>): void {
+  #giveUp({ runMs, over }: RunTimeLimit<R>): void {
     this.#state = 'ended';
     this.#stopDeadline?.();
     this.#lose(`the run has taken longer than ${runMs} ms`);

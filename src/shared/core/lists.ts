@@ -1,11 +1,11 @@
 /** The first rows of a list. */
-export type Some<Row> = { readonly rows: readonly Row[]; readonly isMore: boolean };
+export type LimitedRows<Row> = { readonly rows: readonly Row[]; readonly isMore: boolean };
 /** Pass the opaque `next` as `after` to get the following page. Rows added in the meantime do not shift other rows between pages. */
-export type Slice<Row> = Some<Row> & { readonly next: string | undefined };
+export type RowPage<Row> = LimitedRows<Row> & { readonly next: string | undefined };
 /** A count that stops at its limit. */
 export type Count = { readonly count: number; readonly isMore: boolean };
 
-export type Summary = {
+export type ReadSummary = {
   /** Rows read so far, as Firestore bills them. Other databases count the rows that they return. */
   readonly reads: number;
   /** The store's clock. Ages are counted from here, because the local clock may be wrong. */

@@ -58,7 +58,7 @@ export function checkedMessage(message: unknown): OutgoingMessage {
 }
 
 /** Pub/Sub's limit for a message, and for a request to publish (`docs/internals/facts.md` A.3). */
-export const mostMessageBytes = 10_000_000;
+export const maxMessageBytes = 10_000_000;
 
 /** The size of a message as Pub/Sub counts it, in bytes. */
 export function sizeOf({ data, attributes, orderingKey = '' }: OutgoingMessage): number {
@@ -68,7 +68,7 @@ export function sizeOf({ data, attributes, orderingKey = '' }: OutgoingMessage):
 }
 
 /** Pub/Sub's limits for a message (`docs/internals/facts.md` A.3): how many attributes, and lengths in bytes. */
-export const most = { attributes: 100, name: 256, value: 1_024, orderingKey: 1_024 };
+export const messageLimits = { attributes: 100, name: 256, value: 1_024, orderingKey: 1_024 };
 
 /** Pub/Sub accepts only the prefix of Google's own clients, which set the trace and schema attributes. */
 const reservedName = /^(?!googclient_)[Gg][Oo]{2}[Gg]/;
@@ -79,15 +79,15 @@ const reservedName = /^(?!googclient_)[Gg][Oo]{2}[Gg]/;
  */
 export function refuseUnpublishable({ attributes, orderingKey = '' }: Omit<OutgoingMessage, 'data'>): void {
   const count = Object.keys(attributes).length;
-  if (count > most.attributes) throw tooMuch(`the message has ${count} attributes`, most.attributes);
+  if (count > messageLimits.attributes) throw tooMuch(`the message has ${count} attributes`, messageLimits.attributes);
   for (const name in attributes) {
     if (name === '') throw malformed('an attribute of the message has an empty name');
     if (reservedName.test(name))
       throw malformed(`the attribute name ${shown(name)} starts with "goog", which Pub/Sub reserves; rename the attribute`);
-    refuseLonger(name, most.name, () => `the attribute name ${shown(name)}`);
-    refuseLonger(attributes[name] ?? '', most.value, () => `the value of attribute ${shown(name)}`);
+    refuseLonger(name, messageLimits.name, () => `the attribute name ${shown(name)}`);
+    refuseLonger(attributes[name] ?? '', messageLimits.value, () => `the value of attribute ${shown(name)}`);
   }
-  refuseLonger(orderingKey, most.orderingKey, () => 'the ordering key');
+  refuseLonger(orderingKey, messageLimits.orderingKey, () => 'the ordering key');
 }
 
 function refuseLonger(text: string, mostBytes: number, what: () => string): void {

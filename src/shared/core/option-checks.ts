@@ -1,5 +1,5 @@
 import { invalid } from './errors.ts';
-import { nameOf } from './guards.ts';
+import { describeType } from './guards.ts';
 import { nearestName, unsetNames } from './nearest-name.ts';
 import type { OptionTable } from './options.ts';
 import type { Warn } from './warn-once.ts';
@@ -97,7 +97,7 @@ function shown(value: unknown): string {
         .replace(/\?.+/s, '?…')
         .slice(0, 100),
     );
-  if (Array.isArray(value)) return `[${value.slice(0, 3).map((item) => (Array.isArray(item) ? nameOf(item) : shown(item)))}]`;
+  if (Array.isArray(value)) return `[${value.slice(0, 3).map((item) => (Array.isArray(item) ? describeType(item) : shown(item)))}]`;
   if (typeof value === 'function') return 'a function';
   if (!isObject(value)) return String(value);
   const className: unknown = Object.getPrototypeOf(value)?.constructor?.name;
@@ -106,14 +106,14 @@ function shown(value: unknown): string {
 
 function adviceOn(path: string, name: string, candidates: readonly string[], root: Shape, hints: Hints): string {
   if (path !== '' && Object.hasOwn(hints, path + name)) return `. ${hints[path + name]}`;
-  const places = placesOf(name, root);
+  const places = optionPathsOf(name, root);
   if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
   if (Object.hasOwn(hints, name)) return `. ${hints[name]}`;
   const nearest = nearestName(name, candidates);
   return nearest === undefined ? '' : `. Did you mean ${nearest}?`;
 }
 
-const placesOf = (name: string, root: Shape): string[] => [
+const optionPathsOf = (name: string, root: Shape): string[] => [
   ...(Object.hasOwn(root, name) ? [`the top level, { ${name} }`] : []),
   ...Object.entries(root).flatMap(([outer, { shape }]) => (shape && Object.hasOwn(shape, name) ? [`${outer}.${name}`] : [])),
 ];

@@ -29,7 +29,7 @@ export const storeTimeout = (env: string) => ({
 });
 
 /** Strips surrounding whitespace and one pair of quotes, as added by `echo`, editors or env files. */
-export function bare(text: string): string {
+export function trimAndUnquote(text: string): string {
   const trimmed = text.trim();
   return (/^(["'])(.*)\1$/s.exec(trimmed)?.[2] ?? trimmed).trim();
 }
@@ -61,4 +61,4 @@ export function readOptions<Table extends OptionTable>(
   return values as Options<Table>;
 }
 
-const wholeNumber = (text: string): number => (/^\d{1,15}$/.test(bare(text)) ? Number(bare(text)) : Number.NaN);
+const wholeNumber = (text: string): number => (/^\d{1,15}$/.test(trimAndUnquote(text)) ? Number(trimAndUnquote(text)) : Number.NaN);

@@ -1,4 +1,4 @@
-import { dueOf, instantOf } from './due.ts';
+import { dueOf, dueTimestampOf } from './due.ts';
 import { errorCodeOf, malformed } from './errors.ts';
 import { checkParts } from './guards.ts';
 import { warnOfIgnored } from './ignored-members.ts';
@@ -82,7 +82,7 @@ function dueAttributes({ deliverAtMs, delayMs }: Pick<Draft, 'deliverAtMs' | 'de
     return { [attribute.delayMs]: String(Math.ceil(delayMs)) };
   }
   if (deliverAtMs === undefined) return {};
-  return { [attribute.deliverAt]: new Date(instantOf({ at: deliverAtMs }, nowMs, 'deliverAtMs')).toISOString() };
+  return { [attribute.deliverAt]: new Date(dueTimestampOf({ at: deliverAtMs }, nowMs, 'deliverAtMs')).toISOString() };
 }
 
 /**

@@ -1,7 +1,7 @@
 import { exponentialBackOff } from './back-off.ts';
 import { errorCodeOf, ToolkitError } from './errors.ts';
 import type { Meter, RecordStore, Revised, Stored, System, Version } from './ports.ts';
-import { jittered, pause, waitAtMost, within } from './time.ts';
+import { jittered, pause, waitAtMost, withTimeout } from './time.ts';
 
 export type StoreParts<R extends Revised> = { readonly store: RecordStore<R>; readonly system: System; readonly storeTimeoutMs: number };
 export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> };
@@ -37,7 +37,7 @@ export async function settledPut<R extends Revised>(
 }
 
 /** Reads a record, retrying during an outage with a back-off shared by all callers. @throws STORE_UNAVAILABLE after `storeTimeoutMs` */
-export const patientGet = <R extends Revised>(parts: ReadingParts<R>, key: string): Promise<Stored<R> | undefined> =>
+export const getWithRetries = <R extends Revised>(parts: ReadingParts<R>, key: string): Promise<Stored<R> | undefined> =>
   answered(patient(parts), parts.store, key);
 
 async function answered<R extends Revised>(asked: Asked, store: Pick<RecordStore<R>, 'get'>, key: string) {
@@ -63,7 +63,7 @@ function patient({ store, system, storeTimeoutMs }: { readonly store: object } &
     if (leftMs <= 0)
       throw unclear ?? new ToolkitError('STORE_UNAVAILABLE', `the outcome of a write was still unknown after ${storeTimeoutMs} ms`);
     try {
-      const answer = await within(clock, leftMs, 'STORE_UNAVAILABLE', what, call());
+      const answer = await withTimeout(clock, leftMs, 'STORE_UNAVAILABLE', what, call());
       recoveries.get(store)?.answered();
       return answer;
     } catch (error) {
@@ -84,7 +84,7 @@ export const isWrite = ({ rev, runId, opId }: Revised, stored: Revised): boolean
   stored.rev === rev && stored.runId === runId && stored.opId === opId;
 
 /** Retries a failed write for up to one lease duration. @returns the last error if the write never succeeds */
-export async function writtenLater(system: System, leaseMs: number, write: () => Promise<unknown>): Promise<unknown> {
+export async function retryFailedWrite(system: System, leaseMs: number, write: () => Promise<unknown>): Promise<unknown> {
   const untilMs = system.clock.monotonicMs() + leaseMs;
   for (;;) {
     await pause(system.clock, jittered(system, laterPauseMs));
@@ -99,7 +99,7 @@ const laterPauseMs = 500;
 export const settledGet = <R extends Revised>(
   { store, system, storeTimeoutMs }: ReadingParts<R>,
   key: string,
-): Promise<Stored<R> | undefined> => within(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'get', store.get(key));
+): Promise<Stored<R> | undefined> => withTimeout(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'get', store.get(key));
 
 const firstPauseMs = 50;
 const longestPauseMs = 2_000;

@@ -5,7 +5,7 @@ import type { Clock } from './ports.ts';
 export type SharedResult<Response> = { readonly response: Response } | { readonly error: unknown } | 'alone';
 
 /** A request's share of a call's limits. Requests with a common id never share a call. */
-export type RequestSize = { readonly items: number; readonly bytes: number; readonly ids?: readonly string[] };
+type RequestSize = { readonly items: number; readonly bytes: number; readonly ids?: readonly string[] };
 
 export type SharingClock = Pick<Clock, 'nowMs'> & Partial<Pick<Clock, 'after' | 'afterTurn'>>;
 

@@ -44,7 +44,7 @@ export function requestTimeLimit(clock: Clock): () => boolean {
 }
 
 /** Replaces the wall clock with the store's, if available. Timestamps that are compared across machines must come from one clock. */
-export function inTimeOf({ nowMs }: { readonly nowMs?: () => number }, system: System): System {
+export function withStoreClock({ nowMs }: { readonly nowMs?: () => number }, system: System): System {
   if (!nowMs) return system;
   const { clock } = system;
   return {
@@ -60,7 +60,7 @@ export const pause = (clock: Clock, delayMs: number): Promise<void> => new Promi
 export const jittered = (system: Pick<System, 'random'>, delayMs: number): number => delayMs * (0.5 + system.random() / 2);
 
 /** Applies a timeout to a promise. The work is not cancelled, so its outcome is unknown after a timeout. @throws the given code */
-export function within<T>(
+export function withTimeout<T>(
   clock: Clock,
   timeoutMs: number,
   code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
@@ -77,13 +77,13 @@ export function within<T>(
 
 /** Waits until the work has ended or the time is up. It never rejects. */
 export const waitAtMost = (clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<unknown> =>
-  within(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'the work', work).catch(() => {});
+  withTimeout(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'the work', work).catch(() => {});
 
 /** Applies a timeout to each item of a store's async iterable. */
-export async function* eachWithin<T>(clock: Clock, timeoutMs: number, what: string, items: AsyncIterable<T>): AsyncGenerator<T, void> {
+async function* eachWithTimeout<T>(clock: Clock, timeoutMs: number, what: string, items: AsyncIterable<T>): AsyncGenerator<T, void> {
   const iterator = items[Symbol.asyncIterator]();
   for (;;) {
-    const next = await within(clock, timeoutMs, 'STORE_UNAVAILABLE', what, iterator.next());
+    const next = await withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', what, iterator.next());
     if (next.done) return;
     yield next.value;
   }
@@ -93,7 +93,7 @@ export async function* eachWithin<T>(clock: Clock, timeoutMs: number, what: stri
  * Wraps a store so that calls fail with STORE_UNAVAILABLE after a timeout, without being cancelled. `get` and `put` are exempt, because
  * `settledGet` and `settledPut` have their own timeouts.
  */
-export function timed<S extends object>(store: S, clock: Clock, timeoutMs: number): S {
+export function withStoreTimeouts<S extends object>(store: S, clock: Clock, timeoutMs: number): S {
   // The target is an empty object, because a proxy cannot override the properties of a frozen one.
   return new Proxy({} as S, {
     get(_, name) {
@@ -105,9 +105,9 @@ export function timed<S extends object>(store: S, clock: Clock, timeoutMs: numbe
         if (name === 'get' || name === 'put') return answer;
         // A custom store may return a non-native promise.
         if (typeof Object(answer).then === 'function')
-          return within(clock, timeoutMs, 'STORE_UNAVAILABLE', String(name), Promise.resolve(answer));
+          return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', String(name), Promise.resolve(answer));
         const isList = Symbol.asyncIterator in Object(answer);
-        return isList ? eachWithin(clock, timeoutMs, String(name), answer as AsyncIterable<unknown>) : answer;
+        return isList ? eachWithTimeout(clock, timeoutMs, String(name), answer as AsyncIterable<unknown>) : answer;
       };
     },
   });
@@ -117,7 +117,7 @@ export function timed<S extends object>(store: S, clock: Clock, timeoutMs: numbe
  * Processes up to `most` items concurrently. Starts no more after a failure or once `mayContinue` returns false.
  * @throws the first error
  */
-export async function atOnce<T>(
+export async function forEachConcurrently<T>(
   most: number,
   items: AsyncIterable<T> | Iterable<T>,
   work: (item: T) => Promise<void>,

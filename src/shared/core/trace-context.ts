@@ -60,7 +60,7 @@ export function withoutContextsOf(received: readonly Attributes[], attributes: A
 }
 
 /** Forwards a context in Google's form. It is converted to the plain form if that is absent, and kept if both forms are equal. */
-export function onwardTraceAttributes(attributes: Attributes): Attributes {
+export function forwardedTraceAttributes(attributes: Attributes): Attributes {
   const { [google.parent]: parent, [google.state]: state, [plain.parent]: plainParent } = attributes;
   if (parent === undefined || (plainParent !== undefined && plainParent !== parent)) return {};
   const form = plainParent === undefined ? plain : google;

@@ -3,7 +3,7 @@ import type { Log } from './ports.ts';
 export type Warn = (text: string) => void;
 
 /** Bounded, because the names in a warning may come from data. */
-const mostWarnings = 100;
+const maxWarnings = 100;
 const warnedByLog = new WeakMap<object, Set<string>>();
 
 const nodeWarnings: Pick<Log, 'warn'> = { warn: (_, text) => process.emitWarning(text, { code: 'PTK_IGNORED_OPTION' }) };
@@ -13,7 +13,7 @@ export function warnOnce(log: Pick<Log, 'warn'> | undefined, text: string, field
   const output = typeof log?.warn === 'function' ? log : nodeWarnings;
   const warned = warnedByLog.get(output) ?? new Set();
   warnedByLog.set(output, warned);
-  if (warned.has(text) || warned.size >= mostWarnings) return;
+  if (warned.has(text) || warned.size >= maxWarnings) return;
   warned.add(text);
   output.warn(fields, text);
 }

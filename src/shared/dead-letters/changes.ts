@@ -1,14 +1,14 @@
 import type { Stored } from '../core/ports.ts';
 import { type Settled, settledPut } from '../core/records.ts';
-import { closed, isAvailable, released } from './decide.ts';
+import { closed, isAvailable, withoutRetryLease } from './decide.ts';
 import type { LetterStoreParts } from './parts.ts';
 import type { DeadLetterRecord, ListedDeadLetter } from './store.ts';
 
 /** The reason reported when another command or a retry claimed the dead letter first. */
-export const isTaken = 'another command or a retry is working on it, or has finished it';
+export const alreadyClaimedReason = 'another command or a retry is working on it, or has finished it';
 
 /** Changes a record unless another command or a run came first. @returns the record as written or as it is since, if the change was made */
-export async function change(
+export async function updateDeadLetter(
   parts: LetterStoreParts,
   seen: ListedDeadLetter,
   next: (current: Stored<DeadLetterRecord>) => DeadLetterRecord,
@@ -36,12 +36,12 @@ export type EndHold = (isResolved: boolean) => Promise<void>;
  * is deduplicated by its key.
  * @returns `undefined` if another command or a run came first
  */
-export async function hold(parts: LetterStoreParts, seen: ListedDeadLetter, batch = ''): Promise<EndHold | undefined> {
+export async function lockDeadLetter(parts: LetterStoreParts, seen: ListedDeadLetter, batch = ''): Promise<EndHold | undefined> {
   const lease = { runId: parts.system.randomId(), leaseMs: holdMs, batch };
-  const held = await change(parts, seen, ({ record }) => ({ ...record, ...lease, state: 'dead', retries: record.retries + 1 }));
+  const held = await updateDeadLetter(parts, seen, ({ record }) => ({ ...record, ...lease, state: 'dead', retries: record.retries + 1 }));
   if (!held) return undefined;
   return async (isResolved) => {
-    const last = (isResolved ? closed : released)({ ...held.record, rev: held.record.rev + 1 });
+    const last = (isResolved ? closed : withoutRetryLease)({ ...held.record, rev: held.record.rev + 1 });
     await settledPut(parts, seen.id, last, held.version, last.keepMs);
   };
 }

@@ -1,18 +1,18 @@
 import type { Failure } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
-import { atOnce } from '../core/time.ts';
+import { forEachConcurrently } from '../core/time.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
 import type { Reason } from '../redrive/reasons.ts';
-import { change, hold, isTaken } from './changes.ts';
+import { alreadyClaimedReason, lockDeadLetter, updateDeadLetter } from './changes.ts';
 import { asOriginal, asTopicLetter } from './copies.ts';
 import { closed, isOfRelease, queueNameOf, retryRequested } from './decide.ts';
-import type { Selection } from './filter.ts';
+import type { DeadLetterSelection } from './filter.ts';
 import type { DeadLetterInspection, GroupRange } from './inspection.ts';
 import { extendBody, type Loaded, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
 import { inRetryOrder } from './retry-order.ts';
-import { ofGroup, selected, unchangedSince } from './selecting.ts';
+import { ofGroup, selected, skipRecentlyChanged } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
 
 /** A dead letter in the store. */
@@ -52,7 +52,7 @@ export type Retrier = {
   redrive(info: DeadLetterInfo, letter: DeadLetterRecord): Promise<string | undefined>;
 };
 
-export type CommandParts = DeadLetterParts & {
+type CommandParts = DeadLetterParts & {
   readonly inspect: DeadLetterInspection;
   readonly republish: Republish;
   readonly newRetrier: () => Retrier;
@@ -60,34 +60,36 @@ export type CommandParts = DeadLetterParts & {
   readonly onRequested: (owner: RetryOwner) => unknown;
 };
 
-export type Verb = 'retry' | 'discard';
+export type DeadLetterAction = 'retry' | 'discard';
 
 /**
  * `requested`: its service will run it. `published`: it was republished. `left`: it is still a dead letter, or was claimed concurrently.
  */
-export type Result = { readonly kind: 'requested' | 'published' | 'discarded' } | { readonly kind: 'left'; readonly why: string };
+export type DeadLetterCommandResult =
+  | { readonly kind: 'requested' | 'published' | 'discarded' }
+  | { readonly kind: 'left'; readonly why: string };
 
-export type Work = {
+export type DeadLetterCommandWork = {
   /** With `rev`, only a record that still has this revision. */
-  readonly of: (Selection & { readonly rev?: number | undefined }) | GroupRange;
+  readonly of: (DeadLetterSelection & { readonly rev?: number | undefined }) | GroupRange;
   /** Selects only dead letters last written by `untilMs` on the store's clock. Each is tagged with `id`, so a batch is safe to repeat. */
   readonly batch?: { readonly id: string; readonly untilMs: number } | undefined;
   readonly limit?: number | undefined;
-  readonly onResult?: ((letter: ListedDeadLetter, result: Result) => void) | undefined;
+  readonly onResult?: ((letter: ListedDeadLetter, result: DeadLetterCommandResult) => void) | undefined;
 };
 
-type Act = (seen: ListedDeadLetter, batch: string) => Promise<Result>;
+type Act = (seen: ListedDeadLetter, batch: string) => Promise<DeadLetterCommandResult>;
 
 const writesAtOnce = 20;
-const taken: Result = { kind: 'left', why: isTaken };
+const taken: DeadLetterCommandResult = { kind: 'left', why: alreadyClaimedReason };
 
 /** Lists, counts, retries and discards dead letters. Every call throws STORE_UNAVAILABLE, and may then be repeated. */
 export function createDeadLetterCommands(parts: CommandParts) {
   const { store, payloads, log } = parts;
 
-  const publish = async (seen: ListedDeadLetter, batch: string, { redrive }: Retrier): Promise<Result> => {
+  const publish = async (seen: ListedDeadLetter, batch: string, { redrive }: Retrier): Promise<DeadLetterCommandResult> => {
     const { id, record: letter } = seen;
-    const endHold = await hold(parts, seen, batch);
+    const endHold = await lockDeadLetter(parts, seen, batch);
     if (!endHold) return taken;
     let why: string | undefined = 'its body is no longer stored';
     try {
@@ -110,7 +112,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
       await extendBody(payloads, seen.record);
       const owner = isOfRelease(seen.record) ? undefined : await retrier.ownerOf(seen.record);
       if (!owner) return publish(seen, batch, retrier);
-      if (!(await change(parts, seen, (current) => ({ ...retryRequested(current), ...owner, batch })))) return taken;
+      if (!(await updateDeadLetter(parts, seen, (current) => ({ ...retryRequested(current), ...owner, batch })))) return taken;
       await parts.onRequested(owner);
       return { kind: 'requested' };
     };
@@ -118,13 +120,13 @@ export function createDeadLetterCommands(parts: CommandParts) {
 
   // Protection: a discarded dead letter does not run.
   const discard: Act = async (seen, batch) =>
-    (await change(parts, seen, ({ record }) => ({ ...closed(record), batch }))) ? { kind: 'discarded' } : taken;
+    (await updateDeadLetter(parts, seen, ({ record }) => ({ ...closed(record), batch }))) ? { kind: 'discarded' } : taken;
 
-  async function* chosen({ of, batch, limit = Number.POSITIVE_INFINITY }: Work): AsyncGenerator<ListedDeadLetter> {
+  async function* chosen({ of, batch, limit = Number.POSITIVE_INFINITY }: DeadLetterCommandWork): AsyncGenerator<ListedDeadLetter> {
     const all = 'group' in of ? ofGroup(parts, parts.inspect, of) : selected(parts, of);
     const rev = 'rev' in of ? of.rev : undefined;
     let count = 0;
-    for await (const letter of batch ? unchangedSince(all, batch.untilMs, batch.id) : all) {
+    for await (const letter of batch ? skipRecentlyChanged(all, batch.untilMs, batch.id) : all) {
       if (rev !== undefined && letter.record.rev !== rev) continue;
       yield letter;
       if (++count === limit) return;
@@ -132,10 +134,10 @@ export function createDeadLetterCommands(parts: CommandParts) {
   }
 
   /** @returns how many it retried or discarded */
-  const work = async (verb: Verb, given: Work): Promise<number> => {
+  const work = async (verb: DeadLetterAction, given: DeadLetterCommandWork): Promise<number> => {
     const act = verb === 'retry' ? retrying() : discard;
     /** The last dead letter in progress per stream, ordering key or key. Retries must be requested in order. */
-    const turns = new Map<string, Promise<Result>>();
+    const turns = new Map<string, Promise<DeadLetterCommandResult>>();
     let count = 0;
     const one = async (seen: ListedDeadLetter) => {
       const { consumer, key } = seen.record;
@@ -153,16 +155,16 @@ export function createDeadLetterCommands(parts: CommandParts) {
         verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator',
       );
     };
-    await atOnce(writesAtOnce, verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given), one);
+    await forEachConcurrently(writesAtOnce, verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given), one);
     return count;
   };
 
   return {
-    async *list(selection: Selection): AsyncGenerator<StoredDeadLetter> {
+    async *list(selection: DeadLetterSelection): AsyncGenerator<StoredDeadLetter> {
       for await (const { id, record } of selected(parts, selection))
         if (record.message) yield described(id, record, await loadMessage(payloads, record.message));
     },
-    count: async (selection: Selection): Promise<number> =>
+    count: async (selection: DeadLetterSelection): Promise<number> =>
       selection.id === undefined ? store.count(selection.query) : Number(!(await selected(parts, selection).next()).done),
     work,
   };

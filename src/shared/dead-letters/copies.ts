@@ -1,6 +1,6 @@
+import { forwarded } from '../core/forwarded-messages.ts';
 import { attribute, deadAttempts, deadRecord, fingerprintOf, hash, type Message } from '../core/message.ts';
-import { forwarded } from '../core/onward.ts';
-import { asDelivered, parseDeadLetter, policy } from '../redrive/parse.ts';
+import { asDelivered, deadLetterPolicyAttributes, parseDeadLetter } from '../redrive/parse.ts';
 import { restoreMessage } from '../redrive/restore.ts';
 import type { DeadLetterMessage } from '../redrive/subscription.ts';
 import type { Loaded } from './messages.ts';
@@ -16,7 +16,9 @@ export function recordIdOfCopy(attributes: Message['attributes']): string | unde
   const [mark = '', source = ''] = [attributes[deadRecord], attributes[attribute.deadSource]];
   const [id] = /^[\da-f]{32}/.exec(mark) ?? [];
   // If Pub/Sub's dead-letter policy forwarded the message, it failed again after it was marked.
-  return id !== undefined && mark === copyMarkOf(id, source) && attributes[policy.attempts] === undefined ? id : undefined;
+  return id !== undefined && mark === copyMarkOf(id, source) && attributes[deadLetterPolicyAttributes.attempts] === undefined
+    ? id
+    : undefined;
 }
 
 /** The same for every delivery of a dead letter from a topic (**wire**). A message that is dead-lettered again gets a new id. */

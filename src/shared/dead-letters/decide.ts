@@ -30,7 +30,11 @@ export const isOfRelease = ({ consumer, imported }: Pick<DeadLetterRecord, 'cons
   consumer === '' && !imported;
 
 /** For how long a run still holds the record, by the store's clock. */
-export const heldMs = ({ record, writtenAtMs, nowMs }: Omit<Stored<Pick<DeadLetterRecord, 'runId' | 'leaseMs'>>, 'version'>): number =>
+export const retryLeaseRemainingMs = ({
+  record,
+  writtenAtMs,
+  nowMs,
+}: Omit<Stored<Pick<DeadLetterRecord, 'runId' | 'leaseMs'>>, 'version'>): number =>
   record.runId === '' ? 0 : Math.max(writtenAtMs + record.leaseMs - nowMs, 0);
 
 /**
@@ -39,7 +43,8 @@ export const heldMs = ({ record, writtenAtMs, nowMs }: Omit<Stored<Pick<DeadLett
  * @returns `undefined` during a retry, which either handles the message or makes it a dead letter again
  */
 export function decideRecord(current: Current | undefined, letter: NewDeadLetter): DeadLetterRecord | undefined {
-  if (current && (current.record.state === 'retrying' || (isOfRelease(current.record) && heldMs(current) > 0))) return undefined;
+  if (current && (current.record.state === 'retrying' || (isOfRelease(current.record) && retryLeaseRemainingMs(current) > 0)))
+    return undefined;
   const before = current?.record;
   const earlier = before?.state === 'dead' ? before : undefined;
   return {
@@ -69,17 +74,17 @@ export const isAvailable = (current: Current, seen: DeadLetterRecord): boolean =
   current.record.state === seen.state &&
   current.record.retries === seen.retries &&
   current.record.reason === seen.reason &&
-  heldMs(current) === 0;
+  retryLeaseRemainingMs(current) === 0;
 
 export const retryRequested = ({ record, nowMs }: Current): DeadLetterRecord => ({
-  ...released(record),
+  ...withoutRetryLease(record),
   state: 'retrying',
   retries: record.retries + 1,
   starts: 0,
   dueAtMs: Math.floor(nowMs),
 });
 
-export const released = (record: DeadLetterRecord): DeadLetterRecord => ({ ...record, runId: '' });
+export const withoutRetryLease = (record: DeadLetterRecord): DeadLetterRecord => ({ ...record, runId: '' });
 
 /** A closed record stays for a while, so that a writer whose response was lost can see that its write was applied. */
 const closedKeepMs = 3_600_000;
@@ -87,7 +92,7 @@ const closedKeepMs = 3_600_000;
 const closedWithCopyKeepMs = 32 * 86_400_000;
 
 export const closed = (record: DeadLetterRecord): DeadLetterRecord => ({
-  ...released(record),
+  ...withoutRetryLease(record),
   state: 'closed',
   message: null,
   detail: '',
@@ -132,19 +137,26 @@ export const dueBehind = ({ record, count }: { readonly record: DeadLetterRecord
   Math.ceil(Math.max(record.runId === '' ? record.dueAtMs : 0, nowMs)) + Math.min(count, 60) * 1_000;
 
 /** A retry is abandoned after this many starts without a result, because its message may be crashing the process. */
-export const mostStarts = 5;
+export const maxStarts = 5;
 
 /** What a process writes when it finds a retry due: its claim, or that the retry is given up. `undefined` if it is not to be started. */
 export function decideStart(current: Current, runId: string, leaseMs: number, nowMs: number): DeadLetterRecord | undefined {
   const { record } = current;
-  if (record.state !== 'retrying' || heldMs(current) > 0) return undefined;
+  if (record.state !== 'retrying' || retryLeaseRemainingMs(current) > 0) return undefined;
   const next = { ...record, rev: record.rev + 1 };
-  if (record.starts < mostStarts) return { ...next, runId, leaseMs, starts: record.starts + 1, dueAtMs: nowMs + leaseMs };
-  return deadAgain(next, { reason: 'attempts', detail: `its retry was started ${mostStarts} times, and never finished` }, nowMs);
+  if (record.starts < maxStarts) return { ...next, runId, leaseMs, starts: record.starts + 1, dueAtMs: nowMs + leaseMs };
+  return deadAgain(next, { reason: 'attempts', detail: `its retry was started ${maxStarts} times, and never finished` }, nowMs);
 }
 
 const deadAgain = (record: DeadLetterRecord, { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>, nowMs: number) =>
-  ({ ...released(record), state: 'dead', reason, detail: storedDetail(detail), deadAtMs: nowMs, dueAtMs: 0 }) satisfies DeadLetterRecord;
+  ({
+    ...withoutRetryLease(record),
+    state: 'dead',
+    reason,
+    detail: storedDetail(detail),
+    deadAtMs: nowMs,
+    dueAtMs: 0,
+  }) satisfies DeadLetterRecord;
 
 const firstBackOffMs = 1_000;
 
@@ -156,9 +168,9 @@ export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: 
   if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
   if (verdict.reason === 'failed') return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
   // A wait that the handler requests does not count as a failed start.
-  if (verdict.wait) return { ...released(record), starts: 0, dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)) };
+  if (verdict.wait) return { ...withoutRetryLease(record), starts: 0, dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)) };
   const backOffMs = Math.max(verdict.retryAfterMs ?? 0, exponentialBackOff(record.starts - 1, firstBackOffMs, Number.POSITIVE_INFINITY, 4));
-  return { ...released(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
+  return { ...withoutRetryLease(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
 }
 
 export const storedDetail = (detail = ''): string => String(detail).slice(0, 1_024).toWellFormed();

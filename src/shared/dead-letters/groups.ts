@@ -1,5 +1,5 @@
 import { type Failure, withoutDetails } from '../core/errors.ts';
-import type { Count, Summary } from '../core/lists.ts';
+import type { Count, ReadSummary } from '../core/lists.ts';
 import { encodeGroup, groupOf, shortIdOf } from './group-key.ts';
 import type { DeadLetterInspection, DeadLetterQueries, DeadLetterRow, GroupKey } from './inspection.ts';
 
@@ -20,7 +20,7 @@ export type DeadLetterGroup = GroupKey & {
   readonly isImported: boolean;
 };
 
-export type DeadLetterGroups = Summary & {
+export type DeadLetterGroups = ReadSummary & {
   readonly total: Count;
   /** Those whose retry was requested and has not finished. They are in neither `total` nor a group. */
   readonly retrying: Count;
@@ -44,7 +44,7 @@ type GroupOptions = {
 type Inspected = { readonly store: { readonly inspect: DeadLetterInspection } };
 
 /** Counts stop here. */
-export const mostCountedLetters = 10_000;
+export const maxCountedLetters = 10_000;
 /** Firestore bills one read for this many. */
 const countedPerRead = 1_000;
 /** The reads for counting beyond the first thousand, shared by the groups that have more. */
@@ -62,7 +62,7 @@ export async function readDeadLetterGroups(
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
   const countOf = (state: 'dead' | 'retrying') =>
-    queries.countDeadLetters({ state, ...(subscription !== undefined && { subscription }) }, mostCountedLetters);
+    queries.countDeadLetters({ state, ...(subscription !== undefined && { subscription }) }, maxCountedLetters);
   const [total, retrying] = await Promise.all([countOf('dead'), countOf('retrying')]);
   const found = await latestOfGroups(queries, mostGroups + 1, after, subscription);
   const latest = found.slice(0, mostGroups);
@@ -118,7 +118,7 @@ async function described(queries: DeadLetterQueries, latest: DeadLetterRow): Pro
 
 function countedFurther(queries: DeadLetterQueries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
   const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);
-  const limit = Math.min(mostCountedLetters, (readsEach - 1) * countedPerRead);
+  const limit = Math.min(maxCountedLetters, (readsEach - 1) * countedPerRead);
   const further = async (group: DeadLetterGroup) =>
     group.count.isMore && limit >= countedPerRead
       ? { ...group, count: await queries.countDeadLetterGroup({ group, untilOrderMs: group.latestOrderMs }, limit) }

@@ -1,10 +1,10 @@
 import { shortName } from '../core/names.ts';
 import { firstRev, isReadable, settledPut } from '../core/records.ts';
-import { atOnce } from '../core/time.ts';
+import { forEachConcurrently } from '../core/time.ts';
 import { asDelivered, type DeadLetterInfo, isSubscription, parseDeadLetter } from '../redrive/parse.ts';
 import { batchesOf } from '../redrive/scan.ts';
 import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
-import { change } from './changes.ts';
+import { updateDeadLetter } from './changes.ts';
 import { importIdOf } from './copies.ts';
 import { storedDetail } from './decide.ts';
 import { extendBody, storeMessage } from './messages.ts';
@@ -21,7 +21,7 @@ export type ImportCounts = {
   readonly left: number;
 };
 
-export type ImportRequest = {
+type ImportRequest = {
   readonly deadLetters: DeadLetterSubscription;
   /** The full name of the subscription's topic. */
   readonly topic: string;
@@ -60,7 +60,7 @@ export async function importDeadLetters(
         counts[result] += 1;
         if (result !== 'left') stored.push(info.deadLetter);
       };
-      await atOnce(writesAtOnce, infos, one);
+      await forEachConcurrently(writesAtOnce, infos, one);
       await deadLetters.ack(...stored);
       for (const { messageId } of stored) unacked.delete(messageId);
       onProgress?.({ ...counts });
@@ -85,7 +85,7 @@ async function importOne(parts: DeadLetterParts, request: ImportRequest, info: D
   if (found.record.state === 'closed' || found.record.topic === topic) return 'known';
   // Once the copy is acked, `redrive` can find the dead letter only by its topic.
   await extendBody(parts.payloads, found.record);
-  return (await change(parts, found, ({ record }) => ({ ...record, topic }))) ? 'known' : 'left';
+  return (await updateDeadLetter(parts, found, ({ record }) => ({ ...record, topic }))) ? 'known' : 'left';
 }
 
 /** No subscription has a longer name. */

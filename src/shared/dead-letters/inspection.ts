@@ -1,4 +1,4 @@
-import type { Count, Slice, Summary } from '../core/lists.ts';
+import type { Count, ReadSummary, RowPage } from '../core/lists.ts';
 import type { DeadLetterQuery, DeadLetterRecord } from './store.ts';
 
 /** What the dead letters of a group have in common. `errorName` and `errorCode` are empty if no error is stored. */
@@ -20,15 +20,15 @@ export type GroupRange = { readonly group: GroupKey; readonly untilOrderMs?: num
 export interface DeadLetterQueries {
   deadLetter(id: string): Promise<DeadLetterRow | undefined>;
   /** In the order of their ids. */
-  deadLetters(query: DeadLetterQuery, limit: number, after?: string): Promise<Slice<DeadLetterRow>>;
+  deadLetters(query: DeadLetterQuery, limit: number, after?: string): Promise<RowPage<DeadLetterRow>>;
   countDeadLetters(query: DeadLetterQuery, limit: number): Promise<Count>;
   /** The latest dead letter of the group that follows `after`, in an order that the database chooses. One read, however large the groups are. */
   nextDeadLetterGroup(after: GroupKey | undefined, subscription?: string): Promise<DeadLetterRow | undefined>;
   latestOfDeadLetterGroup(group: GroupKey): Promise<DeadLetterRow | undefined>;
   /** Oldest first. */
-  deadLettersOfGroup(range: GroupRange, limit: number, after?: string): Promise<Slice<DeadLetterRow>>;
+  deadLettersOfGroup(range: GroupRange, limit: number, after?: string): Promise<RowPage<DeadLetterRow>>;
   countDeadLetterGroup(range: GroupRange, limit: number): Promise<Count>;
 }
 
 /** The part of a store's inspection that dead letters need. */
-export type DeadLetterInspection = { begin(): DeadLetterQueries & { summary(): Summary; fetchNowMs(): Promise<number> } };
+export type DeadLetterInspection = { begin(): DeadLetterQueries & { summary(): ReadSummary; fetchNowMs(): Promise<number> } };

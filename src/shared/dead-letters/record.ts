@@ -1,4 +1,4 @@
-import { type DeadLetter, failureBehind } from '../core/delivery.ts';
+import { type DeadLetter, failureOfVerdict } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
 import { hash, keyOrIdOf, type Message, validSequenceRefOf } from '../core/message.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
@@ -54,7 +54,7 @@ async function historyOf(parts: DeadLetterParts, identity: Identity, verdict: De
   if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
   const cursor = await cursorOf(parts, identity);
   const round = cursor?.round ?? 0;
-  const last = failureBehind(verdict);
+  const last = failureOfVerdict(verdict);
   const inStream = cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;
   const runs = await runsOf(parts, { ...identity, round });
   return { round, attempts: verdict.attempts ?? Math.max(runs?.attempts ?? 0, inStream), failure: last ?? runs?.failure ?? null };

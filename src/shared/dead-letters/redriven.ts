@@ -4,7 +4,7 @@ import { isReadable, settledGet } from '../core/records.ts';
 import { type DeadLetterInfo, isSubscription } from '../redrive/parse.ts';
 import type { StoredLetters } from '../redrive/redrive.ts';
 import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
-import { type EndHold, hold, isTaken } from './changes.ts';
+import { alreadyClaimedReason, type EndHold, lockDeadLetter } from './changes.ts';
 import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from './copies.ts';
 import { loadMessage } from './messages.ts';
 import type { LetterStoreParts } from './parts.ts';
@@ -24,7 +24,7 @@ export async function findRecord(parts: LetterStoreParts, letter: DeadLetterMess
 }
 
 /** Dead letters of one key on one subscription differ in their content, so there are few. */
-const mostPerKey = 100;
+const maxPerKey = 100;
 
 /** The dead record of a copy that had no room for `ptk-dead-record`, by its key and content. @throws STORE_UNAVAILABLE */
 export async function findUnmarked(
@@ -32,7 +32,7 @@ export async function findUnmarked(
   { key, source, deadLetter }: DeadLetterInfo,
 ): Promise<ListedDeadLetter | undefined> {
   const subscription = isSubscription(source) ? { subscription: shortName(source) } : { consumer: '' };
-  for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, mostPerKey)) {
+  for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, maxPerKey)) {
     if (!isReadable(found.record) || !found.record.message || found.record.imported) continue;
     const { data, attributes } = (await loadMessage(parts.payloads, found.record.message)).message;
     const isSamePlace = attributes[attribute.sequence] === deadLetter.message.attributes[attribute.sequence];
@@ -41,7 +41,7 @@ export async function findUnmarked(
   return undefined;
 }
 
-export type StoreRules = {
+type StoreRules = {
   /** This topic's stored dead letters are returned after the subscription's. If unset, only the subscription is read. */
   readonly topic: string | undefined;
   /** Nothing is acked. */
@@ -130,8 +130,8 @@ export function withStoredLetters(
         const { messageId } = info.deadLetter;
         const found = records.get(messageId) ?? (await findUnmarked(parts, info));
         if (!found) return undefined;
-        const end = await hold(parts, found);
-        if (!end) return isTaken;
+        const end = await lockDeadLetter(parts, found);
+        if (!end) return alreadyClaimedReason;
         revisions.set(found.id, found.record.rev);
         holds.set(messageId, async (isResolved) => {
           await end(isResolved);

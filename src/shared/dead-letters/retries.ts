@@ -3,7 +3,7 @@ import {
   anySignal,
   type DeadLetter,
   deadLetter,
-  failureBehind,
+  failureOfVerdict,
   lazyContext,
   nack,
   type Verdict,
@@ -19,14 +19,14 @@ import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
 import { type Claimed, clockLagMs, isRefusal, type LeasedRecords, leaseOf, type Run, type RunEnd } from '../scheduling/leased-runner.ts';
 import { asOriginal } from './copies.ts';
-import { afterRetry, decideStart, dueBehind, released } from './decide.ts';
+import { afterRetry, decideStart, dueBehind, withoutRetryLease } from './decide.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { dedupIdOf, runsOf } from './record.ts';
 import { createRetryOrder } from './retry-order.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
 
-export type RetryParts = DeadLetterParts & {
+type RetryParts = DeadLetterParts & {
   readonly owner: RetryOwner;
   /** The consumer's layers. */
   readonly handle: VerdictHandler;
@@ -90,7 +90,7 @@ async function keep({ payloads, system }: RetryParts, record: DeadLetterRecord):
 }
 
 async function setDue(parts: RetryParts, id: string, { record, version }: Stored<DeadLetterRecord>, dueAtMs: number): Promise<true> {
-  const next = { ...released(record), rev: record.rev + 1, dueAtMs };
+  const next = { ...withoutRetryLease(record), rev: record.rev + 1, dueAtMs };
   await settledPut(parts, id, next, version, await keep(parts, next));
   return true;
 }
@@ -98,7 +98,7 @@ async function setDue(parts: RetryParts, id: string, { record, version }: Stored
 async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>): Promise<RunEnd> {
   const record = lease.record();
   const verdict = await verdictOfRetry(parts, record, () => anySignal(parts.scope.signal, lease.signal()));
-  const failure = failureBehind(verdict) ?? (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
+  const failure = failureOfVerdict(verdict) ?? (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
   const nowMs = Math.floor(parts.system.clock.nowMs());
   let last = afterRetry(record, verdict, failure, nowMs);
   if (isRefusal(verdict, parts.scope)) last = { ...last, starts: record.starts - 1, dueAtMs: nowMs };

@@ -5,7 +5,7 @@ import { pageSize, selected } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
 
 /** Further records are read again, so that memory holds only their positions. */
-const mostBuffered = 1_000;
+const maxBuffered = 1_000;
 
 /** Yields the dead letters of streams and ordering keys last, and in order. One that has changed meanwhile may be left out. */
 export async function* inRetryOrder(parts: DeadLetterParts, letters: AsyncIterable<ListedDeadLetter>): AsyncGenerator<ListedDeadLetter> {
@@ -13,7 +13,7 @@ export async function* inRetryOrder(parts: DeadLetterParts, letters: AsyncIterab
   for await (const letter of letters) {
     const { id, record } = letter;
     if (queueNameOf(record) === '') yield letter;
-    else queued.push({ id, rev: record.rev, position: retryPositionOf(record), kept: queued.length < mostBuffered && letter });
+    else queued.push({ id, rev: record.rev, position: retryPositionOf(record), kept: queued.length < maxBuffered && letter });
   }
   for (const { id, rev, kept } of queued.sort(byPosition)) {
     const current = kept || (await settledGet(parts, id));

@@ -1,6 +1,6 @@
 import { isReadable, settledGet } from '../core/records.ts';
 import { isDeadLetterId, matches } from './decide.ts';
-import type { Selection } from './filter.ts';
+import type { DeadLetterSelection } from './filter.ts';
 import type { DeadLetterInspection, GroupRange } from './inspection.ts';
 import type { DeadLetterParts, LetterStoreParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
@@ -10,7 +10,7 @@ export const pageSize = 100;
 const groupPageSize = 25;
 
 /** Records of a later format are left to the version that wrote them. */
-export async function* selected(parts: LetterStoreParts, { id, query }: Selection): AsyncGenerator<ListedDeadLetter> {
+export async function* selected(parts: LetterStoreParts, { id, query }: DeadLetterSelection): AsyncGenerator<ListedDeadLetter> {
   if (id !== undefined) {
     const found = isDeadLetterId(id) ? await settledGet(parts, id) : undefined;
     if (found && isReadable(found.record) && matches(found.record, query)) yield { ...found, id };
@@ -37,7 +37,7 @@ export async function* ofGroup(parts: DeadLetterParts, inspect: DeadLetterInspec
 }
 
 /** Without those that were written after `untilMs`, by the store's clock, or that this batch has changed before. */
-export async function* unchangedSince(
+export async function* skipRecentlyChanged(
   letters: AsyncIterable<ListedDeadLetter>,
   untilMs: number,
   batch: string,

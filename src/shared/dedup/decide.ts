@@ -30,7 +30,7 @@ export type DedupRecord = Phased & {
    */
   readonly originId: string;
   readonly firstSeenAtMs: number;
-  /** The handler's return value, as encoded by `keptResult`; `null` if it was not stored. */
+  /** The handler's return value, as encoded by `encodeResult`; `null` if it was not stored. */
   readonly result: string | null;
   /** The latest failure. A failure before `firstSeenAtMs` is left over from an expired record with the same key. */
   readonly failure?: Failure & { readonly failedAtMs: number };
@@ -260,7 +260,7 @@ export function formatFault(record: DedupRecord): string | undefined {
 }
 
 /** Why a delivery is a duplicate: which part of the system made the second copy. */
-export type DuplicateKind = 'redelivery' | 'publisher_retry' | 'hop';
+type DuplicateKind = 'redelivery' | 'publisher_retry' | 'hop';
 type Copy = Pick<DedupRecord, 'messageId' | 'originId'>;
 
 /** A redelivery has the same message id, a forwarded copy has the same origin id, and a publisher's retry has neither. */

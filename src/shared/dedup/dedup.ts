@@ -20,9 +20,9 @@ import {
 } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Meter, RecordStore, Stored } from '../core/ports.ts';
-import { meteredStore, patientGet } from '../core/records.ts';
+import { getWithRetries, meteredStore } from '../core/records.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import { holdOn } from '../execution/admission.ts';
 import { decideNext, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
 import { createExecutor, type Executor, inCallersScope } from '../execution/executor.ts';
@@ -30,10 +30,10 @@ import type { Outcome } from '../execution/job.ts';
 import { type DedupRecord, decideClaim, type Retrying } from './decide.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
-import type { Delivery } from './outcomes.ts';
-import { keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfRefusal } from './outcomes.ts';
-import { type RunEnd, retryingAfter } from './retrying.ts';
-import type { Effects, HeldKey, KeyedWork, Reconcile, RetryFacts, RunOutcome, StandIn, WorkEnd } from './run.ts';
+import type { DedupDelivery } from './outcomes.ts';
+import { encodeResult, type OutcomeParts, type Replay, tombstoneIfNotForwarded, verdictOfRefusal } from './outcomes.ts';
+import { type DedupRunEnd, retryingAfter } from './retrying.ts';
+import type { Effects, HeldKey, KeyedWork, Reconcile, RecordCompletionInCursor, RetryFacts, RunOutcome, WorkEnd } from './run.ts';
 import { consumerScope, createClaims, createRunner } from './run.ts';
 import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
@@ -89,9 +89,9 @@ export type KeyLayerOptions = {
   readonly finalPolicyOf?: ((message: Message, context: DeliveryContext) => Policy | undefined) | undefined;
 };
 
-type Begun = Delivery & {
+type Begun = DedupDelivery & {
   readonly turn: StreamTurn | undefined;
-  readonly standIn?: StandIn;
+  readonly recordInCursor?: RecordCompletionInCursor;
   isOptimistic: boolean;
   /** The end of the handler's run, once it has begun. */
   running?: Promise<WorkEnd<Outcome>> | undefined;
@@ -100,7 +100,7 @@ type Begun = Delivery & {
 };
 
 /** What a fifo layer needs to tell a duplicate from a conflict. */
-export type DedupView = {
+type DedupView = {
   readonly rules: KeyRules & Pick<DedupParts, 'consumer' | 'options'>;
   readonly store?: Pick<RecordStore<DedupRecord>, 'get'>;
 };
@@ -194,9 +194,9 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     };
     if (!turn?.cursor || needsRecords) return delivery;
     // A first attempt may leave no record, so the fences of all attempts start from the stream's timestamp, regardless of local clocks.
-    const { sinceMs, standIn } = turn.cursor;
-    if (!standIn) return { ...delivery, claim: { ...claim, seenAtMs: Math.max(claim.seenAtMs, sinceMs + 1) } };
-    return isNumberedOnce(message, claim.key) ? { ...delivery, standIn, claim: { ...claim, seenAtMs: sinceMs } } : delivery;
+    const { sinceMs, recordInCursor } = turn.cursor;
+    if (!recordInCursor) return { ...delivery, claim: { ...claim, seenAtMs: Math.max(claim.seenAtMs, sinceMs + 1) } };
+    return isNumberedOnce(message, claim.key) ? { ...delivery, recordInCursor, claim: { ...claim, seenAtMs: sinceMs } } : delivery;
   };
 
   const jobOf = (
@@ -216,7 +216,7 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
       hasExternalEffects: lease !== undefined && claim.effects === 'external' && !strategy.commitsRecord,
       lease,
       turn,
-      resultOf: ({ returned }) => (replay && returned ? keptResult(outcomeParts, returned.value, claim) : null),
+      resultOf: ({ returned }) => (replay && returned ? encodeResult(outcomeParts, returned.value, claim) : null),
     };
   };
 
@@ -258,7 +258,7 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
   };
   const reconcile: Reconcile = async (record) => {
     const answer = Promise.resolve(parts.reconcile ? parts.reconcile(record) : ('escalate' as const));
-    return within(system.clock, executor.limit?.ms ?? options.maxRunMs, 'SERVICE_UNAVAILABLE', 'reconcile', answer);
+    return withTimeout(system.clock, executor.limit?.ms ?? options.maxRunMs, 'SERVICE_UNAVAILABLE', 'reconcile', answer);
   };
   const runUnderKey = createRunner({ ...parts, reconcile, store, telemetry: watched, storeTimeoutMs }, attemptOnce);
 
@@ -276,8 +276,8 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     return runWithoutDedup(delivery, 'outage', error);
   };
 
-  const isDoneByDuplicate = async ({ documentId, claim }: Delivery) =>
-    decideClaim(await patientGet({ store, system, storeTimeoutMs }, documentId), claim).kind === 'duplicate';
+  const isDoneByDuplicate = async ({ documentId, claim }: DedupDelivery) =>
+    decideClaim(await getWithRetries({ store, system, storeTimeoutMs }, documentId), claim).kind === 'duplicate';
 
   const claimAndRun = async (delivery: Begun, seen?: Stored<DedupRecord>): Promise<Outcome> => {
     let result: RunOutcome<Outcome>;
@@ -342,7 +342,7 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     const failed = (error: unknown) => outcomeOf(notHandled(log, message, error));
     const running = identifyAndRun(message, context, turn).catch(failed);
     return tombstones
-      ? running.then((outcome) => numberPassedOn(tombstones, message, outcome.verdict).then(() => outcome, failed))
+      ? running.then((outcome) => tombstoneIfNotForwarded(tombstones, message, outcome.verdict).then(() => outcome, failed))
       : running;
   };
   return {
@@ -362,8 +362,8 @@ const isInStream = (context: Context): boolean => context.attempt !== undefined;
  */
 export async function nextAttemptOf(
   { retryFacts, system }: RetryFacts & Pick<LayerParts, 'system'>,
-  { claim, message, context }: Pick<Delivery, 'claim' | 'message' | 'context'>,
-  end: Pick<RunEnd, 'verdict' | 'attempt' | 'hasFailed'>,
+  { claim, message, context }: Pick<DedupDelivery, 'claim' | 'message' | 'context'>,
+  end: Pick<DedupRunEnd, 'verdict' | 'attempt' | 'hasFailed'>,
 ): Promise<Retrying | null | undefined> {
   const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
   if (isNacked && !end.hasFailed) return undefined;

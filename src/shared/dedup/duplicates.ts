@@ -1,13 +1,13 @@
 import { textOf } from '../core/errors.ts';
 import { encodeName } from '../core/message.ts';
 import type { Log, Meter, System } from '../core/ports.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 
 /** One process's duplicate counts for an hour, by consumer and kind. Replaces what the same process wrote earlier for that hour. */
 export type DuplicatesHour = { readonly counter: string; readonly hourAtMs: number; readonly counts: Readonly<Record<string, number>> };
 export type KeepDuplicates = (hour: DuplicatesHour) => Promise<void>;
 
-export type DuplicatesParts = {
+type DuplicatesParts = {
   readonly keep: KeepDuplicates;
   readonly system: System;
   readonly log: Log;
@@ -15,7 +15,7 @@ export type DuplicatesParts = {
 };
 
 /** `close` flushes unwritten counts, waiting at most a second. */
-export type StoredDuplicates = Meter & { close(): Promise<void> };
+type StoredDuplicates = Meter & { close(): Promise<void> };
 
 /** The minimum interval between two writes of a document. */
 const writeIntervalMs = 10_000;
@@ -76,7 +76,7 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
     async close() {
       isClosed = true;
       cancel();
-      if (!isWritten) await within(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'the last write', write()).catch(() => {});
+      if (!isWritten) await withTimeout(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'the last write', write()).catch(() => {});
     },
   };
 }

@@ -1,7 +1,7 @@
 import { textOf } from '../core/errors.ts';
 import type { Log } from '../core/ports.ts';
 import { type StoreParts, settledGet } from '../core/records.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import { type DedupRecord, formatFault } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import { markedGivenUp } from './retrying.ts';
@@ -21,7 +21,7 @@ export async function markingGivenUp<T>(
 ): Promise<T> {
   const { store, system, log } = given;
   const bounded = <R>(work: Promise<R>) =>
-    within(system.clock, markTimeoutMs, 'STORE_UNAVAILABLE', 'the dedup record', work).catch((error: unknown) =>
+    withTimeout(system.clock, markTimeoutMs, 'STORE_UNAVAILABLE', 'the dedup record', work).catch((error: unknown) =>
       log.warn({ reason: textOf(error) }, 'dead letter not marked in its dedup record; tools may list it as retrying for a while'),
     );
   const read = async () => {

@@ -1,14 +1,14 @@
 import { type Context, type LayerParts, lazyContext, telemetry } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import type { Longest } from '../core/lease.ts';
+import type { RunTimeLimit } from '../core/lease.ts';
 import { checkedKey } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
 import type { DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
-import { decodeResult, keptResult } from './outcomes.ts';
+import { decodeResult, encodeResult } from './outcomes.ts';
 import { createClaims, createRunner, type DedupClaim, type Effects, type WorkEnd } from './run.ts';
 
 export type IdempotentParts = LayerParts &
@@ -46,7 +46,7 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
   const claimOf = createClaims(parts, options);
   type Asked = DedupClaim & { readonly work: (context: Context) => Promise<unknown> };
   // The caller awaits its own work, so the limit only frees the key.
-  const longest: Longest<DedupRecord> = {
+  const longest: RunTimeLimit<DedupRecord> = {
     runMs: maxRunMs,
     over({ key }) {
       watched.count('ptk.dedup.given_up');
@@ -57,7 +57,7 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
     { ...parts, store, telemetry: watched, storeTimeoutMs, longest },
     async ({ work, claim: { key } }: Asked, run): Promise<WorkEnd<unknown>> => {
       const value = await work(lazyContext(() => run.signal(), { fence: run.fence, idempotencyKey: key }));
-      return { value, state: 'done', result: keptResult({ maxResultBytes, telemetry: watched }, value, { key }) };
+      return { value, state: 'done', result: encodeResult({ maxResultBytes, telemetry: watched }, value, { key }) };
     },
   );
 

@@ -2,7 +2,7 @@ import type { Context } from '../core/delivery.ts';
 import type { Clock } from '../core/ports.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
-import { type Delivery, duplicateOf, isSameNumber, type OutcomeParts } from './outcomes.ts';
+import { type DedupDelivery, duplicateOf, isSameNumber, type OutcomeParts } from './outcomes.ts';
 
 /** Half of the shortest ack deadline. Pub/Sub pushes a hung message again after each deadline, and every push that waits holds a slot. */
 const pushWaitMs = 5_000;
@@ -25,8 +25,8 @@ export const waitForRun = <T>(clock: Clock, { signal, places }: Context, run: Pr
 export async function joinRun(
   parts: OutcomeParts,
   clock: Clock,
-  first: { readonly delivery: Delivery; readonly outcome: Promise<Outcome> },
-  delivery: Delivery,
+  first: { readonly delivery: DedupDelivery; readonly outcome: Promise<Outcome> },
+  delivery: DedupDelivery,
 ): Promise<Outcome | undefined> {
   const { claim } = first.delivery;
   if (claim.fingerprint !== delivery.claim.fingerprint || !isSameNumber(claim.seqRef, delivery.claim.seqRef)) return undefined;

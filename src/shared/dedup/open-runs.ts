@@ -25,7 +25,7 @@ export function runOfNote<Found extends Stored<DedupRecord>>(found: Found | unde
 const isFinishedSince = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>, agoMs: number): boolean =>
   (record.state === 'done' || isGivenUp(record)) && nowMs - writtenAtMs <= agoMs;
 
-export type OpenRunParts = {
+type OpenRunParts = {
   readonly consumer: string;
   readonly process: string;
   readonly leaseMs: number;

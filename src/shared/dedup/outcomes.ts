@@ -1,7 +1,7 @@
-import { ack, type DeliveryContext, deadLetter, nack, type Telemetry, type Verdict, waiting } from '../core/delivery.ts';
+import { ack, type DeliveryContext, deadLetter, nack, nackWithWait, type Telemetry, type Verdict } from '../core/delivery.ts';
+import { tombstoneOf, tombstoneOfReceived } from '../core/forwarded-messages.ts';
 import { attribute, type Message, type OutgoingMessage, type SequenceRef, traceIdOf } from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
-import { tombstoneLeft, tombstoneOf } from '../core/onward.ts';
 import { plainTypes } from '../core/publishing.ts';
 import { type Claim, type DedupRecord, duplicateKind, keptFingerprint } from './decide.ts';
 import type { DedupClaim, RunOutcome } from './run.ts';
@@ -14,7 +14,7 @@ export type Replay = (message: Message, first: FirstResult) => Promise<void>;
 type Pass = (tombstone: OutgoingMessage) => Promise<void>;
 
 /** One delivery with what it claims. */
-export type Delivery = DedupClaim & { readonly message: Message; readonly context: DeliveryContext };
+export type DedupDelivery = DedupClaim & { readonly message: Message; readonly context: DeliveryContext };
 
 export type OutcomeParts = {
   readonly consumer: string;
@@ -29,7 +29,7 @@ export type OutcomeParts = {
  * Encodes a result as a JSON array, to distinguish `undefined` from "not stored". A result is dropped, counted and logged if it exceeds
  * `maxResultBytes` or cannot be serialized (a circular reference, BigInt, function or error).
  */
-export function keptResult(
+export function encodeResult(
   { maxResultBytes, telemetry: { log, count } }: Pick<OutcomeParts, 'maxResultBytes' | 'telemetry'>,
   value: unknown,
   { key }: Pick<Claim, 'key'>,
@@ -57,7 +57,7 @@ function refuseEmptied(_name: string, value: unknown): unknown {
   return value;
 }
 
-/** Decodes a stored result. If the string did not come from `keptResult`, the duplicate is still settled, but without a result. */
+/** Decodes a stored result. If the string did not come from `encodeResult`, the duplicate is still settled, but without a result. */
 export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 'value'> {
   try {
     const list: unknown = text === null ? undefined : JSON.parse(text);
@@ -72,7 +72,7 @@ export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 
 export type Refusal = Exclude<RunOutcome<never>, { kind: 'ended' | 'threw' }>;
 
 /** The verdict on such a delivery, synchronously if possible. */
-export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery: Delivery): Verdict | Promise<Verdict> {
+export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery: DedupDelivery): Verdict | Promise<Verdict> {
   const { claim } = delivery;
   switch (outcome.kind) {
     case 'leaseLost':
@@ -81,7 +81,7 @@ export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery
       parts.telemetry.count('ptk.dedup.in_progress');
       return nack('inProgress', outcome.retryAfterMs);
     case 'waiting':
-      return waiting(outcome.wait);
+      return nackWithWait(outcome.wait);
     case 'duplicate':
       return duplicateOf(parts, outcome.record, delivery);
     case 'conflict':
@@ -94,10 +94,10 @@ export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery
 }
 
 /** What a duplicate needs to know of the run before it. */
-export type FirstRun = Pick<DedupRecord, 'messageId' | 'originId' | 'seqRef' | 'result' | 'firstSeenAtMs'>;
+type FirstRun = Pick<DedupRecord, 'messageId' | 'originId' | 'seqRef' | 'result' | 'firstSeenAtMs'>;
 
 /** Counts a duplicate, replays the first result and, if the duplicate has its own sequence number, sends a tombstone. Then acks. */
-export function duplicateOf(parts: OutcomeParts, first: FirstRun, delivery: Delivery): Verdict | Promise<Verdict> {
+export function duplicateOf(parts: OutcomeParts, first: FirstRun, delivery: DedupDelivery): Verdict | Promise<Verdict> {
   const { replay, telemetry } = parts;
   const kind = duplicateKind(first, delivery.claim);
   telemetry.count('ptk.dedup.duplicates', { kind });
@@ -106,7 +106,7 @@ export function duplicateOf(parts: OutcomeParts, first: FirstRun, delivery: Deli
   return replay || claim.seqRef ? afterPassingOn(parts, first, delivery) : ack('duplicate');
 }
 
-async function afterPassingOn(parts: OutcomeParts, first: FirstRun, delivery: Delivery): Promise<Verdict> {
+async function afterPassingOn(parts: OutcomeParts, first: FirstRun, delivery: DedupDelivery): Promise<Verdict> {
   const { message, claim } = delivery;
   await parts.replay?.(message, { ...decodeResult(first.result), firstSeenAtMs: first.firstSeenAtMs });
   if (claim.seqRef && !isSameNumber(claim.seqRef, first.seqRef)) await parts.tombstones?.(tombstoneOf(message, claim.key, 'duplicate'));
@@ -118,10 +118,10 @@ export const isSameNumber = (one: SequenceRef | null, other: SequenceRef | null)
   one?.stream === other?.stream && one?.epoch === other?.epoch && one?.sequence === other?.sequence;
 
 /** Sends a tombstone for a sequenced message that is not forwarded. Otherwise the downstream fifo consumer would wait forever. */
-export async function numberPassedOn(pass: Pass, message: Message, verdict: Verdict): Promise<Verdict> {
+export async function tombstoneIfNotForwarded(pass: Pass, message: Message, verdict: Verdict): Promise<Verdict> {
   const dead = verdict.kind === 'deadLetter' ? verdict : undefined;
   const reason = dead?.reason ?? (verdict.reason === 'tombstone' ? message.attributes[attribute.tombstone] : undefined);
-  const tombstone = reason === undefined ? undefined : tombstoneLeft(message, reason, dead?.key);
+  const tombstone = reason === undefined ? undefined : tombstoneOfReceived(message, reason, dead?.key);
   if (tombstone) await pass(tombstone);
   return verdict;
 }
@@ -137,7 +137,7 @@ export type Evidence = {
   readonly round?: number | undefined;
 };
 
-function evidence({ consumer }: OutcomeParts, record: DedupRecord, { keyHash, claim, context }: Delivery): string {
+function evidence({ consumer }: OutcomeParts, record: DedupRecord, { keyHash, claim, context }: DedupDelivery): string {
   const firstSeenAt = new Date(record.firstSeenAtMs).toISOString();
   const found: Evidence = { consumer, keyHash, fingerprint: keptFingerprint(record, claim), stored: record.fingerprint, firstSeenAt };
   return JSON.stringify({ ...found, round: context.round || undefined });

@@ -4,7 +4,7 @@ import { type Content, type DedupRecord, formatFault, isReplaced, isSameContent 
 /** An operator's decision on a dead letter: run its message (`accept-new`), or keep the stored outcome (`keep-old`). */
 export type Redrive = 'accept-new' | 'keep-old';
 
-export type RedriveDecision =
+type RedriveDecision =
   /** Write this; then publish the message if it is to run. */
   | { readonly kind: 'write'; readonly write: DedupRecord; readonly runs: boolean }
   /** Publish the message; the record needs no change. */

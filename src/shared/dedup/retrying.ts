@@ -16,7 +16,7 @@ const shardsFrom = (first: number): readonly number[] => Array.from({ length: sh
 /** Messages that have failed are indexed apart from those that only asked for a wait, so that many of the latter hide no failure (**wire**). */
 export const retryingShards = { failed: shardsFrom(0), waiting: shardsFrom(shardsOfKind) } as const;
 
-export type RunEnd = {
+export type DedupRunEnd = {
   readonly verdict: Verdict;
   readonly attempt: number;
   readonly hasFailed: boolean;
@@ -26,7 +26,7 @@ export type RunEnd = {
 };
 
 /** What the record of a run that failed, or asked for a wait, says about the next attempt; `null` if none follows. */
-export function retryingAfter({ key, scope, maxAttempts }: Claim, end: RunEnd, nowMs: number): Retrying | null {
+export function retryingAfter({ key, scope, maxAttempts }: Claim, end: DedupRunEnd, nowMs: number): Retrying | null {
   const { verdict, attempt, hasFailed, isInStream, copy } = end;
   if (!scope || verdict.kind !== 'nack') return null;
   const { consumer, subscription, streamAttempts = 0, streamBackOffMs = 0 } = scope;

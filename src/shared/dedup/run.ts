@@ -1,11 +1,11 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
 import { errorCodeOf, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
-import { createLateClaims, type FreeClaim } from '../core/late-claims.ts';
-import { type ClaimedRecord, Lease, type LeaseEnd, type Longest } from '../core/lease.ts';
+import { type ClaimedRecord, Lease, type LeaseEnd, type RunTimeLimit } from '../core/lease.ts';
 import { encodeName, hash, type Message } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
 import type { PayloadRef, Stored } from '../core/ports.ts';
-import { type StoreParts, settledPut, writtenLater } from '../core/records.ts';
+import { retryFailedWrite, type StoreParts, settledPut } from '../core/records.ts';
+import { createTimedOutClaims, type FreeClaim } from '../core/timed-out-claims.ts';
 import {
   type Claim,
   type ClaimDecision,
@@ -43,7 +43,7 @@ export type DedupClaim = { readonly documentId: string; readonly keyHash: string
  * next commit records its completion instead.
  * @param record writes the dedup record if that commit fails
  */
-export type StandIn = (record?: () => Promise<unknown>) => void;
+export type RecordCompletionInCursor = (record?: () => Promise<unknown>) => void;
 /** A unit of work to run once: its key, its fingerprint and the message that carried it. */
 export type KeyedWork = Pick<Claim, 'key' | keyof Content> & Partial<Pick<Claim, 'seqRef' | 'messageId' | 'originId'>>;
 
@@ -136,12 +136,16 @@ const freedClaim: FreeClaim<DedupRecord> = (record, runId) =>
  * decides again, based on the winner's record.
  * @returns a function that @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error from `reconcile`
  */
-export function createRunner<Asked extends DedupClaim & { readonly standIn?: StandIn | undefined; readonly isOptimistic?: boolean }, T>(
-  parts: StoreParts<DedupRecord> & Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry; readonly longest?: Longest<DedupRecord> },
+export function createRunner<
+  Asked extends DedupClaim & { readonly recordInCursor?: RecordCompletionInCursor | undefined; readonly isOptimistic?: boolean },
+  T,
+>(
+  parts: StoreParts<DedupRecord> &
+    Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry; readonly longest?: RunTimeLimit<DedupRecord> },
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
 ): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<RunOutcome<T>> {
   const { log, count } = parts.telemetry;
-  const late = createLateClaims(parts, log, freedClaim);
+  const timedOutClaims = createTimedOutClaims(parts, log, freedClaim);
 
   const reconciled = async (record: DedupRecord) => {
     log.warn({ key: record.key, messageId: record.messageId, attempts: record.attempts }, 'a run with effects outside died');
@@ -154,7 +158,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
 
   /** The work succeeded but its final write failed. Keeps retrying the write, so that the nacked message does not run again. */
   const finishLater = async ({ key, leaseMs }: Claim, finish: () => Promise<LeaseEnd>): Promise<void> => {
-    const error = await writtenLater(parts.system, leaseMs, finish);
+    const error = await retryFailedWrite(parts.system, leaseMs, finish);
     if (error) log.error({ key, reason: textOf(error) }, 'could not record a finished run; its message will run again');
   };
 
@@ -164,7 +168,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       return await lease.regain();
     } catch (error) {
       await lease.drop();
-      late.forsake(key, claim, version);
+      timedOutClaims.releaseIfApplied(key, claim, version);
       throw error;
     }
   };
@@ -181,7 +185,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       return end().catch((error: unknown) => {
         log.warn({ key: claim.key, reason: textOf(error) }, 'could not release the key; its lease will expire');
         // An expired lease would count as an attempt.
-        if (!release.failure) void writtenLater(parts.system, claim.leaseMs, end);
+        if (!release.failure) void retryFailedWrite(parts.system, claim.leaseMs, end);
       });
     };
     let ended: WorkEnd<T>;
@@ -195,19 +199,19 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     if (ended.state === 'dropped') return lease.drop().then(() => ({ kind: 'ended', ended }));
     const { result } = ended;
     const finish = () => lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);
-    if (asked.standIn && !lease.hasSent()) {
+    if (asked.recordInCursor && !lease.hasSent()) {
       await lease.drop();
       // Protection: a message gets a dedup record if its cursor did not move.
-      asked.standIn(finish);
+      asked.recordInCursor(finish);
       return { kind: 'ended', ended };
     }
     const written = await finish().catch((error: unknown) => {
       // Protection: a result that could not be stored is written later.
       void finishLater(claim, finish);
       // There may be no record at all, so a stream that stopped here would run the message again.
-      const { standIn } = asked;
-      if (!standIn) throw error;
-      standIn(finish);
+      const { recordInCursor } = asked;
+      if (!recordInCursor) throw error;
+      recordInCursor(finish);
     });
     if (written === 'recordLost') {
       count('ptk.dedup.record_lost');
@@ -229,7 +233,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     let asking: Claim = claim;
     let sentAtMs = 0;
     for (;;) {
-      if (current && late.has(key, current.record.runId)) asking = { ...asking, forsaken: current.record.runId };
+      if (current && timedOutClaims.has(key, current.record.runId)) asking = { ...asking, forsaken: current.record.runId };
       const decision = decideClaim(current, asking);
       let record: DedupRecord;
       switch (decision.kind) {
@@ -255,11 +259,11 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       }
       const expected = current?.version ?? 'absent';
       // The first renewal, or a failure, creates the record.
-      if (asked.standIn || asked.isOptimistic)
+      if (asked.recordInCursor || asked.isOptimistic)
         return await held(asked, { key, record, version: expected, sentAtMs: parts.system.clock.monotonicMs(), keepMs });
       const put = await settledPut(parts, key, record, expected, keepMs).catch((error: unknown) => {
         // Protection: a claim that is applied late is released.
-        if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE') late.forsake(key, claim, expected);
+        if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE') timedOutClaims.releaseIfApplied(key, claim, expected);
         throw error;
       });
       if (put.kind === 'applied') {

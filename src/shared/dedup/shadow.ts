@@ -1,7 +1,7 @@
 import type { Telemetry } from '../core/delivery.ts';
 import { fittingKey, hash, traceIdOf } from '../core/message.ts';
 import type { Claim } from './decide.ts';
-import type { Delivery } from './outcomes.ts';
+import type { DedupDelivery } from './outcomes.ts';
 
 /** Whether shadow mode runs a message in a transaction despite this decision. */
 export const isCaught = ({ kind }: { readonly kind: string }): boolean => kind === 'duplicate' || kind === 'conflict';
@@ -9,7 +9,7 @@ export const isCaught = ({ kind }: { readonly kind: string }): boolean => kind =
 /** The idempotency key of such a run. Under the first run's key, what it sends would be dropped or rejected. */
 export const shadowKeyOf = ({ key, runId }: Claim): string => fittingKey(`${key}~${hash(runId).slice(0, 16)}`);
 
-export function reportShadowed({ count, log }: Telemetry, reason: string, { claim: { key }, message }: Delivery): void {
+export function reportShadowed({ count, log }: Telemetry, reason: string, { claim: { key }, message }: DedupDelivery): void {
   count('ptk.dedup.shadowed', { reason });
   log.info({ key, messageId: message.messageId, traceId: traceIdOf(message), reason }, 'would not have run');
 }

@@ -1,6 +1,6 @@
 import { ToolkitError } from '../core/errors.ts';
 import type { RecordStore, System, Version } from '../core/ports.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import type { DedupRecord } from './decide.ts';
 
 const keepMs = 60_000;
@@ -14,7 +14,7 @@ const answerTimeoutMs = 10_000;
  */
 export async function checkStore(store: RecordStore<DedupRecord>, { clock, randomId }: System): Promise<void> {
   const [key, first, second] = [`ptk-check~${randomId()}`, randomId(), randomId()];
-  const answer = <T>(what: string, work: Promise<T>) => within(clock, answerTimeoutMs, 'STORE_UNAVAILABLE', what, work);
+  const answer = <T>(what: string, work: Promise<T>) => withTimeout(clock, answerTimeoutMs, 'STORE_UNAVAILABLE', what, work);
   /** Returns the new version or the conflict. A client that retries internally may report its own write as a conflict. */
   const put = async (runId: string, rev: number, expected: Version | 'absent') => {
     const result = await answer('put', store.put(key, probe(runId, rev, clock.nowMs()), expected, keepMs));

@@ -1,7 +1,7 @@
 import type { Stored } from '../core/ports.ts';
 import type { Hold, Job, Outcome } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
-import type { HeldKey, KeyedWork, StandIn } from './run.ts';
+import type { HeldKey, KeyedWork, RecordCompletionInCursor } from './run.ts';
 import type { CursorMove } from './transactions.ts';
 
 /** A job whose key is leased, unless it runs without deduplication. */
@@ -44,7 +44,7 @@ export type CursorTurn = {
   /** When the first attempt started. */
   readonly sinceMs: number;
   /** Set only for the first attempt. */
-  readonly standIn: StandIn | undefined;
+  readonly recordInCursor: RecordCompletionInCursor | undefined;
   /** How much longer a run without a dedup record may still be active. */
   readonly busyMs: number;
 };

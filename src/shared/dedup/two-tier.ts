@@ -1,7 +1,7 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import type { Log, PutResult, RecordStore, Stored, System } from '../core/ports.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import type { DedupRecord } from './decide.ts';
 
 /** A cache of finished keys. It may evict any entry at any time, but must never return an entry that was not stored. */
@@ -47,7 +47,7 @@ export function twoTierRecordStore<R extends DedupRecord = DedupRecord>(parts: T
 
   const unlessDown = async <T>(call: string, work: Promise<T>): Promise<T | undefined> => {
     try {
-      return await within(clock, fastTimeoutMs, 'STORE_UNAVAILABLE', 'the fast tier', work);
+      return await withTimeout(clock, fastTimeoutMs, 'STORE_UNAVAILABLE', 'the fast tier', work);
     } catch (error) {
       const nowMs = clock.monotonicMs();
       if (nowMs >= quietUntilMs) {

@@ -38,7 +38,7 @@ export const withoutInstructions = (message: OutgoingMessage): OutgoingMessage =
 });
 
 /** The message to publish when it is due, with its delay count incremented and the given attributes added. */
-export function released(message: OutgoingMessage, given: OutgoingMessage['attributes'] = {}): OutgoingMessage {
+export function messageToRelease(message: OutgoingMessage, given: OutgoingMessage['attributes'] = {}): OutgoingMessage {
   const { attributes, ...rest } = withoutInstructions(message);
   const count = Number(attributes[attribute.delayCount] ?? 0) + 1;
   return { ...rest, attributes: { ...attributes, [attribute.delayCount]: String(count), ...given } };

@@ -1,6 +1,6 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { standardCron } from '../core/cron.ts';
-import { instantOf, type When } from '../core/due.ts';
+import { dueTimestampOf, type When } from '../core/due.ts';
 import { errorCodeOf, type Failure, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
@@ -10,18 +10,18 @@ import { readOptions } from '../core/options.ts';
 import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
 import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
-import { pause, timed } from '../core/time.ts';
+import { pause, withStoreTimeouts } from '../core/time.ts';
 import { contentOf, type Targets, targetOf, withoutInstructions } from './attributes.ts';
 import { becameDeadLetter, type CallDecision, decideAbandon, decideCancel, decideReschedule, neverScheduled } from './decide.ts';
 import {
-  armEntry,
-  armScheduled,
+  createEntryTask,
+  createScheduledTask,
   type DelayRequest,
   type DelayServices,
   deleteReplaced,
   getEntry,
   nextQueueOf,
-  publishOwed,
+  publishPendingTombstones,
   putEntry,
   type QueueChoice,
   scheduleEntry,
@@ -61,13 +61,13 @@ export type Delayed = Pick<DelayRecord, 'id' | 'state' | 'generation' | 'dueAtMs
  * the last.
  */
 export type Cancelled = { readonly outcome: 'cancelled' | 'tooLate' };
-export type Rescheduled =
+type Rescheduled =
   | { readonly outcome: 'rescheduled'; readonly dueAtMs: number; readonly generation: number }
   | { readonly outcome: 'tooLate' | 'cancelled' | 'unknown' };
 
 /** The generation that the caller has seen. If the message has another one, nothing is done and the outcome is `changed`. */
-export type Seen = { readonly generation: number | undefined };
-export type Changed = { readonly outcome: 'changed' };
+type ExpectedGeneration = { readonly generation: number | undefined };
+type Changed = { readonly outcome: 'changed' };
 
 /** Schedules and manages delayed messages by id. */
 export type Delays = {
@@ -89,8 +89,8 @@ export type Delays = {
 
 /** For operators, whose page or command may be older than the message that now has the id. */
 export type CheckedDelays = Delays & {
-  cancelSeen(id: string, seen: Seen): Promise<Cancelled | Changed | { readonly outcome: 'unknown' }>;
-  rescheduleSeen(id: string, at: number | Date | string, seen: Seen): Promise<Rescheduled | Changed>;
+  cancelSeen(id: string, seen: ExpectedGeneration): Promise<Cancelled | Changed | { readonly outcome: 'unknown' }>;
+  rescheduleSeen(id: string, at: number | Date | string, seen: ExpectedGeneration): Promise<Rescheduled | Changed>;
 };
 
 /**
@@ -106,7 +106,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const payloads = timedPayloads(parts.payloads, system, storeTimeoutMs);
   const entryParts = { ...parts, payloads, storeTimeoutMs };
-  const ledger = timed(parts.ledger, system.clock, storeTimeoutMs);
+  const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
 
   /** Applies a decision to an entry, and decides again after a write conflict. Returns `undefined` if the entry was deleted. */
   const change = async (
@@ -142,7 +142,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     if (end.kind !== 'written' || end.record.state !== 'cancelled') return { outcome: 'tooLate' };
     // Publish the tombstone first: if that fails, the remaining task will publish it.
     // Protection: a cancelled message leaves a tombstone in its stream.
-    await publishOwed(parts, end.record.owed);
+    await publishPendingTombstones(parts, end.record.owed);
     await deleteReplaced(entryParts, end.record, end.before);
     return { outcome: 'cancelled' };
   };
@@ -161,7 +161,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
   const reschedule = async (id: string, at: number | Date | string, generation?: number): Promise<Rescheduled | Changed> => {
     const opId = system.randomId();
     const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
-    const dueAtMs = instantOf({ at }, nowMs);
+    const dueAtMs = dueTimestampOf({ at }, nowMs);
     const decide = async (current: Stored<DelayRecord>) => {
       const decision = decideReschedule(current, dueAtMs, opId);
       if (decision.kind !== 'write') return decision;
@@ -177,7 +177,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     const end = await change(stored, decide, generation);
     if (!end) return { outcome: 'unknown' };
     if (end.kind !== 'written') return { outcome: end.kind };
-    await armEntry(scheduler, end.record);
+    await createEntryTask(scheduler, end.record);
     await deleteReplaced(entryParts, end.record, end.before);
     return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
   };
@@ -206,7 +206,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
       const request = { ...times, id, message, target, key: message.attributes[attribute.key] ?? '', instr };
       try {
         const scheduled = await scheduleEntry(entryParts, request, nowMs, stored);
-        await armScheduled(entryParts, scheduled);
+        await createScheduledTask(entryParts, scheduled);
         return delayedOf(scheduled.record);
       } catch (error) {
         // A retry generates a new id, and a repair would then create tasks for both entries.
@@ -240,10 +240,10 @@ export function recurrenceOf(schedule: Schedule): Recurrence | undefined {
 
 function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): Pick<DelayRequest, 'dueAtMs' | 'beginsAtMs' | 'recurrence'> {
   const recurrence = recurrenceOf(schedule);
-  if (!recurrence) return { dueAtMs: instantOf(schedule as When, nowMs), recurrence: null };
+  if (!recurrence) return { dueAtMs: dueTimestampOf(schedule as When, nowMs), recurrence: null };
   const first = calendar.next(recurrence, nowMs, nowMs);
   if (first === undefined) throw malformed(`the recurrence ${JSON.stringify(recurrence)} has no future occurrence`);
-  const beginsAtMs = 'everyMs' in schedule && schedule.at !== undefined ? instantOf({ at: schedule.at }, nowMs) : undefined;
+  const beginsAtMs = 'everyMs' in schedule && schedule.at !== undefined ? dueTimestampOf({ at: schedule.at }, nowMs) : undefined;
   return { dueAtMs: beginsAtMs ?? first, beginsAtMs, recurrence };
 }
 

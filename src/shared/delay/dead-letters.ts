@@ -1,15 +1,15 @@
 import { type DeadLetter, verdictOfError } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
+import { publishTombstone, tombstoneOfReceived } from '../core/forwarded-messages.ts';
 import { attribute, type Message, type OutgoingMessage } from '../core/message.ts';
-import { publishTombstone, tombstoneLeft } from '../core/onward.ts';
 import type { Log, Publisher, Stored } from '../core/ports.ts';
-import { released, withoutInstructions } from './attributes.ts';
+import { messageToRelease, withoutInstructions } from './attributes.ts';
 import { fired } from './decide.ts';
 import type { ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { getEntry, putEntry } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
 import { unpack } from './payloads.ts';
-import { armNextHop, isTaskId, type LedgerRef } from './tasks.ts';
+import { createNextHopTask, isTaskId, type LedgerRef } from './tasks.ts';
 
 type StoredParts = ReleaseParts & { readonly storeTimeoutMs: number };
 
@@ -25,13 +25,13 @@ export function finalVerdictOf(error: unknown): DeadLetter {
  * topics could exchange tombstones forever.
  * @throws SERVICE_UNAVAILABLE
  */
-export async function giveNumberBack(
+export async function publishDelayTombstone(
   parts: { readonly publisher: Publisher; readonly log: Log },
   topic: string,
   message: Message,
   reason: string,
 ): Promise<void> {
-  const tombstone = message.attributes[attribute.tombstone] === undefined ? tombstoneLeft(message, reason) : undefined;
+  const tombstone = message.attributes[attribute.tombstone] === undefined ? tombstoneOfReceived(message, reason) : undefined;
   if (tombstone) await publishTombstone(parts, topic, withoutInstructions(tombstone));
 }
 
@@ -46,7 +46,7 @@ export async function deadLettered(parts: ReleaseParts, task: ReadTask, error: u
   const letter = letterOf(task, message ?? (await readAgain(parts, task)));
   // If there is a ledger entry, its release has already published the tombstone.
   const hasEntry = task.body?.ledger !== undefined && verdict.reason !== 'ledgerMissing';
-  if (!hasEntry) await giveNumberBack(parts, task.body?.target ?? parts.finalTopic, letter, verdict.reason);
+  if (!hasEntry) await publishDelayTombstone(parts, task.body?.target ?? parts.finalTopic, letter, verdict.reason);
   await parts.deadLetters.publish(letter, verdict);
   return { kind: 'deadLettered', reason: verdict.reason };
 }
@@ -77,7 +77,7 @@ export async function lastAttempt(parts: StoredParts, task: ReadTask, error: unk
     }
   }
   const { scheduler, queues, system, log } = parts;
-  const hop = await armNextHop(scheduler, queues, body, Math.max(body.scheduledForMs, system.clock.nowMs() + followedAfterMs));
+  const hop = await createNextHopTask(scheduler, queues, body, Math.max(body.scheduledForMs, system.clock.nowMs() + followedAfterMs));
   // An alert matches this text, which is also logged after many attempts of a single task.
   log.error({ task: task.id, attempt: task.attempt, hop, reason }, 'still not released');
   return { kind: 'hop', hop };
@@ -98,7 +98,7 @@ async function exhausted(parts: ReleaseParts, task: ReadTask, reason: string, is
   await parts.deadLetters.publish(letter, { kind: 'deadLetter', reason: 'attempts', detail, attempts: task.attempt });
   // A concurrent dispatch may still publish the message with its sequence number.
   if (!isBusy)
-    await giveNumberBack(parts, task.body?.target ?? parts.finalTopic, letter, 'attempts').catch((failure: unknown) =>
+    await publishDelayTombstone(parts, task.body?.target ?? parts.finalTopic, letter, 'attempts').catch((failure: unknown) =>
       parts.log.error({ task: task.id, reason: textOf(failure) }, 'could not publish the tombstone of a dead letter'),
     );
   return { kind: 'deadLettered', reason: 'attempts' };
@@ -107,7 +107,7 @@ async function exhausted(parts: ReleaseParts, task: ReadTask, reason: string, is
 /** The outgoing message; `undefined` if it is permanently lost. */
 async function readAgain({ payloads }: ReleaseParts, { body }: ReadTask): Promise<OutgoingMessage | undefined> {
   try {
-    return body && released(await unpack(payloads, body));
+    return body && messageToRelease(await unpack(payloads, body));
   } catch (error) {
     finalVerdictOf(error);
     return undefined;

@@ -12,8 +12,15 @@ import {
 } from '../core/message.ts';
 import type { Recurrence, Stored } from '../core/ports.ts';
 import { contentOf } from './attributes.ts';
-import { type DelayRecord, type Instruction, type OwedNumber, owedAttributesOf, readable, type Wanted } from './ledger.ts';
-import { type LedgerRef, nextHop, queueOf } from './tasks.ts';
+import {
+  type DelayRecord,
+  type Instruction,
+  type PendingTombstone,
+  type RequestedEntry,
+  readable,
+  tombstoneAttributesOf,
+} from './ledger.ts';
+import { type LedgerRef, nextHop, taskQueueOf } from './tasks.ts';
 
 export type DelayPlan =
   | { readonly kind: 'now' }
@@ -58,7 +65,7 @@ export const instructionKey = (key: string, instruction: string, delayCount: str
 
 /** Keeps an entry in its queue while that queue is configured, and otherwise picks another. */
 export const queueFor = ({ id, queue }: Pick<DelayRecord, 'id' | 'queue'>, queues: readonly string[]): string =>
-  queues.includes(queue) ? queue : queueOf(id, queues);
+  queues.includes(queue) ? queue : taskQueueOf(id, queues);
 
 export type ScheduleDecision =
   | { readonly kind: 'write'; readonly record: DelayRecord }
@@ -68,10 +75,10 @@ export type ScheduleDecision =
   | { readonly kind: 'superseded'; readonly record: DelayRecord };
 
 /** Earlier instructions that an entry remembers. */
-const mostSeen = 16;
+const maxSeen = 16;
 
 /** Applies an instruction to the entry with its id. The later instruction wins, regardless of processing order. */
-export function decideSchedule(current: Stored<DelayRecord> | undefined, wanted: Wanted): ScheduleDecision {
+export function decideSchedule(current: Stored<DelayRecord> | undefined, wanted: RequestedEntry): ScheduleDecision {
   if (!current) return { kind: 'write', record: created(wanted) };
   const record = readable(current);
   const { instr } = wanted;
@@ -103,7 +110,7 @@ export const timesOf = (recurrence: Recurrence): string =>
  * Whether a call requests the existing recurrence, which then keeps its timing. Otherwise a service that schedules it at startup would
  * postpone the next occurrence with every restart.
  */
-function goesOn({ state, recurrence, dueAtMs }: DelayRecord, { recurrence: wanted, beginsAtMs, instr }: Wanted): boolean {
+function goesOn({ state, recurrence, dueAtMs }: DelayRecord, { recurrence: wanted, beginsAtMs, instr }: RequestedEntry): boolean {
   if ((state !== 'pending' && state !== 'releasing') || !recurrence || !wanted || timesOf(recurrence) !== timesOf(wanted)) return false;
   if (beginsAtMs === undefined || !('everyMs' in wanted)) return true;
   return beginsAtMs === dueAtMs || (beginsAtMs <= instr.publishTimeMs && (dueAtMs - beginsAtMs) % wanted.everyMs === 0);
@@ -113,7 +120,7 @@ const isSame = (a: Instruction, b: Instruction): boolean =>
   a.key === b.key && (a.content === b.content || a.content === undefined || b.content === undefined);
 
 /** Detects the retry of a call that got no response. A message without an explicit key gets a new key on each call. */
-const isSameCall = ({ key, target, instr }: DelayRecord, wanted: Wanted): boolean =>
+const isSameCall = ({ key, target, instr }: DelayRecord, wanted: RequestedEntry): boolean =>
   key === wanted.key && target === wanted.target && instr.content !== undefined && instr.content === wanted.instr.content;
 
 /** Whether the message became a dead letter instead of being published. */
@@ -181,7 +188,7 @@ const begun = {
   leaseMs: 0,
 } as const;
 
-export const created = ({ packed, beginsAtMs: _, ...wanted }: Wanted): DelayRecord => ({
+export const created = ({ packed, beginsAtMs: _, ...wanted }: RequestedEntry): DelayRecord => ({
   ...begun,
   ...wanted,
   ...packed,
@@ -196,7 +203,7 @@ function revised(record: DelayRecord, changes: Partial<DelayRecord>): DelayRecor
 }
 
 /** Replaces the record's instruction with a newer one. */
-export const replaced = (record: DelayRecord, wanted: Wanted): DelayRecord =>
+export const replaced = (record: DelayRecord, wanted: RequestedEntry): DelayRecord =>
   revised(record, {
     ...created(wanted),
     incarnation: record.incarnation,
@@ -208,7 +215,7 @@ export const replaced = (record: DelayRecord, wanted: Wanted): DelayRecord =>
 
 const seenBy = ({ seen, instr }: DelayRecord): readonly string[] => {
   const own = instr.messageId === '' ? instr.key : (instr.content ?? instr.key);
-  return [...seen.filter((one) => one !== own), own].slice(-mostSeen);
+  return [...seen.filter((one) => one !== own), own].slice(-maxSeen);
 };
 
 /** Whether the entry held this message before, so its sequence number was published or is owed. Version 0.1.0 recorded only the key. */
@@ -216,9 +223,9 @@ export const hasSeen = ({ seen }: DelayRecord, { key, content = key }: Instructi
   seen.includes(content) || seen.includes(key);
 
 /** A message that will no longer be published owes its stream a tombstone. */
-function owedBy({ owed, state, seqRef, target, key, message }: DelayRecord, reason: string): readonly OwedNumber[] {
+function owedBy({ owed, state, seqRef, target, key, message }: DelayRecord, reason: string): readonly PendingTombstone[] {
   return seqRef && (state === 'pending' || state === 'releasing')
-    ? [...owed, { target, key, seqRef, reason, ...owedAttributesOf(message) }]
+    ? [...owed, { target, key, seqRef, reason, ...tombstoneAttributesOf(message) }]
     : owed;
 }
 
@@ -239,7 +246,7 @@ export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDe
   const { state, recurrence } = record;
   // Protection: a message cannot be cancelled during its release.
   if (state === 'pending' || state === 'cancelled') return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
-  return state === 'releasing' && recurrence ? { kind: 'write', record: stopped(record, opId) } : { kind: 'tooLate', record };
+  return state === 'releasing' && recurrence ? { kind: 'write', record: withRecurrenceEnded(record, opId) } : { kind: 'tooLate', record };
 }
 
 export const cancelled = (record: DelayRecord, nowMs: number, opId: string): DelayRecord => {
@@ -252,7 +259,7 @@ export const keyAtRelease = ({ recurrence, key, dueAtMs }: DelayRecord): string 
   recurrence ? checkedKey(`${key}@${new Date(dueAtMs).toISOString()}`, 'the key of an occurrence') : key;
 
 /** Ends a recurrence after the occurrence that is being released, without interrupting that release. */
-export const stopped = (record: DelayRecord, opId: string): DelayRecord =>
+const withRecurrenceEnded = (record: DelayRecord, opId: string): DelayRecord =>
   revised(record, { key: keyAtRelease(record), recurrence: null, opId });
 
 /** Records a cancellation that arrived before its message. */

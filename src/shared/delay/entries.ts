@@ -1,15 +1,23 @@
 import { textOf } from '../core/errors.ts';
+import { publishTombstone, tombstoneFor } from '../core/forwarded-messages.ts';
 import { type OutgoingMessage, sequenceRefOf, shardOf } from '../core/message.ts';
-import { publishTombstone, tombstoneFor } from '../core/onward.ts';
 import type { Options } from '../core/options.ts';
 import type { Log, PayloadStore, Publisher, RecordStore, Scheduler, Stored, System, Task, Version } from '../core/ports.ts';
 import { type Settled, settledGet, settledPut } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { decideSchedule, fired, queueFor, rearmed } from './decide.ts';
-import { type DelayLedger, type DelayRecord, keepMsOf, ledgerKeyOf, type OwedNumber, packedOf, type Wanted } from './ledger.ts';
+import {
+  type DelayLedger,
+  type DelayRecord,
+  entryRetentionMs,
+  ledgerKeyOf,
+  type PendingTombstone,
+  packedOf,
+  type RequestedEntry,
+} from './ledger.ts';
 import type { delayOptions } from './options.ts';
 import { keepMsUntil, pack } from './payloads.ts';
-import { arm, hopsOf, isTaskId, ledgerTaskId, nextHop, queueOf, releaseRecordOf } from './tasks.ts';
+import { createDelayTask, hopsOf, isTaskId, ledgerTaskId, nextHop, releaseRecordOf, taskQueueOf } from './tasks.ts';
 
 /** The dependencies shared by all components that use the delay ledger. */
 export type DelayServices = {
@@ -47,10 +55,10 @@ export const getEntry = (parts: StoreParts, id: string): Promise<Stored<DelayRec
 
 /** Writes an entry if it has the expected version, with the retention for its state. @throws STORE_UNAVAILABLE */
 export const putEntry = (parts: StoreParts, record: DelayRecord, expected: Version | 'absent'): Promise<Settled<DelayRecord>> =>
-  settledPut({ ...parts, store: parts.ledger }, ledgerKeyOf(record.id), record, expected, keepMsOf(record));
+  settledPut({ ...parts, store: parts.ledger }, ledgerKeyOf(record.id), record, expected, entryRetentionMs(record));
 
 /** What a message or a call asks for. */
-export type DelayRequest = Pick<Wanted, 'id' | 'dueAtMs' | 'beginsAtMs' | 'target' | 'key' | 'recurrence' | 'instr'> & {
+export type DelayRequest = Pick<RequestedEntry, 'id' | 'dueAtMs' | 'beginsAtMs' | 'target' | 'key' | 'recurrence' | 'instr'> & {
   readonly message: OutgoingMessage;
 };
 
@@ -59,7 +67,7 @@ type Scheduled =
   | { readonly kind: 'same' | 'superseded'; readonly record: DelayRecord; readonly stored: Stored<DelayRecord> };
 
 /**
- * Writes the entry, unless it already holds the same or a later instruction. `armScheduled` then creates its task.
+ * Writes the entry, unless it already holds the same or a later instruction. `createScheduledTask` then creates its task.
  * @param current the stored entry, if already read
  * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
@@ -69,12 +77,12 @@ export async function scheduleEntry(
   nowMs: number,
   current?: Stored<DelayRecord>,
 ): Promise<Scheduled> {
-  const wanted = await wantedOf(parts, request, nowMs);
+  const wanted = await requestedEntryOf(parts, request, nowMs);
   for (let stored = current; ; ) {
     const decision = decideSchedule(stored, wanted);
     if (stored && decision.kind !== 'write') return { ...decision, stored };
     const before = stored?.record;
-    const record = await withoutOlderOwed(parts, decision.record, before);
+    const record = await flushOlderTombstones(parts, decision.record, before);
     const put = await putEntry(parts, record, stored?.version ?? 'absent');
     if (put.kind === 'applied') return { kind: 'written', record, version: put.version, before };
     stored = put.current;
@@ -82,17 +90,17 @@ export async function scheduleEntry(
 }
 
 /** The entry fields that a request asks for, regardless of what is stored. @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE */
-export async function wantedOf(
+export async function requestedEntryOf(
   { system, queues, payloads }: Pick<EntryParts, 'system' | 'queues' | 'payloads'>,
   { message, ...request }: DelayRequest,
   nowMs: number,
-): Promise<Wanted> {
+): Promise<RequestedEntry> {
   const { id, dueAtMs, instr } = request;
   const packed = await pack(payloads, message, [id, instr.messageId || instr.key], keepMsUntil(dueAtMs, nowMs));
   return {
     ...request,
     seqRef: sequenceRefOf(message) ?? null,
-    queue: queueOf(id, queues),
+    queue: taskQueueOf(id, queues),
     shard: shardOf(id),
     packed,
     incarnation: system.randomId(),
@@ -101,13 +109,13 @@ export async function wantedOf(
 }
 
 /** Publishes and removes the tombstones that were already owed. Otherwise a repeatedly replaced entry would keep growing. */
-export async function withoutOlderOwed(
+export async function flushOlderTombstones(
   parts: Pick<EntryParts, 'publisher' | 'log'>,
   record: DelayRecord,
   before: DelayRecord | undefined,
 ): Promise<DelayRecord> {
   const older = record.owed.filter((number) => before?.owed.includes(number));
-  await publishOwed(parts, older);
+  await publishPendingTombstones(parts, older);
   return { ...record, owed: record.owed.filter((number) => !older.includes(number)) };
 }
 
@@ -116,32 +124,32 @@ export async function withoutOlderOwed(
  * are published now, because the release may be a year away.
  * @throws SERVICE_UNAVAILABLE
  */
-export async function armScheduled(parts: EntryParts, scheduled: Scheduled): Promise<void> {
+export async function createScheduledTask(parts: EntryParts, scheduled: Scheduled): Promise<void> {
   const { kind, record } = scheduled;
   if (record.state !== 'pending') return;
   // The entry's queue may never have existed.
   if (kind !== 'written' && !parts.queues.includes(record.queue)) await rearm(parts, scheduled.stored);
-  else await armEntry(parts.scheduler, record);
+  else await createEntryTask(parts.scheduler, record);
   if (kind === 'written' && scheduled.before) await deleteReplaced(parts, record, scheduled.before);
-  await publishOwed(parts, record.owed);
+  await publishPendingTombstones(parts, record.owed);
 }
 
 /**
- * Like `armScheduled`, for a message without an id. Its first task has the name that it would have without a ledger. If that name is taken,
+ * Like `createScheduledTask`, for a message without an id. Its first task has the name that it would have without a ledger. If that name is taken,
  * the message (or the one it corrects) was scheduled earlier without an entry, by another version or setting. That task is deleted, unless
  * it has since started publishing.
  */
-export async function armUnnamed(parts: EntryParts, scheduled: Scheduled): Promise<void> {
+export async function createUnnamedTask(parts: EntryParts, scheduled: Scheduled): Promise<void> {
   const { store, scheduler, log } = parts;
   const { record } = scheduled;
   const { id, queue, instr } = record;
-  if (record.generation > 1) return armScheduled(parts, scheduled);
+  if (record.generation > 1) return createScheduledTask(parts, scheduled);
   if (scheduled.kind === 'written') {
     let isTaken = false;
     const onTaken = () => {
       isTaken = true;
     };
-    await armEntry(scheduler, record, { id, onTaken });
+    await createEntryTask(scheduler, record, { id, onTaken });
     if (!isTaken) return;
     const run = store && (await settledGet({ ...parts, store }, releaseRecordOf(id)));
     if (run && run.record.firstSeenAtMs >= instr.publishTimeMs) {
@@ -149,7 +157,7 @@ export async function armUnnamed(parts: EntryParts, scheduled: Scheduled): Promi
       return;
     }
   }
-  await armScheduled(parts, scheduled);
+  await createScheduledTask(parts, scheduled);
   await scheduler
     .remove({ queue, id })
     // A missing permission to delete tasks must not fail the call.
@@ -157,7 +165,7 @@ export async function armUnnamed(parts: EntryParts, scheduled: Scheduled): Promi
 }
 
 /** Creates the first task of an entry's generation. */
-export function armEntry(
+export function createEntryTask(
   scheduler: Pick<Scheduler, 'schedule' | 'ledgerLocation'>,
   record: DelayRecord,
   named?: Partial<Pick<Task, 'id' | 'onTaken'>>,
@@ -167,7 +175,7 @@ export function armEntry(
   const scheduledForMs = nextHop(armedAtMs, dueAtMs);
   const body = { ...packedOf(record), v: 1, source: '', key, instruction: '', hop: 1, dueAtMs, scheduledForMs, target, ledger } as const;
   const { ledgerLocation } = scheduler;
-  return arm(scheduler, [queue], { ...body, ...(ledgerLocation && { ledgerLocation }) }, named);
+  return createDelayTask(scheduler, [queue], { ...body, ...(ledgerLocation && { ledgerLocation }) }, named);
 }
 
 export const nextQueueOf = ({ queues, queueOf }: Pick<EntryParts, 'queues'> & QueueChoice, record: DelayRecord): string =>
@@ -185,12 +193,12 @@ export async function rearm(
   const write = rearmed(record, nextQueueOf(parts, record), nowMs, parts.system.randomId());
   const put = await putEntry(parts, write, version);
   if (put.kind !== 'applied') return false;
-  await armEntry(parts.scheduler, write);
+  await createEntryTask(parts.scheduler, write);
   return true;
 }
 
 /** At most four tasks of one long wait exist at a time: each lives 31 days, and one may have been made up to 44 days late. */
-const mostLiveHops = 4;
+const maxLiveHops = 4;
 
 /**
  * Every name that a task of an entry's generation may have at an instant; one of them waits or runs while it is armed.
@@ -200,7 +208,7 @@ export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string
   const { armedAtMs, dueAtMs, queue } = record;
   // The hop that waits now, and the next one, as the queue's clock may be ahead.
   const last = Math.min(hopsOf(armedAtMs, dueAtMs), hopsOf(armedAtMs, nowMs) + 1);
-  const first = Math.max(1, last - mostLiveHops + 1);
+  const first = Math.max(1, last - maxLiveHops + 1);
   const names = Array.from({ length: last - first + 1 }, (_, index) => ({ queue, id: ledgerTaskId(record, first + index) }));
   return record.generation === 1 && isTaskId(record.id) ? [{ queue, id: record.id }, ...names] : names;
 }
@@ -225,7 +233,10 @@ export async function deleteReplaced(parts: EntryParts, record: DelayRecord, bef
  * Publishes tombstones for sequence numbers whose messages will never be published (protocol 0.12).
  * @throws SERVICE_UNAVAILABLE
  */
-export async function publishOwed(parts: Pick<EntryParts, 'publisher' | 'log'>, owed: readonly OwedNumber[]): Promise<void> {
+export async function publishPendingTombstones(
+  parts: Pick<EntryParts, 'publisher' | 'log'>,
+  owed: readonly PendingTombstone[],
+): Promise<void> {
   for (const { target, key, seqRef, reason, attributes = [] } of owed) {
     const ofMessage = Object.fromEntries(attributes.map(({ name, value }) => [name, value]));
     await publishTombstone(parts, target, tombstoneFor(key, seqRef, reason, ofMessage));

@@ -1,5 +1,5 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import { instantOf } from '../core/due.ts';
+import { dueTimestampOf } from '../core/due.ts';
 import type { Log } from '../core/ports.ts';
 import { type CheckedDelays, type Delayed, type DelayedDraft, recurrenceOf, type Schedule } from './client.ts';
 import { decideScheduleId, derivedScheduleId, dueTimesOf } from './decide-schedule-id.ts';
@@ -17,7 +17,7 @@ export function createKeyedSchedules(log: Log) {
     if (!recurrence)
       return delays.schedule(draft, { ...when, id: declared.has(defaultId) ? derivedScheduleId(defaultId, 'once') : defaultId });
     const at = 'at' in when ? when.at : undefined;
-    const times = dueTimesOf(recurrence, at === undefined ? undefined : instantOf({ at }, 0));
+    const times = dueTimesOf(recurrence, at === undefined ? undefined : dueTimestampOf({ at }, 0));
     const derivedId = derivedScheduleId(defaultId, times);
     const [held, derived] = await Promise.all([delays.get(defaultId), delays.get(derivedId)]);
     const decision = decideScheduleId(times, declared.get(defaultId), { default: held, derived });

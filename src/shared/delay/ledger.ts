@@ -1,12 +1,12 @@
 import { type Failure, malformed, ToolkitError } from '../core/errors.ts';
+import { userAttributesOf } from '../core/forwarded-messages.ts';
 import { hash, type OutgoingMessage, type SequenceRef } from '../core/message.ts';
-import { userAttributesOf } from '../core/onward.ts';
 import type { PayloadRef, RecordStore, Recurrence, Revised, Stored } from '../core/ports.ts';
 import type { Packed } from './payloads.ts';
 
 /** How long an entry that has ended is kept: longer than any of its tasks lives. */
 export const endedKeepMs = 40 * 86_400_000;
-export const keepMsOf = ({ state }: Pick<DelayRecord, 'state'>): number | 'forever' =>
+export const entryRetentionMs = ({ state }: Pick<DelayRecord, 'state'>): number | 'forever' =>
   state === 'fired' || state === 'cancelled' ? endedKeepMs : 'forever';
 
 /** The message or call that scheduled an entry. The later instruction wins, by server time. */
@@ -21,7 +21,7 @@ export type Instruction = {
 };
 
 /** A sequence number that needs a tombstone because its message was replaced or cancelled. */
-export type OwedNumber = {
+export type PendingTombstone = {
   readonly target: string;
   readonly key: string;
   readonly seqRef: SequenceRef;
@@ -31,7 +31,9 @@ export type OwedNumber = {
 };
 
 /** As a list: not every attribute name is a valid field name. */
-export function owedAttributesOf(message: Pick<OutgoingMessage, 'attributes'> | null | undefined): Pick<OwedNumber, 'attributes'> {
+export function tombstoneAttributesOf(
+  message: Pick<OutgoingMessage, 'attributes'> | null | undefined,
+): Pick<PendingTombstone, 'attributes'> {
   const attributes = Object.entries(userAttributesOf(message?.attributes ?? {})).map(([name, value]) => ({ name, value }));
   return attributes.length > 0 ? { attributes } : {};
 }
@@ -67,7 +69,7 @@ export type DelayRecord = Revised & {
   readonly queue: string;
   readonly shard: number;
   readonly recurrence: Recurrence | null;
-  readonly owed: readonly OwedNumber[];
+  readonly owed: readonly PendingTombstone[];
   /** The id of the most recently published message; empty if it became a dead letter. */
   readonly messageId: string | null;
   /** Why the last attempt to release it failed. Read it with `releaseFailureIn`: version 0.2.0 neither writes nor clears it. */
@@ -78,7 +80,7 @@ export type DelayRecord = Revised & {
 export const releaseFailureIn = ({ state, failure }: Pick<DelayRecord, 'state' | 'failure'>): { readonly failure?: Failure } =>
   state === 'releasing' && failure ? { failure } : {};
 
-const mostIdBytes = 1_024;
+const maxIdBytes = 1_024;
 
 /**
  * The document id of an entry (**wire**).
@@ -88,7 +90,7 @@ export function ledgerKeyOf(id: string): string {
   if (typeof id !== 'string' || id.trim() === '' || !id.isWellFormed())
     throw malformed('the delay id must be a non-empty, well-formed string');
   const bytes = Buffer.byteLength(id);
-  if (bytes > mostIdBytes) throw malformed(`the delay id takes ${bytes} bytes; at most ${mostIdBytes} are allowed`);
+  if (bytes > maxIdBytes) throw malformed(`the delay id takes ${bytes} bytes; at most ${maxIdBytes} are allowed`);
   return hash(id);
 }
 
@@ -100,7 +102,10 @@ export function readable(stored: Stored<DelayRecord>): DelayRecord {
 }
 
 /** The requested entry fields, and the values that are generated once per request. */
-export type Wanted = Pick<DelayRecord, 'id' | 'dueAtMs' | 'target' | 'key' | 'seqRef' | 'instr' | 'queue' | 'shard' | 'recurrence'> & {
+export type RequestedEntry = Pick<
+  DelayRecord,
+  'id' | 'dueAtMs' | 'target' | 'key' | 'seqRef' | 'instr' | 'queue' | 'shard' | 'recurrence'
+> & {
   readonly packed: Packed;
   /** For a recurrence: the requested time of the first occurrence. */
   readonly beginsAtMs?: number | undefined;
@@ -117,7 +122,7 @@ export function packedOf({ message, payload }: DelayRecord): Packed {
 
 export type DelayState = DelayRecord['state'];
 /** Where a page of entries ended. */
-export type Page = { readonly dueAtMs: number; readonly key: string };
+export type LedgerPageCursor = { readonly dueAtMs: number; readonly key: string };
 export type Listed = { readonly key: string; readonly stored: Stored<DelayRecord> };
 
 /** Stores delayed messages, each under `ledgerKeyOf(id)`. */
@@ -131,7 +136,7 @@ export interface DelayLedger extends RecordStore<DelayRecord> {
    * Up to `limit` entries in a state, ordered by due time and key, starting after `after`.
    * @throws STORE_UNAVAILABLE
    */
-  inState(state: DelayState, limit: number, after?: Page): Promise<readonly Listed[]>;
+  inState(state: DelayState, limit: number, after?: LedgerPageCursor): Promise<readonly Listed[]>;
   /**
    * Counts the entries in a state, optionally only those due before `dueBeforeMs`.
    * @throws STORE_UNAVAILABLE
@@ -149,7 +154,7 @@ export async function* pagesOf(
   ledger: Pick<DelayLedger, 'inState'>,
   state: DelayState,
 ): AsyncGenerator<readonly Listed[], void, undefined> {
-  for (let after: Page | undefined; ; ) {
+  for (let after: LedgerPageCursor | undefined; ; ) {
     const page = await ledger.inState(state, pageSize, after);
     yield page;
     const last = page.at(-1);

@@ -3,14 +3,14 @@ import { createDenials, deniedMs, isPermissionDenied } from '../core/denials.ts'
 import { textOf } from '../core/errors.ts';
 import type { Scheduler } from '../core/ports.ts';
 import { isReadable, settledGet } from '../core/records.ts';
-import { inTimeOf, timed } from '../core/time.ts';
+import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import type { EntryParts } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
 import type { ReleaseTarget } from './tasks.ts';
 import { createMarkedTask, type DelayTransactions, type TaskMark } from './transactional.ts';
 
-export type MissingTasksParts = Pick<EntryParts, 'ledger' | 'publisher' | 'queues' | 'system' | 'log' | 'storeTimeoutMs'> & {
+type MissingTasksParts = Pick<EntryParts, 'ledger' | 'publisher' | 'queues' | 'system' | 'log' | 'storeTimeoutMs'> & {
   readonly transactions: Omit<DelayTransactions<unknown>, 'lookWithin' | 'setWithin'>;
   /** This process's release service, for marks that specify none. */
   readonly release: ReleaseTarget;
@@ -39,8 +39,8 @@ const horizonMs = 3_600_000;
  */
 export function createMissingTasks(parts: MissingTasksParts) {
   const { queues, schedulerFor, own, log } = parts;
-  const { clock } = inTimeOf(parts.transactions, parts.system);
-  const transactions = timed(parts.transactions, clock, parts.storeTimeoutMs);
+  const { clock } = withStoreClock(parts.transactions, parts.system);
+  const transactions = withStoreTimeouts(parts.transactions, clock, parts.storeTimeoutMs);
   const denials = createDenials(clock);
   /** Queues in which this process has created a task. A claim hides a mark from others, so it claims no mark of any other queue. */
   const usable = new Set<string>();

@@ -1,22 +1,39 @@
 import { ack, deadLetter, neverThrowing, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
+import { forwarded } from '../core/forwarded-messages.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, dedupKeyOf, fullTopicName, type Message, type OutgoingMessage, senderOf, sequenceRefOf } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
-import { forwarded } from '../core/onward.ts';
 import { readOptions } from '../core/options.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent } from '../dedup/idempotent.ts';
-import { allowedTarget, contentOf, countIn, delayCountOf, released, type Targets, targetOf, withoutInstructions } from './attributes.ts';
-import { finalVerdictOf, giveNumberBack } from './dead-letters.ts';
+import {
+  allowedTarget,
+  contentOf,
+  countIn,
+  delayCountOf,
+  messageToRelease,
+  type Targets,
+  targetOf,
+  withoutInstructions,
+} from './attributes.ts';
+import { finalVerdictOf, publishDelayTombstone } from './dead-letters.ts';
 import { hasSeen, instructionKey, numberOf, planDelay } from './decide.ts';
-import { armScheduled, armUnnamed, type DelayRequest, type DelayServices, type EntryParts, publishOwed, scheduleEntry } from './entries.ts';
-import { type DelayLedger, owedAttributesOf } from './ledger.ts';
+import {
+  createScheduledTask,
+  createUnnamedTask,
+  type DelayRequest,
+  type DelayServices,
+  type EntryParts,
+  publishPendingTombstones,
+  scheduleEntry,
+} from './entries.ts';
+import { type DelayLedger, tombstoneAttributesOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepMsUntil, pack, timedPayloads } from './payloads.ts';
-import { arm, queueOf, taskId } from './tasks.ts';
+import { createDelayTask, taskId, taskQueueOf } from './tasks.ts';
 
 export type DelayParts = Targets &
   Pick<DelayServices, 'publisher' | 'queues' | 'system' | 'log' | 'options'> & {
@@ -83,12 +100,12 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     const outgoing = withoutInstructions(forwarded(message, key));
     if (plan.kind === 'now') return publishNow(message, outgoing, target);
     const delayCount = delayCountOf(message);
-    refuseUnpublishable(released(outgoing));
+    refuseUnpublishable(messageToRelease(outgoing));
     if (plan.kind === 'hold') {
       const due = pause(clock, plan.forMs);
       const send = async () => {
         await due;
-        await publisher.publish(target, [released(outgoing)]);
+        await publisher.publish(target, [messageToRelease(outgoing)]);
       };
       // An emulator reuses message ids after a restart, so the key includes the publish time.
       await (once ? once(`${message.subscription}/${message.messageId}@${message.publishTimeMs}`, send) : send());
@@ -103,14 +120,25 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     const id = delayId ?? (ledgerAll ? taskId(identity) : undefined);
     if (entryParts && id !== undefined) {
       const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing };
-      const armTask = delayId === undefined ? armUnnamed : armScheduled;
+      const armTask = delayId === undefined ? createUnnamedTask : createScheduledTask;
       return scheduleById(entryParts, message, request, instructionKey(key, instruction, delayCount), armTask);
     }
-    if (parts.handlerless) return schedulePublish(message, taskId(identity), dueAtMs, target, released(outgoing));
+    if (parts.handlerless) return schedulePublish(message, taskId(identity), dueAtMs, target, messageToRelease(outgoing));
     const packed = await pack(payloads, outgoing, [source, key, instruction, delayCount], keepMsUntil(dueAtMs, clock.nowMs()));
     const to = target === parts.finalTopic ? {} : { target };
     const count = 'payload' in packed ? { delayCount } : {};
-    await arm(scheduler, queues, { v: 1, source, key, instruction, hop: 1, dueAtMs, scheduledForMs, ...to, ...packed, ...count });
+    await createDelayTask(scheduler, queues, {
+      v: 1,
+      source,
+      key,
+      instruction,
+      hop: 1,
+      dueAtMs,
+      scheduledForMs,
+      ...to,
+      ...packed,
+      ...count,
+    });
     return ack('scheduled');
   };
 
@@ -122,7 +150,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
   const defaultFor = async (message: Message, target: string): Promise<number> => {
     if (defaultMs === 0) return 0;
     const count = Number(delayCountOf(message));
-    return count === 0 || (count < mostPasses && !(await isThere(message, target))) ? defaultMs : 0;
+    return count === 0 || (count < maxPasses && !(await isThere(message, target))) ? defaultMs : 0;
   };
 
   /** Forwards a message, unless it is already in its target topic or is looping. */
@@ -145,7 +173,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
         `the message is due ${waitMs} ms after it was published; a handlerless task can wait at most ${furthestTaskMs} ms`,
       );
     const publishTo = fullTopic(target, message.subscription);
-    await scheduler.schedule({ queue: queueOf(id, queues), id, scheduledForMs: dueAtMs, body: publishBody(outgoing), publishTo });
+    await scheduler.schedule({ queue: taskQueueOf(id, queues), id, scheduledForMs: dueAtMs, body: publishBody(outgoing), publishTo });
     return ack('scheduled');
   };
 
@@ -156,7 +184,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     } catch (error) {
       const verdict = finalVerdictOf(error);
       // A target that is not allowed has no stream.
-      await giveNumberBack(parts, allowedTarget(message, parts) ?? parts.finalTopic, message, verdict.reason);
+      await publishDelayTombstone(parts, allowedTarget(message, parts) ?? parts.finalTopic, message, verdict.reason);
       return verdict;
     }
   };
@@ -180,7 +208,7 @@ async function scheduleById(
   message: Message,
   request: Omit<DelayRequest, 'instr'>,
   instructionKey: string,
-  armTask: typeof armScheduled,
+  armTask: typeof createScheduledTask,
 ) {
   const nowMs = parts.system.clock.nowMs();
   const content = contentOf(request.message);
@@ -195,7 +223,7 @@ async function scheduleById(
   const { target, key } = request;
   const seqRef = sequenceRefOf(message);
   if (kind === 'superseded' && seqRef && !hasSeen(record, instr) && numberOf(record) !== numberOf({ target, seqRef }))
-    await publishOwed(parts, [{ target, key, seqRef, reason: 'superseded', ...owedAttributesOf(message) }]);
+    await publishPendingTombstones(parts, [{ target, key, seqRef, reason: 'superseded', ...tombstoneAttributesOf(message) }]);
   return ack('superseded');
 }
 
@@ -219,7 +247,7 @@ export const fullTopic = (topic: string, subscription: string): string =>
   fullTopicName(topic, /^projects\/([^/]+)/.exec(subscription)?.[1] ?? '');
 
 /** A message that passes through delay functions more often than this without a due time is in a topic loop. */
-export const mostPasses = 16;
+const maxPasses = 16;
 
 /**
  * How many times a message has passed through a delay function undelayed, including this time; `undefined` if it is looping. The first pass
@@ -228,7 +256,7 @@ export const mostPasses = 16;
  */
 export function passOf(message: Pick<Message, 'attributes'>): number | undefined {
   const passes = Number(countIn(message, attribute.delayPasses, message.attributes[attribute.originId] === undefined ? '0' : '1')) + 1;
-  return passes <= mostPasses ? passes : undefined;
+  return passes <= maxPasses ? passes : undefined;
 }
 
 /** The request body for Pub/Sub's REST publish method. */

@@ -2,10 +2,10 @@ import { hash as digest } from 'node:crypto';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { documentId, encodeName, hash, type OutgoingMessage } from '../core/message.ts';
-import { mostMessageBytes, sizeOf } from '../core/message-limits.ts';
+import { maxMessageBytes, sizeOf } from '../core/message-limits.ts';
 import type { PayloadRef, PayloadStore, System } from '../core/ports.ts';
 import { refuseUnreadable } from '../core/records.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 
 /** A message as stored in a task or ledger entry: inline, or as a reference to the payload store. */
 export type Packed = { readonly message: OutgoingMessage } | { readonly payload: PayloadRef };
@@ -29,8 +29,8 @@ export async function pack(
   keepMs: number,
 ): Promise<Packed> {
   const bytes = sizeOf(message) + addedBytes;
-  if (bytes > mostMessageBytes)
-    throw tooLarge(`the message takes ${bytes} bytes as it is released; at most ${mostMessageBytes} can be published`);
+  if (bytes > maxMessageBytes)
+    throw tooLarge(`the message takes ${bytes} bytes as it is released; at most ${maxMessageBytes} can be published`);
   const encodedBytes = Math.ceil(message.data.length / 3) * 4 + Buffer.byteLength(JSON.stringify(message.attributes));
   if (encodedBytes <= packedBytes && !Object.keys(message.attributes).some((attribute) => reservedName.test(attribute))) return { message };
   if (!payloads) throw tooLarge(`the message takes ${encodedBytes} bytes in a task; at most ${packedBytes} fit without a payload store`);
@@ -130,7 +130,7 @@ export const chunkId = (ref: PayloadRef, chunk: number): string => documentId(en
 export function timedPayloads(payloads: PayloadStore, { clock }: Pick<System, 'clock'>, storeTimeoutMs: number): PayloadStore {
   const timed = <T>(what: string, ref: PayloadRef, call: Promise<T>): Promise<T> => {
     const timeoutMs = storeTimeoutMs * Math.ceil(chunksOf(ref) / chunksAtOnce);
-    return within(clock, timeoutMs, 'STORE_UNAVAILABLE', `the ${what} of a payload`, call);
+    return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', `the ${what} of a payload`, call);
   };
   return {
     put: (ref, bytes, keepMs) => timed('put', ref, payloads.put(ref, bytes, keepMs)),

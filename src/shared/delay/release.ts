@@ -1,27 +1,27 @@
+import { createByteLimiter } from '../core/byte-limiter.ts';
 import { verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, invalid, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
-import { createRoom } from '../core/room.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
-import { released } from './attributes.ts';
+import { messageToRelease } from './attributes.ts';
 import { deadLettered, lastAttempt } from './dead-letters.ts';
 import { awaitsTask, decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
 import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
-import { armEntry, getEntry, publishOwed, putEntry, rearm } from './entries.ts';
+import { createEntryTask, getEntry, publishPendingTombstones, putEntry, rearm } from './entries.ts';
 import { releaseFailureOf } from './failure.ts';
-import { type DelayRecord, owedAttributesOf, packedOf } from './ledger.ts';
+import { type DelayRecord, packedOf, tombstoneAttributesOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
-import { armNextHop, type LedgerRef, readTask, releaseConsumer, type TaskBody } from './tasks.ts';
+import { createNextHopTask, type LedgerRef, readTask, releaseConsumer, type TaskBody } from './tasks.ts';
 
 /** Dedup keys outlive their tasks, which may be dispatched again for 31 days. */
 const ttlSeconds = 32 * 86_400;
 
 /** Enough for two payloads of the maximum size. Reading and publishing a payload takes several times its size in memory. */
-const mostPayloadBytes = 20_000_000;
+const maxPayloadBytes = 20_000_000;
 
 /** The release dependencies, with resolved options and helpers. */
 type Releasing = ReleaseParts & {
@@ -61,7 +61,7 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     },
   };
 
-  const room = createRoom(mostPayloadBytes);
+  const room = createByteLimiter(maxPayloadBytes);
 
   return async ({ body: text, ...dispatched }) => {
     const task: ReadTask = { ...dispatched, text, ...readTask(text) };
@@ -87,7 +87,7 @@ async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> 
   const { body } = task;
   if (body && body.scheduledForMs < body.dueAtMs) {
     try {
-      return { kind: 'hop', hop: await armNextHop(scheduler, queues, body) };
+      return { kind: 'hop', hop: await createNextHopTask(scheduler, queues, body) };
     } catch (error) {
       return once(task.id, () => deadLettered(parts, task, error));
     }
@@ -96,7 +96,7 @@ async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> 
     let message: OutgoingMessage | undefined;
     try {
       if (!body) throw task.error;
-      message = released(await unpack(payloads, body));
+      message = messageToRelease(await unpack(payloads, body));
       const [messageId = ''] = await publisher.publish(body.target ?? parts.finalTopic, [message]);
       parts.published(body.dueAtMs);
       return { kind: 'published', messageId };
@@ -135,10 +135,10 @@ async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, re
         throw new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
       case 'ended':
         // The cancelling process may have crashed before publishing the tombstone.
-        await publishOwed(parts, decision.record.owed);
+        await publishPendingTombstones(parts, decision.record.owed);
         return { kind: 'ended' };
       case 'rearm':
-        await armEntry(scheduler, decision.record);
+        await createEntryTask(scheduler, decision.record);
         return { kind: 'ended' };
       case 'hop':
         // Version 0.1.0 created the next hop in this same generation, and that hop is being released.
@@ -180,8 +180,8 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
   let nextDueAtMs: number | undefined;
   let end: Released;
   try {
-    await publishOwed(parts, record.owed);
-    message = released(await unpack(payloads, packedOf(record)), { [attribute.key]: keyAtRelease(record) });
+    await publishPendingTombstones(parts, record.owed);
+    message = messageToRelease(await unpack(payloads, packedOf(record)), { [attribute.key]: keyAtRelease(record) });
     // This comes before the publish, after which nothing but the write of the entry may fail.
     const next = nextOccurrence(parts, record, nowMs);
     if (record.payload && next !== undefined) await keepLonger(payloads, record.payload, keepMsUntil(next, nowMs));
@@ -195,8 +195,8 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
   } catch (error) {
     try {
       if (record.seqRef && verdictOfError(error).kind === 'deadLetter')
-        await publishOwed(parts, [
-          { ...record, seqRef: record.seqRef, reason: 'deadLetter', ...owedAttributesOf(message ?? record.message) },
+        await publishPendingTombstones(parts, [
+          { ...record, seqRef: record.seqRef, reason: 'deadLetter', ...tombstoneAttributesOf(message ?? record.message) },
         ]);
       end = await deadLettered(parts, task, error, message);
     } catch (failure) {
@@ -214,7 +214,7 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
       : fired(own, messageId),
   );
   if (put.kind === 'lost') return put;
-  if (put.record.state === 'pending') await armEntry(scheduler, put.record);
+  if (put.record.state === 'pending') await createEntryTask(scheduler, put.record);
   else if (record.payload && end.kind === 'published') await removePayload(parts, record.payload);
   return end;
 }

@@ -2,7 +2,7 @@ import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { readOptions } from '../core/options.ts';
 import type { PayloadStore, QueueState } from '../core/ports.ts';
-import { timed } from '../core/time.ts';
+import { withStoreTimeouts } from '../core/time.ts';
 import { awaitsTask } from './decide.ts';
 import { type DelayServices, getEntry, type QueueChoice, rearm, taskNamesOf } from './entries.ts';
 import { type DelayState, type Listed, pagesOf, readable, releaseFailureIn } from './ledger.ts';
@@ -37,7 +37,7 @@ export type Repaired = {
   readonly failingReleases?: readonly { readonly id: string; readonly target: string; readonly failure: Failure }[];
 };
 
-const mostListed = 100;
+const maxListed = 100;
 
 /** Within this time, a new entry may still get its task from its writer, and a late message is not reported. */
 const graceMs = 60_000;
@@ -55,7 +55,7 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
   const { scheduler, queues, system } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const entryParts = { ...parts, storeTimeoutMs };
-  const ledger = timed(parts.ledger, system.clock, storeTimeoutMs);
+  const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
   const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
 
   const repaired = async ({ stored }: Listed): Promise<'rearmed' | 'overdue' | 'tooNew' | undefined> => {
@@ -87,7 +87,7 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
       counts.checked += 1;
       const { id = entry.key, target } = entry.stored.record;
       const ofRelease = releaseFailureIn(entry.stored.record).failure;
-      if (ofRelease && ++failing <= mostListed) failingReleases.push({ id, target, failure: ofRelease });
+      if (ofRelease && ++failing <= maxListed) failingReleases.push({ id, target, failure: ofRelease });
       try {
         const outcome = await repaired(entry);
         if (outcome) counts[outcome] += 1;
@@ -95,7 +95,7 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
         if (errorCodeOf(error) === undefined) throw error;
         counts.failed += 1;
         failure = textOf(error);
-        if (counts.failed <= mostListed) failures.push({ id, reason: failure });
+        if (counts.failed <= maxListed) failures.push({ id, reason: failure });
       }
     };
     // This order visits each entry once, even if its new task is dispatched immediately.

@@ -4,7 +4,7 @@ import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
 import { readOptions } from '../core/options.ts';
 import type { Log, QueueState, Scheduler, System } from '../core/ports.ts';
-import { timed, within } from '../core/time.ts';
+import { withStoreTimeouts, withTimeout } from '../core/time.ts';
 import type { DelayServices } from './entries.ts';
 import type { DelayState } from './ledger.ts';
 import { delayOptions } from './options.ts';
@@ -36,19 +36,19 @@ export interface LatenessStore {
 const boundOf = (latenessMs: number): number => latenessBoundsMs.find((boundMs) => latenessMs <= boundMs) ?? Number.POSITIVE_INFINITY;
 
 /** Returns the histogram with one message added. */
-export function counted(histogram: Histogram, latenessMs: number): Histogram {
+export function addToHistogram(histogram: Histogram, latenessMs: number): Histogram {
   const bound = boundOf(latenessMs);
   return { ...histogram, [bound]: (histogram[bound] ?? 0) + 1 };
 }
 
 /** Sums histograms. */
-export function merged(histograms: readonly Histogram[]): Histogram {
+export function mergeHistograms(histograms: readonly Histogram[]): Histogram {
   const sum: Record<string, number> = {};
   for (const histogram of histograms) for (const [bound, count] of Object.entries(histogram)) sum[bound] = (sum[bound] ?? 0) + count;
   return sum;
 }
 
-export const countOf = (histogram: Histogram): number => Object.values(histogram).reduce((sum, count) => sum + count, 0);
+export const histogramTotal = (histogram: Histogram): number => Object.values(histogram).reduce((sum, count) => sum + count, 0);
 
 /**
  * A lateness percentile in milliseconds. It is a bucket's upper bound, so it is never too low and up to three times too high. Returns
@@ -56,7 +56,7 @@ export const countOf = (histogram: Histogram): number => Object.values(histogram
  * @param percent an integer from 1 to 100; 100 gives the maximum
  */
 export function quantileMs(histogram: Histogram, percent: number): number | undefined {
-  const rank = Math.ceil((countOf(histogram) * percent) / 100);
+  const rank = Math.ceil((histogramTotal(histogram) * percent) / 100);
   let reached = 0;
   for (const [bound, count] of Object.entries(histogram).sort(([a], [b]) => Number(a) - Number(b))) {
     reached += count;
@@ -107,7 +107,7 @@ export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = '
       const counts = hours.get(hourAtMs) ?? {};
       unwritten.delete(hourAtMs);
       try {
-        await within(clock, writeEveryMs, 'STORE_UNAVAILABLE', 'put', store.put({ counter, hourAtMs, counts }));
+        await withTimeout(clock, writeEveryMs, 'STORE_UNAVAILABLE', 'put', store.put({ counter, hourAtMs, counts }));
       } catch (error) {
         unwritten.add(hourAtMs);
         log.warn({ reason: textOf(error) }, 'lateness not written; it will be retried');
@@ -132,7 +132,7 @@ export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = '
     add(latenessMs) {
       log[level]({ latenessMs }, 'delayed message published');
       const hourAtMs = hourOf(clock.nowMs());
-      hours.set(hourAtMs, counted(hours.get(hourAtMs) ?? {}, latenessMs));
+      hours.set(hourAtMs, addToHistogram(hours.get(hourAtMs) ?? {}, latenessMs));
       unwritten.add(hourAtMs);
       writeLater();
     },
@@ -140,7 +140,7 @@ export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = '
       isClosed = true;
       cancel?.();
       cancel = undefined;
-      await within(clock, closeMs, 'STORE_UNAVAILABLE', 'the last write', writeNow()).catch((error: unknown) =>
+      await withTimeout(clock, closeMs, 'STORE_UNAVAILABLE', 'the last write', writeNow()).catch((error: unknown) =>
         log.warn({ reason: textOf(error) }, 'lateness not written before shutdown'),
       );
     },
@@ -190,8 +190,8 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
   warnOfIgnored('createDelayStatus', parts);
   const { scheduler, queues, system } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
-  const ledger = timed(parts.ledger, system.clock, storeTimeoutMs);
-  const lateness = timed(parts.lateness, system.clock, storeTimeoutMs);
+  const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
+  const lateness = withStoreTimeouts(parts.lateness, system.clock, storeTimeoutMs);
   const exists = scheduler.exists?.bind(scheduler);
 
   return async (hours) => {
@@ -210,7 +210,7 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
       // An account may have permission to view a queue but not its tasks. The rest of the status is still reported.
       exists && createTaskChecks(ledger, exists).sample(nowMs, sampleSize).catch(nothingIfDown),
     ]);
-    const all = merged(histograms);
+    const all = mergeHistograms(histograms);
     const highest = (percent: number) => quantileMs(all, percent) ?? null;
     return {
       queues: states,
@@ -218,7 +218,7 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
       ...(tasks && {
         tasks: { lookedFor: tasks.lookedFor, missing: tasks.missing.length, ...(tasks.tooNew > 0 && { tooNew: tasks.tooNew }) },
       }),
-      lateness: { fromMs, count: countOf(all), p50Ms: highest(50), p99Ms: highest(99), highestMs: highest(100) },
+      lateness: { fromMs, count: histogramTotal(all), p50Ms: highest(50), p99Ms: highest(99), highestMs: highest(100) },
     };
   };
 }

@@ -27,7 +27,7 @@ export type TaskBody = Packed & {
   readonly ledgerLocation?: string;
 };
 
-export type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'hop'> & { readonly delayCount: string };
+type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'hop'> & { readonly delayCount: string };
 
 /** A redelivery and a publisher's retry get the task that exists already; a message that is delayed again after its release gets a new one. */
 export const taskId = ({ source, key, instruction, delayCount, hop }: TaskIdentity): string =>
@@ -63,14 +63,14 @@ export const nextHop = (scheduledForMs: number, dueAtMs: number): number => Math
 export const hopsOf = (fromMs: number, toMs: number): number => Math.max(1, Math.ceil((toMs - fromMs) / countedHopMs));
 
 /** Picks a queue by rendezvous hashing. Adding a queue moves only its share of the tasks, whereas modulo hashing would move nearly all. */
-export function queueOf(identity: string, queues: readonly string[]): string {
+export function taskQueueOf(identity: string, queues: readonly string[]): string {
   if (queues.length === 1) return queues[0] ?? '';
   const ranked = queues.map((queue) => [hash(`${queue} ${identity}`), queue] as const).sort(([a], [b]) => (a < b ? 1 : -1));
   return ranked[0]?.[1] ?? '';
 }
 
 /** Creates the task for a body. Idempotent. */
-export function arm(
+export function createDelayTask(
   scheduler: Pick<Scheduler, 'schedule'>,
   queues: readonly string[],
   body: TaskBody,
@@ -78,18 +78,18 @@ export function arm(
 ): Promise<void> {
   const delayCount = 'message' in body ? delayCountOf(body.message) : (body.delayCount ?? '0');
   const id = body.ledger ? ledgerTaskId(body.ledger, body.hop) : taskId({ ...body, delayCount });
-  return scheduler.schedule({ queue: queueOf(id, queues), id, scheduledForMs: body.scheduledForMs, body: encodeTask(body), ...named });
+  return scheduler.schedule({ queue: taskQueueOf(id, queues), id, scheduledForMs: body.scheduledForMs, body: encodeTask(body), ...named });
 }
 
 /** Creates the task for the next hop and returns its hop number. */
-export async function armNextHop(
+export async function createNextHopTask(
   scheduler: Pick<Scheduler, 'schedule'>,
   queues: readonly string[],
   body: TaskBody,
   scheduledForMs = nextHop(body.scheduledForMs, body.dueAtMs),
 ): Promise<number> {
   const hop = body.hop + 1;
-  await arm(scheduler, queues, { ...body, hop, scheduledForMs });
+  await createDelayTask(scheduler, queues, { ...body, hop, scheduledForMs });
   return hop;
 }
 

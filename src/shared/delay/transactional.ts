@@ -1,9 +1,16 @@
 import { textOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
-import { inTimeOf, timed } from '../core/time.ts';
+import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { contentOf } from './attributes.ts';
 import { decideSchedule } from './decide.ts';
-import { armEntry, type DelayRequest, type EntryParts, publishOwed, wantedOf, withoutOlderOwed } from './entries.ts';
+import {
+  createEntryTask,
+  type DelayRequest,
+  type EntryParts,
+  flushOlderTombstones,
+  publishPendingTombstones,
+  requestedEntryOf,
+} from './entries.ts';
 import { type DelayRecord, ledgerKeyOf } from './ledger.ts';
 import { timedPayloads } from './payloads.ts';
 import type { ReleaseTarget } from './tasks.ts';
@@ -44,7 +51,7 @@ export interface DelayTransactions<Transaction> {
   watch(fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
 }
 
-export type DelaysWithinParts<Transaction> = EntryParts & {
+type DelaysWithinParts<Transaction> = EntryParts & {
   readonly transactions: DelayTransactions<Transaction>;
   /** The release service that this process's tasks call. */
   readonly release: ReleaseTarget;
@@ -64,9 +71,9 @@ export async function createMarkedTask(
 ): Promise<void> {
   const { scheduler, transactions } = parts;
   // Protection: a mark is deleted only after its task exists.
-  if (record.state === 'pending') await armEntry(scheduler, record);
+  if (record.state === 'pending') await createEntryTask(scheduler, record);
   // A process that cancelled or replaced the message may have crashed before it published the tombstone for the sequence number.
-  await publishOwed(parts, record.owed);
+  await publishPendingTombstones(parts, record.owed);
   await transactions.unmark(markId);
 }
 
@@ -76,8 +83,8 @@ export async function createMarkedTask(
  */
 export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transaction>) {
   const { system, log, storeTimeoutMs } = given;
-  const { clock } = inTimeOf(given.transactions, system);
-  const transactions = timed(given.transactions, clock, storeTimeoutMs);
+  const { clock } = withStoreClock(given.transactions, system);
+  const transactions = withStoreTimeouts(given.transactions, clock, storeTimeoutMs);
   const parts = { ...given, payloads: given.payloads && timedPayloads(given.payloads, system, storeTimeoutMs) };
 
   return {
@@ -96,9 +103,9 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
       isOwn: boolean,
     ): Promise<WrittenEntry> {
       const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content: contentOf(request.message) };
-      const decision = decideSchedule(stored, await wantedOf(parts, { ...request, instr, recurrence: null }, nowMs));
+      const decision = decideSchedule(stored, await requestedEntryOf(parts, { ...request, instr, recurrence: null }, nowMs));
       // A tombstone for what this transaction replaced must wait for the commit: after a rollback that message is still due.
-      const record = isUncommitted ? decision.record : await withoutOlderOwed(parts, decision.record, stored?.record);
+      const record = isUncommitted ? decision.record : await flushOlderTombstones(parts, decision.record, stored?.record);
       const markId = system.randomId();
       await given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0), given.release);
       return { record, markId };

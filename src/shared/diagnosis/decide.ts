@@ -7,7 +7,7 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../dedup/retrying.ts';
 import { becameDeadLetter } from '../delay/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
-import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs, triedMs } from '../fifo/decide.ts';
+import { isAwaitingRedelivery, restOfWaitMs, retryBackOffMs, streamLeaseRemainingMs, triedMs } from '../fifo/decide.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
@@ -19,7 +19,7 @@ import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, StreamFa
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;
 /** A sweep runs every minute. */
-export const sweepLateMs = 120_000;
+const sweepLateMs = 120_000;
 /** Without a stream a run holds up no other message, so it may take longer than the gap timeout. */
 const longRunMs = 600_000;
 /** A missing message is given up for lost after this many gap timeouts: by default, longer than any back-off of Pub/Sub. */
@@ -79,7 +79,7 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   const tried = cursor.record.tried?.seq === last + 1 ? cursor.record.tried : undefined;
   const failure = tried?.failure ?? (run && lastFailureOf(run.record));
   // Protection: a diagnosis detects a run that holds its stream.
-  if (heldMs(cursor) > 0) {
+  if (streamLeaseRemainingMs(cursor) > 0) {
     // Earlier versions do not record when a later attempt began.
     const sinceMs = (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) || cursor.writtenAtMs;
     return ofLiveRun(
@@ -96,7 +96,7 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
     return { cause: 'attempts-exhausted', level: 'problem', action: 'retry', otherActions: ['skip'], ...how };
   }
   const restMs = restOfWaitMs(cursor);
-  const isRetried = restMs !== undefined || isUnderWay(cursor.record, head ? 0 : nowMs - cursor.writtenAtMs);
+  const isRetried = restMs !== undefined || isAwaitingRedelivery(cursor.record, head ? 0 : nowMs - cursor.writtenAtMs);
   if (blocked && !head && !isRetried)
     return { cause: 'new-epoch', level: 'problem', action: 'reset', sequence: blocked.seq, epoch: blocked.epoch, sinceMs: blocked.sinceMs };
   // Only a parked message can be run by a command; any other is still with Pub/Sub.

@@ -28,7 +28,7 @@ export type LetterFacts = Pick<DeadLetterRecord, 'state' | 'reason' | 'attempts'
 };
 
 /** What is stored about one message. A member is absent if nothing is stored, or if it was not read. */
-type Traces = {
+type MessageRecords = {
   readonly entry?: EntryFacts | undefined;
   readonly delay?: DelayFacts | undefined;
   readonly run?: Stored<DedupRecord> | undefined;
@@ -38,7 +38,7 @@ type Traces = {
 };
 
 /** A consumer's position in a stream, with the traces of its next message. */
-export type StreamFacts = Traces & {
+export type StreamFacts = MessageRecords & {
   readonly of: 'stream';
   readonly limits: Limits;
   readonly cursor?: Stored<Cursor> | undefined;
@@ -54,7 +54,7 @@ export type StreamFacts = Traces & {
 };
 
 /** One message, as far as it concerns one consumer. */
-export type MessageFacts = Traces & {
+export type MessageFacts = MessageRecords & {
   readonly of: 'message';
   readonly place?: SequenceRef | undefined;
   readonly cursor?: Stored<Cursor> | undefined;
@@ -65,6 +65,6 @@ export type MessageFacts = Traces & {
   readonly stream?: StreamFacts | undefined;
 };
 
-export type QueueFacts = { readonly of: 'queue'; readonly queue: string; readonly state: QueueState; readonly nowMs: number };
+type QueueFacts = { readonly of: 'queue'; readonly queue: string; readonly state: QueueState; readonly nowMs: number };
 
 export type Facts = StreamFacts | MessageFacts | QueueFacts;

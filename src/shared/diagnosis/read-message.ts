@@ -3,18 +3,18 @@ import { checkedKey, type SequenceRef } from '../core/message.ts';
 import { dedupIdOf } from '../dead-letters/record.ts';
 import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
+import { type HistoryEvent, historyEventsOf, type MessageRecords } from './history.ts';
 import { searchConsumers } from './read-consumers.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
-import { beginReading, mostOfKey, type Reading } from './reading.ts';
-import type { Answer, Sources } from './sources.ts';
-import { type Step, stepsOf, type Traces } from './steps.ts';
+import { beginReading, maxRowsPerKey, type Reading } from './reading.ts';
+import type { ReadResult, Sources } from './sources.ts';
 
 /** The name of a handler's result for `readBody`. Its record may be in Redis, so the store cannot name it. */
 export const resultName = (recordKey: string): string => `ptk-dedup/${recordKey}`;
 
 /** The history of one message at one consumer. */
-export type Life = {
+export type MessageHistory = {
   /** `undefined`: no consumer knows it. */
   readonly consumer: string | undefined;
   /** Its sequence number; `undefined` for a message without a stream. */
@@ -25,23 +25,23 @@ export type Life = {
   readonly delayId: string | undefined;
   readonly diagnosis: Diagnosis;
   /** In order of time. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly HistoryEvent[];
   /** References for `readBody`: the message, if it is stored, and the handler's result. */
   readonly body: string | undefined;
   readonly result: string | undefined;
 };
 
 /** `lives` is empty if nothing is stored under the key. */
-export type MessageAnswer = Answer & {
+export type MessageReport = ReadResult & {
   readonly key: string;
-  readonly lives: readonly Life[];
+  readonly lives: readonly MessageHistory[];
   /** The consumers for which the reads did not suffice. */
   readonly unchecked: readonly string[];
   /** There may be unregistered consumers that were not found. */
   readonly hasMoreConsumers: boolean;
 };
 
-export type MessageOptions = {
+type MessageOptions = {
   /** Read only this consumer. */
   readonly consumer?: string | undefined;
   /** Consumers are left out to stay within this many reads. The diagnosis of one stream may go beyond it. */
@@ -53,7 +53,7 @@ export type MessageOptions = {
  * a message in direct mode appears only on its stream's page.
  * @throws MALFORMED_MESSAGE for an invalid key; STORE_UNAVAILABLE
  */
-export async function readMessage(sources: Sources, key: string, stream?: string, options: MessageOptions = {}): Promise<MessageAnswer> {
+export async function readMessage(sources: Sources, key: string, stream?: string, options: MessageOptions = {}): Promise<MessageReport> {
   const { consumer: only, reads = 5_000 } = options;
   const reading = beginReading(sources);
   const { queries } = reading;
@@ -68,7 +68,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
   // A pasted key often has white space around it.
   const keys = [...new Set([asked, asked.trim(), ...(byId ? [byId.key] : [])])];
   const [entries, delays, dead] = await Promise.all([
-    queries.entriesOfKeys(keys, mostOfKey, stream),
+    queries.entriesOfKeys(keys, maxRowsPerKey, stream),
     delaysOf(queries, keys, byId),
     lettersOf(reading, ['dead', 'retrying'], keys),
   ]);
@@ -85,7 +85,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
       .filter(isAsked)
       .map((place) => [placeKey(place), place]),
   );
-  const known = [...places.values()].slice(0, Math.max(Math.floor(mostPositions / Math.max(looked.length, 1)), 1));
+  const known = [...places.values()].slice(0, Math.max(Math.floor(maxPositions / Math.max(looked.length, 1)), 1));
   const unfinished = [...dead, ...records.filter(({ record }) => record.state !== 'done')];
   const fitting = known.length === 0 ? looked.length : Math.max(affordable(2 * known.length, 3 * headReads), 1);
   const consumers = withFirst(withFirst(looked, records), unfinished).slice(0, fitting);
@@ -93,7 +93,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
   const positions = await positionsOf(queries, known, consumers);
   const nowMs = queries.nowMs();
 
-  const lives: Life[] = [];
+  const lives: MessageHistory[] = [];
   for (const place of [...known, ...(stream ? [] : [undefined])]) {
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
     const entry = entries.find((one) => isHere(placeOf(one)));
@@ -135,7 +135,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
         messageId: record?.record.messageId || parked?.messageId || entry?.messageId || delay?.messageId || undefined,
         delayId: delay?.id,
         diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
-        steps: stepsOf({ place, entry, delay, record, cursor, parked, isDeadLetter: letter !== undefined }),
+        steps: historyEventsOf({ place, entry, delay, record, cursor, parked, isDeadLetter: letter !== undefined }),
         body: stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
         result: record?.record.state === 'done' ? resultName(record.recordKey) : undefined,
       });
@@ -145,7 +145,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
 }
 
 /** How many pairs of cursor and parked message are looked up. */
-const mostPositions = 50;
+const maxPositions = 50;
 /** What the diagnosis of a stream usually takes at most. */
 const headReads = 12;
 
@@ -161,12 +161,12 @@ const placeKey = (place: SequenceRef | null | undefined): string =>
 const placeOf = ({ stream, epoch, seq }: Pick<EntryRow, 'stream' | 'epoch' | 'seq'>): SequenceRef | undefined =>
   stream === '' ? undefined : { stream, epoch, sequence: seq };
 
-type FoundRecord = NonNullable<Traces['record']> & { readonly consumer: string; readonly recordKey: string };
-type Position = Pick<Traces, 'cursor'> & { readonly parked: ParkedRow | undefined };
-type Seen = Partial<Position> & { readonly consumer: string | undefined; readonly record?: FoundRecord | undefined };
+type FoundRecord = NonNullable<MessageRecords['record']> & { readonly consumer: string; readonly recordKey: string };
+type ConsumerPosition = Pick<MessageRecords, 'cursor'> & { readonly parked: ParkedRow | undefined };
+type Seen = Partial<ConsumerPosition> & { readonly consumer: string | undefined; readonly record?: FoundRecord | undefined };
 
 async function delaysOf(queries: Queries, keys: readonly string[], byId: DelayRow | undefined): Promise<readonly DelayRow[]> {
-  const found = (await Promise.all(keys.map((key) => queries.delaysOfKey(key, mostOfKey)))).flat();
+  const found = (await Promise.all(keys.map((key) => queries.delaysOfKey(key, maxRowsPerKey)))).flat();
   return byId ? [byId, ...found.filter(({ id }) => id !== byId.id)] : found;
 }
 
@@ -186,7 +186,7 @@ async function recordsOf(
 const lettersOf = async (reading: Reading, states: Parameters<Reading['letters']>[0], keys: readonly string[]) =>
   (await Promise.all(keys.map((key) => reading.letters(states, { key })))).flat();
 
-function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): Traces['cursor'] {
+function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): MessageRecords['cursor'] {
   try {
     return checkedCursor(row, owner);
   } catch (error) {
@@ -198,7 +198,7 @@ function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): Trac
 async function positionsOf(queries: Queries, places: readonly SequenceRef[], consumers: readonly string[]) {
   const asked = places.flatMap((place) => consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer })));
   const found = await queries.places(asked);
-  return new Map<string, Position>(
+  return new Map<string, ConsumerPosition>(
     asked.flatMap((place, index) => {
       const [cursor, parked] = [readableCursor(found[index]?.cursor, place), found[index]?.parked];
       return cursor || parked ? [[`${placeKey(place)} ${place.consumer}`, { cursor, parked }] as const] : [];

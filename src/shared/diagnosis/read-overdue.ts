@@ -1,7 +1,7 @@
 import type { Problem } from '../core/diagnosis.ts';
 import { dedupIdOf } from '../dead-letters/record.ts';
 import { lastFailureOf, redeliveryMs } from '../dedup/retrying.ts';
-import type { Queries, Some, StoredRetryRow } from '../store/inspection.ts';
+import type { LimitedRows, Queries, StoredRetryRow } from '../store/inspection.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';
 
@@ -11,7 +11,7 @@ export type OverdueRetry = StoredRetryRow & { readonly key: string };
  * The stored retries that are so late that their dedup records no longer count as retrying. Costs one read for each subscription that
  * has stored retries, and about twice `limit` at most.
  */
-export async function findOverdueRetries(queries: Queries, limit: number, consumer?: string): Promise<Some<OverdueRetry>> {
+export async function findOverdueRetries(queries: Queries, limit: number, consumer?: string): Promise<LimitedRows<OverdueRetry>> {
   const isLate = (atMs: number) => atMs + redeliveryMs <= queries.nowMs();
   const rows: OverdueRetry[] = [];
   let after: StoredRetryRow | undefined;
@@ -45,7 +45,7 @@ export async function readOverdueRetries(reading: Reading, limit: number, only?:
 }
 
 /** The first dead letters whose retry was requested. Their messages are acked and their dedup records are given up, so no other list has them. */
-export async function readRequestedRetries({ queries, notChecked }: Reading, most: number): Promise<Some<Problem>> {
+export async function readRequestedRetries({ queries, notChecked }: Reading, most: number): Promise<LimitedRows<Problem>> {
   const { rows, isMore } = await queries.deadLetters({ state: 'retrying' }, most);
   const problems = rows.map(({ consumer, key, ...letter }) => ({
     consumer,

@@ -1,4 +1,4 @@
-import type { ConsumerStream, ParkedRow, Queries, Some } from '../store/inspection.ts';
+import type { ConsumerStream, LimitedRows, ParkedRow, Queries } from '../store/inspection.ts';
 
 /** The lowest parked message in each of a consumer's streams after `after.stream`, by name: `wanted` of them, or a few more. */
 export async function lowestParked(
@@ -21,7 +21,7 @@ export async function lowestParked(
 const dueFirst = 5;
 
 /** Streams of all consumers that have parked messages, the longest parked first. It stops after about `mostReads`. */
-export async function streamsWithParked(queries: Queries, mostReads: number): Promise<Some<ConsumerStream>> {
+export async function streamsWithParked(queries: Queries, mostReads: number): Promise<LimitedRows<ConsumerStream>> {
   const until = queries.summary().reads + Math.max(mostReads, 1);
   const readsLeft = () => until - queries.summary().reads;
   const oldest: ConsumerStream[] = [];

@@ -1,16 +1,16 @@
 import type { Cause, Problem, ProblemGroup, WaitState } from '../core/diagnosis.ts';
 import { dedupIdOf } from '../dead-letters/record.ts';
-import type { ConsumerStream, DelayRow, EntryRow, Some } from '../store/inspection.ts';
+import type { ConsumerStream, DelayRow, EntryRow, LimitedRows } from '../store/inspection.ts';
 import { diagnose, graceMs } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
 import { readOverdueRetries, readRequestedRetries } from './read-overdue.ts';
 import { streamsWithParked } from './read-parked.ts';
 import { beginReading, type Reading } from './reading.ts';
-import type { Answer, Sources } from './sources.ts';
+import type { ReadResult, Sources } from './sources.ts';
 import { titles } from './titles.ts';
 
-export type ProblemsAnswer = Answer & {
+export type ProblemsReport = ReadResult & {
   /** The most urgent first. Dead letters are not among them, unless one holds up a stream. */
   readonly groups: readonly ProblemGroup[];
   /** Where a problem may have been missed. */
@@ -18,7 +18,7 @@ export type ProblemsAnswer = Answer & {
 };
 
 /** How far to look: the rows of each list, the reads after which no more streams are diagnosed, and the tasks checked at each of six due times. */
-export type Depth = { readonly rows: number; readonly reads: number; readonly tasks: number };
+type Depth = { readonly rows: number; readonly reads: number; readonly tasks: number };
 
 /** For a page that refreshes. */
 export const quick: Depth = { rows: 10, reads: 130, tasks: 1 };
@@ -29,7 +29,7 @@ export const thorough: Depth = { rows: 100, reads: 5_000, tasks: 10 };
 type Found = { readonly problems: readonly Problem[]; readonly cut: readonly (Cause | WaitState)[] };
 
 /** Finds and diagnoses what needs an operator: about 15 reads while nothing does. @throws STORE_UNAVAILABLE */
-export async function readProblems(sources: Sources, depth: Depth = quick): Promise<ProblemsAnswer> {
+export async function readProblems(sources: Sources, depth: Depth = quick): Promise<ProblemsReport> {
   const reading = beginReading(sources);
   const { queries, notChecked } = reading;
   const blocked = await queries.blocked(depth.rows);
@@ -69,7 +69,7 @@ const isProblem = ({ diagnosis }: Problem): boolean => diagnosis.level === 'prob
 async function readStreams(
   reading: Reading,
   depth: Depth,
-  blocked: Some<ConsumerStream>,
+  blocked: LimitedRows<ConsumerStream>,
   running: readonly ConsumerStream[],
 ): Promise<Found> {
   const seen = new Set<string>();

@@ -1,38 +1,38 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import type { Cursor } from '../fifo/cursor.ts';
-import { heldMs } from '../fifo/decide.ts';
+import { streamLeaseRemainingMs } from '../fifo/decide.ts';
 import type { Count, CounterRow, ParkedRow } from '../store/inspection.ts';
 import { diagnose, nextOf } from './decide.ts';
 import { type Head, readHead } from './read-head.ts';
 import { beginReading } from './reading.ts';
-import { type Answer, mostCounted, type Sources } from './sources.ts';
+import { maxCounted, type ReadResult, type Sources } from './sources.ts';
 
 /** The state of one sequence number for a consumer. `skipped`: skipped, or below the consumer's start. `missing`: assigned, but not delivered. */
-export type Square = { readonly seq: number } & (
+export type SequenceState = { readonly seq: number } & (
   | { readonly state: 'done' | 'skipped' | 'running' | 'missing' }
   | ({ readonly state: 'parked' } & Pick<ParkedRow, 'reason' | 'parkedAtMs' | 'key' | 'messageId' | 'body'>)
 );
 
 /** A consumer's position in a stream. */
-export type Position = Pick<Cursor, 'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'> & {
+export type ConsumerPosition = Pick<Cursor, 'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'> & {
   readonly writtenAtMs: number;
   /** What a button sends back, so that it changes only what its page showed. */
   readonly version: Version;
 };
 
-export type StreamAnswer = Answer & {
+export type StreamReport = ReadResult & {
   readonly consumer: string;
   readonly stream: string;
   /** The publisher's counter; `undefined` if there is none. */
   readonly numbering: CounterRow | undefined;
   /** `undefined` if the consumer has no cursor in the stream. */
-  readonly position: Position | undefined;
+  readonly position: ConsumerPosition | undefined;
   readonly diagnosis: Diagnosis;
   /** The key of the next message, if known. */
   readonly key: string | undefined;
   /** From `last` − 20 to `last` + 50, as far as there are sequence numbers. */
-  readonly squares: readonly Square[];
+  readonly squares: readonly SequenceState[];
   /** Includes the next message, if that is parked. */
   readonly parked: Count;
 };
@@ -51,34 +51,34 @@ export async function diagnoseStream(sources: Sources, consumer: string, stream:
  * A consumer's position in a stream, and why it does not advance: about 65 reads at most.
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE for a cursor that a later version wrote; STORE_UNAVAILABLE
  */
-export async function readStream(sources: Sources, consumer: string, stream: string): Promise<StreamAnswer> {
+export async function readStream(sources: Sources, consumer: string, stream: string): Promise<StreamReport> {
   const reading = beginReading(sources);
   const [head, parked] = await Promise.all([
     readHead(reading, { consumer, stream }, behind),
-    reading.queries.countParked({ consumer, stream }, mostCounted),
+    reading.queries.countParked({ consumer, stream }, maxCounted),
   ]);
   const { counter: numbering, cursor, key } = head;
   const position = cursor && positionOf(cursor);
   return { consumer, stream, numbering, position, diagnosis: diagnose(head), key, squares: squaresOf(head), parked, ...reading.summary() };
 }
 
-const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): Position => {
+const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
   const { last, start, epoch, round, attempts, prevEpoch, prevLast } = record;
   return { last, start, epoch, round, attempts, prevEpoch, prevLast, writtenAtMs, version };
 };
 
-function squaresOf(head: Head): readonly Square[] {
+function squaresOf(head: Head): readonly SequenceState[] {
   const { counter: numbering, cursor, waiting } = head;
   const next = nextOf(head);
   const parked = new Map(waiting.filter(({ epoch }) => epoch === next.epoch).map((row) => [row.seq, row]));
   const highest = Math.max(next.seq - 1, ...parked.keys(), numbering?.epoch === next.epoch ? numbering.next - 1 : 0);
-  const squares: Square[] = [];
+  const squares: SequenceState[] = [];
   for (let seq = Math.max(next.seq - 1 - before, 1); seq <= Math.min(next.seq - 1 + behind, highest); seq++) {
     const row = parked.get(seq);
     if (seq < next.seq) {
       const isDone = cursor && seq >= cursor.record.start && !cursor.record.skipped.includes(seq);
       squares.push({ seq, state: isDone ? 'done' : 'skipped' });
-    } else if (heldMs(cursor) > 0 && seq === next.seq) squares.push({ seq, state: 'running' });
+    } else if (streamLeaseRemainingMs(cursor) > 0 && seq === next.seq) squares.push({ seq, state: 'running' });
     else if (row) {
       const { reason, parkedAtMs, key, messageId, body } = row;
       squares.push({ seq, state: 'parked', reason, parkedAtMs, key, messageId, body });

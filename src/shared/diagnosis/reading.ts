@@ -5,13 +5,13 @@ import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore, ListedDeadLetter } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import type { DelayRow, Summary, Written } from '../store/inspection.ts';
+import type { DelayRow, ReadSummary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
 import type { Sources } from './sources.ts';
 
 /** How many outbox entries, delayed messages or dead letters are read for one key. */
-export const mostOfKey = 10;
+export const maxRowsPerKey = 10;
 
 /** The dead letters whose format this version can read, without their messages. */
 export const readableLetters = (page: readonly ListedDeadLetter[]) =>
@@ -55,7 +55,7 @@ export function beginReading(sources: Sources) {
     countReads(count: number): void {
       otherReads += count;
     },
-    summary: (): Summary => ({ ...queries.summary(), reads: queries.summary().reads + otherReads }),
+    summary: (): ReadSummary => ({ ...queries.summary(), reads: queries.summary().reads + otherReads }),
 
     /** Dedup records by their ids, from the store or else from Redis. */
     async records(ids: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Partial<Written>) | undefined)[]> {
@@ -66,11 +66,11 @@ export function beginReading(sources: Sources) {
     },
 
     async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>) {
-      return (await Promise.all(wanted.map((state) => letterPage({ ...query, state }, mostOfKey)))).flatMap(readableLetters);
+      return (await Promise.all(wanted.map((state) => letterPage({ ...query, state }, maxRowsPerKey)))).flatMap(readableLetters);
     },
 
     /** The first delayed messages that wait for a topic. The streams of one topic share the reads. */
-    delaysOfTopic: memoized((topic: string) => queries.delaysOfTopic([...new Set([topic, shortName(topic)])], mostOfKey)),
+    delaysOfTopic: memoized((topic: string) => queries.delaysOfTopic([...new Set([topic, shortName(topic)])], maxRowsPerKey)),
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
     async withQueue(delay: DelayRow): Promise<DelayFacts> {

@@ -1,7 +1,7 @@
 import type { Clock, QueueState, RecordStore } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { TaskChecks } from '../delay/task-checks.ts';
-import type { DuplicatesRow, Slice, Summary } from '../store/inspection.ts';
+import type { DuplicatesRow, ReadSummary, RowPage } from '../store/inspection.ts';
 import type { Store } from '../store/store.ts';
 import type { Limits } from './facts.ts';
 
@@ -25,8 +25,8 @@ export type Sources = {
 };
 
 /** Every response reports its cost and when it was read. */
-export type Answer = Summary;
-export type Page<Row> = Answer & Slice<Row>;
+export type ReadResult = ReadSummary;
+export type Page<Row> = ReadResult & RowPage<Row>;
 
 /** Counts stop here, so that their cost is bounded. */
-export const mostCounted = 10_000;
+export const maxCounted = 10_000;

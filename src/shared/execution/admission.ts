@@ -1,4 +1,4 @@
-import { verdictOfError, waiting } from '../core/delivery.ts';
+import { nackWithWait, verdictOfError } from '../core/delivery.ts';
 import type { Lease, Leased } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { waitFor } from '../core/wait.ts';
@@ -28,7 +28,7 @@ export function createIsolation() {
   };
 }
 
-export type Isolation = ReturnType<typeof createIsolation>;
+type Isolation = ReturnType<typeof createIsolation>;
 
 /** Permission to call the handler, once or repeatedly, until `release`. */
 export type Slot = {
@@ -122,7 +122,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     const isQueued = holds.some(({ phase }) => phase !== undefined);
     if (isSuspect) {
       if (!(await waitIn((grant) => isolation.suspects.acquire(refusals, grant), suspectWaitMs)))
-        return isStopped() ? notStarted : outcomeOf(waiting(waitFor(suspectWaitMs)));
+        return isStopped() ? notStarted : outcomeOf(nackWithWait(waitFor(suspectWaitMs)));
       releases.push(releaseWithin(suspectTurnMs, isolation.suspects.release));
       if (holds.some(({ isLastAttempt }) => isLastAttempt)) releases.push(await exclude());
     } else if (isQueued && isolation.exclusive) {

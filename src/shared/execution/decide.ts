@@ -1,13 +1,13 @@
 import {
   type DeadLetter,
   deadLetterWith,
-  failureBehind,
+  failureOfVerdict,
   nack,
+  nackWithWait,
   type Verdict,
   verdictOf,
   verdictOfError,
   verdictOfFailure,
-  waiting,
   waitOf,
 } from '../core/delivery.ts';
 import { isToolkitError, keptFailureOf } from '../core/errors.ts';
@@ -52,10 +52,10 @@ export function classify(result: PromiseSettledResult<unknown>, job: Job, rules:
     const error = new Error("the handler returned nack('failed')");
     const failure = keptFailureOf(error, rules.errorDetails);
     const wait = waitIfLong(retryAfterMs) ?? waitFor(Math.max(retryAfterMs || 0, 0));
-    return { kind: 'failed', verdict: waiting(wait, reason, failure), job, thrown: { error, failure } };
+    return { kind: 'failed', verdict: nackWithWait(wait, reason, failure), job, thrown: { error, failure } };
   }
   const wait = waitIfLong(retryAfterMs);
-  return { ...outcomeOf(wait ? waiting(wait, reason === 'failed' ? reason : 'retry') : verdict), job };
+  return { ...outcomeOf(wait ? nackWithWait(wait, reason === 'failed' ? reason : 'retry') : verdict), job };
 }
 
 /** An error from a handler is a failed attempt. Only a toolkit error can reject the message or request a delay instead. */
@@ -65,8 +65,8 @@ function classifyError(error: unknown, job: Job, { trustsErrorCodes, errorDetail
   const verdict = trustsErrorCodes || isToolkitError(error) ? verdictOfError(error, failure) : verdictOfFailure(failure);
   if (trustsErrorCodes || verdict.kind === 'deadLetter') return { ...outcomeOf(verdict), job, thrown };
   const wait = isToolkitError(error) ? waitIfLong(Object(error).retryAfterMs) : undefined;
-  if (wait && verdict.reason !== 'failed') return { kind: 'deferred', verdict: waiting(wait), job };
-  return { kind: 'failed', verdict: wait ? waiting(wait, 'failed', failure) : verdictOfFailure(failure), job, thrown };
+  if (wait && verdict.reason !== 'failed') return { kind: 'deferred', verdict: nackWithWait(wait), job };
+  return { kind: 'failed', verdict: wait ? nackWithWait(wait, 'failed', failure) : verdictOfFailure(failure), job, thrown };
 }
 
 export type Policy = {
@@ -95,10 +95,10 @@ export function decideNext({ kind, verdict, job }: Outcome, attempt: number, pol
   if (kind === 'rejected' && !policy.blocksOnDeadLetter)
     return { kind: 'deadLetter', verdict: deadLetterWith(verdict as DeadLetter, { attempts }) };
 
-  const failure = failureBehind(verdict);
+  const failure = failureOfVerdict(verdict);
   // A longer delay that the handler asked for stays.
   const waitMs = policy.backOff && Math.max(backOffAfter(policy.backOff, attempt, random), waitOf(verdict)?.forMs ?? 0);
-  const retry = waitMs === undefined ? verdict : waiting(waitFor(waitMs), 'failed', failure);
+  const retry = waitMs === undefined ? verdict : nackWithWait(waitFor(waitMs), 'failed', failure);
   // Protection: a message gets all of its attempts.
   const isLast = policy.attempts > 0 && attempt >= policy.attempts;
   if (kind === 'failed' && !isLast) return { kind: 'retry', verdict: retry };

@@ -159,7 +159,7 @@ export function createExecutor(
     const abandon = (reason: Error) => {
       // Protection: a result after the timeout is ignored.
       end({ status: 'rejected', reason, isAbandoned: true });
-      if (calls.abandoned.size < mostAbandoned) calls.abandoned.add(running);
+      if (calls.abandoned.size < maxAbandoned) calls.abandoned.add(running);
       // Protection: a timeout aborts the signal.
       stop.abort(reason);
     };
@@ -256,7 +256,7 @@ class TimeoutError extends Error {
 }
 
 /** The highest concurrency, which is all that the health check compares them with. */
-const mostAbandoned = 10_000;
+const maxAbandoned = 10_000;
 
 export const captureScope = (): AsyncResource => new AsyncResource('pubsub-toolkit');
 

@@ -4,7 +4,7 @@ import type { Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Stored, System, Version } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
-import { atOnce, timed } from '../core/time.ts';
+import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
 import type { Blocked, Cursor } from './cursor.ts';
 import {
   commandedAt,
@@ -13,14 +13,14 @@ import {
   freshCursor,
   inEpoch,
   placedAt,
-  released,
   replayedFrom,
   resumed,
   skippedNext,
+  withLeaseReleased,
 } from './cursor.ts';
-import { heldMs, restOfWaitMs, resumeWarningOf, triedMs } from './decide.ts';
+import { restOfWaitMs, resumeWarningOf, streamLeaseRemainingMs, triedMs } from './decide.ts';
 import { fifoOptions } from './options.ts';
-import type { FifoStore, Place } from './store.ts';
+import type { FifoStore, StreamPosition } from './store.ts';
 import type { Sweep } from './sweep.ts';
 
 export type FifoCommandParts = {
@@ -72,14 +72,14 @@ export type StreamStatus = {
 };
 
 /** The sequence numbers that were sent to a diversion topic. Their messages stay there unless you republish them. */
-export type InLane = { readonly topic: string; readonly from: number; readonly to: number };
+type DivertedSequences = { readonly topic: string; readonly from: number; readonly to: number };
 
 /**
  * The result of an operator command. `refused` means that nothing changed, unless the reason says that the command may have taken effect.
  * `warning` describes what the command could not do.
  */
 export type CommandOutcome =
-  | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: InLane; readonly warning?: string }
+  | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: DivertedSequences; readonly warning?: string }
   | { readonly kind: 'refused'; readonly reason: string };
 
 /** `force` takes over a stream that another process holds. That handler's commit is rejected, but its side effects may have happened. */
@@ -122,7 +122,7 @@ const aheadMs = 3_600_000;
 const commandLeaseMs = 10_000;
 
 /** Computes the cursor that a command writes once it has claimed the stream. Places added to `unpark` are unparked in the same commit. */
-type Next = (claimed: Cursor, writeId: string, unpark: Place[]) => Cursor | Promise<Cursor>;
+type Next = (claimed: Cursor, writeId: string, unpark: StreamPosition[]) => Cursor | Promise<Cursor>;
 
 const isRunnable = (diagnosis: Diagnosis | undefined): boolean => diagnosis?.action === 'retry' && !diagnosis.deadLetter;
 
@@ -138,7 +138,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const { consumer, system, log, deadLetters } = parts;
   const { storeTimeoutMs, gapTimeoutMs } = readOptions(fifoOptions, parts.options);
   const { clock } = system;
-  const store = timed(parts.store, clock, storeTimeoutMs);
+  const store = withStoreTimeouts(parts.store, clock, storeTimeoutMs);
   const storeParts = { store, system, storeTimeoutMs };
 
   const readCursor = (stream: string) => settledGet(storeParts, cursorKeyOf(consumer, stream));
@@ -147,7 +147,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const [parked, lowest] = await Promise.all([store.waiting(consumer, stream), store.lowest(consumer, stream)]);
     const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
     const { last, epoch, round, attempts, blocked } = cursor;
-    const held = heldMs(current);
+    const held = streamLeaseRemainingMs(current);
     const waits = lowest !== undefined && (lowest.epoch !== epoch || lowest.seq > last + 1);
     const restMs = restOfWaitMs(current);
     const retry = current && restMs !== undefined && { retryAtMs: Math.ceil(current.nowMs + restMs) };
@@ -178,7 +178,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   /** Unblocked streams that have parked messages, and whose next message has been missing or unfinished for too long. */
   const stuck = async (): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
-    const look = async ({ stream }: Pick<Place, 'stream'>): Promise<void> => {
+    const look = async ({ stream }: Pick<StreamPosition, 'stream'>): Promise<void> => {
       const status = await statusOf(stream, await readCursor(stream));
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first message is missing has no cursor yet.
@@ -191,12 +191,12 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       if ((checked.diagnosis?.level ?? 'problem') === 'problem') found.push(checked);
     };
     // Look ahead to include streams that a sweep has just postponed.
-    await atOnce(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look);
+    await forEachConcurrently(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look);
     return found;
   };
 
   /** The place of a consumer's first message, if the stream has no cursor and later messages are parked. Only the diagnosis knows where a consumer starts. */
-  const missingFirst = async (stream: string): Promise<Pick<Place, 'epoch' | 'seq'> | undefined> => {
+  const missingFirst = async (stream: string): Promise<Pick<StreamPosition, 'epoch' | 'seq'> | undefined> => {
     if (!parts.diagnose || (await readCursor(stream))) return undefined;
     const [{ epoch, sequence: seq }, lowest] = await Promise.all([parts.diagnose(stream), store.lowest(consumer, stream)]);
     return lowest && lowest.epoch === epoch && seq !== undefined && seq < lowest.seq ? { epoch, seq } : undefined;
@@ -220,7 +220,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const key = cursorKeyOf(consumer, stream);
     const current = await settledGet(storeParts, key);
     const before = current && cursorOf(current.record, `of stream ${stream}`);
-    const left = heldMs(current);
+    const left = streamLeaseRemainingMs(current);
     // Protection: a command does not change a stream that is held.
     if (left > 0 && !force) return refused(`stream ${stream} is held for up to ${left} ms more; wait, or use force to take it over`);
     const next = plan(before);
@@ -237,14 +237,14 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       expected = claimed.version;
     }
     /** The messages that the write unparks. */
-    const unpark: Place[] = [];
+    const unpark: StreamPosition[] = [];
     const rev = held.rev + 1;
     let write: Cursor;
     try {
       write = { ...(await next(held, writeId, unpark)), rev };
     } catch (error) {
       // Messages may have been parked while the stream was held, so wake the stream as after a successful command.
-      const freed = settledPut(storeParts, key, { ...released(held), rev }, expected, 'forever').then(() => wake(stream));
+      const freed = settledPut(storeParts, key, { ...withLeaseReleased(held), rev }, expected, 'forever').then(() => wake(stream));
       await freed.catch((reason: unknown) =>
         log.warn({ stream, reason: textOf(reason) }, 'could not release or wake the stream after a failed command'),
       );
@@ -300,7 +300,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     },
 
     async resume(stream, { force } = {}) {
-      let inLane: InLane | undefined;
+      let inLane: DivertedSequences | undefined;
       let hasCursor = true;
       const unparked = await unparkedNext(stream);
       const outcome = await change(stream, force, (cursor) => {

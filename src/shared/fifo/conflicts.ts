@@ -9,8 +9,8 @@ import { readKeyOf } from '../dedup/senders.ts';
 import { type Cursor, cursorOf } from './cursor.ts';
 import { arrivalOf, compareWithRecent, isConflictBehind, isReused } from './decide.ts';
 import type { FifoLayer } from './options.ts';
-import type { Place } from './store.ts';
-import type { Item } from './waiting.ts';
+import type { StreamPosition } from './store.ts';
+import type { StreamItem } from './waiting.ts';
 
 // A publisher whose database was restored assigns sequence numbers again, possibly with the same keys. Such a message must not pass as a duplicate.
 
@@ -38,7 +38,7 @@ async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message,
 }
 
 /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
-export async function isRecordedAsDone(layer: FifoLayer, cursor: Cursor, { message, work }: Item): Promise<boolean> {
+export async function isRecordedAsDone(layer: FifoLayer, cursor: Cursor, { message, work }: StreamItem): Promise<boolean> {
   if (!work) return false;
   const { record } = await readRecord(layer, cursor, message, work);
   return record?.state === 'done' && isSameContent(record, work);
@@ -52,7 +52,7 @@ export async function isRecordedAsDone(layer: FifoLayer, cursor: Cursor, { messa
 export async function conflictWithPassed(
   layer: FifoLayer,
   stored: Cursor | undefined,
-  place: Place,
+  place: StreamPosition,
   message: Message,
 ): Promise<DeadLetter | undefined> {
   const work = validWorkOf(message, layer.dedup.rules);
@@ -70,7 +70,7 @@ export async function conflictWithPassed(
 export function conflictWithParked(
   layer: FifoLayer,
   parked: Message,
-  { place, message, work: known }: Pick<Item, 'place' | 'message' | 'work'>,
+  { place, message, work: known }: Pick<StreamItem, 'place' | 'message' | 'work'>,
 ): DeadLetter | undefined {
   if (isReused(arrivalOf(parked, place), arrivalOf(message, place)))
     return deadLetter('sequenceReused', `another message waits under number ${place.seq}`) as DeadLetter;
@@ -80,8 +80,8 @@ export function conflictWithParked(
 }
 
 /** The positions whose parked message a commit may delete. A parked message that differs from the delivered one is left for the sweep to report. */
-export async function withoutConflicts(layer: FifoLayer, items: readonly Item[]): Promise<Place[]> {
-  const mayDelete = async (item: Item): Promise<boolean> => {
+export async function withoutConflicts(layer: FifoLayer, items: readonly StreamItem[]): Promise<StreamPosition[]> {
+  const mayDelete = async (item: StreamItem): Promise<boolean> => {
     const [parked] = item.delivery ? await layer.store.ahead(item.place, 1) : [];
     return !parked || !conflictWithParked(layer, parked, item);
   };

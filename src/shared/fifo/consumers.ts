@@ -1,7 +1,7 @@
 import type { Revised } from '../core/ports.ts';
 
 /** One subscription of a consumer (**wire**). Times use the store's clock, in fractional milliseconds. */
-export type Subscribed = {
+export type ConsumerSubscription = {
   readonly name: string;
   /** The full name; empty if the subscription may not be read. */
   readonly topic: string;
@@ -19,20 +19,20 @@ export type Subscribed = {
 };
 
 /** The subscriptions of a consumer (**wire**). It is rewritten while their backlog from before `beganMs` is being delivered. */
-export type ConsumerRecord = Revised & { readonly v?: 1; readonly subscriptions: readonly Subscribed[] };
+export type ConsumerRecord = Revised & { readonly v?: 1; readonly subscriptions: readonly ConsumerSubscription[] };
 
-const mostReplaced = 100;
+const maxReplaced = 100;
 
-const isOfTopic = (one: Subscribed, { topic }: Subscribed): boolean => topic !== '' && one.topic === topic;
+const isOfTopic = (one: ConsumerSubscription, { topic }: ConsumerSubscription): boolean => topic !== '' && one.topic === topic;
 
 /** Records that a subscription replaces the deleted subscriptions of the same topic. */
-export function replacing(one: Subscribed, deleted: readonly Subscribed[]): Subscribed {
+export function replacing(one: ConsumerSubscription, deleted: readonly ConsumerSubscription[]): ConsumerSubscription {
   const names = deleted.filter((other) => isOfTopic(other, one)).flatMap(({ name, replaces = [] }) => [...replaces, name]);
-  return names.length === 0 ? one : { ...one, replaces: [...new Set([...(one.replaces ?? []), ...names])].slice(-mostReplaced) };
+  return names.length === 0 ? one : { ...one, replaces: [...new Set([...(one.replaces ?? []), ...names])].slice(-maxReplaced) };
 }
 
 /** The subscriptions that can replace the named subscription if it is deleted, latest first. */
-export function successorsOf(listed: readonly Subscribed[], name: string): readonly Subscribed[] {
+export function successorsOf(listed: readonly ConsumerSubscription[], name: string): readonly ConsumerSubscription[] {
   const own = listed.find((one) => one.name === name);
   return listed.filter((one) => one !== own && (own ? isOfTopic(one, own) : one.replaces?.includes(name))).reverse();
 }

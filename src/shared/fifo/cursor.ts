@@ -92,9 +92,9 @@ export type Cursor = Phased & {
 export const cursorKeyOf = (consumer: string, stream: string): string =>
   documentId(encodeName(consumer, 'the consumer'), encodeName(stream, attribute.stream));
 
-const mostSkipped = 1_000;
+const maxSkipped = 1_000;
 /** Kept small because every commit writes the list. For older sequence numbers, the numbering time distinguishes a duplicate from reuse. */
-const mostRecent = 20;
+const maxRecent = 20;
 
 /** Whether a process may keep many such cursors in memory. */
 export const isSmall = ({ skipped }: Partial<Cursor>): boolean => (skipped?.length ?? 0) <= 100;
@@ -162,16 +162,16 @@ function remembered(before: readonly Recent[], done: readonly Recent[]): readonl
 }
 
 /** Advances the cursor to `last`, and remembers the recently completed messages. */
-export const moved = (cursor: Cursor, last: number, recent: readonly Recent[]): Cursor => ({
+export const advancedTo = (cursor: Cursor, last: number, recent: readonly Recent[]): Cursor => ({
   ...cursor,
   ...withPhase(cursor, '', undefined),
   last,
   attempts: 0,
-  recent: remembered(cursor.recent, recent).slice(-mostRecent),
+  recent: remembered(cursor.recent, recent).slice(-maxRecent),
 });
 
 /** Records the start of an attempt at the head message. */
-export const tried = (cursor: Cursor, nowMs: number, key?: string): Pick<Cursor, 'started' | 'tried'> => {
+export const withAttemptStarted = (cursor: Cursor, nowMs: number, key?: string): Pick<Cursor, 'started' | 'tried'> => {
   const seq = cursor.last + 1;
   // An earlier epoch may have left the same number there.
   const before = key === undefined || cursor.tried?.key === key ? cursor.tried : undefined;
@@ -182,7 +182,7 @@ export const tried = (cursor: Cursor, nowMs: number, key?: string): Pick<Cursor,
 };
 
 /** The highest sequence number that a handler or a command has touched. */
-export const touchedIn = ({ started = 0, commanded = 0 }: Partial<Cursor>): number => Math.max(started, commanded);
+export const highestTouchedSequence = ({ started = 0, commanded = 0 }: Partial<Cursor>): number => Math.max(started, commanded);
 
 /**
  * The head state that a command's claim preserves when it clears `started`.
@@ -200,15 +200,15 @@ export const keptFor = (cursor: Cursor, by: number, nowMs: number, key?: string,
   ...cursor,
   ...withPhase(cursor, cursor.runId, phase),
   by,
-  ...tried(cursor, nowMs, key),
+  ...withAttemptStarted(cursor, nowMs, key),
 });
 
 /** Releases the stream without moving the cursor. */
-export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? cursor : freed(cursor, cursor.runId));
+export const withLeaseReleased = (cursor: Cursor): Cursor => (cursor.runId === '' ? cursor : freed(cursor, cursor.runId));
 
 /** Releases the stream and counts a failed attempt. */
 export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
-  ...released(cursor),
+  ...withLeaseReleased(cursor),
   attempts: cursor.attempts + 1,
   ...(failure && cursor.tried?.seq === cursor.last + 1 && { tried: { ...cursor.tried, failure } }),
 });
@@ -220,7 +220,7 @@ export const waitingFor = (cursor: Cursor, wait: Wait): Cursor => ({ ...cursor, 
 export const withoutWait = ({ wait }: Cursor): Pick<Cursor, 'wait'> => (wait ? { wait: null } : {});
 
 /** Blocks the stream at the next sequence number. */
-export const stopped = (cursor: Cursor, why: Pick<Blocked, 'sinceMs' | 'failure'>): Cursor => ({
+export const withStreamBlocked = (cursor: Cursor, why: Pick<Blocked, 'sinceMs' | 'failure'>): Cursor => ({
   ...failed(cursor),
   blocked: { seq: cursor.last + 1, reason: 'attempts', ...why },
 });
@@ -251,7 +251,7 @@ export const inEpoch = (cursor: Cursor, writeId: string, epoch: number, start: n
  */
 export function skippedNext(cursor: Cursor, writeId: string): Cursor {
   const skipped = [...cursor.skipped, cursor.last + 1];
-  const [forgotten = 0] = skipped.splice(0, skipped.length - mostSkipped);
+  const [forgotten = 0] = skipped.splice(0, skipped.length - maxSkipped);
   return {
     ...freed(cursor, writeId),
     rev: cursor.rev + 1,
@@ -301,10 +301,10 @@ export const replayedFrom = (cursor: Cursor, writeId: string, from: number): Cur
  * many, so none counts as completed.
  */
 export function placedAt(cursor: Cursor, writeId: string, last: number): Cursor {
-  const first = Math.max(cursor.last + 1, last + 1 - mostSkipped);
+  const first = Math.max(cursor.last + 1, last + 1 - maxSkipped);
   const passed = Array.from({ length: Math.max(last + 1 - first, 0) }, (_, index) => first + index);
   const skipped = [...cursor.skipped.filter((seq) => seq <= last), ...passed];
-  const forgotten = skipped.splice(0, skipped.length - mostSkipped).at(-1) ?? 0;
+  const forgotten = skipped.splice(0, skipped.length - maxSkipped).at(-1) ?? 0;
   return {
     ...resumed(cursor, writeId),
     last,

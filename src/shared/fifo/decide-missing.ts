@@ -4,13 +4,13 @@ import { outboxOptions } from '../outbox/options.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import type { Recent } from './cursor.ts';
 import type { Filter } from './filter.ts';
-import type { DelayState } from './options.ts';
+import type { GapDelayState } from './options.ts';
 
 /** Whether a missing message can still arrive. `undecided`: it may be in a backlog from before the consumer's first start. */
-export type Fate = 'unreachable' | 'undecided' | 'expected';
+export type MissingMessageOutlook = 'unreachable' | 'undecided' | 'expected';
 
 /** What a consumer's subscriptions can receive from one stream. All times use the store's clock. */
-export type Reach = {
+export type SubscriptionCoverage = {
   /** The full name; empty if it is not known. */
   readonly topic: string;
   /** One for each subscription. */
@@ -62,7 +62,11 @@ export function handledMsOf({ entry, createdAtMs, writtenAtMs }: DatedEntry, rec
 }
 
 /** Decides on a missing sequence number by its outbox entry (protocol 4.13). @param delay its record in the delay ledger */
-export function decideMissing({ entry, createdAtMs, writtenAtMs }: DatedEntry, delay: DelayState | undefined, reach: Reach): Fate {
+export function decideMissing(
+  { entry, createdAtMs, writtenAtMs }: DatedEntry,
+  delay: GapDelayState | undefined,
+  reach: SubscriptionCoverage,
+): MissingMessageOutlook {
   // Protection: a message that the filter excludes is skipped.
   if (isFilteredOut(entry, reach)) return 'unreachable';
   if (!reach.joins || createdAtMs > reach.existedMs || entry.state === 'pending') return 'expected';
@@ -91,7 +95,7 @@ export function decideMissing({ entry, createdAtMs, writtenAtMs }: DatedEntry, d
  * Decides on sequence numbers without an entry: their entries have expired, or their publisher writes none.
  * @param hasLaterEntry whether a later number of the stream has one
  */
-export function decideWithoutEntry(epoch: number, hasLaterEntry: boolean, reach: Reach): Fate {
+export function decideWithoutEntry(epoch: number, hasLaterEntry: boolean, reach: SubscriptionCoverage): MissingMessageOutlook {
   const expiredMs = reach.nowMs - entryKeepMs;
   const hasExpired = hasLaterEntry && epoch < expiredMs;
   const isBeyondRetention = hasExpired && expiredMs < reach.horizonMs;
@@ -101,7 +105,7 @@ export function decideWithoutEntry(epoch: number, hasLaterEntry: boolean, reach:
   return isBeyondRetention ? 'unreachable' : decideUndated(reach);
 }
 
-function decidePublished(writtenAtMs: number, latestMs: number, reach: Reach): Fate {
+function decidePublished(writtenAtMs: number, latestMs: number, reach: SubscriptionCoverage): MissingMessageOutlook {
   const { handledMs = Number.POSITIVE_INFINITY, existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs } = reach;
   if (writtenAtMs >= handledMs || writtenAtMs > existedMs + markLagMs) return 'expected';
   if (latestMs <= horizonMs || isLostInCreation(writtenAtMs, reach)) return 'unreachable';
@@ -109,23 +113,26 @@ function decidePublished(writtenAtMs: number, latestMs: number, reach: Reach): F
 }
 
 /** Whether a message that was published around the creation of the subscription has had its time to arrive. */
-function isLostInCreation(writtenAtMs: number, { isCreated, existedMs, handledMs, nowMs, receivingMs, waitingMs }: Reach): boolean {
+function isLostInCreation(
+  writtenAtMs: number,
+  { isCreated, existedMs, handledMs, nowMs, receivingMs, waitingMs }: SubscriptionCoverage,
+): boolean {
   if (!isCreated || writtenAtMs > existedMs + creationLagMs) return false;
   // Its predecessor has arrived, so it is probably on its way.
   if (handledMs !== undefined && writtenAtMs > existedMs) return false;
   return Math.max(receivingMs, waitingMs) >= creationWaitMs && (writtenAtMs <= existedMs || nowMs - writtenAtMs >= creationWaitMs);
 }
 
-function decideUndated({ handledMs, quietMs, waitingMs, gapTimeoutMs }: Reach): Fate {
+function decideUndated({ handledMs, quietMs, waitingMs, gapTimeoutMs }: SubscriptionCoverage): MissingMessageOutlook {
   if (handledMs !== undefined) return 'expected';
   return Math.min(quietMs, waitingMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
 }
 
-const isOfTopic = (entry: Entry, { topic }: Pick<Reach, 'topic'>): boolean =>
+const isOfTopic = (entry: Entry, { topic }: Pick<SubscriptionCoverage, 'topic'>): boolean =>
   topic === '' || topic === entry.topic || topic.endsWith(`/topics/${entry.topic}`);
 
 /** True only if every filter is certain to exclude the message. */
-export function isFilteredOut(entry: Entry, reach: Pick<Reach, 'topic' | 'filters'>): boolean {
+export function isFilteredOut(entry: Entry, reach: Pick<SubscriptionCoverage, 'topic' | 'filters'>): boolean {
   if (!isOfTopic(entry, reach)) return false;
   const kept = keptAttributesOf(entry);
   const { key, stream, epoch, seq } = entry;

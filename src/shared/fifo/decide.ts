@@ -5,11 +5,21 @@ import { restOfWait } from '../core/wait.ts';
 import { anyContent, type Content, type DedupRecord, isReplaced, isSameContent } from '../dedup/decide.ts';
 import { isSameNumber } from '../dedup/outcomes.ts';
 import { crashCounts, phaseOf, phaseOfRun, withPhase } from '../execution/decide.ts';
-import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried, withoutWait } from './cursor.ts';
-import type { Place } from './store.ts';
+import {
+  type Cursor,
+  cursorOf,
+  freshCursor,
+  heldByEpoch,
+  inEpoch,
+  isDiverted,
+  type Recent,
+  withAttemptStarted,
+  withoutWait,
+} from './cursor.ts';
+import type { StreamPosition } from './store.ts';
 
 /** One attempt to lease a stream: the run, the lease duration, and the sequence number of its delivery (0 for none). */
-export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
+type LeaseRequest = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
   readonly nowMs?: number;
   readonly backOffMs?: BackOff | undefined;
   /** Set if an executor runs the message, and so can isolate it after a crash. */
@@ -50,7 +60,7 @@ export type FifoDecision =
 /** Where a consumer starts in a stream that it has not seen. */
 export type StartAt = number | 'firstSeen';
 
-export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, seq }: Pick<Place, 'epoch' | 'seq'>): Arrival {
+export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>): Arrival {
   const key = attributes[attribute.key];
   const originMs = Date.parse(attributes[attribute.originTime] ?? '');
   return {
@@ -89,7 +99,7 @@ export function isRedrivenForOther(cursor: Cursor, { attributes, subscription }:
 }
 
 /** Whether a message has exhausted its attempts through failures or crashes. A `maxAttempts` of 0 means no limit. */
-export const isUsedUp = (attempts: number, maxAttempts: number): boolean => maxAttempts > 0 && attempts >= maxAttempts;
+export const hasExhaustedAttempts = (attempts: number, maxAttempts: number): boolean => maxAttempts > 0 && attempts >= maxAttempts;
 
 /** 1 s, doubled after each failure, 10 min at most: ten attempts take 511 s. */
 export const retryBackOffMs: BackOff = (attempts) => exponentialBackOff(attempts - 1, 1_000, 600_000);
@@ -110,36 +120,36 @@ export const restOfWaitMs = (current: Stored<Cursor> | undefined): number | unde
 export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <= 10_000;
 
 /** The time remaining on a stream's lease, by the store's clock; 0 if the stream is free. */
-export const heldMs = (current: Stored<Cursor> | undefined): number =>
+export const streamLeaseRemainingMs = (current: Stored<Cursor> | undefined): number =>
   current?.record.runId ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0) : 0;
 
 /**
  * Whether a message may take its stream on a cursor that was read some time ago, without a new read. The write is conditional on that version, so only
  * the age of the read could mislead: nothing in the cursor may depend on the clock.
  */
-export const isNextAtRest = (
+export const canClaimWithCachedCursor = (
   { epoch, last, runId, attempts, blocked, wait, ousted }: Cursor,
-  place: Pick<Place, 'epoch' | 'seq'>,
+  place: Pick<StreamPosition, 'epoch' | 'seq'>,
 ): boolean => place.epoch === epoch && place.seq === last + 1 && runId === '' && attempts === 0 && !blocked && !wait && !ousted?.length;
 
 /** The remaining lease time of a run that is guarded by a delivery of this sequence number. That message may itself be done. */
-export const guardedMs = (current: Stored<Cursor> | undefined, { epoch, seq }: Pick<Place, 'epoch' | 'seq'>): number =>
-  current?.record.epoch === epoch && current.record.by === seq ? heldMs(current) : 0;
+export const guardedMs = (current: Stored<Cursor> | undefined, { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>): number =>
+  current?.record.epoch === epoch && current.record.by === seq ? streamLeaseRemainingMs(current) : 0;
 
 /** Pub/Sub redelivers a nacked message within 600 s. A message whose handler has started counts as missing only long after that. */
 const longestRetryMs = 1_800_000;
 
 /** Whether the next message has arrived and failed, so a redelivery is expected. */
-export const isUnderWay = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
+export const isAwaitingRedelivery = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
   (attempts > 0 || started > last) && waitingMs < longestRetryMs;
 
 /** Why `resume` cannot run the next message, given that it is not parked. @param hasParked whether other messages of the stream are */
 export function resumeWarningOf({ record: cursor, writtenAtMs, nowMs }: Stored<Cursor>, hasParked: boolean): string | undefined {
   const next = cursor.last + 1;
   if (isDiverted(cursor)) return undefined;
-  if (isUnderWay(cursor, nowMs - writtenAtMs))
+  if (isAwaitingRedelivery(cursor, nowMs - writtenAtMs))
     return `Sequence number ${next} did not run, because only Pub/Sub has it. Pub/Sub redelivers it within 10 minutes of its failure; its attempts now count from 0.`;
-  const isAwaited = isUnderWay(cursor, 0) || (hasParked && !cursor.blocked);
+  const isAwaited = isAwaitingRedelivery(cursor, 0) || (hasParked && !cursor.blocked);
   return isAwaited ? `Sequence number ${next} did not run, because it is missing. The status of the stream says why.` : undefined;
 }
 
@@ -158,7 +168,12 @@ export function triedMs(current: Stored<Cursor>): number {
  * @param current the cursor, with `writtenAtMs` and `nowMs` from a single read of the store's clock
  * @throws RECORD_UNREADABLE
  */
-export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arrival, taking: Taking, startAt: StartAt): FifoDecision {
+export function decideSequence(
+  current: Stored<Cursor> | undefined,
+  arrival: Arrival,
+  taking: LeaseRequest,
+  startAt: StartAt,
+): FifoDecision {
   if (!current && startAt === 'firstSeen') return { kind: 'unstarted' };
   const cursor = current ? cursorOf(current.record, 'of the stream') : freshCursor(arrival.epoch, Number(startAt));
   if (arrival.epoch > cursor.epoch) return { kind: 'newEpoch', cursor };
@@ -170,7 +185,7 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   if (cursor.blocked?.reason === 'attempts' && !isDiverted(cursor)) return { kind: 'blocked' };
   // Protection: a message waits for the one before it in its stream.
   if (delta > 1) return { kind: 'early', delta };
-  const retryAfterMs = heldMs(current);
+  const retryAfterMs = streamLeaseRemainingMs(current);
   // Protection: a stream is held until its lease expires.
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const { nowMs, backOffMs, maxAttempts, ...holder } = taking;
@@ -183,7 +198,7 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   const leftMs = restMs === undefined ? backOffLeftMs(current, backOffMs) : 0;
   // Protection: an attempt waits for its back-off.
   if (leftMs > 0) return { kind: 'backOff', retryAfterMs: leftMs };
-  const begun = nowMs === undefined ? { started: arrival.sequence } : tried(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
+  const begun = nowMs === undefined ? { started: arrival.sequence } : withAttemptStarted(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
   // Protection: a crash counts as an attempt in a stream.
   const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, ...withoutWait(cursor), attempts: cursor.attempts + outlived };
   return { kind: 'process', write: { ...write, ...withPhase(cursor, holder.runId, isSuspect ? 'suspect' : undefined) } };
@@ -227,7 +242,7 @@ export function decideNewEpoch(
   rules: { readonly writeId: string; readonly follows: boolean; readonly startAt: StartAt; readonly nowMs: number },
 ): Cursor | undefined {
   const cursor = cursorOf(current.record, 'of the stream');
-  if (heldMs(current) > 0 || cursor.blocked) return undefined;
+  if (streamLeaseRemainingMs(current) > 0 || cursor.blocked) return undefined;
   if (rules.follows) return inEpoch(cursor, rules.writeId, epoch, rules.startAt === 'firstSeen' ? sequence : 1);
   return heldByEpoch(cursor, rules.writeId, { epoch, seq: sequence, sinceMs: rules.nowMs });
 }
@@ -242,7 +257,7 @@ export const shortFingerprintOf = (fingerprint: string): string => fingerprint.s
 /** Compares a message behind the cursor with the message that the cursor remembers for its sequence number. */
 export function compareWithRecent(
   { epoch, recent }: Cursor,
-  place: Pick<Place, 'epoch' | 'seq'>,
+  place: Pick<StreamPosition, 'epoch' | 'seq'>,
   content: Content,
 ): 'same' | 'different' | 'unknown' {
   if (content.fingerprint === anyContent) return 'same';

@@ -1,21 +1,21 @@
 import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, deadLetter, nack, neverThrowing, telemetry, waiting } from '../core/delivery.ts';
+import { ack, deadLetter, nack, nackWithWait, neverThrowing, telemetry } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { type Message, sequenceRefOf } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
-import { timed } from '../core/time.ts';
+import { withStoreTimeouts } from '../core/time.ts';
 import { waitFor as waitOfMs } from '../core/wait.ts';
 import { type KeyLayer, keyLayers } from '../dedup/dedup.ts';
 import { withoutDedup } from '../dedup/without-dedup.ts';
 import { createExecutor, inCallersScope } from '../execution/executor.ts';
 import { conflictWithParked, conflictWithPassed } from './conflicts.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { earlyRetryMs, heldMs, isShortBackOff } from './decide.ts';
+import { earlyRetryMs, isShortBackOff, streamLeaseRemainingMs } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createPassOver } from './pass-over.ts';
-import { createRun, type Run } from './run.ts';
+import { createRun, type RunStream } from './run.ts';
 import { type ParkReason, parkedFor } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
 import { createDrain, createTakeTurn, type TakeTurn, type TurnTaken } from './turn.ts';
@@ -23,11 +23,11 @@ import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
 
 export type FifoHandler = VerdictHandler & {
   /** Runs parked messages that were left behind. Call it about once a minute, from a timer or a scheduler (protocol 4.10). */
-  sweep(stream?: string, places?: SweepPlaces): Promise<Sweep>;
+  sweep(stream?: string, slots?: SweepPlaces): Promise<Sweep>;
 };
 
 /** The dependencies that a fifo layer validates when it is created. */
-export const fifoNeeds = { store: 'fifo', deadLetters: 'deadLetters', system: 'system', log: 'log' } as const;
+export const requiredFifoParts = { store: 'fifo', deadLetters: 'deadLetters', system: 'system', log: 'log' } as const;
 
 /**
  * Runs a handler in sequence order, one message at a time per stream across all processes. The cursor advances by compare-and-set, and only
@@ -41,8 +41,8 @@ export const fifoNeeds = { store: 'fifo', deadLetters: 'deadLetters', system: 's
  * @throws INVALID_SETTINGS here, and never while messages are handled
  */
 export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
-  checkParts('createFifo', parts, fifoNeeds);
-  const withRun = fifoWith(parts);
+  checkParts('createFifo', parts, requiredFifoParts);
+  const withRun = createFifoHandler(parts);
   return (handle) => {
     checkHandler('fifo', handle);
     return inCallersScope(withRun(createRun, keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle))));
@@ -56,9 +56,9 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
  *
  * @returns a function that takes the runner for a leased stream, and the layer that runs each message
  */
-export function fifoWith(
+export function createFifoHandler(
   parts: FifoParts & Pick<FifoLayer, 'fencesByCursor'>,
-): (runOf: (layer: FifoLayer) => Run, dedup: KeyLayer) => FifoHandler {
+): (runOf: (layer: FifoLayer) => RunStream, dedup: KeyLayer) => FifoHandler {
   const { consumer, system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages, sweepAfterMs } = options;
@@ -66,7 +66,7 @@ export function fifoWith(
   const deliveries = createLocalDeliveries(clock);
   parts.onHolds?.(deliveries.endHolds);
   const watched = telemetry(parts);
-  const store = timed(parts.store, clock, options.storeTimeoutMs);
+  const store = withStoreTimeouts(parts.store, clock, options.storeTimeoutMs);
   const base: Omit<FifoLayer, 'dedup'> = {
     ...parts,
     ...options,
@@ -148,7 +148,7 @@ export function fifoWith(
     if (!reasonToPark(taken, message)) return taken;
     watched.count('ptk.fifo.parked', { reason });
     if (taken.kind === 'early' && taken.hasPassed) return 'passed';
-    if (taken.kind !== 'early' || taken.delta !== delta || !parked || heldMs(cursor) > 0) return 'parked';
+    if (taken.kind !== 'early' || taken.delta !== delta || !parked || streamLeaseRemainingMs(cursor) > 0) return 'parked';
     const first = await take(head, parked, place.seq, { cursor, isParked: true });
     if (first.kind !== 'turn') return 'parked';
     delivery.verdict = ack('parked');
@@ -219,7 +219,7 @@ export function fifoWith(
         case 'backOff':
           return nack('inProgress', taken.retryAfterMs);
         case 'waiting':
-          return waiting(waitOfMs(taken.retryAfterMs));
+          return nackWithWait(waitOfMs(taken.retryAfterMs));
         case 'blocked':
         case 'newEpoch':
           return nack('blocked', 1_000);

@@ -1,5 +1,5 @@
 /** A message's attributes, as far as they are known. */
-export type KnownAttributes = { readonly values: Readonly<Record<string, string>>; isKnown(name: string): boolean };
+type KnownAttributes = { readonly values: Readonly<Record<string, string>>; isKnown(name: string): boolean };
 
 /** Whether a subscription receives a message; `undefined` if that depends on an attribute that is not known. */
 export type Filter = (attributes: KnownAttributes) => boolean | undefined;

@@ -2,9 +2,9 @@ import { textOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { type Cursor, cursorKeyOf, cursorOf, isDiverted, skippedNext } from './cursor.ts';
-import { gapBackOffMs, heldMs, isDueAgain, isUnderWay, longestGapBackOffMs, triedMs } from './decide.ts';
+import { gapBackOffMs, isAwaitingRedelivery, isDueAgain, longestGapBackOffMs, streamLeaseRemainingMs, triedMs } from './decide.ts';
 import type { FifoLayer, GapEntry, Gaps } from './options.ts';
-import type { Place } from './store.ts';
+import type { StreamPosition } from './store.ts';
 
 /**
  * How long the next message has been missing. This counts from when it became next, because parked messages may have waited for earlier
@@ -16,7 +16,7 @@ export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: numb
 }
 
 /** Reports a stream that makes no progress although its next message has arrived: the handler hangs or keeps failing. */
-export function tellIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: string, current: Stored<Cursor> | undefined): void {
+export function reportIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: string, current: Stored<Cursor> | undefined): void {
   const forMs = current ? triedMs(current) : 0;
   // Protection: a stream whose handler hangs is logged.
   if (!current || forMs < gapTimeoutMs) return;
@@ -26,7 +26,7 @@ export function tellIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: stri
 }
 
 /** When the delayed message of an entry is due, after any reschedule; `undefined` if it is not delayed. */
-export async function dueAtOf({ delayOf }: Pick<Gaps, 'delayOf'>, place: Place, { key, dueAtMs }: GapEntry) {
+export async function dueAtOf({ delayOf }: Pick<Gaps, 'delayOf'>, place: StreamPosition, { key, dueAtMs }: GapEntry) {
   const delay = dueAtMs === undefined || key === undefined ? undefined : await delayOf?.(place, { key, dueAtMs });
   return delay?.state === 'cancelled' ? 'cancelled' : (delay?.dueAtMs ?? dueAtMs);
 }
@@ -38,22 +38,23 @@ const numbersAtOnce = 100;
  * Looks up missing sequence numbers, republishes messages if possible, and may skip those never recorded (protocol 4.10).
  * @returns `closed` if the stream can continue, otherwise the time until the next check
  */
-export function createCloseGap(layer: FifoLayer): (first: Place, before: number, waitingMs: number) => Promise<'closed' | number> {
+export function createCloseGap(layer: FifoLayer): (first: StreamPosition, before: number, waitingMs: number) => Promise<'closed' | number> {
   const { consumer, gaps, telemetry, sweepAfterMs } = layer;
   const { log, count } = telemetry;
 
-  const skip = async ({ stream, epoch, seq }: Place): Promise<boolean> => {
+  const skip = async ({ stream, epoch, seq }: StreamPosition): Promise<boolean> => {
     const key = cursorKeyOf(consumer, stream);
     const current = await settledGet(layer, key);
     // Without a cursor the consumer's position is unknown, so an operator must decide.
     if (!current) return false;
     const cursor = cursorOf(current.record, `of stream ${stream}`);
-    if (cursor.epoch !== epoch || cursor.last + 1 !== seq || (cursor.blocked && !isDiverted(cursor)) || heldMs(current) > 0) return false;
+    if (cursor.epoch !== epoch || cursor.last + 1 !== seq || (cursor.blocked && !isDiverted(cursor)) || streamLeaseRemainingMs(current) > 0)
+      return false;
     const put = await settledPut(layer, key, skippedNext(cursor, layer.system.randomId()), current.version, 'forever');
     return put.kind === 'applied';
   };
 
-  const lookUp = async (gaps: Gaps, place: Place, waitingMs: number): Promise<string | { readonly dueInMs: number }> => {
+  const lookUp = async (gaps: Gaps, place: StreamPosition, waitingMs: number): Promise<string | { readonly dueInMs: number }> => {
     const { ledger, publisher, onMissing } = gaps;
     const entry = await ledger.find(place.stream, place.epoch, place.seq);
     if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
@@ -71,8 +72,8 @@ export function createCloseGap(layer: FifoLayer): (first: Place, before: number,
 
   return async (first, before, waitingMs) => {
     const current = await settledGet(layer, cursorKeyOf(consumer, first.stream));
-    if (current && isUnderWay(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)) {
-      tellIfStuck(layer, first.stream, current);
+    if (current && isAwaitingRedelivery(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)) {
+      reportIfStuck(layer, first.stream, current);
       return sweepAfterMs;
     }
     const found: Record<string, number> = {};

@@ -21,11 +21,11 @@ import { inCallersScope } from '../execution/executor.ts';
 import type { Job, Outcome } from '../execution/job.ts';
 import type { Outbox } from '../outbox/outbox.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { type FifoHandler, fifoNeeds, fifoWith } from './fifo.ts';
+import { createFifoHandler, type FifoHandler, requiredFifoParts } from './fifo.ts';
 import type { FifoLayer, FifoParts } from './options.ts';
-import { commitCursor, createRunBy, type Group, type GroupEnd, lost, mayRun, performGroup, planCursorMove } from './run.ts';
+import { commitCursor, createRunBy, type Group, type GroupEnd, mayRun, performGroup, planCursorMove, streamLostError } from './run.ts';
 import type { FifoTransactions, Step, Steps } from './store.ts';
-import type { Item } from './waiting.ts';
+import type { StreamItem } from './waiting.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
   RetryFacts &
@@ -55,7 +55,7 @@ export type InboxFifoParts<Transaction> = FifoParts &
 export function createInboxFifo<Transaction>(
   parts: InboxFifoParts<Transaction>,
 ): (handle: Handler<InboxContext<Transaction>>) => FifoHandler {
-  checkParts('createInboxFifo', parts, { ...fifoNeeds, inbox: 'inbox' });
+  checkParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
   runLimitOf(parts, parts.dedup);
   const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
   return (handle) => inCallersScope(withKeys(createInboxLayer({ ...parts, store: parts.inbox, options: parts.dedup ?? {} }, handle)));
@@ -69,7 +69,7 @@ type TransactionalFifoParts<Transaction> = Omit<InboxFifoParts<Transaction>, 'in
 
 /** One message of a transaction. */
 type Performed = {
-  readonly item: Item;
+  readonly item: StreamItem;
   job?: Job;
   outcome?: Outcome;
   /** Writes an unsuccessful attempt into the dedup record, once the transaction has ended. */
@@ -90,7 +90,7 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
   const claimOf = createClaims(parts, options);
   const records = { store: parts.records, system, storeTimeoutMs };
   const senders = createSenderKeys(records, claimOf);
-  const withRun = fifoWith({ ...parts, fencesByCursor: true });
+  const withRun = createFifoHandler({ ...parts, fencesByCursor: true });
 
   /** Runs a message in its step, unless it is a duplicate. @param prefetch how many further dedup records to read */
   const runInStep = async (layer: FifoLayer, group: Group, slot: Slot, step: Step<Transaction>, one: Performed, prefetch: number) => {
@@ -122,11 +122,11 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
     };
     const [outcome = notStarted] = await layer.dedup.executor.run([one.job], slot, step.transaction).finally(parts.watch?.(one.job));
     if (outcome.kind !== 'done' || step.isStale()) return outcome;
-    const standIn = !marker && isNumberedOnce(message, claim.key) ? turn.cursor?.standIn : undefined;
-    if (claimed && !standIn) await step.mark(documentId, { ...claimed, state: 'done' }, claim.ttlMs);
+    const recordInCursor = !marker && isNumberedOnce(message, claim.key) ? turn.cursor?.recordInCursor : undefined;
+    if (claimed && !recordInCursor) await step.mark(documentId, { ...claimed, state: 'done' }, claim.ttlMs);
     await step.keep();
     if (!claimed) reportShadowed(layer.telemetry, decision.kind, delivery);
-    standIn?.();
+    recordInCursor?.();
     return outcome;
   };
 
@@ -164,7 +164,7 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
       });
       if (passed.length === 0 && performed[0]?.outcome) throw rollback;
       move = await planCursorMove(layer, group, passed);
-      if (!move) throw lost();
+      if (!move) throw streamLostError();
       return move.write;
     };
     const answer = await transactions
@@ -181,7 +181,7 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
     await working;
 
     const state = await move?.settle(answer === 'committed');
-    if (state === 'lost') throw lost();
+    if (state === 'lost') throw streamLostError();
     const isRolledBack = unsuccessful?.isAbandoned || (typeof answer === 'object' && answer.error === rollback);
     // After a conflict, a handler may have failed because it read outdated data.
     if (last && unsuccessful && (state === 'applied' || state === 'changed' || isRolledBack)) keepUnsuccessful(last, unsuccessful);
@@ -203,7 +203,7 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
 
   const commit = async (layer: FifoLayer, group: Group): Promise<GroupEnd | undefined> => {
     const head = await group.item(0);
-    const withoutTransaction = async (outcomeOfHead: Item['unsuccessful']) =>
+    const withoutTransaction = async (outcomeOfHead: StreamItem['unsuccessful']) =>
       commitCursor(layer, group, await performGroup(layer, { ...group, size: 1 }, async () => outcomeOfHead?.()));
     if (head?.unsuccessful || !mayRun(layer, group)) return withoutTransaction(head?.unsuccessful);
     const slot = await layer.dedup.executor.acquire([group.hold]);

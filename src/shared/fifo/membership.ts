@@ -4,11 +4,11 @@ import { lazy } from '../core/lazy.ts';
 import { encodeName } from '../core/message.ts';
 import type { Log } from '../core/ports.ts';
 import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
-import { type ConsumerRecord, replacing, type Subscribed } from './consumers.ts';
+import { type ConsumerRecord, type ConsumerSubscription, replacing } from './consumers.ts';
 
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;
-  readonly subscription: Pick<Subscribed, 'name' | 'topic' | 'filter' | 'absentMs'>;
+  readonly subscription: Pick<ConsumerSubscription, 'name' | 'topic' | 'filter' | 'absentMs'>;
   /** For a push subscription: the longest time between two pushes of a message. Its processes may be short-lived, and have no CPU after a delivery. */
   readonly pushAgainMs?: number | undefined;
   readonly log: Log;
@@ -23,8 +23,8 @@ export function createMembership(parts: MembershipParts) {
   const { subscription, pushAgainMs, system, log } = parts;
   const { clock } = system;
   const key = encodeName(parts.consumer, 'the consumer');
-  const isOwn = ({ name }: Subscribed) => name === subscription.name;
-  let own: Subscribed | undefined;
+  const isOwn = ({ name }: ConsumerSubscription) => name === subscription.name;
+  let own: ConsumerSubscription | undefined;
   let earliestMs = Number.POSITIVE_INFINITY;
   let firstDeliveryAtMs: number | undefined;
   /** Deliveries from the backlog that are being handled, and when the last one ended: by the wall clock, which manual time moves. */
@@ -42,7 +42,9 @@ export function createMembership(parts: MembershipParts) {
   };
 
   /** @param change returns `undefined` to write nothing */
-  const update = async (change: (listed: readonly Subscribed[]) => Promise<readonly Subscribed[] | undefined>): Promise<void> => {
+  const update = async (
+    change: (listed: readonly ConsumerSubscription[]) => Promise<readonly ConsumerSubscription[] | undefined>,
+  ): Promise<void> => {
     for (;;) {
       const current = await read();
       const subscriptions = await change(current?.record.subscriptions ?? []);
@@ -95,7 +97,7 @@ export function createMembership(parts: MembershipParts) {
     receivingMs: (): number => (firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs),
 
     /** The consumer's subscriptions of this topic, and for how long no process has seen their backlog. @throws STORE_UNAVAILABLE */
-    async read(): Promise<{ readonly subscriptions: readonly Subscribed[]; readonly quietMs: number; readonly nowMs: number }> {
+    async read(): Promise<{ readonly subscriptions: readonly ConsumerSubscription[]; readonly quietMs: number; readonly nowMs: number }> {
       await register();
       // Only a message that has arrived asks. The write begins the quiet time.
       if (pushAgainMs !== undefined && !own?.isPushed)

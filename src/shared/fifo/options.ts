@@ -11,7 +11,7 @@ import type { StreamStore } from '../outbox/store.ts';
 import type { Cursor } from './cursor.ts';
 import type { BackOff, StartAt } from './decide.ts';
 import type { Membership } from './membership.ts';
-import type { FifoStore, Place } from './store.ts';
+import type { FifoStore, StreamPosition } from './store.ts';
 import type { LocalDeliveries } from './waiting.ts';
 
 export const fifoOptions = {
@@ -116,7 +116,7 @@ export type FifoParts = LayerParts & {
   /** Set by `connect` for `settled`: receives a function that parks the early messages now, without waiting for `holdMs`. */
   readonly onHolds?: ((end: () => void) => void) | undefined;
   /** If several subscriptions share the consumer name, decides whether this layer's sweep may run a parked message. */
-  readonly owns?: ((place: Place, message: Message) => Promise<boolean>) | undefined;
+  readonly owns?: ((place: StreamPosition, message: Message) => Promise<boolean>) | undefined;
   /** Set by `connect`: the layer then skips sequence numbers that this subscription cannot receive. */
   readonly receives?: SubscriptionParts | undefined;
   readonly options?: Partial<Options<typeof fifoOptions>>;
@@ -144,7 +144,7 @@ export type PassOver = {
    * Moves the cursor towards an early message, over the numbers that cannot arrive. `changed`: the cursor must be read again.
    * @param waitingMs for how long a sweep has found the next number missing
    */
-  attempt(early: Place, current: Stored<Cursor> | undefined, waitingMs?: number): Promise<'changed' | 'undecided' | 'expected'>;
+  attempt(early: StreamPosition, current: Stored<Cursor> | undefined, waitingMs?: number): Promise<'changed' | 'undecided' | 'expected'>;
 };
 
 /** How to recover sequence numbers that have been missing for `gapTimeoutMs`. Without this, gaps are only reported. */
@@ -154,7 +154,10 @@ export type Gaps = {
     find(stream: string, epoch: number, seq: number): Promise<GapEntry | undefined>;
   };
   /** The delay ledger's record of a delayed sequence number: its message may have been rescheduled or cancelled since. */
-  readonly delayOf?: (place: Place, entry: { readonly key: string; readonly dueAtMs: number }) => Promise<DelayState | undefined>;
+  readonly delayOf?: (
+    place: StreamPosition,
+    entry: { readonly key: string; readonly dueAtMs: number },
+  ) => Promise<GapDelayState | undefined>;
   /** Republishes a missing message if its outbox entry still holds the body. */
   readonly publisher: Publisher;
   /**
@@ -165,7 +168,7 @@ export type Gaps = {
 };
 
 export type GapEntry = Pick<Entry, 'state' | 'topic' | 'message' | 'dueAtMs'> & Partial<Pick<Entry, 'key'>>;
-export type DelayState = Pick<DelayRecord, 'state' | 'dueAtMs'> & { readonly writtenAtMs: number };
+export type GapDelayState = Pick<DelayRecord, 'state' | 'dueAtMs'> & { readonly writtenAtMs: number };
 
 /** A diversion topic. Once a message exhausts its attempts, it and the rest of its stream are forwarded there in order. */
 export type Lane = { readonly publisher: Publisher; readonly topic: string };

@@ -4,11 +4,19 @@ import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, passedOver } from './cursor.ts';
-import { heldMs } from './decide.ts';
-import { creationWaitMs, decideMissing, decideWithoutEntry, type Fate, handledMsOf, isFilteredOut, type Reach } from './decide-missing.ts';
+import { streamLeaseRemainingMs } from './decide.ts';
+import {
+  creationWaitMs,
+  decideMissing,
+  decideWithoutEntry,
+  handledMsOf,
+  isFilteredOut,
+  type MissingMessageOutlook,
+  type SubscriptionCoverage,
+} from './decide-missing.ts';
 import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
-import type { Place } from './store.ts';
+import type { StreamPosition } from './store.ts';
 
 /** Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the last page the cursor is saved. */
 const pages = [2, 8, 32, 128, 500, 500, 500];
@@ -34,16 +42,16 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
 
   /** What the last handled message proves: the subscription receives whatever was published after it. */
   const evidenceOf = async (
-    { stream, epoch }: Place,
+    { stream, epoch }: StreamPosition,
     { last, start, skipped, recent }: Cursor,
-  ): Promise<Pick<Reach, 'joins' | 'handledMs'>> => {
+  ): Promise<Pick<SubscriptionCoverage, 'joins' | 'handledMs'>> => {
     const seq = skipped.reduceRight((highest, one) => (one === highest ? highest - 1 : highest), last);
     if (seq < start) return { joins: true, handledMs: undefined };
     const [handled] = await history({ stream, epoch, from: seq, to: seq }, 1);
     return { joins: handled !== undefined, handledMs: handled && handledMsOf(handled, recent) };
   };
 
-  const reachOf = async (place: Place, cursor: Cursor, waitingMs: number): Promise<Reach> => {
+  const reachOf = async (place: StreamPosition, cursor: Cursor, waitingMs: number): Promise<SubscriptionCoverage> => {
     const { subscriptions, quietMs, nowMs } = await membership.read();
     const earliest = (field: 'existedMs' | 'absentMs' | 'beganMs') => Math.min(...subscriptions.map((one) => one[field]));
     const existedMs = earliest('existedMs');
@@ -61,14 +69,18 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
     };
   };
 
-  const fateOf = async (place: Place, dated: DatedEntry, reach: Reach): Promise<Fate> => {
+  const fateOf = async (place: StreamPosition, dated: DatedEntry, reach: SubscriptionCoverage): Promise<MissingMessageOutlook> => {
     const { key, dueAtMs, seq } = dated.entry;
     const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(dated.entry, reach);
     return decideMissing(dated, needsLedger ? await layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined, reach);
   };
 
   /** The first sequence number from `from` that cannot be skipped, at most `arrived.seq`, and why the search stopped there. */
-  const search = async (arrived: Place, from: number, reach: Reach): Promise<{ readonly next: number; readonly fate: Fate }> => {
+  const search = async (
+    arrived: StreamPosition,
+    from: number,
+    reach: SubscriptionCoverage,
+  ): Promise<{ readonly next: number; readonly fate: MissingMessageOutlook }> => {
     const { stream, epoch, seq: to } = arrived;
     let next = from;
     for (const limit of pages) {
@@ -89,7 +101,7 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
     return { next, fate: 'expected' };
   };
 
-  const pass = async (place: Place, cursor: Cursor, current: Stored<Cursor> | undefined, waitingMs: number) => {
+  const pass = async (place: StreamPosition, cursor: Cursor, current: Stored<Cursor> | undefined, waitingMs: number) => {
     const { stream, epoch } = place;
     const from = cursor.last + 1;
     const reach = await reachOf(place, cursor, waitingMs);
@@ -121,7 +133,7 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
       const { stream, epoch } = place;
       const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(epoch, Number(layer.startAt));
       const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
-      if (hasHeadArrived || heldMs(current) > 0) return 'expected';
+      if (hasHeadArrived || streamLeaseRemainingMs(current) > 0) return 'expected';
       if (!hasFilter && !mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY)) return 'expected';
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;

@@ -1,11 +1,11 @@
 import { textOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, skippedNext } from './cursor.ts';
-import { heldMs } from './decide.ts';
+import { streamLeaseRemainingMs } from './decide.ts';
 import type { FifoLayer } from './options.ts';
-import type { Place } from './store.ts';
+import type { StreamPosition } from './store.ts';
 
 /** Pub/Sub adds this attribute to every message of a topic with a schema. */
 export const schemaAttribute = 'googclient_schemaname';
@@ -16,14 +16,14 @@ export const schemaAttribute = 'googclient_schemaname';
  * @param early a later message of the stream, which has arrived
  * @returns whether the cursor must be read again
  */
-export async function skipRefused(layer: FifoLayer, early: Place, current: Stored<Cursor> | undefined): Promise<boolean> {
+export async function skipRefused(layer: FifoLayer, early: StreamPosition, current: Stored<Cursor> | undefined): Promise<boolean> {
   const { consumer, gaps, clock, storeTimeoutMs, telemetry } = layer;
   const { stream, epoch } = early;
   const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(epoch, Number(layer.startAt));
   const seq = cursor.last + 1;
   const hasArrived = cursor.attempts > 0 || cursor.started >= seq;
-  if (!gaps || hasArrived || heldMs(current) > 0) return false;
-  const lookUp = within(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the outbox', gaps.ledger.find(stream, epoch, seq));
+  if (!gaps || hasArrived || streamLeaseRemainingMs(current) > 0) return false;
+  const lookUp = withTimeout(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the outbox', gaps.ledger.find(stream, epoch, seq));
   const entry = await lookUp.catch((error: unknown) => {
     telemetry.log.warn({ stream, seq, reason: textOf(error) }, 'could not look up a missing sequence number');
   });

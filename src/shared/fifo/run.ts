@@ -1,9 +1,9 @@
 import type { DeliveryContext, Verdict } from '../core/delivery.ts';
-import { ack, anySignal, lazyContext, nack, verdictOfError, waiting } from '../core/delivery.ts';
+import { ack, anySignal, lazyContext, nack, nackWithWait, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
-import { firstRev, writtenLater } from '../core/records.ts';
+import { firstRev, retryFailedWrite } from '../core/records.ts';
 import { waitFor } from '../core/wait.ts';
 import { validWorkOf } from '../dedup/dedup.ts';
 import type { CursorTurn, StreamTurn } from '../dedup/strategy.ts';
@@ -11,32 +11,32 @@ import { holdOn } from '../execution/admission.ts';
 import { phaseOf } from '../execution/decide.ts';
 import type { Hold, Outcome } from '../execution/job.ts';
 import { withoutConflicts } from './conflicts.ts';
-import { type Cursor, cursorKeyOf, failed, keptFor, moved, released } from './cursor.ts';
-import { arrivalOf, isRedrivenForOther, isUsedUp, recentOf, shortFingerprintOf } from './decide.ts';
-import { createFailures, type HeadState, type Passes, type Stops } from './failures.ts';
+import { advancedTo, type Cursor, cursorKeyOf, failed, keptFor, withLeaseReleased } from './cursor.ts';
+import { arrivalOf, hasExhaustedAttempts, isRedrivenForOther, recentOf, shortFingerprintOf } from './decide.ts';
+import { createFailures, type HeadState, type SequenceDone, type SequenceStopped } from './failures.ts';
 import type { FifoLayer } from './options.ts';
-import { type Parked, type Place, parkedFor } from './store.ts';
-import { createFollowing, type Guard, type Item } from './waiting.ts';
+import { type Parked, parkedFor, type StreamPosition } from './store.ts';
+import { createPrefetcher, type Guard, type StreamItem } from './waiting.ts';
 
 /** A stream that this process holds, and the message to run next. */
 export type Turn = {
-  readonly place: Place;
+  readonly place: StreamPosition;
   readonly message: Message;
   readonly lease: Lease<Cursor>;
   readonly cursor: Cursor;
   /** The message was parked, so later messages may be parked too. */
   readonly isParked: boolean;
-  /** The cursor's `touchedIn` value before this turn. */
+  /** The cursor's `highestTouchedSequence` value before this turn. */
   readonly touched: number;
   /** When the cursor was read, by the store's clock. */
   readonly readAtMs: number;
 };
 
 /** The result of a run: its last position, its guard delivery, how many messages ran, and in `stop` the verdict after a failure. */
-export type RunEnd = { readonly last: Place; readonly guard: Guard; readonly count: number; readonly stop: Verdict | undefined };
+type StreamRunEnd = { readonly last: StreamPosition; readonly guard: Guard; readonly count: number; readonly stop: Verdict | undefined };
 
 /** Runs a stream while the next message is available, and settles every delivery except the guard. */
-export type Run = (turn: Turn, guard: Guard) => Promise<RunEnd>;
+export type RunStream = (turn: Turn, guard: Guard) => Promise<StreamRunEnd>;
 
 /** Consecutive messages that are committed together. */
 export type Group = HeadState & {
@@ -44,17 +44,20 @@ export type Group = HeadState & {
   readonly size: number;
   readonly guard: Guard;
   /** The message at this index of the group; `undefined` if it is not available. */
-  item(index: number): Promise<Item | undefined>;
-  peek(place: Place): Message | undefined;
+  item(index: number): Promise<StreamItem | undefined>;
+  peek(place: StreamPosition): Message | undefined;
   /** The stream's lease, as the first message holds it. */
   readonly hold: Hold;
   /** Marks a message as started, and returns the arguments for `runInStream`. */
-  begin(item: Item): readonly [DeliveryContext, StreamTurn];
+  begin(item: StreamItem): readonly [DeliveryContext, StreamTurn];
   /** Whether the message completed without a dedup record. */
   isUnrecorded(): boolean;
 };
 
-export type Performed = { readonly passed: readonly (Passes & { readonly item: Item })[]; readonly stops: Stops | undefined };
+export type Performed = {
+  readonly passed: readonly (SequenceDone & { readonly item: StreamItem })[];
+  readonly stops: SequenceStopped | undefined;
+};
 
 /** `isHeld`: the lease is kept because the next message is available. Otherwise the lease has been released. */
 export type GroupEnd = Performed & { readonly guard: Guard; readonly isHeld: boolean };
@@ -66,12 +69,12 @@ export type GroupEnd = Performed & { readonly guard: Guard; readonly isHeld: boo
  */
 export type Commit = (group: Group) => Promise<GroupEnd | undefined>;
 
-export const lost = () => new ToolkitError('LEASE_LOST', 'another run took the stream');
+export const streamLostError = () => new ToolkitError('LEASE_LOST', 'another run took the stream');
 
 /** A process that was frozen may have lost the stream before the next handler begins. */
 async function checkLease(lease: Lease<Cursor>): Promise<void> {
   try {
-    if (lease.isOver() && !(await lease.regain())) throw lost();
+    if (lease.isOver() && !(await lease.regain())) throw streamLostError();
   } catch (error) {
     await lease.drop();
     throw error;
@@ -85,12 +88,12 @@ export const withClockRevision = ({ fencesByCursor, clock }: FifoLayer, cursor: 
   fencesByCursor ? { ...cursor, rev: Math.max(cursor.rev, firstRev(clock.nowMs())) } : cursor;
 
 /** Whether a message only takes up its sequence number: a tombstone, or a message that this consumer has handled under another number. */
-export const isPlaceholder = ({ lease }: Group, { message }: Item): boolean =>
+export const isPlaceholder = ({ lease }: Group, { message }: StreamItem): boolean =>
   message.attributes[attribute.tombstone] !== undefined || isRedrivenForOther(lease.record(), message);
 
 /** False if the stream is diverted, or the message has no attempt left. */
 export const mayRun = ({ maxAttempts }: FifoLayer, { attempts, blocked }: HeadState): boolean =>
-  blocked?.lane === undefined && !isUsedUp(attempts, maxAttempts);
+  blocked?.lane === undefined && !hasExhaustedAttempts(attempts, maxAttempts);
 
 /**
  * Takes a group's messages in order until one stops the stream.
@@ -100,10 +103,10 @@ export const mayRun = ({ maxAttempts }: FifoLayer, { attempts, blocked }: HeadSt
 export async function performGroup(
   layer: FifoLayer,
   group: Group,
-  run: (item: Item) => Promise<Outcome | undefined>,
-  onEnd?: (item: Item, end: Passes | Stops) => void,
+  run: (item: StreamItem) => Promise<Outcome | undefined>,
+  onEnd?: (item: StreamItem, end: SequenceDone | SequenceStopped) => void,
 ): Promise<Performed> {
-  const perform = async (item: Item, head: HeadState): Promise<Passes | Stops | undefined> => {
+  const perform = async (item: StreamItem, head: HeadState): Promise<SequenceDone | SequenceStopped | undefined> => {
     const isEmpty = isPlaceholder(group, item);
     if (!mayRun(layer, head)) return createFailures(layer).inPlaceOfRun(isEmpty ? asTombstone(item) : item, head, group.lease.record());
     if (isEmpty) return { kind: 'passes', verdict: ack('tombstone'), blocked: head.blocked };
@@ -128,7 +131,7 @@ export async function performGroup(
   return { passed, stops: undefined };
 }
 
-const asTombstone = ({ message, ...item }: Item): Item => ({
+const asTombstone = ({ message, ...item }: StreamItem): StreamItem => ({
   ...item,
   message: { ...message, attributes: { [attribute.tombstone]: 'duplicate', ...message.attributes } },
 });
@@ -150,11 +153,11 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
   const change = (before: Cursor): Cursor => {
     const held = withClockRevision(layer, before);
     // A batch's transaction that seemed to fail has moved the cursor further.
-    if (next && held.last >= next.place.seq) return released(held);
-    const behind = last ? { ...moved(held, last.item.place.seq, recent), ...alone, blocked: last.blocked } : held;
+    if (next && held.last >= next.place.seq) return withLeaseReleased(held);
+    const behind = last ? { ...advancedTo(held, last.item.place.seq, recent), ...alone, blocked: last.blocked } : held;
     return isHeld
       ? keptFor(behind, guard.place.seq, clock.nowMs(), arrivalOf(next.message, next.place).soleKey, phase)
-      : released(stops ? stops.change(behind) : behind);
+      : withLeaseReleased(stops ? stops.change(behind) : behind);
   };
   const park =
     stops?.parks && next
@@ -170,7 +173,7 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
 /** The result if the message that stopped the group is too large to park: it is nacked and redelivered. */
 const notParked = (end: GroupEnd): GroupEnd =>
   end.stops?.verdict.kind === 'ack'
-    ? { ...end, stops: { ...end.stops, verdict: end.stops.wait ? waiting(end.stops.wait) : nack('blocked') } }
+    ? { ...end, stops: { ...end.stops, verdict: end.stops.wait ? nackWithWait(end.stops.wait) : nack('blocked') } }
     : end;
 
 /** Plans the cursor's write for a handler's transaction. The lease is not renewed until it is settled. @returns `undefined` if the lease is lost */
@@ -194,7 +197,7 @@ export async function commitCursor(layer: FifoLayer, group: Group, performed: Pe
   const write = async (parked?: Parked) => {
     const store = layer.store.beside({ unpark, ...(parked && { park: parked }) });
     const written = end.isHeld ? group.lease.write(change, store) : group.lease.end(change, 'forever', store);
-    if ((await written) === 'lost') throw lost();
+    if ((await written) === 'lost') throw streamLostError();
   };
   try {
     await write(park);
@@ -208,14 +211,14 @@ export async function commitCursor(layer: FifoLayer, group: Group, performed: Pe
 }
 
 /** Lets the first attempt at each message use the cursor instead of a dedup record (protocol 6.5). */
-function createStandIns({ commitEvery, consumer, dedup }: FifoLayer, { lease, touched, readAtMs }: Turn) {
+function createCursorCompletions({ commitEvery, consumer, dedup }: FifoLayer, { lease, touched, readAtMs }: Turn) {
   let begun = touched;
   let unrecorded: { readonly record: (() => Promise<unknown>) | undefined } | undefined;
-  const standIn: CursorTurn['standIn'] = (record) => {
+  const recordInCursor: CursorTurn['recordInCursor'] = (record) => {
     unrecorded = { record };
   };
   return {
-    turnOf({ message, place }: Item): CursorTurn | undefined {
+    turnOf({ message, place }: StreamItem): CursorTurn | undefined {
       const { seq } = place;
       // Protection: the cursor replaces the dedup record only for the first run.
       const isFirst = seq > begun;
@@ -224,7 +227,7 @@ function createStandIns({ commitEvery, consumer, dedup }: FifoLayer, { lease, to
       const { tried, ousted } = lease.record();
       if (commitEvery > 1 || dedup.executor.isBatched || dedup.rules.consumer !== consumer || tried?.seq !== seq) return undefined;
       const other = ousted?.findLast(({ key }) => key === arrivalOf(message, place).key);
-      return { sinceMs: tried.sinceMs, standIn: isFirst ? standIn : undefined, busyMs: other ? other.untilMs - readAtMs : 0 };
+      return { sinceMs: tried.sinceMs, recordInCursor: isFirst ? recordInCursor : undefined, busyMs: other ? other.untilMs - readAtMs : 0 };
     },
     isUnrecorded: () => unrecorded !== undefined,
     /** Writes the dedup record if the cursor did not move. Otherwise the message would run again. */
@@ -233,7 +236,7 @@ function createStandIns({ commitEvery, consumer, dedup }: FifoLayer, { lease, to
 }
 
 /** Runs the handlers, then saves the cursor in a separate write. After a crash in between, the group runs again. */
-export const createRun = (layer: FifoLayer): Run =>
+export const createRun = (layer: FifoLayer): RunStream =>
   createRunBy(layer, async (group) =>
     commitCursor(layer, group, await performGroup(layer, group, (item) => layer.dedup.runInStream(item.message, ...group.begin(item)))),
   );
@@ -245,7 +248,7 @@ export const createRun = (layer: FifoLayer): Run =>
  * One delivery, the guard, always stays unacked: that of the next message, or else of the last message that had a delivery. The guard may
  * change after each commit. If the process crashes, Pub/Sub redelivers the guard, which resumes the stream.
  */
-export function createRunBy(layer: FifoLayer, commit: Commit): Run {
+export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
   const { deliveries, telemetry, maxAttempts } = layer;
   const { executor } = layer.dedup;
   // A write for each message that waits for a connection would slow down every busy stream.
@@ -260,13 +263,13 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
     let count = 0;
     let begun = 0;
     let hold: Hold;
-    const following = createFollowing(layer, turn.isParked);
+    const following = createPrefetcher(layer, turn.isParked);
     const mayBeParked = turn.isParked || turn.place.seq <= turn.touched;
-    const identified = (one: Item): Item => ({ ...one, work: validWorkOf(one.message, layer.dedup.rules) });
+    const identified = (one: StreamItem): StreamItem => ({ ...one, work: validWorkOf(one.message, layer.dedup.rules) });
     /** The available, unfinished messages, starting at the head. */
-    let items: Item[] = [identified({ ...turn, mayBeParked, delivery: first.place.seq === turn.place.seq ? first : undefined })];
-    const after = ({ place }: Item): Place => ({ ...place, seq: place.seq + 1 });
-    const item = async (index: number): Promise<Item | undefined> => {
+    let items: StreamItem[] = [identified({ ...turn, mayBeParked, delivery: first.place.seq === turn.place.seq ? first : undefined })];
+    const after = ({ place }: StreamItem): StreamPosition => ({ ...place, seq: place.seq + 1 });
+    const item = async (index: number): Promise<StreamItem | undefined> => {
       const last = items.at(-1);
       const next = last && items.length === index ? await following.next(after(last), guard) : undefined;
       if (next) items.push(identified(next));
@@ -286,8 +289,8 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
         { hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false }, work: one.work, runsOnce, cursor: turnOf(one) },
       ];
     };
-    const { turnOf, isUnrecorded, record } = createStandIns(layer, turn);
-    const giveBack = (left: readonly Item[], verdict: Verdict): void => {
+    const { turnOf, isUnrecorded, record } = createCursorCompletions(layer, turn);
+    const giveBack = (left: readonly StreamItem[], verdict: Verdict): void => {
       for (const { delivery } of left) if (delivery && delivery !== guard) delivery.settle(verdict);
     };
     const free = async (change: (cursor: Cursor) => Cursor) => {
@@ -339,9 +342,9 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
       // No part of the group is known to be written. A rejected handler write counts as a failure of its message.
       if (reason === 'leaseLost' || reason === 'storeUnavailable') await lease.drop();
       // If the stream were never released, this run would count as a crash.
-      if (reason === 'storeUnavailable') void writtenLater(layer.system, layer.leaseMs, () => free(released));
-      else if (reason === 'leaseLost') await record().catch(() => void writtenLater(layer.system, layer.leaseMs, record));
-      else await free(reason === 'failed' ? failed : released).catch(() => lease.drop());
+      if (reason === 'storeUnavailable') void retryFailedWrite(layer.system, layer.leaseMs, () => free(withLeaseReleased));
+      else if (reason === 'leaseLost') await record().catch(() => void retryFailedWrite(layer.system, layer.leaseMs, record));
+      else await free(reason === 'failed' ? failed : withLeaseReleased).catch(() => lease.drop());
       giveBack(items.slice(0, begun), verdict);
       giveBack(items.slice(begun), nack('inProgress'));
       return { last: place, guard, count, stop: verdict };

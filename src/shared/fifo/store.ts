@@ -4,12 +4,15 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 
 /** A sequence number in one consumer's stream. */
-export type Place = { readonly consumer: string; readonly stream: string; readonly epoch: number; readonly seq: number };
+export type StreamPosition = { readonly consumer: string; readonly stream: string; readonly epoch: number; readonly seq: number };
+
+/** The exported name of `StreamPosition`. */
+export type Place = StreamPosition;
 
 export type ParkReason = 'early' | 'busy' | 'blocked' | 'epoch' | 'start';
 
 /** An acked message that is stored until its turn (**wire**). */
-export type Parked = Place & {
+export type Parked = StreamPosition & {
   /** Format version. */
   readonly v?: 1;
   readonly reason: ParkReason;
@@ -19,7 +22,7 @@ export type Parked = Place & {
   readonly message: Message;
 };
 
-export type Seen = {
+type CursorAndParked = {
   readonly cursor: Stored<Cursor> | undefined;
   readonly parked: Message | undefined;
   readonly parkedVersion?: Version | undefined;
@@ -34,22 +37,22 @@ export interface FifoStore extends RecordStore<Cursor> {
    */
   park(parked: Parked): Promise<Message | undefined>;
   /** Removes a parked message, if there is one. With `seen`, only if it has not been written or parked again since that version. */
-  unpark(place: Place, seen?: Version): Promise<void>;
+  unpark(place: StreamPosition, seen?: Version): Promise<void>;
   /** Reads the cursor and the message parked at the place in one snapshot, with the message's version for `unpark`. */
-  look(cursorKey: string, place: Place): Promise<Seen>;
+  look(cursorKey: string, place: StreamPosition): Promise<CursorAndParked>;
   /** Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the place. */
-  ahead(place: Place, limit: number): Promise<readonly Message[]>;
+  ahead(place: StreamPosition, limit: number): Promise<readonly Message[]>;
   /** The cursor store, in which each `put` also applies these changes to the parked messages in the same commit. */
-  beside(change: { readonly unpark: readonly Place[]; readonly park?: Parked }): RecordStore<Cursor>;
+  beside(change: { readonly unpark: readonly StreamPosition[]; readonly park?: Parked }): RecordStore<Cursor>;
   /**
    * The lowest parked message of each stream after `after`, if that message is due. A stream's backlog hides no other stream and costs no extra
    * reads. Without `after` it lists all streams from an arbitrary start, so that interrupted sweeps that keep no state still reach every stream.
    */
-  due(consumer: string, nowMs: number, after?: string): AsyncIterable<Place & Pick<Parked, 'dueAtMs' | 'v'>>;
+  due(consumer: string, nowMs: number, after?: string): AsyncIterable<StreamPosition & Pick<Parked, 'dueAtMs' | 'v'>>;
   /** The lowest parked sequence number of a stream. */
-  lowest(consumer: string, stream: string): Promise<(Place & Pick<Parked, 'parkedAtMs'>) | undefined>;
+  lowest(consumer: string, stream: string): Promise<(StreamPosition & Pick<Parked, 'parkedAtMs'>) | undefined>;
   /** Sets when a sweep next checks the parked message. */
-  postpone(place: Place, dueAtMs: number): Promise<void>;
+  postpone(place: StreamPosition, dueAtMs: number): Promise<void>;
   /** How many messages of a stream are parked. */
   waiting(consumer: string, stream: string): Promise<number>;
   /**
@@ -62,7 +65,7 @@ export interface FifoStore extends RecordStore<Cursor> {
 }
 
 /** @param sweepAfterMs how long until a sweep checks whether the message was left behind */
-export const parkedFor = (place: Place, message: Message, reason: ParkReason, nowMs: number, sweepAfterMs: number): Parked => ({
+export const parkedFor = (place: StreamPosition, message: Message, reason: ParkReason, nowMs: number, sweepAfterMs: number): Parked => ({
   ...place,
   v: 1,
   message,
@@ -76,7 +79,7 @@ export type CursorWrite = {
   readonly cursor: Cursor;
   /** The version that the cursor must still have. */
   readonly expected: Version;
-  readonly unpark: readonly Place[];
+  readonly unpark: readonly StreamPosition[];
   readonly park?: Parked;
 };
 
@@ -111,5 +114,5 @@ export interface FifoTransactions<Transaction> {
 }
 
 /** The sequence number is zero-padded because ids sort as strings (**wire**). */
-export const parkedId = ({ consumer, stream, epoch, seq }: Place): string =>
+export const parkedId = ({ consumer, stream, epoch, seq }: StreamPosition): string =>
   documentId(hash(cursorKeyOf(consumer, stream)), String(epoch), String(seq).padStart(16, '0'));

@@ -2,16 +2,16 @@ import { ack, type Verdict } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import type { Stored, SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
-import { atOnce, requestTimeLimit } from '../core/time.ts';
+import { forEachConcurrently, requestTimeLimit } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
 import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
 import { conflictWithPassed } from './conflicts.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
-import { createCloseGap, missingMs, tellIfStuck } from './gaps.ts';
+import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
 import type { FifoLayer } from './options.ts';
 import type { Turn } from './run.ts';
-import type { Place } from './store.ts';
+import type { StreamPosition } from './store.ts';
 import type { Drain, TakeTurn } from './turn.ts';
 import type { Guard } from './waiting.ts';
 
@@ -33,14 +33,14 @@ type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
  *
  * @returns a function that sweeps one stream, or all streams that are due
  */
-export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (stream?: string, places?: SweepPlaces) => Promise<Sweep> {
+export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (stream?: string, slots?: SweepPlaces) => Promise<Sweep> {
   const { consumer, store, clock, gapTimeoutMs, sweepAfterMs, owns } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
   /** The stream at which the last sweep was interrupted. The next sweep continues after it. */
   let from: string | undefined;
 
-  const isForeign = async (place: Place): Promise<boolean> => {
+  const isForeign = async (place: StreamPosition): Promise<boolean> => {
     if (!owns) return false;
     const { parked } = await store.look(cursorKeyOf(consumer, place.stream), place);
     return parked !== undefined && !(await owns(place, parked));
@@ -48,7 +48,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
 
   const limitDelay = limitImmediateRetries(log);
   /** The rest of the back-off of a message that keeps asking for an immediate retry. */
-  const extraWaitMs = ({ stream, seq }: Place, cursor: Stored<Cursor> | undefined): number => {
+  const extraWaitMs = ({ stream, seq }: StreamPosition, cursor: Stored<Cursor> | undefined): number => {
     const restMs = restOfWaitMs(cursor);
     if (restMs === undefined || restMs > 0 || cursor?.record.last !== seq - 1) return 0;
     const elapsedMs = cursor.nowMs - cursor.writtenAtMs;
@@ -60,11 +60,11 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
     const wakeIn = async (waitMs: number): Promise<void> => {
       if ((await layer.wake?.(stream, waitFor(waitMs))) === false) throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
     };
-    const checkAgainIn = async (place: Place, waitMs: number): Promise<void> => {
+    const checkAgainIn = async (place: StreamPosition, waitMs: number): Promise<void> => {
       if (waitMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + waitMs);
     };
     /** Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to false if it has set the timer. */
-    const run = async (place: Place, turn?: Turn): Promise<boolean> => {
+    const run = async (place: StreamPosition, turn?: Turn): Promise<boolean> => {
       const answers: Verdict[] = [];
       const settle = (verdict: Verdict) => void answers.push(verdict);
       const count = await drain({ ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle }, turn);
@@ -95,7 +95,11 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
           // The cursor may have skipped thousands of parked messages, so the next message does not wait for their cleanup.
           const beside = run({ ...place, epoch: cursor?.record.epoch ?? place.epoch });
           try {
-            for (let passed: Place | undefined = place; passed && bounds.mayContinue(); passed = await store.lowest(consumer, stream)) {
+            for (
+              let passed: StreamPosition | undefined = place;
+              passed && bounds.mayContinue();
+              passed = await store.lowest(consumer, stream)
+            ) {
               if (!(await clearPassed(layer, passed))) break;
               found.removed += 1;
             }
@@ -110,7 +114,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
           if ((restOfWaitMs(cursor) ?? 0) > 0) return await checkAgainIn(place, restOfWaitMs(cursor) ?? 0);
           found.gaps += 1;
           if (taken.hasPassed) return;
-          if (waitingMs < gapTimeoutMs) return tellIfStuck(layer, stream, cursor);
+          if (waitingMs < gapTimeoutMs) return reportIfStuck(layer, stream, cursor);
           if (taken.isUndecided)
             return log.warn({ stream, waitingMs }, 'a stream waits until the backlog of its subscription is delivered');
           count('ptk.fifo.gaps');
@@ -119,7 +123,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
           return await checkAgainIn(place, gap);
         }
         case 'backOff':
-          tellIfStuck(layer, stream, cursor);
+          reportIfStuck(layer, stream, cursor);
           await wakeIn(taken.retryAfterMs);
           return await checkAgainIn(place, Math.min(taken.retryAfterMs, gapTimeoutMs));
         case 'waiting':
@@ -133,27 +137,27 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         default:
           // The run that holds the stream may have crashed.
           await wakeIn(taken.retryAfterMs);
-          return tellIfStuck(layer, stream, cursor);
+          return reportIfStuck(layer, stream, cursor);
       }
     }
     await wakeIn(0);
   };
 
-  return async (only, places) => {
+  return async (only, slots) => {
     const found = { run: 0, removed: 0, gaps: 0, blocked: 0 };
-    const { signal, inPlace }: SweepPlaces = places ?? {
+    const { signal, inPlace }: SweepPlaces = slots ?? {
       signal: new AbortController().signal,
       inPlace: async (work) => void (await work()),
     };
     // A sweep of one stream, or without concurrency slots, has the time limit of a request. The stream's timer continues a long backlog.
-    const hasTime = places && only === undefined ? () => true : requestTimeLimit(clock);
-    const mayContinue = () => (places?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
+    const hasTime = slots && only === undefined ? () => true : requestTimeLimit(clock);
+    const mayContinue = () => (slots?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
     if (only !== undefined) {
       await sweepStream(only, found, { context: { signal }, mayContinue });
       return found;
     }
     let isLeft = false;
-    const look = async (lowest: Place & Formatted): Promise<void> => {
+    const look = async (lowest: StreamPosition & Formatted): Promise<void> => {
       const { stream } = lowest;
       from = stream;
       const hasTurn = requestTimeLimit(clock);
@@ -172,7 +176,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       }
     };
     /** Resolves once the sweep can move to another stream. A slower handler keeps its concurrency slot until it ends. */
-    const lookOrLeave = (lowest: Place & Formatted): Promise<void> =>
+    const lookOrLeave = (lowest: StreamPosition & Formatted): Promise<void> =>
       new Promise((resolve, reject) => {
         inPlace(() => look(lowest).finally(clock.after(streamMs, resolve))).then(resolve, reject);
       });
@@ -180,7 +184,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       // The streams before `from` come in the next round.
       isLeft = from !== undefined;
       const due = store.due(consumer, clock.nowMs(), from);
-      await atOnce(streamsAtOnce, due, lookOrLeave, mayContinue);
+      await forEachConcurrently(streamsAtOnce, due, lookOrLeave, mayContinue);
       if (mayContinue()) from = undefined;
     } while (isLeft && mayContinue());
     return found;
@@ -192,7 +196,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
  * any time, so only the version that was read together with the cursor is removed.
  * @returns whether there was such a message
  */
-export async function clearPassed(layer: FifoLayer, place: Place): Promise<boolean> {
+export async function clearPassed(layer: FifoLayer, place: StreamPosition): Promise<boolean> {
   const { consumer, store, deadLetters, startAt } = layer;
   const { cursor, parked, parkedVersion } = await store.look(cursorKeyOf(consumer, place.stream), place);
   if (!parked) return false;

@@ -1,19 +1,19 @@
 import { nack, type Verdict, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
-import { createLateClaims } from '../core/late-claims.ts';
 import { Lease } from '../core/lease.ts';
 import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
+import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import { phaseOf, withPhase } from '../execution/decide.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor, isSmall, released, touchedIn } from './cursor.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor, highestTouchedSequence, isSmall, withLeaseReleased } from './cursor.ts';
 import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs, isShortBackOff } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
-import type { Run, Turn } from './run.ts';
+import type { RunStream, Turn } from './run.ts';
 import { phaseOfNextRun, withClockRevision } from './run.ts';
-import { type Place, parkedFor } from './store.ts';
+import { parkedFor, type StreamPosition } from './store.ts';
 import type { Guard } from './waiting.ts';
 
 /** The leased stream, or the reason why the message cannot run now. */
@@ -25,7 +25,7 @@ export type TurnTaken =
   | { readonly kind: 'early'; readonly delta: number; readonly hasPassed?: boolean; readonly isUndecided?: boolean };
 
 export type TakeTurn = (
-  place: Place,
+  place: StreamPosition,
   message: Message,
   /** The sequence number of the delivery on whose behalf the stream is held; 0 for none. */
   by: number,
@@ -37,15 +37,17 @@ export type TakeTurn = (
 export function createTakeTurn(layer: FifoLayer): TakeTurn {
   const { consumer, store, system, clock, log, telemetry, leaseMs, startAt, sweepAfterMs } = layer;
   const follows = layer.onNewEpoch === 'follow';
-  const late = createLateClaims<Cursor>(layer, log, (cursor, writeId) =>
-    cursor.runId === '' ? undefined : { record: { ...released({ ...cursor, runId: writeId }), rev: cursor.rev + 1 }, keepMs: 'forever' },
+  const timedOutClaims = createTimedOutClaims<Cursor>(layer, log, (cursor, writeId) =>
+    cursor.runId === ''
+      ? undefined
+      : { record: { ...withLeaseReleased({ ...cursor, runId: writeId }), rev: cursor.rev + 1 }, keepMs: 'forever' },
   );
 
   /**
    * With `startAt: 'firstSeen'`, waits briefly and starts at the lowest sequence number received, because messages may arrive out of order.
    * Each message is parked first so that other deliveries can see it.
    */
-  const start = async (key: string, place: Place, message: Message): Promise<void> => {
+  const start = async (key: string, place: StreamPosition, message: Message): Promise<void> => {
     layer.deliveries.parks(place);
     await store.park(parkedFor(place, message, 'start', clock.nowMs(), sweepAfterMs)).catch((error: unknown) => {
       // Other deliveries cannot see a message that is too large to park, but this delivery still sees them.
@@ -59,7 +61,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     log.info({ stream: place.stream, epoch: lowest.epoch, seq: lowest.seq }, 'stream starts at the first sequence number seen');
   };
 
-  const newEpoch = async (key: string, current: Stored<Cursor>, { stream, epoch, seq }: Place): Promise<'changed' | 'waits'> => {
+  const newEpoch = async (key: string, current: Stored<Cursor>, { stream, epoch, seq }: StreamPosition): Promise<'changed' | 'waits'> => {
     const rules = { writeId: system.randomId(), follows, startAt, nowMs: clock.nowMs() };
     const write = decideNewEpoch(current, { epoch, sequence: seq }, rules);
     if (!write) return 'waits';
@@ -89,7 +91,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     let hasPassed = false;
     for (;;) {
       // A run that never started holds no lease and does not count as an attempt.
-      if (current?.record.runId && late.has(key, current.record.runId)) current = { ...current, record: { ...current.record, runId: '' } };
+      if (current?.record.runId && timedOutClaims.has(key, current.record.runId))
+        current = { ...current, record: { ...current.record, runId: '' } };
       const decision = decideSequence(current, arrivalOf(message, place), taking, startAt);
       if (decision.kind === 'early' && schemaAttribute in message.attributes && (await skipRefused(layer, place, current))) {
         current = await settledGet(layer, key);
@@ -101,12 +104,12 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           const cursor = withClockRevision(layer, { ...write, ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)) });
           const expected = current?.version ?? 'absent';
           const put = await settledPut(layer, key, cursor, expected, 'forever').catch((error: unknown) => {
-            if (errorCodeOf(error) === 'STORE_UNAVAILABLE') late.forsake(key, cursor, expected);
+            if (errorCodeOf(error) === 'STORE_UNAVAILABLE') timedOutClaims.releaseIfApplied(key, cursor, expected);
             throw error;
           });
           if (put.kind === 'applied') {
             const lease = new Lease<Cursor>(layer, log, { ...put, key, record: cursor, keepMs: 'forever' });
-            const touched = current ? touchedIn(current.record) : 0;
+            const touched = current ? highestTouchedSequence(current.record) : 0;
             return {
               kind: 'turn',
               turn: { place, message, lease, cursor, touched, readAtMs: current?.nowMs ?? 0, isParked: seen?.isParked ?? false },
@@ -149,11 +152,11 @@ export type Drain = (guard: Guard, turn?: Turn) => Promise<number>;
  * be parked with no delivery to run it. The guard therefore stays unacked until a read shows that this is not so. If the process crashes first,
  * the guard is redelivered and checks again.
  */
-export function createDrain(layer: FifoLayer, take: TakeTurn, run: Run): Drain {
+export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): Drain {
   const { consumer, store, system, leaseMs, backOffMs, passOver, log, deliveries } = layer;
 
   /** While the stream was held, a message could not skip the unreachable sequence numbers before it, and was parked. */
-  const passTowardsParked = async (head: Place, cursor: Stored<Cursor>): Promise<boolean> => {
+  const passTowardsParked = async (head: StreamPosition, cursor: Stored<Cursor>): Promise<boolean> => {
     if (!passOver?.isLikely(cursorOf(cursor.record, `of stream ${head.stream}`))) return false;
     const lowest = await store.lowest(consumer, head.stream);
     return (
@@ -162,7 +165,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: Run): Drain {
   };
 
   /** Returns the next turn, or the guard's verdict if there is no next turn or another delivery takes it. */
-  const next = async (after: Place, guard: Guard): Promise<Turn | Verdict> => {
+  const next = async (after: StreamPosition, guard: Guard): Promise<Turn | Verdict> => {
     for (let seq = after.seq + 1; ; ) {
       const place = { ...after, seq };
       const { cursor, parked } = await store.look(cursorKeyOf(consumer, after.stream), place);

@@ -1,5 +1,5 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import { type Aside, type Context, type DeliveryContext, nack, type Verdict } from '../core/delivery.ts';
+import { type Context, type DeliveryContext, nack, type ReleasableSlot, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
@@ -8,15 +8,15 @@ import { requestRunMs } from '../core/time.ts';
 import type { KeyedWork } from '../dedup/run.ts';
 import type { Outcome } from '../execution/job.ts';
 import type { Cursor } from './cursor.ts';
-import { isNextAtRest } from './decide.ts';
-import type { FifoStore, Place } from './store.ts';
+import { canClaimWithCachedCursor } from './decide.ts';
+import type { FifoStore, StreamPosition } from './store.ts';
 
 /**
  * The delivery on whose behalf a stream runs. It stays unacked until the stream has no work left, so that after a crash its redelivery
  * resumes the stream.
  */
 export type Guard = {
-  readonly place: Place;
+  readonly place: StreamPosition;
   readonly context: DeliveryContext;
   /** Whether another parked message may start. Work that outlasts a push request may be frozen. */
   mayContinue(): boolean;
@@ -26,8 +26,8 @@ export type Guard = {
 };
 
 /** A message with its position, and its delivery if that is waiting in this process. */
-export type Item = {
-  readonly place: Place;
+export type StreamItem = {
+  readonly place: StreamPosition;
   readonly message: Message;
   readonly delivery: Guard | undefined;
   /** Whether the message or a duplicate may be parked. This avoids needless deletes, which Firestore bills even for missing documents. */
@@ -47,7 +47,7 @@ export type LocalDelivery = Guard & {
    * cursor. `over`: the wait timed out or was aborted.
    * @param aside lets the delivery wait without occupying a concurrency slot
    */
-  wait(waitMs: number, aside?: Aside): Promise<'answered' | 'again' | 'over'>;
+  wait(waitMs: number, aside?: ReleasableSlot): Promise<'answered' | 'again' | 'over'>;
   /** Whether it waits for a run or a lower delivery of this process, and so does not read the cursor meanwhile. */
   isInLine(): boolean;
   /** Set by `endHolds`. */
@@ -60,7 +60,12 @@ export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
 /** How often the lowest delivery of a stream polls the cursor. Later deliveries are woken instead. */
 const pollMs = 250;
 
-type Entered = LocalDelivery & { state: 'looking' | 'waiting' | 'taken'; isWoken: boolean; wakeUp: () => void; aside?: Aside | undefined };
+type Entered = LocalDelivery & {
+  state: 'looking' | 'waiting' | 'taken';
+  isWoken: boolean;
+  wakeUp: () => void;
+  aside?: ReleasableSlot | undefined;
+};
 type Stream = {
   readonly deliveries: Set<Entered>;
   readonly bySeq: Map<number, readonly Entered[]>;
@@ -71,9 +76,9 @@ type Stream = {
 };
 
 /** The limit on prefetched parked messages across all runs of a process. A function has 512 MB by default. */
-const mostAheadBytes = 64_000_000;
+const maxAheadBytes = 64_000_000;
 /** The maximum size of a parked message. The actual size is known only after the read. */
-const mostParkedBytes = 1_048_576;
+const maxParkedBytes = 1_048_576;
 /** How many recently parked sequence numbers a process remembers. */
 const rememberedParked = 2_000;
 /** How many stream cursors a process caches. */
@@ -114,7 +119,7 @@ export function createLocalDeliveries(clock: Clock) {
 
   return {
     /** Called before the cursor is read, so that a change after the read wakes the delivery. */
-    enter(place: Place, message: Message, context: Context): LocalDelivery {
+    enter(place: StreamPosition, message: Message, context: Context): LocalDelivery {
       const stream = streamOf(place.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
       const requestEndsAtMs = context.places === undefined ? clock.monotonicMs() + requestRunMs : Number.POSITIVE_INFINITY;
@@ -185,7 +190,7 @@ export function createLocalDeliveries(clock: Clock) {
       };
     },
     /** Takes the waiting delivery at this position, if any. The caller must settle it. */
-    take({ stream, epoch, seq }: Place): LocalDelivery | undefined {
+    take({ stream, epoch, seq }: StreamPosition): LocalDelivery | undefined {
       for (const delivery of streams.get(stream)?.bySeq.get(seq) ?? []) {
         const { state, place, context } = delivery;
         if (state !== 'waiting' || place.epoch !== epoch || context.signal.aborted) continue;
@@ -197,13 +202,13 @@ export function createLocalDeliveries(clock: Clock) {
       return undefined;
     },
     /** The message at this position, if its delivery is in this process. */
-    messageOf: ({ stream, epoch, seq }: Place): Message | undefined =>
+    messageOf: ({ stream, epoch, seq }: StreamPosition): Message | undefined =>
       streams
         .get(stream)
         ?.bySeq.get(seq)
         ?.find(({ place }) => place.epoch === epoch)?.message,
     /** The lowest sequence number after the place whose delivery is here. */
-    lowestAfter({ stream, epoch, seq }: Place): number | undefined {
+    lowestAfter({ stream, epoch, seq }: StreamPosition): number | undefined {
       let lowest: number | undefined;
       for (const { place } of streams.get(stream)?.deliveries ?? [])
         if (place.epoch === epoch && place.seq > seq && place.seq < (lowest ?? Number.POSITIVE_INFINITY)) lowest = place.seq;
@@ -214,8 +219,8 @@ export function createLocalDeliveries(clock: Clock) {
       const stream = streamOf(name);
       stream.aheadBytes = 0;
       const takenBytes = [...streams.values()].reduce((bytes, { runs, aheadBytes }) => bytes + (runs > 0 ? aheadBytes : 0), 0);
-      const limit = Math.max(Math.min(wanted, Math.floor((mostAheadBytes - takenBytes) / mostParkedBytes)), 1);
-      stream.aheadBytes = limit * mostParkedBytes;
+      const limit = Math.max(Math.min(wanted, Math.floor((maxAheadBytes - takenBytes) / maxParkedBytes)), 1);
+      stream.aheadBytes = limit * maxParkedBytes;
       const messages = await read(limit);
       stream.aheadBytes = messages.reduce((bytes, message) => bytes + sizeOf(message), 0);
       return messages;
@@ -239,18 +244,18 @@ export function createLocalDeliveries(clock: Clock) {
         }
     },
     /** Called before this process parks a message. */
-    parks({ stream, seq }: Place): void {
+    parks({ stream, seq }: StreamPosition): void {
       parkedHere.set(`${seq} ${stream}`, true);
     },
-    mayHaveParked: ({ stream, seq }: Place): boolean => parkedHere.has(`${seq} ${stream}`),
+    mayHaveParked: ({ stream, seq }: StreamPosition): boolean => parkedHere.has(`${seq} ${stream}`),
     /** Remembers the cursor that this process has read after its run of a stream. */
     rests(stream: string, cursor: Stored<Cursor>): void {
       lastCursors.set(stream, cursor);
     },
     /** Takes the cached cursor, if the message at this position can claim the stream with it and needs no new read. */
-    lastCursorFor(place: Place): Stored<Cursor> | undefined {
+    lastCursorFor(place: StreamPosition): Stored<Cursor> | undefined {
       const last = lastCursors.get(place.stream);
-      return last && isNextAtRest(last.record, place) && lastCursors.delete(place.stream) ? last : undefined;
+      return last && canClaimWithCachedCursor(last.record, place) && lastCursors.delete(place.stream) ? last : undefined;
     },
     /** Called by a run, after each commit. */
     moved(stream: string): void {
@@ -294,13 +299,13 @@ type FollowingParts = { readonly store: FifoStore; readonly deliveries: LocalDel
  * @param mayBeParked parked messages are read only if this is set, and only up to the first gap. A stream that never waits therefore costs
  *   no query. The check after the run finds anything that was missed
  */
-export function createFollowing({ store, deliveries, log }: FollowingParts, mayBeParked: boolean) {
+export function createPrefetcher({ store, deliveries, log }: FollowingParts, mayBeParked: boolean) {
   /** The size of the next read; 0 once a read has found nothing. */
   let wanted = mayBeParked ? readFirst : 0;
   let from = 0;
   let reading: Promise<readonly Message[]> | undefined;
   let known: readonly Message[] = [];
-  const read = (place: Place): Promise<readonly Message[]> => {
+  const read = (place: StreamPosition): Promise<readonly Message[]> => {
     if (reading && from === place.seq) return reading;
     from = place.seq;
     known = [];
@@ -309,7 +314,7 @@ export function createFollowing({ store, deliveries, log }: FollowingParts, mayB
     reading.catch(() => {});
     return reading;
   };
-  const parked = async (place: Place): Promise<Message | undefined> => {
+  const parked = async (place: StreamPosition): Promise<Message | undefined> => {
     const message = known[place.seq - from];
     if (message) return message;
     try {
@@ -323,12 +328,12 @@ export function createFollowing({ store, deliveries, log }: FollowingParts, mayB
   };
   return {
     /** The message at this position, if it is already in memory. */
-    peek: (place: Place): Message | undefined => deliveries.messageOf(place) ?? known[place.seq - from],
-    prefetch(place: Place): void {
+    peek: (place: StreamPosition): Message | undefined => deliveries.messageOf(place) ?? known[place.seq - from],
+    prefetch(place: StreamPosition): void {
       if (wanted > 0 && !known[place.seq - from] && !deliveries.messageOf(place)) void read(place);
     },
     /** Takes the message from a waiting delivery, or from the parked messages if the guard may continue; `undefined` if neither has it. */
-    async next(place: Place, guard: Guard): Promise<Item | undefined> {
+    async next(place: StreamPosition, guard: Guard): Promise<StreamItem | undefined> {
       const delivery = deliveries.take(place);
       if (delivery) return { place, message: delivery.message, delivery, mayBeParked: known[place.seq - from] !== undefined };
       if (wanted === 0 || !guard.mayContinue()) return undefined;

@@ -1,5 +1,5 @@
 import type { DocumentReference, DocumentSnapshot, Precondition, Transaction } from '@google-cloud/firestore';
-import { createCalls, type TransactionCalls } from '../outbox/calls.ts';
+import { createTransactionCalls, type TransactionCalls } from '../outbox/transaction-calls.ts';
 import { hasReturned, hookAttempts, mayHaveWritten, readAfterWrites } from './internals.ts';
 
 /** `value` is what a later read in the same attempt gets. */
@@ -16,7 +16,7 @@ type Write = {
  * The toolkit's reads and writes in one attempt of a transaction. Firestore's client rejects a read after a write, and no read sees its own write
  * transaction. So the toolkit holds its writes back until the commit, and looks them up here.
  */
-export type Attempt = {
+export type FirestoreAttempt = {
   readonly calls?: TransactionCalls;
   /** The documents as they were before the transaction. */
   read(refs: readonly DocumentReference[]): Promise<DocumentSnapshot[]>;
@@ -25,8 +25,8 @@ export type Attempt = {
   written<Value>(ref: DocumentReference): Value | undefined;
 };
 
-export type BufferedAttempt = Attempt & {
-  readonly calls: ReturnType<typeof createCalls>;
+type BufferedAttempt = FirestoreAttempt & {
+  readonly calls: ReturnType<typeof createTransactionCalls>;
   /** Rejects further reads and writes. @returns one write for each document */
   end(): readonly Write[];
   /** Ends an attempt that will not commit. It waits for the pending calls, so that none writes into the next attempt, and ignores their errors. */
@@ -36,9 +36,9 @@ export type BufferedAttempt = Attempt & {
 const ended = () => new Error('the transaction has ended, so this message is not published: await publish inside the transaction function');
 
 /** @param below what this attempt reads from: the transaction itself, or the attempt that it is a step of */
-export function createAttempt(below: Pick<Attempt, 'read'> & Partial<Pick<Attempt, 'written'>>): BufferedAttempt {
+export function createAttempt(below: Pick<FirestoreAttempt, 'read'> & Partial<Pick<FirestoreAttempt, 'written'>>): BufferedAttempt {
   const writes = new Map<string, Write>();
-  const calls = createCalls();
+  const calls = createTransactionCalls();
   /** What the running call has overwritten. */
   let undo: Map<string, Write | undefined> | undefined;
   let hasEnded = false;
@@ -94,8 +94,8 @@ export function writeTo(transaction: Transaction, { kind, ref, fields, unchanged
 export const attemptKey = Symbol.for('pubsub-toolkit.attempt');
 
 /** The current attempt of a transaction. A user's transaction gets one at the toolkit's first call; its commit then waits for pending calls. */
-export function attemptOf(transaction: Transaction): Attempt {
-  const known: Attempt | undefined = Reflect.get(transaction, attemptKey);
+export function firestoreAttemptOf(transaction: Transaction): FirestoreAttempt {
+  const known: FirestoreAttempt | undefined = Reflect.get(transaction, attemptKey);
   if (known) return known;
   let attempt: BufferedAttempt;
   const begin = () => {
@@ -118,7 +118,7 @@ export function attemptOf(transaction: Transaction): Attempt {
 }
 
 /** For a read-only transaction, or a wrapper that hides the client's own. The client's rules then apply: it rejects a read after a write. */
-const unbuffered = (transaction: Transaction): Attempt => ({
+const unbuffered = (transaction: Transaction): FirestoreAttempt => ({
   read: async (refs) => transaction.getAll(...refs),
   write: (write) => writeTo(transaction, write),
   written: () => undefined,

@@ -2,11 +2,11 @@ import { BoundedCache } from '../core/bounded-cache.ts';
 
 /** A stream counts as uncontended again after this many commits without a conflict. */
 const calmCommits = 20;
-const mostStreams = 10_000;
+const maxStreams = 10_000;
 
 /** Remembers the streams whose counter others write or lock too. Their commits would make a shared commit fail or wait. */
 export function createContention() {
-  const commitsLeft = new BoundedCache<string, number>(mostStreams);
+  const commitsLeft = new BoundedCache<string, number>(maxStreams);
   return {
     isLikely: (stream: string): boolean => commitsLeft.has(stream),
     /** After a conflict, a slow commit, or a read in a transaction. */

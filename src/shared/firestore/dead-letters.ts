@@ -5,7 +5,7 @@ import { encodeGroup, groupOf } from '../dead-letters/group-key.ts';
 import type { GroupKey } from '../dead-letters/inspection.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
 import { dueBy, firstDueAtMs, orderOf, retryOrderOf, withOrders, withoutOrders } from './due-order.ts';
-import { guarded } from './errors.ts';
+import { withStoreErrors } from './errors.ts';
 import { firestoreRecordStore, storedOf } from './records.ts';
 
 const pathOf: Readonly<Record<string, string>> = { errorName: 'failure.name', errorCode: 'failure.code' };
@@ -33,7 +33,7 @@ export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowM
       groupOrder: record.state === 'dead' ? groupOrderOf(groupOf(record), record.deadAtMs) : null,
     })),
     page: (query, limit, after) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const ordered = matching(collection, query).orderBy('__name__').limit(limit);
         const { docs } = await (after === undefined ? ordered : ordered.startAfter(after)).get();
         return docs.flatMap((document) => {
@@ -41,9 +41,9 @@ export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowM
           return stored ? [{ ...stored, id: document.id }] : [];
         });
       }),
-    count: (query) => guarded(async () => (await matching(collection, query).count().get()).data().count),
+    count: (query) => withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),
     due: (owner, nowMs, limit) =>
-      guarded(async () => (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(({ id }) => id)),
+      withStoreErrors(async () => (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(({ id }) => id)),
     watch: (owner, onNext, onError) =>
       dueBy(collection, owner)
         .limit(1)

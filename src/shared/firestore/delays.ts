@@ -4,7 +4,7 @@ import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
 import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/status.ts';
-import { guarded } from './errors.ts';
+import { withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { firestoreRecordStore, idField, storedOf } from './records.ts';
 
@@ -29,12 +29,12 @@ export function firestoreDelayLedger(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     get: records.get,
     put: (key, record, ...how) => records.put(key, withKeyHash(record), ...how),
     look: (key) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const snapshot = await collection.doc(key).get();
         return { nowMs: snapshot.readTime.toMillis(), stored: storedOf<DelayRecord>(snapshot) };
       }),
     inState: (state, limit, after) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const ordered = inOrder(state).orderBy(idField).limit(limit);
         const { docs } = await (after ? ordered.startAfter(new Date(after.dueAtMs), after.key) : ordered).get();
         return docs.flatMap((document) => {
@@ -43,7 +43,7 @@ export function firestoreDelayLedger(db: Firestore, clock: Pick<Clock, 'nowMs'>,
         });
       }),
     count: (state, dueBeforeMs) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const all = inOrder(state);
         const counted = dueBeforeMs === undefined ? all : all.where('dueAt', '<', new Date(dueBeforeMs));
         return (await counted.count().get()).data().count;
@@ -61,14 +61,14 @@ export function firestoreLatenessStore(db: Firestore, prefix = ''): LatenessStor
   const collection = db.collection(`${prefix}ptk-lateness`);
   return {
     put: ({ counter, hourAtMs, counts }) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const hourAt = new Date(hourAtMs);
         const id = documentId(encodeName(counter, 'the counter'), hourAt.toISOString().slice(0, 13));
         // Only this counter writes the document, so overwriting never loses newer counts.
         await collection.doc(id).set({ v: 1, hourAt, counts, expireAt: new Date(hourAtMs + latenessKeepMs) });
       }),
     since: (fromMs) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const { docs } = await collection.where('hourAt', '>=', new Date(fromMs)).get();
         return docs.filter((document) => isReadable({ v: document.get('v') })).map((document) => readHistogram(document.get('counts')));
       }),

@@ -11,7 +11,7 @@ export const storeError = (error: unknown): ToolkitError =>
   new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textWithGrant(error, 'datastore.user')}`, error);
 
 /** @throws STORE_UNAVAILABLE for whatever the call throws */
-export const guarded = <T>(call: () => Promise<T>): Promise<T> =>
+export const withStoreErrors = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((error: unknown) => {
     throw storeError(error);
   });
@@ -27,7 +27,7 @@ export const unlessConflict = <T>(call: () => Promise<T>): Promise<T | undefined
 const expired = /transaction has expired/;
 
 /** An id that is too long, a document that is too large, or an unsupported value. A retry cannot fix these. */
-export const refusal = (error: unknown): ToolkitError | undefined =>
+export const refusedWriteError = (error: unknown): ToolkitError | undefined =>
   codeOf(error) === grpcCode.invalidArgument && !expired.test(textOf(error)) ? refused(error) : undefined;
 
 /**
@@ -38,6 +38,6 @@ const refusedValue = /\bValue for argument "/;
 
 /** Converts a write error other than a conflict, for commits that contain only the toolkit's writes. */
 export const writeError = (error: unknown): ToolkitError =>
-  codeOf(error) === undefined && refusedValue.test(textOf(error)) ? refused(error) : (refusal(error) ?? storeError(error));
+  codeOf(error) === undefined && refusedValue.test(textOf(error)) ? refused(error) : (refusedWriteError(error) ?? storeError(error));
 
 const refused = (error: unknown) => new ToolkitError('REFUSED', `Firestore: ${textOf(error)}`, error);

@@ -2,7 +2,7 @@ import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { attribute, encodeName, keyHashOf } from '../core/message.ts';
 import type { Entry } from '../outbox/decide.ts';
 import { entryIdOf } from '../outbox/store.ts';
-import type { EntryRow, OutboxQueries, Some } from '../store/inspection.ts';
+import type { EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
 import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
@@ -37,7 +37,7 @@ export function outboxQueries(reader: Reader): OutboxQueries {
     return { ...row, ...carried };
   }
 
-  async function dueInCounters(dueByMs: number): Promise<Some<EntryRow>> {
+  async function dueInCounters(dueByMs: number): Promise<LimitedRows<EntryRow>> {
     const due = collection('ptk-streams').where(carriedDueAt, '<=', new Date(dueByMs)).orderBy(carriedDueAt);
     const found = await some(due, mostCounters, (counter) =>
       readableCarried(counter).map(({ message: _, ...entry }): EntryRow => {

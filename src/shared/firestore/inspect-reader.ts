@@ -5,8 +5,8 @@ import { consumerIn, encodeName } from '../core/message.ts';
 import { afterNames } from '../core/names.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
-import { guarded, storeError } from './errors.ts';
+import type { Count, LimitedRows, ReadSummary, RowPage, Written } from '../store/inspection.ts';
+import { storeError, withStoreErrors } from './errors.ts';
 import { idField } from './records.ts';
 import { unchangedSince, versionOf } from './versions.ts';
 
@@ -41,7 +41,7 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   /** In the order asked for. A missing document costs a read too. */
   async function documents(refs: readonly DocumentReference[], fields: readonly string[]): Promise<DocumentSnapshot[]> {
     if (refs.length === 0) return [];
-    const found = await guarded(async () => db.getAll(...refs, { fieldMask: [...fields] }));
+    const found = await withStoreErrors(async () => db.getAll(...refs, { fieldMask: [...fields] }));
     reads += found.length;
     storeMs = Math.max(storeMs ?? 0, ...found.map(({ readTime }) => readTime.toMillis()));
     return found;
@@ -51,7 +51,7 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   const list = async (query: Query): Promise<QueryDocumentSnapshot[]> => (await run(query, ({ size }) => size))?.docs ?? [];
 
   /** The first documents of a query, without those for which `rowOf` returns nothing. */
-  async function some<Row>(query: Query, limit: number, rowOf: RowOf<Row>): Promise<Some<Row>> {
+  async function some<Row>(query: Query, limit: number, rowOf: RowOf<Row>): Promise<LimitedRows<Row>> {
     const found = await list(query.limit(limit + 1));
     return { rows: found.slice(0, limit).flatMap((document) => rowOf(document) ?? []), isMore: found.length > limit };
   }
@@ -103,11 +103,11 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     return nowMs();
   }
 
-  const summary = (): Summary => ({ reads, nowMs: nowMs(), lacksIndex });
+  const summary = (): ReadSummary => ({ reads, nowMs: nowMs(), lacksIndex });
   return { collection, documents, list, some, page, pageByTime, count, countIfIndexed, consumers, nowMs, fetchNowMs, summary };
 }
 
-function sliceOf<Row>(found: QueryDocumentSnapshot[], orders: string[], limit: number, rowOf: RowOf<Row>): Slice<Row> {
+function sliceOf<Row>(found: QueryDocumentSnapshot[], orders: string[], limit: number, rowOf: RowOf<Row>): RowPage<Row> {
   const last = found.length > limit ? found[limit - 1] : undefined;
   const rows = found.slice(0, limit).flatMap((document) => rowOf(document) ?? []);
   const next = last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);

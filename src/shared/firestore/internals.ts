@@ -1,7 +1,7 @@
 import type { DocumentReference, DocumentSnapshot, Firestore, Settings, Timestamp, Transaction, WriteBatch } from '@google-cloud/firestore';
 import { checkParts } from '../core/guards.ts';
 import type { Version } from '../core/ports.ts';
-import { type ClientConfig, service, withoutStreamRetries } from './settings.ts';
+import { type ClientConfig, firestoreServiceName, withoutStreamRetries } from './settings.ts';
 
 // Every use of a private member of Google's Firestore client. `test/contract/firestore-internals.long.test.ts` fails when one is no longer needed.
 
@@ -28,7 +28,7 @@ export function withWorkarounds(db: Firestore): Firestore {
   if (!pool || !run || patchedPools.has(pool)) return db;
   patchedPools.add(pool);
   const own: ClientConfig | undefined = settings?.clientConfig;
-  if (settings?.gaxServerStreamingRetries && !own?.interfaces?.[service]?.retry_codes?.ptk_once) {
+  if (settings?.gaxServerStreamingRetries && !own?.interfaces?.[firestoreServiceName]?.retry_codes?.ptk_once) {
     settings.clientConfig = withoutStreamRetries(own);
     // A connection keeps the settings it was created with.
     for (const used of pool.activeClients?.keys() ?? []) pool.failedClients?.add(used);

@@ -3,7 +3,7 @@ import { ToolkitError } from '../core/errors.ts';
 import type { Clock, PayloadRef, PayloadStore } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { chunkBytes, chunkId, chunksAtOnce, chunksOf, isPayload } from '../delay/payloads.ts';
-import { guarded, unlessConflict } from './errors.ts';
+import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { expiryOf } from './records.ts';
 
@@ -46,7 +46,7 @@ export function firestorePayloadStore(db: Firestore, clock: Pick<Clock, 'nowMs'>
     const chunk: Chunk = { v: 1, bytes: Buffer.from(part.buffer, part.byteOffset, part.length), sha256: ref.sha256, of };
     for (let attempt = 1; attempt <= tries; attempt++) {
       if (await unlessConflict(() => document.create({ ...chunk, expireAt: new Date(expireAtMs) }))) return undefined;
-      const there = await guarded(() => document.get());
+      const there = await withStoreErrors(() => document.get());
       if (!there.updateTime) continue;
       refuseUnreadable({ v: there.get('v') }, document.path);
       const isFirst = index === 0 && there.get('sha256') === ref.sha256;
@@ -78,7 +78,7 @@ export function firestorePayloadStore(db: Firestore, clock: Pick<Clock, 'nowMs'>
       for (let of = chunksOf(ref); chunks.length < of; ) {
         const count = Math.min(chunksAtOnce, of - chunks.length);
         const documents = Array.from({ length: count }, (_, index) => documentOf(ref, chunks.length + index));
-        for (const document of await guarded(() => db.getAll(...documents))) {
+        for (const document of await withStoreErrors(() => db.getAll(...documents))) {
           refuseUnreadable({ v: document.get('v') }, 'a chunk of the payload');
           if (chunks.length === 0) of = Number(document.get('of'));
           // If one chunk is missing, the others are of no use and need not be read.
@@ -91,11 +91,11 @@ export function firestorePayloadStore(db: Firestore, clock: Pick<Clock, 'nowMs'>
       return isPayload(ref, whole) ? whole : undefined;
     },
     async remove(ref) {
-      const [first] = await guarded(() => db.getAll(documentOf(ref, 0), { fieldMask: ['v', 'of'] }));
+      const [first] = await withStoreErrors(() => db.getAll(documentOf(ref, 0), { fieldMask: ['v', 'of'] }));
       // A newer version wrote this payload, so leave it to the TTL policy.
       if (!isReadable({ v: first?.get('v') })) return;
       const of = Math.max(chunksOf(ref), Number(first?.get('of') ?? 0));
-      await inTurn(0, of, async (index) => void (await guarded(() => documentOf(ref, index).delete())));
+      await inTurn(0, of, async (index) => void (await withStoreErrors(() => documentOf(ref, index).delete())));
     },
   };
 }

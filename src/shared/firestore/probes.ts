@@ -6,13 +6,13 @@ import { cursorKeyOf } from '../fifo/cursor.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import { unorderedIdOf } from '../outbox/store.ts';
 import type { ProbeNames, ProbeStore } from '../store/probes.ts';
-import { guarded, unlessConflict } from './errors.ts';
+import { unlessConflict, withStoreErrors } from './errors.ts';
 import { firestoreRecordStore } from './records.ts';
 import { unchangedSince } from './versions.ts';
 
 const hourMs = 3_600_000;
 /** Bounds the two queries that also return documents of other processes. */
-const mostScanned = 2_000;
+const maxScanned = 2_000;
 
 /** The lock is a document of `ptk-relays`, where every other id is a digest or random. */
 export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string): ProbeStore {
@@ -53,8 +53,8 @@ export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, 
       .where('hourAt', '<=', new Date(sinceMs + hourMs))
       .orderBy('hourAt', 'desc');
     const [marks, counts, ...others] = await Promise.all([
-      found(collection('ptk-untasked').limit(mostScanned), 'entry'),
-      found(hours.limit(mostScanned), 'counts'),
+      found(collection('ptk-untasked').limit(maxScanned), 'entry'),
+      found(hours.limit(maxScanned), 'counts'),
       ...own.map((query) => found(query)),
     ]);
     return [
@@ -69,7 +69,7 @@ export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, 
     removeLock: async (key, version) =>
       void (await unlessConflict(() => collection('ptk-relays').doc(key).delete(unchangedSince(db, version)))),
     erase: (names) =>
-      guarded(async () => {
+      withStoreErrors(async () => {
         const paths = new Set((await documentsOf(names)).map(({ ref }) => ref.path));
         await Promise.all([...paths].map((path) => db.doc(path).delete()));
         return paths.size;

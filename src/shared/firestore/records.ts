@@ -3,7 +3,7 @@ import { ToolkitError } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored } from '../core/ports.ts';
 import { changedFields } from './decide.ts';
-import { guarded, isConflict, storeError, writeError } from './errors.ts';
+import { isConflict, storeError, withStoreErrors, writeError } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import type { KnownRecords } from './known-records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
@@ -46,7 +46,7 @@ export function recordStoreFactory<R extends Revised>(
   const documentOf = (key: string) => records.doc(key);
   const calls = sharedCallsOf(db, clock);
   const get = async (key: string) => {
-    const [snapshot] = await guarded(() => calls.read([documentOf(key)]));
+    const [snapshot] = await withStoreErrors(() => calls.read([documentOf(key)]));
     const stored = snapshot && recordOf<R>(snapshot);
     if (stored) known?.remember(key, stored);
     return stored;

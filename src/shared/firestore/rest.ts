@@ -3,7 +3,7 @@ import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports
 import type { Rest } from '../google/rest.ts';
 import type { KeyStore } from '../store/store.ts';
 import { duplicatesInFirestore } from './duplicates.ts';
-import { guarded, isConflict, writeError } from './errors.ts';
+import { isConflict, withStoreErrors, writeError } from './errors.ts';
 import type { FirestoreAddress } from './open.ts';
 import { checkedRecord, fieldsOf, fromWire } from './records.ts';
 
@@ -25,7 +25,7 @@ type BatchGetResponse = {
 };
 type CommitResponse = { readonly writeResults: readonly [{ readonly updateTime: string }] };
 
-export type RestDatabase = {
+type RestDatabase = {
   /** Reads and writes the same documents as `firestoreRecordStore`. A version is the update time in Firestore's own format. */
   records<R extends Revised>(collection: string): RecordStore<R>;
   /** Creates or overwrites a document. */
@@ -60,7 +60,7 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
   };
 
   const get = async <R extends Revised>(path: string): Promise<Stored<R> | undefined> => {
-    const { found, readTime } = await guarded(() => read(path));
+    const { found, readTime } = await withStoreErrors(() => read(path));
     if (!found) return undefined;
     const record = fromWire<R>(mapValues(found.fields ?? {}, decode), (value) => (value instanceof Date ? value.getTime() : undefined));
     return checkedRecord(path, {

@@ -2,7 +2,7 @@ import type { Firestore } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import type { RetryRecord, RetryStore } from '../retries/store.ts';
 import { dueBy, firstDueAtMs, orderOf, retryOrderOf, withOrders, withoutOrders } from './due-order.ts';
-import { guarded, unlessConflict } from './errors.ts';
+import { unlessConflict, withStoreErrors } from './errors.ts';
 import { firestoreRecordStore, storedOf } from './records.ts';
 import { storeClock } from './store-clock.ts';
 import { unchangedSince } from './versions.ts';
@@ -36,7 +36,7 @@ export function firestoreRetryStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, 
         .where('queueOrder', '>=', orderOf(queue, 0))
         .where('queueOrder', '<=', orderOf(queue, Number.MAX_SAFE_INTEGER));
       const ordered = inQueue.orderBy('queueOrder', end === 'first' ? 'asc' : 'desc').limit(1);
-      const [document] = (await guarded(() => ordered.get())).docs;
+      const [document] = (await withStoreErrors(() => ordered.get())).docs;
       const stored = document && withoutOrders(storedOf<RetryRecord>(document));
       return stored && { ...stored, id: document.id };
     },

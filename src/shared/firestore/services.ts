@@ -1,7 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import type { ServiceRecord, ServiceStore } from '../services/store.ts';
-import { guarded } from './errors.ts';
+import { withStoreErrors } from './errors.ts';
 import { firestoreRecordStore, storedOf } from './records.ts';
 
 /** The registry in `ptk-services`. Its query needs no index. */
@@ -9,6 +9,7 @@ export function firestoreServiceStore(db: Firestore, clock: Pick<Clock, 'nowMs'>
   const collection = db.collection(`${prefix}ptk-services`);
   return {
     ...firestoreRecordStore<ServiceRecord>(db, clock, collection.path),
-    list: (limit) => guarded(async () => (await collection.limit(limit).get()).docs.flatMap((document) => storedOf(document) ?? [])),
+    list: (limit) =>
+      withStoreErrors(async () => (await collection.limit(limit).get()).docs.flatMap((document) => storedOf(document) ?? [])),
   };
 }

@@ -6,7 +6,7 @@ import { keepalive } from '../google/grpc.ts';
  * above it handles this correctly: it resumes after the last response, or fails the transaction.
  */
 const streamed = ['BatchGetDocuments', 'ExecutePipeline', 'RunAggregationQuery', 'RunQuery'];
-export const service = 'google.firestore.v1.Firestore';
+export const firestoreServiceName = 'google.firestore.v1.Firestore';
 
 export type ClientConfig = { readonly interfaces?: Readonly<Record<string, InterfaceConfig>> };
 type InterfaceConfig = {
@@ -31,8 +31,8 @@ export function firestoreSettings(own: Settings = {}): Settings {
 }
 
 export function withoutStreamRetries(own: ClientConfig = {}): ClientConfig {
-  const { retry_codes, methods, ...others } = own.interfaces?.[service] ?? {};
+  const { retry_codes, methods, ...others } = own.interfaces?.[firestoreServiceName] ?? {};
   const once = Object.fromEntries(streamed.map((method) => [method, { ...methods?.[method], retry_codes_name: 'ptk_once' }]));
   const config = { ...others, retry_codes: { ...retry_codes, ptk_once: [] }, methods: { ...methods, ...once } };
-  return { ...own, interfaces: { ...own.interfaces, [service]: config } };
+  return { ...own, interfaces: { ...own.interfaces, [firestoreServiceName]: config } };
 }

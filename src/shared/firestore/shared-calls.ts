@@ -7,7 +7,7 @@ import { commitTogether, type EncodedWrite, encodedWritesOf, writeEach } from '.
 import { committed, isInstantKnown } from './versions.ts';
 
 /** Reads and writes outside transactions. Those that a process makes at the same moment share a call, and each has the result that it would have alone. */
-export type SharedCalls = {
+type SharedCalls = {
   /** One snapshot of the documents, in their order. */
   read(refs: readonly DocumentReference[]): Promise<readonly DocumentSnapshot[]>;
   /**

@@ -1,6 +1,6 @@
 import type { Timestamp } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
-import { guarded } from './errors.ts';
+import { withStoreErrors } from './errors.ts';
 
 type Read = { readonly readTime: Timestamp };
 
@@ -14,7 +14,7 @@ export function storeClock(clock: Pick<Clock, 'nowMs'>) {
     /** Only for reads outside transactions, because a transaction's reads may report an earlier time. @throws STORE_UNAVAILABLE */
     async asked<T extends Read | readonly Read[]>(read: () => Promise<T>): Promise<T> {
       const sentAtMs = clock.nowMs();
-      const answer = await guarded(read);
+      const answer = await withStoreErrors(read);
       const readAtMs = [answer].flat()[0]?.readTime.toMillis();
       if (readAtMs !== undefined) aheadMs = Math.min(Math.max(aheadMs, readAtMs - clock.nowMs()), readAtMs - sentAtMs);
       return answer;

@@ -19,7 +19,7 @@ import { firestoreServiceStore } from './services.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
-import { firestoreBatchTransactions, firestoreFifoTransactions, firestoreInbox, isHandlers } from './transactions.ts';
+import { firestoreBatchTransactions, firestoreFifoTransactions, firestoreInbox, isHandlerTransaction } from './transactions.ts';
 import { runUserTransaction } from './user-transaction.ts';
 
 /**
@@ -51,7 +51,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     lateness: firestoreLatenessStore(db, prefix),
     inspect: firestoreInspection(db, clock, prefix),
     probes: firestoreProbeStore(db, clock, prefix),
-    afterCommit: (transaction, work) => afterCommit(transaction, isHandlers(transaction) ? async () => void work() : work),
+    afterCommit: (transaction, work) => afterCommit(transaction, isHandlerTransaction(transaction) ? async () => void work() : work),
     transaction: (work, how) =>
       how?.isUsers
         ? runUserTransaction({ db, clock, collection: `${prefix}ptk-relays` }, work)

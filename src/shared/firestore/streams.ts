@@ -14,11 +14,11 @@ import {
   type StreamStore,
   untilUnreadable,
 } from '../outbox/store.ts';
-import { attemptOf } from './attempts.ts';
+import { firestoreAttemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
 import { createContention } from './contention.ts';
 import { watchingField } from './due-order.ts';
-import { guarded, unlessConflict } from './errors.ts';
+import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { attributesOf, fieldsOf, storedAttributes, storedOf } from './records.ts';
 import { sharedCallsOf, slowWriteMs } from './shared-calls.ts';
@@ -90,7 +90,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       // A second copy of the Firestore client would not know our `FieldValue.delete()`, so the field becomes null.
       else batch.update(outbox.doc(id), { ...fields, nextAttemptAt: null }, unchangedSince(db, version));
     }
-    if (marks.every(({ version }) => version === undefined)) await guarded(() => calls.commit(batch));
+    if (marks.every(({ version }) => version === undefined)) await withStoreErrors(() => calls.commit(batch));
     else if (!(await unlessConflict(() => committed(batch, db))) && marks.length > 1)
       await Promise.all(marks.map((mark) => markPublished([mark], keepMs)));
   };
@@ -117,11 +117,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       return versions && { counter, version: versions[0] ?? '' };
     },
 
-    callsIn: (transaction) => attemptOf(transaction).calls,
+    callsIn: (transaction) => firestoreAttemptOf(transaction).calls,
 
     async lookWithin(transaction, stream, group) {
       contention.seen(stream);
-      const attempt = attemptOf(transaction);
+      const attempt = firestoreAttemptOf(transaction);
       const { state, entries } = lookOf(await attempt.read(refsOf(stream, group)), group);
       const counter = attempt.written<Counter>(counterOf(stream));
       if (!counter) return { state, entries };
@@ -132,7 +132,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     },
 
     appendWithin(transaction, stream, { counter, expected, entries }: Numbering) {
-      const { write } = attemptOf(transaction);
+      const { write } = firestoreAttemptOf(transaction);
       const unchanged = () => unchangedSince(db, expected);
       write({
         kind: expected === 'absent' ? 'create' : 'update',
@@ -149,7 +149,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
 
     setWithin(transaction, id, entry) {
       // `create` would need a read, or fail the user's transaction if a key is reused after it has expired.
-      attemptOf(transaction).write({ kind: 'set', ref: outbox.doc(id), fields: fieldsOfNew(entry) });
+      firestoreAttemptOf(transaction).write({ kind: 'set', ref: outbox.doc(id), fields: fieldsOfNew(entry) });
     },
 
     markPublished,
@@ -197,7 +197,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
 
     // In a transaction: a write on the counter's version might lose against a busy publisher each time.
     unload: (stream, nowMs) =>
-      guarded(() =>
+      withStoreErrors(() =>
         db.runTransaction(async (transaction) => {
           const snapshot = await transaction.get(counterOf(stream));
           const carried = carriedBy(stateOf(snapshot));

@@ -1,13 +1,13 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
-import { type DelayRecord, keepMsOf, ledgerKeyOf } from '../delay/ledger.ts';
+import { type DelayRecord, entryRetentionMs, ledgerKeyOf } from '../delay/ledger.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
 import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
-import { attemptOf } from './attempts.ts';
+import { firestoreAttemptOf } from './attempts.ts';
 import { withKeyHash } from './delays.ts';
 import { watchingField } from './due-order.ts';
-import { guarded, unlessConflict } from './errors.ts';
+import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { oldestFirst } from './oldest-first.ts';
 import { fieldsOf, recordOf } from './records.ts';
@@ -25,7 +25,7 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
   return {
     nowMs: storeMs,
     async lookWithin(transaction, keys) {
-      const attempt = attemptOf(transaction);
+      const attempt = firestoreAttemptOf(transaction);
       return (await attempt.read(keys.map(entryOf))).map((snapshot, at) => {
         const nowMs = snapshot.readTime.toMillis();
         const record = attempt.written<DelayRecord>(entryOf(keys[at] ?? ''));
@@ -36,8 +36,8 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
     setWithin(transaction, record, markId, dueAtMs, release) {
       const named = release && { release: releaseIn(release) };
       const key = ledgerKeyOf(record.id);
-      const { write } = attemptOf(transaction);
-      write({ kind: 'set', ref: entryOf(key), fields: fieldsOf(withKeyHash(record), clock, keepMsOf(record)), value: record });
+      const { write } = firestoreAttemptOf(transaction);
+      write({ kind: 'set', ref: entryOf(key), fields: fieldsOf(withKeyHash(record), clock, entryRetentionMs(record)), value: record });
       // Protection: a transaction stores a mark for each task to be created.
       write({ kind: 'create', ref: marks.doc(markId), fields: { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named } });
     },
@@ -61,7 +61,7 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
       const change = { dueAt: new Date(dueAtMs), attempts: mark.attempts + 1 };
       return (await unlessConflict(() => marks.doc(mark.id).update(change, unchanged))) !== undefined;
     },
-    unmark: (id) => guarded(async () => void (await marks.doc(id).delete())),
+    unmark: (id) => withStoreErrors(async () => void (await marks.doc(id).delete())),
     watch: watchingField(marks, 'dueAt'),
   };
 }

@@ -6,8 +6,8 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import { type FifoTransactions, parkedId, type Step } from '../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import { type Attempt, attemptKey, createAttempt, writeTo } from './attempts.ts';
-import { isConflict, refusal, storeError, writeError } from './errors.ts';
+import { attemptKey, createAttempt, type FirestoreAttempt, writeTo } from './attempts.ts';
+import { isConflict, refusedWriteError, storeError, writeError } from './errors.ts';
 import { parkedFields } from './fifo.ts';
 import { readAfterWrites, withWorkarounds } from './internals.ts';
 import { fieldsOf, firestoreRecordStore, recordOf, storedOf } from './records.ts';
@@ -78,7 +78,7 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
         transaction.set(ref, fieldsOf(record, clock, keepMs));
       };
       return transactOnce(db, once, (error) => {
-        if (isConflict(error) || isHandling || (codeOf(error) === grpcCode.invalidArgument && !refusal(error))) throw error;
+        if (isConflict(error) || isHandling || (codeOf(error) === grpcCode.invalidArgument && !refusedWriteError(error))) throw error;
         // Firestore does not say which write it rejected, and it may be what the handler published.
         if (hasPublished) failOwnWrite(writeError(error));
         throw writeError(error);
@@ -170,7 +170,7 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
    */
   function step(
     client: Transaction,
-    shared: Attempt,
+    shared: FirestoreAttempt,
     kept: Write[],
     reads: Reads,
     markers: Map<string, DocumentSnapshot>,
@@ -238,7 +238,7 @@ function trackedRead<T>(read: Promise<T>, reads: Reads): Promise<T> {
 }
 
 const handlersKey = Symbol('a transaction that the toolkit runs for a handler');
-export const isHandlers = (transaction: Transaction): boolean => Reflect.get(transaction, handlersKey) === true;
+export const isHandlerTransaction = (transaction: Transaction): boolean => Reflect.get(transaction, handlersKey) === true;
 
 const attemptIn = (client: Transaction, reads: Reads) =>
   createAttempt({ read: (refs) => trackedRead(readAfterWrites(client, refs), reads) });
@@ -250,7 +250,7 @@ const attemptIn = (client: Transaction, reads: Reads) =>
 function watchedTransaction(
   client: Transaction,
   reads: Reads,
-  attempt: Attempt,
+  attempt: FirestoreAttempt,
   instead?: { read(args: readonly unknown[]): void; write(name: PropertyKey, args: readonly unknown[]): void },
 ): Transaction {
   let written: string | undefined;

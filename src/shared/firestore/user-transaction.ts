@@ -2,7 +2,7 @@ import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { unknownCommit } from '../core/errors.ts';
 import type { Clock, Revised } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import { refusal } from './errors.ts';
+import { refusedWriteError } from './errors.ts';
 import { fieldsOf, firestoreRecordStore } from './records.ts';
 
 /** Names the attempt that committed, from 1; 0 if none did or ever will (**wire**, protocol 3.11). */
@@ -15,7 +15,7 @@ const keepMs = 86_400_000;
 
 /** Whether the commit was never sent, or no copy of it can have been applied. */
 const isDefinite = (error: unknown): boolean =>
-  typeof codeOf(error) !== 'number' || codeOf(error) === grpcCode.permissionDenied || refusal(error) !== undefined;
+  typeof codeOf(error) !== 'number' || codeOf(error) === grpcCode.permissionDenied || refusedWriteError(error) !== undefined;
 
 /**
  * Runs a user's transaction so that it commits at most once. After a lost response, Google's client sends the commit again or runs the function

@@ -18,7 +18,7 @@ export type TaskState = {
   readonly lastAttempt?: { readonly responseStatus?: { readonly code?: number; readonly message?: string } };
 };
 
-export type CloudAdminParts = {
+type CloudAdminParts = {
   readonly projectId: string;
   readonly database: string;
   readonly emulators: { readonly pubsub?: string; readonly firestore?: string; readonly tasks?: string };

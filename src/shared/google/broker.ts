@@ -10,7 +10,7 @@ import type { Rest } from './rest.ts';
 import { pushConfigOf, type SubscriptionSettings } from './safe-resources.ts';
 
 /** A new streaming pull, the clock by which it stamps its deliveries, and a way to open another. */
-export type NewPull = {
+type NewPull = {
   readonly subscription: PulledSubscription;
   readonly system: System;
   readonly extraStream?: () => PulledSubscription;
@@ -60,7 +60,7 @@ export const pubsubSettings = (projectId: string, emulatorHost: string | undefin
   ...(emulatorHost && { ...forEmulator, apiEndpoint: emulatorHost, emulatorMode: true }),
 });
 
-export type PubsubBrokerParts = {
+type PubsubBrokerParts = {
   readonly projectId: string;
   /** Called at each use. Many functions publish nothing but a rare dead letter, and never load the client. */
   readonly client: () => Promise<PubSub>;

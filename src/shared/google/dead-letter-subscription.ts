@@ -10,7 +10,7 @@ const leaseSeconds = 60;
 const maxAckIds = 1_000;
 const deadlineExceeded = 4;
 /** An empty response does not prove that the backlog is empty, so at least this many in a row are required. */
-const leastEmptyPulls = 2;
+const minEmptyPulls = 2;
 const emptyPauseMs = 100;
 const lookupTimeoutMs = 10_000;
 /** A console page waits for each peek, so both its duration and its number of empty responses are limited. */
@@ -87,9 +87,9 @@ export function deadLetterSubscription(
     async pull(maxMessages) {
       const untilMs = clock.monotonicMs() + waitMs;
       for (let pulls = 1; ; pulls++) {
-        const deadLetters = await pullOnce(pubsub, { subscription, maxMessages }, waitMs / leastEmptyPulls);
+        const deadLetters = await pullOnce(pubsub, { subscription, maxMessages }, waitMs / minEmptyPulls);
         await inParts('modifyAckDeadline', deadLetters, { ackDeadlineSeconds: leaseSeconds });
-        if (deadLetters.length > 0 || (pulls >= leastEmptyPulls && clock.monotonicMs() + emptyPauseMs >= untilMs)) return deadLetters;
+        if (deadLetters.length > 0 || (pulls >= minEmptyPulls && clock.monotonicMs() + emptyPauseMs >= untilMs)) return deadLetters;
         await pause(clock, emptyPauseMs);
       }
     },

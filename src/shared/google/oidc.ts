@@ -3,7 +3,7 @@ import type { OAuth2Client } from 'google-auth-library';
 import { textOf } from '../core/errors.ts';
 import { loadClient } from '../packages.ts';
 
-export type OidcParts = {
+type OidcParts = {
   /** The `aud` claim that the token must have. */
   readonly audience: string;
   /** The email of the service account that the token must belong to. */

@@ -25,7 +25,7 @@ export function outstandingOf(subscription: object): { readonly messages: number
 }
 
 /** Whether a subscription has message ordering, as Pub/Sub has said on its stream. The public way needs the permission to read the subscription. */
-export const toldOrdering = (subscription: object): boolean | undefined =>
+export const orderingReportedByStream = (subscription: object): boolean | undefined =>
   Reflect.get(subscription, '_subscriber')?.subscriptionProperties?.messageOrderingEnabled ?? undefined;
 
 /** Whether the client waits to open a new stream after the last one has ended. It reports each end, but never that it is connected again. */

@@ -6,7 +6,7 @@ import { publisherOver } from './pubsub.ts';
 import type { Rest } from './rest.ts';
 
 /** JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count those. */
-const mostBytes = 1_000_000;
+const maxBytes = 1_000_000;
 
 const retryOn = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE', 'UNKNOWN'];
 
@@ -27,7 +27,7 @@ export function restPublisher(rest: Rest, projectId: string, byClient: Publisher
 }
 
 const fits = (topic: string, messages: readonly OutgoingMessage[]): boolean =>
-  !/[%+]/.test(topic) && messages.reduce((sum, message) => sum + sizeOf(message), 0) <= mostBytes;
+  !/[%+]/.test(topic) && messages.reduce((sum, message) => sum + sizeOf(message), 0) <= maxBytes;
 
 const inJson = (message: OutgoingMessage) => ({ ...message, data: Buffer.from(message.data).toString('base64') });
 

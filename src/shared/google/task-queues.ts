@@ -19,7 +19,7 @@ export interface TaskQueues {
   warmUp(): Promise<unknown>;
 }
 
-export type CloudTaskQueuesParts = Pick<CloudTasksParts, 'publishing'> & {
+type CloudTaskQueuesParts = Pick<CloudTasksParts, 'publishing'> & {
   readonly projectId: string;
   readonly emulatorHost: string | undefined;
   readonly system: System;

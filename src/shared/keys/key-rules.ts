@@ -10,11 +10,12 @@ type Fingerprint = (message: Message) => string;
 const suited = Symbol.for('pubsub-toolkit.fingerprint');
 
 /** Attaches the default fingerprint that `subscribe` uses with this key function. It matches the deployed functions' default. */
-export const goingWith = (fingerprint: Fingerprint, keyOf: KeyOf): KeyOf => Object.defineProperty(keyOf, suited, { value: fingerprint });
+export const withDefaultFingerprint = (fingerprint: Fingerprint, keyOf: KeyOf): KeyOf =>
+  Object.defineProperty(keyOf, suited, { value: fingerprint });
 
-export const fingerprintSuiting = (keyOf: object | undefined): Fingerprint => (keyOf && Reflect.get(keyOf, suited)) ?? dataFingerprintOf;
+export const defaultFingerprintFor = (keyOf: object | undefined): Fingerprint => (keyOf && Reflect.get(keyOf, suited)) ?? dataFingerprintOf;
 
-export type GivenRules = {
+type GivenRules = {
   readonly key: KeyOf | undefined;
   readonly fingerprint: Fingerprint | undefined;
   readonly defaultFingerprint: Fingerprint;

@@ -2,8 +2,8 @@ import { invalid, textOf } from '../core/errors.ts';
 import { dataFingerprintOf, dedupKeyOf, fingerprintOf, hash, type KeyOf, type Message } from '../core/message.ts';
 import { anyContent } from '../dedup/decide.ts';
 import type { KeyRules } from '../dedup/dedup.ts';
-import { goingWith } from './key-rules.ts';
-import { canonical, compiled, eventDataOf, eventIdentityOf, fieldsOf, keyPart, missing, parsed, valueAt } from './payload.ts';
+import { withDefaultFingerprint } from './key-rules.ts';
+import { canonical, canonicalFieldsOf, compiled, eventDataOf, eventIdentityOf, keyPart, missing, parsed, valueAt } from './payload.ts';
 
 /**
  * Builds the dedup key from one or more attribute values, as a JSON array: `createDedup({ keyOf: attributeKey('tenant', 'order'), … })`.
@@ -21,7 +21,7 @@ export function attributeKey(...names: readonly string[]): KeyOf {
  * @returns a function that @throws KEY_MISSING if either is missing or the message is a batch of events; MALFORMED_MESSAGE
  */
 export function cloudEventKey(): KeyOf {
-  return goingWith(cloudEventFingerprint(), (message) => {
+  return withDefaultFingerprint(cloudEventFingerprint(), (message) => {
     const { source, id } = eventIdentityOf(message);
     return dedupKeyOf({ ...message, attributes: { 'ce-source': source, 'ce-id': id } });
   });
@@ -42,7 +42,7 @@ export function messageIdKey(): KeyOf {
  */
 export function payloadKey(...paths: readonly string[]): KeyOf {
   const queries = paths.map((path) => ({ path, query: compiled(path) }));
-  return goingWith(payloadFingerprint('$'), ({ data }) => {
+  return withDefaultFingerprint(payloadFingerprint('$'), ({ data }) => {
     const payload = parsed(data);
     // Hash the payload, because keys appear in logs, records and headers.
     if (queries.length === 0) return `sha256:${hash(canonical(payload, 'the payload'))}`;
@@ -77,7 +77,7 @@ export function payloadFingerprint(...paths: readonly string[]): (message: Messa
     const attributes = queries.length === 0 ? message.attributes : {};
     try {
       const payload = parsed(message.data);
-      const text = fieldsOf(queries, payload) ?? canonical(payload, 'the payload');
+      const text = canonicalFieldsOf(queries, payload) ?? canonical(payload, 'the payload');
       return fingerprintOf({ data: Buffer.from(text), attributes });
     } catch {
       return fingerprintOf({ data: message.data, attributes });

@@ -1,14 +1,14 @@
 import canonicalize from 'canonicalize';
 import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
 import { invalid, malformed, ToolkitError, textOf } from '../core/errors.ts';
-import { nameOf } from '../core/guards.ts';
+import { describeType } from '../core/guards.ts';
 import { checkedKey, type Message } from '../core/message.ts';
 
 export const missing = (message: string): ToolkitError => new ToolkitError('KEY_MISSING', message);
 
 /** @throws INVALID_SETTINGS */
 export function compiled(path: string): JSONPathQuery {
-  if (typeof path !== 'string') throw invalid(`a JSONPath must be a string such as $.id, not ${nameOf(path)}`);
+  if (typeof path !== 'string') throw invalid(`a JSONPath must be a string such as $.id, not ${describeType(path)}`);
   try {
     return compile(path);
   } catch (error) {
@@ -41,7 +41,7 @@ export function valueAt(query: JSONPathQuery, path: string, payload: JSONValue):
  * A canonical string of all values at the given paths, or `undefined` if there are no non-null matches.
  * @throws if a value cannot be read or serialized
  */
-export function fieldsOf(queries: readonly JSONPathQuery[], payload: JSONValue): string | undefined {
+export function canonicalFieldsOf(queries: readonly JSONPathQuery[], payload: JSONValue): string | undefined {
   const valuesIn = (value: JSONValue, query: JSONPathQuery) => Array.from(query.lazyQuery(value), (node) => node.value);
   const fields = queries.map((query) => {
     const values = valuesIn(payload, query);

@@ -1,7 +1,7 @@
-import { isHopeless } from './publishing.ts';
+import { isPermanentPublishError } from './publishing.ts';
 
 /** Publishes some messages of one call, and returns the outcome of each. */
-export type Run<T> = () => readonly Promise<T>[];
+export type PublishRun<T> = () => readonly Promise<T>[];
 
 type Step = {
   /** The step starts after all earlier steps that name one of these, such as a stream. */
@@ -70,7 +70,7 @@ export function createCallOrder() {
     advance([...failed].flatMap((step) => step.queues));
   };
 
-  return <T>(ready: Promise<Run<T>>, { queues: names, pipeline }: Step): Promise<PromiseSettledResult<T>[]> => {
+  return <T>(ready: Promise<PublishRun<T>>, { queues: names, pipeline }: Step): Promise<PromiseSettledResult<T>[]> => {
     if (names.length === 0) return ready.then((run) => Promise.allSettled(run()));
     const { promise, resolve, reject } = Promise.withResolvers<PromiseSettledResult<T>[]>();
     const step: Waiting = { queues: [...new Set(names)], pipeline, reject };
@@ -80,7 +80,7 @@ export function createCallOrder() {
       queue.waiting.push(step);
     }
     const failBehind = (error: unknown) => {
-      if (isHopeless(error)) return;
+      if (isPermanentPublishError(error)) return;
       const next = step.queues.flatMap((name) => queues.get(name)?.waiting[0] ?? []);
       fail(next, error);
     };

@@ -1,6 +1,6 @@
 import { invalid, textOf } from '../core/errors.ts';
 import type { Clock, Log } from '../core/ports.ts';
-import { atOnce } from '../core/time.ts';
+import { forEachConcurrently } from '../core/time.ts';
 import type { Entry } from './decide.ts';
 import type { Carrying, Numberer } from './numbering.ts';
 import type { StreamStore } from './store.ts';
@@ -94,7 +94,7 @@ export function createUnloading({ streams, clock, log, handoffMs }: CarryingPart
         log.warn({ stream, reason: textOf(error) }, 'could not move messages from their counter to the outbox');
       });
     try {
-      await atOnce(countersAtOnce, streams.dueCounters(clock.nowMs()), unload, () => !signal.aborted);
+      await forEachConcurrently(countersAtOnce, streams.dueCounters(clock.nowMs()), unload, () => !signal.aborted);
       isTold = false;
     } catch (error) {
       // A database with the indexes of 0.1.0 always rejects this query. It has no carried groups, so the relay continues.

@@ -281,9 +281,9 @@ export const isInHeadStart = (entry: Pick<Entry, 'nextAttemptAtMs'>, nowMs: numb
 
 /** When a relay enters standby (`docs/internals/cost-model.md`). */
 export const standbyRules = {
-  /** Standby begins after this many needless wake-ups within `vainWithinMs`. */
-  vainCount: 3,
-  vainWithinMs: 5_000,
+  /** Standby begins after this many needless wake-ups within `idleWakeupWindowMs`. */
+  idleWakeupCount: 3,
+  idleWakeupWindowMs: 5_000,
   durationMs: 60_000,
   pollMs: 2_000,
   /** An entry that has been due for this long is not being published by its writer. */
@@ -292,9 +292,9 @@ export const standbyRules = {
   neededMs: 600_000,
 } as const;
 
-/** @param vainAtMs when the relay was woken by entries that it did not publish @returns those that still count */
-export const recentVain = (vainAtMs: readonly number[], nowMs: number): number[] =>
-  vainAtMs.filter((atMs) => nowMs - atMs < standbyRules.vainWithinMs).slice(-standbyRules.vainCount);
+/** @param idleWakeupsAtMs when the relay was woken by entries that it did not publish @returns those that still count */
+export const recentIdleWakeups = (idleWakeupsAtMs: readonly number[], nowMs: number): number[] =>
+  idleWakeupsAtMs.filter((atMs) => nowMs - atMs < standbyRules.idleWakeupWindowMs).slice(-standbyRules.idleWakeupCount);
 
 /** 1 s, doubled each time, 5 min at most. */
 export const relayBackoffMs = (attempts: number): number => exponentialBackOff(attempts - 1, 1_000, 300_000);

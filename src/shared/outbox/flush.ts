@@ -1,10 +1,10 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { readOptions } from '../core/options.ts';
-import { atOnce, inTimeOf, pause, timed } from '../core/time.ts';
+import { forEachConcurrently, pause, withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { type Entry, isAfter } from './decide.ts';
 import { outboxOptions } from './options.ts';
-import { createMarker, patientPublisher } from './publishing.ts';
+import { createMarker, publisherWithTopicBackOff } from './publishing.ts';
 import { createStreamRelay, createUnorderedPublisher, emptyTurn, type RelayParts, type RelayTurn } from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
 
@@ -37,12 +37,12 @@ const claimWaitMs = 5_000;
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic permanently rejected a message
  */
 export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
-  const system = inTimeOf(given.streams, given.system);
+  const system = withStoreClock(given.streams, given.system);
   const { clock } = system;
   const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(outboxOptions, given.options);
-  const streams = timed(given.streams, clock, storeTimeoutMs);
+  const streams = withStoreTimeouts(given.streams, clock, storeTimeoutMs);
   const mark = createMarker(streams, stubTtlSeconds * 1000);
-  const parts = { ...given, streams, system, publisher: patientPublisher(given.publisher, system) };
+  const parts = { ...given, streams, system, publisher: publisherWithTopicBackOff(given.publisher, system) };
   const relayStream = createStreamRelay(parts, mark, true);
   const publishClaimed = createUnorderedPublisher(parts, mark);
   const backOff = (waits: number) => pause(clock, exponentialBackOff(waits, 20, 500));
@@ -62,7 +62,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
     return 'counter' in state && state.counter.epoch < last.epoch ? { epoch: state.counter.epoch, seq: state.counter.next - 1 } : last;
   };
 
-  const flushStream = async (stream: string, { signal, failures, onProgress }: Run): Promise<void> => {
+  const flushStream = async (stream: string, { signal, failures, onProgress }: PublishRun): Promise<void> => {
     const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
     let lowest = await lowestPending();
     let last = lowest && (await targetOf(stream, lowest));
@@ -78,7 +78,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
     }
   };
 
-  const flushUnordered = async ({ signal, failures, onProgress }: Run): Promise<void> => {
+  const flushUnordered = async ({ signal, failures, onProgress }: PublishRun): Promise<void> => {
     const startMs = clock.monotonicMs();
     const listed = streams.pendingUnordered && own.listed?.()?.unorderedIds;
     const pendingOf = async (accepts: (pending: PendingEntry) => boolean, limit: number) =>
@@ -131,16 +131,16 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       if (own.lastOf(stream)) await streams.unload?.(stream, clock.nowMs() + horizonMs).then(onProgress);
     };
     const carrying = own.hasCarried() && streams.dueCounters?.(clock.nowMs() + horizonMs);
-    if (carrying) await atOnce(streamsAtOnce, carrying, unload, mayContinue);
+    if (carrying) await forEachConcurrently(streamsAtOnce, carrying, unload, mayContinue);
     const listed = own.listed?.()?.streams;
-    await atOnce(streamsAtOnce, listed ? ['', ...listed] : streams.dueStreams(clock.nowMs() + horizonMs), flush, mayContinue);
+    await forEachConcurrently(streamsAtOnce, listed ? ['', ...listed] : streams.dueStreams(clock.nowMs() + horizonMs), flush, mayContinue);
     failures.throwFirst();
   };
   return { one, all };
 }
 
 /** What the parts of one flush share. */
-type Run = { readonly signal: AbortSignal; readonly failures: Failures; readonly onProgress: () => void };
+type PublishRun = { readonly signal: AbortSignal; readonly failures: Failures; readonly onProgress: () => void };
 
 type Failures = ReturnType<typeof createFailures>;
 

@@ -1,7 +1,7 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import type { System } from '../core/ports.ts';
-import { inTimeOf, jittered, pause, timed } from '../core/time.ts';
+import { jittered, pause, withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import {
   type CounterState,
   carriedBy,
@@ -70,9 +70,9 @@ function withoutBodies(state: CounterState): CounterState {
  */
 export function createNumbering(parts: NumberingParts): Numberer {
   const { handoffMs, storeTimeoutMs, isDirect } = parts;
-  const system = inTimeOf(parts.streams, parts.system);
+  const system = withStoreClock(parts.streams, parts.system);
   const { clock } = system;
-  const streams = timed(parts.streams, clock, storeTimeoutMs);
+  const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
   const counters = new BoundedCache<string, CounterState>(rememberedCounters);
   const remember = (stream: string, state: CounterState) => void counters.set(stream, withoutBodies(state));
 

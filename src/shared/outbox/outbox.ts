@@ -5,8 +5,7 @@ import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/me
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
 import type { Log, System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
-import { inTimeOf } from '../core/time.ts';
-import { callsIn } from './calls.ts';
+import { withStoreClock } from '../core/time.ts';
 import {
   type CounterState,
   type Entry,
@@ -22,6 +21,7 @@ import {
   withSender,
 } from './decide.ts';
 import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store.ts';
+import { callsIn } from './transaction-calls.ts';
 
 export type SequencedDraft = Draft & { readonly stream: string; readonly topic: string };
 /** A message for the outbox. Messages with the same `stream` are published in the order in which they were added. */
@@ -82,7 +82,7 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
   checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
   return {
     async add(transaction, drafts) {
-      const group = listed(drafts).map((draft) => plain(keyed(draft), parts));
+      const group = toDraftList(drafts).map((draft) => prepareUnsequenced(requireKey(draft), parts));
       await writeWithin(transaction, parts, group);
     },
     within(transaction, sender) {
@@ -91,7 +91,7 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
       return {
         async send(draft) {
           const name: string | undefined = Reflect.get(draft, derivedBy);
-          const unnumbered = name === undefined ? plain(draft, parts) : withSender(plain(draft, parts), name);
+          const unnumbered = name === undefined ? prepareUnsequenced(draft, parts) : withSender(prepareUnsequenced(draft, parts), name);
           await calls().run(() => collection.add([unnumbered]));
           return { key: collection.stored(unnumbered).key };
         },
@@ -113,13 +113,13 @@ export const writeWithin = <Transaction>(transaction: Transaction, parts: Outbox
   });
 
 /** One draft or several, as a list. */
-export const listed = <D>(given: D | readonly D[]): readonly D[] => (Array.isArray(given) ? given : [given as D]);
+export const toDraftList = <D>(given: D | readonly D[]): readonly D[] => (Array.isArray(given) ? given : [given as D]);
 
 /**
  * Requires an explicit key. A generated key would change when the transaction is retried, even after a commit whose response was lost.
  * @throws MALFORMED_MESSAGE
  */
-export function keyed<D extends WithBody<Draft>>(draft: D): D {
+export function requireKey<D extends WithBody<Draft>>(draft: D): D {
   if (draft.key === undefined && draft.attributes?.[attribute.key] === undefined)
     throw malformed('a message that is written in a transaction needs an explicit key, because the transaction may run more than once');
   return draft;
@@ -142,7 +142,7 @@ type DraftRules = DraftParts & { readonly mostBytes?: number; readonly log?: Log
  * Prepares a message that is published with its sequence number.
  * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered
  */
-export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts: DraftRules): Unnumbered {
+export function prepareSequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts: DraftRules): Unnumbered {
   documentId(encodeName(checkedText(stream, 'stream'), attribute.stream));
   // The stream name must fit the usual attribute limits.
   const unnumbered = outgoing(draft, parts, { [attribute.stream]: stream });
@@ -153,7 +153,7 @@ export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts:
 }
 
 /** Prepares a message that is published without a sequence number. In a stream, the number only orders the entries. */
-export function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftRules): Unnumbered {
+export function prepareUnsequenced({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftRules): Unnumbered {
   if (stream !== undefined) documentId(encodeName(checkedText(stream, 'stream'), 'the stream'));
   const unnumbered = { ...outgoing(draft, parts), stream: stream ?? '', plain: true };
   return stream === undefined ? unnumbered : { ...unnumbered, fingerprint: dataFingerprintOf(unnumbered.message) };
@@ -200,7 +200,7 @@ function counterWritesOf(transaction: unknown): Map<string, number> {
  * @returns `write` returns every numbered entry by its id, including those that existed already and are left unchanged
  */
 export function collectedIn<Transaction>(transaction: Transaction, { streams, system }: OutboxParts<Transaction>, sender = '') {
-  const { clock } = inTimeOf(streams, system);
+  const { clock } = withStoreClock(streams, system);
   const writes = counterWritesOf(transaction);
   const byStream = new Map<string, Collected>();
   const entries = new Map<string, Entry>();

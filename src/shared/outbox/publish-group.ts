@@ -1,9 +1,9 @@
 import { type BisectStep, bisect } from '../core/bisect.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import type { Entry } from './decide.ts';
-import { giveNumberBack, isHopeless, publishRequest, requestsOf } from './publishing.ts';
+import { isPermanentPublishError, publishRequest, publishTombstoneFor, requestsOf } from './publishing.ts';
 import type { StreamStore } from './store.ts';
 
 type Parts = { readonly publisher: Publisher; readonly log: Log };
@@ -25,21 +25,21 @@ export async function publishInOrder(
     const first = request[0]?.entry;
     if (!first) return 'done';
     try {
-      const messageIds = await within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'publish', publishRequest(publisher, request));
+      const messageIds = await withTimeout(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'publish', publishRequest(publisher, request));
       request.forEach(({ entry }, index) => void outcomes.set(entry.key, messageIds[index] ?? ''));
     } catch (error) {
-      if (!isDirect && !isHopeless(error)) {
+      if (!isDirect && !isPermanentPublishError(error)) {
         log.warn({ stream: first.stream, from: first.seq, reason: textOf(error) }, 'left to the relay');
         return 'stop';
       }
-      if (isHopeless(error) && request.length > 1) return 'split';
+      if (isPermanentPublishError(error) && request.length > 1) return 'split';
       const code = errorCodeOf(error) ?? 'SERVICE_UNAVAILABLE';
       for (const { entry } of request) {
         const why = `sequence number ${entry.seq} of stream ${entry.stream} (epoch ${entry.epoch}) is not published: ${textOf(error)}`;
         outcomes.set(entry.key, new ToolkitError(code, why, error));
       }
-      if (isDirect && isHopeless(error))
-        await giveNumberBack(parts, first).catch((reason: unknown) => {
+      if (isDirect && isPermanentPublishError(error))
+        await publishTombstoneFor(parts, first).catch((reason: unknown) => {
           log.error({ stream: first.stream, seq: first.seq, reason: textOf(reason) }, 'a number was not given back to its stream');
         });
     }
@@ -64,7 +64,7 @@ export async function markDead(parts: Parts & { readonly streams: StreamStore },
     if (isCarried) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
     for (const pending of await streams.pending(stream, pendingAtOnce)) {
       if (!refused.some(({ epoch, seq }) => epoch === pending.entry.epoch && seq === pending.entry.seq)) continue;
-      await giveNumberBack(parts, pending.entry);
+      await publishTombstoneFor(parts, pending.entry);
       await streams.note(pending, { state: 'dead' });
     }
   } catch (error) {

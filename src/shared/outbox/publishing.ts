@@ -1,10 +1,10 @@
 import { verdictOfError } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
+import { publishTombstone, tombstoneFor } from '../core/forwarded-messages.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
-import { publishTombstone, tombstoneFor } from '../core/onward.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import { type Entry, relayBackoffMs } from './decide.ts';
 import type { Mark, StreamStore } from './store.ts';
 
@@ -12,7 +12,7 @@ import type { Mark, StreamStore } from './store.ts';
 export const requestLimits = { items: 400, bytes: 8 * 1024 * 1024 } as const;
 
 /** How many leading items fit in one commit and one publish request; at least one. */
-export function fitting<T>(
+export function countThatFits<T>(
   items: readonly T[],
   messageOf: (item: T) => OutgoingMessage | null,
   mostBytes: number = requestLimits.bytes,
@@ -30,16 +30,16 @@ export function fitting<T>(
 type Publishable = Pick<Entry, 'topic' | 'message'>;
 
 /** Topic and ordering key: only messages that have both in common share a request, since the service refuses two ordering keys in one. */
-export const placeOf = ({ topic, message }: Publishable): string => `${topic} ${message?.orderingKey ?? ''}`;
+export const destinationOf = ({ topic, message }: Publishable): string => `${topic} ${message?.orderingKey ?? ''}`;
 
 /** Splits entries into requests, preserving order. Adjacent entries with the same topic and ordering key share a request if they fit. */
 export function requestsOf<E extends { readonly entry: Publishable }>(entries: readonly E[]): E[][] {
   const requests: E[][] = [];
   for (let rest = entries; rest[0]; rest = rest.slice(requests.at(-1)?.length)) {
-    const place = placeOf(rest[0].entry);
-    const other = rest.findIndex(({ entry }) => placeOf(entry) !== place);
+    const place = destinationOf(rest[0].entry);
+    const other = rest.findIndex(({ entry }) => destinationOf(entry) !== place);
     const alike = other === -1 ? rest : rest.slice(0, other);
-    const count = fitting(alike, ({ entry }) => entry.message);
+    const count = countThatFits(alike, ({ entry }) => entry.message);
     requests.push(alike.slice(0, count));
   }
   return requests;
@@ -57,7 +57,7 @@ const answerMs = 20_000;
 export const slowMs = 2_000;
 
 /** A publisher for relays. An unresponsive topic gets one request at a time, with exponential back-off, so it cannot block other topics. */
-export function patientPublisher(publisher: Publisher, { clock }: Pick<System, 'clock'>): Publisher {
+export function publisherWithTopicBackOff(publisher: Publisher, { clock }: Pick<System, 'clock'>): Publisher {
   const silent = new Map<string, { readonly failures: number; readonly untilMs: number }>();
   return {
     async publish(topic, messages) {
@@ -69,7 +69,7 @@ export function patientPublisher(publisher: Publisher, { clock }: Pick<System, '
       if (failures > 0) rest(answerMs);
       const cancel = clock.after(slowMs, () => rest(answerMs));
       try {
-        const messageIds = await within(clock, answerMs, 'SERVICE_UNAVAILABLE', `topic ${topic}`, publisher.publish(topic, messages));
+        const messageIds = await withTimeout(clock, answerMs, 'SERVICE_UNAVAILABLE', `topic ${topic}`, publisher.publish(topic, messages));
         silent.delete(topic);
         return messageIds;
       } catch (error) {
@@ -85,7 +85,7 @@ export function patientPublisher(publisher: Publisher, { clock }: Pick<System, '
 }
 
 /** Whether a publish error is permanent. */
-export const isHopeless = (error: unknown): boolean => verdictOfError(error).kind === 'deadLetter';
+export const isPermanentPublishError = (error: unknown): boolean => verdictOfError(error).kind === 'deadLetter';
 
 /** The tombstone for a rejected entry; `undefined` if its sequence number is internal, so no consumer waits for it. */
 export function tombstoneOfEntry({ stream, epoch, seq: sequence, key, message }: Entry): OutgoingMessage | undefined {
@@ -95,7 +95,7 @@ export function tombstoneOfEntry({ stream, epoch, seq: sequence, key, message }:
 }
 
 /** Publishes the tombstone for a rejected entry, if it needs one. @throws SERVICE_UNAVAILABLE */
-export async function giveNumberBack(parts: { readonly publisher: Publisher; readonly log: Log }, entry: Entry): Promise<void> {
+export async function publishTombstoneFor(parts: { readonly publisher: Publisher; readonly log: Log }, entry: Entry): Promise<void> {
   const tombstone = tombstoneOfEntry(entry);
   if (tombstone) await publishTombstone(parts, entry.topic, tombstone);
 }
@@ -104,13 +104,13 @@ export async function giveNumberBack(parts: { readonly publisher: Publisher; rea
  * Marks entries as published; resolves once they are.
  * @throws STORE_UNAVAILABLE, and then a relay will publish copies
  */
-export type Marker = (marks: readonly Mark[]) => Promise<void>;
+export type MarkPublished = (marks: readonly Mark[]) => Promise<void>;
 
 /** The maximum number of concurrent mark commits. Further marks are batched into the next commit. */
 const commitsAtOnce = 4;
 
 /** Batches the marks of all streams into shared commits, which saves one call per stream. */
-export function createMarker(streams: StreamStore, keepMs: number): Marker {
+export function createMarker(streams: StreamStore, keepMs: number): MarkPublished {
   const waiting: (PromiseWithResolvers<void> & { readonly marks: readonly Mark[] })[] = [];
   let commits = 0;
 
@@ -119,7 +119,7 @@ export function createMarker(streams: StreamStore, keepMs: number): Marker {
     const marks: Mark[] = [];
     const end = waiting.findIndex((call, index) => {
       marks.push(...call.marks);
-      return index > 0 && fitting(marks, ({ entry }) => (entry.keepBody ? entry.message : null)) < marks.length;
+      return index > 0 && countThatFits(marks, ({ entry }) => (entry.keepBody ? entry.message : null)) < marks.length;
     });
     return waiting.splice(0, end === -1 ? waiting.length : end);
   };

@@ -10,7 +10,14 @@ import { settledGet, settledPut } from '../core/records.ts';
 import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
 import type { HeadStart } from './head-start.ts';
 import { outboxOptions } from './options.ts';
-import { giveNumberBack, isHopeless, type Marker, placeOf, publishRequest, requestsOf } from './publishing.ts';
+import {
+  destinationOf,
+  isPermanentPublishError,
+  type MarkPublished,
+  publishRequest,
+  publishTombstoneFor,
+  requestsOf,
+} from './publishing.ts';
 import type { PendingEntry, StreamStore } from './store.ts';
 
 export type RelayParts = {
@@ -51,7 +58,7 @@ const ownerlessMs = 600_000;
  */
 export function createStreamRelay(
   parts: TurnParts,
-  mark: Marker,
+  mark: MarkPublished,
   isAsked = false,
 ): (stream: string, signal?: AbortSignal) => Promise<RelayTurn | undefined> {
   const { streams, leases, publisher, system, log } = parts;
@@ -111,7 +118,7 @@ export function createStreamRelay(
           noteDenial(parts, lowest, error, turn);
           return 'stop';
         }
-        if (isHopeless(error) && entries.length > 1) return 'split';
+        if (isPermanentPublishError(error) && entries.length > 1) return 'split';
         // A failed entry blocks the entries behind it; a dead entry does not.
         restMs = await noteFailure(parts, lowest, error, turn);
         return restMs > 0 ? 'stop' : 'done';
@@ -153,7 +160,7 @@ export function createStreamRelay(
 }
 
 /** @returns publishes claimed entries without a stream; `before` has them as they were before the claim */
-export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
+export function createUnorderedPublisher(parts: TurnParts, mark: MarkPublished) {
   const { streams, publisher } = parts;
 
   const publish = async (
@@ -177,7 +184,7 @@ export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
         await Promise.all(entries.map(restore));
         return 'done';
       }
-      if (isHopeless(error) && entries.length > 1) return 'split';
+      if (isPermanentPublishError(error) && entries.length > 1) return 'split';
       await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
       return 'done';
     }
@@ -188,7 +195,7 @@ export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
   };
 
   return async (claimed: readonly PendingEntry[], before: readonly PendingEntry[], turn: RelayTurn): Promise<void> => {
-    const places = [...Map.groupBy(claimed, ({ entry }) => placeOf(entry)).values()];
+    const places = [...Map.groupBy(claimed, ({ entry }) => destinationOf(entry)).values()];
     const send = ({ entries, error }: RelayRequest) =>
       bisect(entries, (part) => publish({ entries: part, error }, turn, before), 'concurrent');
     await Promise.all(places.flatMap(relayRequestsOf).map(send));
@@ -199,7 +206,7 @@ export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
  * Publishes entries without a stream. A relay claims entries by postponing them for the lease duration, so no separate lease record is
  * needed. A failing entry does not block others.
  */
-export function createUnorderedRelay(parts: TurnParts, mark: Marker): (signal?: AbortSignal) => Promise<RelayTurn> {
+export function createUnorderedRelay(parts: TurnParts, mark: MarkPublished): (signal?: AbortSignal) => Promise<RelayTurn> {
   const { streams, system } = parts;
   const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
   const { clock } = system;
@@ -272,11 +279,11 @@ async function noteFailure(parts: RelayParts, pending: PendingEntry, error: unkn
   // The claim of an entry without a stream has counted this attempt already.
   const attempts = stream === '' ? entry.attempts : entry.attempts + 1;
   const place = stream === '' ? { topic, entry: id } : { stream, seq };
-  const isRefused = isHopeless(error);
+  const isRefused = isPermanentPublishError(error);
   turn.error = error;
   log.error({ ...place, attempts, reason: textOf(error) }, isRefused ? 'entry can never be published' : 'entry not published');
   const isGivenBack = async () => {
-    const unpublished = await giveNumberBack(parts, entry).catch((reason: unknown) => textOf(reason));
+    const unpublished = await publishTombstoneFor(parts, entry).catch((reason: unknown) => textOf(reason));
     if (unpublished !== undefined) log.error({ topic, reason: unpublished }, 'tombstone not published');
     return unpublished === undefined;
   };

@@ -3,13 +3,13 @@ import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
-import { atOnce, inTimeOf, requestRunMs, timed, within } from '../core/time.ts';
+import { forEachConcurrently, requestRunMs, withStoreClock, withStoreTimeouts, withTimeout } from '../core/time.ts';
 import { type DueWork, type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import { createUnloading } from './carrying.ts';
 import { standbyRules } from './decide.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';
 import { outboxOptions } from './options.ts';
-import { createMarker, patientPublisher, slowMs } from './publishing.ts';
+import { createMarker, publisherWithTopicBackOff, slowMs } from './publishing.ts';
 import { createStreamRelay, createUnorderedRelay, type RelayParts, type RelayTurn } from './relay-turns.ts';
 import type { Standby } from './standby.ts';
 
@@ -83,7 +83,7 @@ export function startRelay(
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
   const { idlePollMs = relayPollMs, watchesCounters, standby } = parts;
   const { round, hasAbandoned, atWork, denials } = createRounds(parts, parts.own);
-  const { clock } = inTimeOf(streams, system);
+  const { clock } = withStoreClock(streams, system);
   const counters = watchesCounters ? createCounterWatch(streams, clock) : undefined;
   let hasUnfinished = false;
   const pollMs = () => {
@@ -168,13 +168,13 @@ function createCounterWatch(streams: RelayParts['streams'], clock: Clock): { rea
 function createRounds(given: RelayParts, own?: OwnOutbox) {
   checkParts('a relay', given, { streams: 'streams', leases: 'records', publisher: 'publisher', system: 'system', log: 'log' });
   const { log } = given;
-  const system = inTimeOf(given.streams, given.system);
+  const system = withStoreClock(given.streams, given.system);
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, given.options);
-  const streams = timed(given.streams, system.clock, storeTimeoutMs);
+  const streams = withStoreTimeouts(given.streams, system.clock, storeTimeoutMs);
   const mark = createMarker(streams, stubTtlSeconds * 1000);
   const denials = createDenials(system.clock);
   const headStart = own && createHeadStart(own, system.clock);
-  const publisher = patientPublisher(headStart?.observing(given.publisher) ?? given.publisher, system);
+  const publisher = publisherWithTopicBackOff(headStart?.observing(given.publisher) ?? given.publisher, system);
   const parts = { ...given, streams, system, denials, headStart, publisher };
   const relayStream = createStreamRelay(parts, mark);
   const relayUnordered = createUnorderedRelay(parts, mark);
@@ -214,12 +214,12 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
       const name = stream || Symbol();
       const turn = takeTurn(stream, signal).finally(() => atWork.delete(name));
       atWork.set(name, turn);
-      await within(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(() => {});
+      await withTimeout(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(() => {});
     };
     // Protection: a relay moves messages from counters to the outbox.
     const notUnloaded = await unloadDue(signal, isWhole);
     done.failed += notUnloaded;
-    await atOnce(streamsAtOnce, streams.dueStreams(system.clock.nowMs(), after), work, () => !signal.aborted);
+    await forEachConcurrently(streamsAtOnce, streams.dueStreams(system.clock.nowMs(), after), work, () => !signal.aborted);
     if (!signal.aborted) from = undefined;
     if (isWhole) await Promise.all(atWork.values());
     const ended = { ...done, isLeft: done.isLeft || after !== undefined };

@@ -3,15 +3,15 @@ import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
-import { inTimeOf, timed } from '../core/time.ts';
+import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { createCarrier } from './carrying.ts';
 import { carriedBytes, type Entry, keyConflictOf, type RelayLease, refusalOf, type Unnumbered } from './decide.ts';
 import { createLimiter } from './limiter.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
-import { type DraftParts, keyed, listed, type SequencedDraft, sequenced, writeWithin } from './outbox.ts';
+import { type DraftParts, prepareSequenced, requireKey, type SequencedDraft, toDraftList, writeWithin } from './outbox.ts';
 import { markDead, publishInOrder } from './publish-group.ts';
-import { createMarker, fitting, patientPublisher } from './publishing.ts';
+import { countThatFits, createMarker, publisherWithTopicBackOff } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
@@ -107,7 +107,7 @@ export function createRuntimeSequencer<Transaction>(
     storeTimeoutMs,
     isDirect,
   });
-  const streams = timed(parts.streams, clock, storeTimeoutMs);
+  const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
   const publishing = { publisher, system, log, timeoutMs: handoffMs / 2, isDirect };
   const keepMs = stubTtlSeconds * 1000;
   const mark = createMarker(streams, keepMs);
@@ -169,7 +169,7 @@ export function createRuntimeSequencer<Transaction>(
     const { waiting, groups } = queue;
     while (waiting.length > 0) {
       // Use half of the counter's capacity, because sequence numbers and topic names also take space.
-      const count = fitting(waiting, ({ unnumbered }) => unnumbered.message, carrier && carriedBytes / 2);
+      const count = countThatFits(waiting, ({ unnumbered }) => unnumbered.message, carrier && carriedBytes / 2);
       const drafts = waiting.splice(0, count);
       const group = [...Map.groupBy(drafts, ({ unnumbered }) => unnumbered.key).values()].flatMap(([first]) => first?.unnumbered ?? []);
       const turn = Promise.withResolvers<void>();
@@ -209,7 +209,12 @@ export function createRuntimeSequencer<Transaction>(
     if (stream === undefined) return;
     if (!parts.leases) throw invalid('flush(stream) needs the leases option of createSequencer');
     if (carrier) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
-    const relayed = { streams, system: inTimeOf(streams, system), publisher: patientPublisher(publisher, system), leases: parts.leases };
+    const relayed = {
+      streams,
+      system: withStoreClock(streams, system),
+      publisher: publisherWithTopicBackOff(publisher, system),
+      leases: parts.leases,
+    };
     const relay = createStreamRelay({ ...parts, ...relayed }, mark, true);
     while ((await relay(stream))?.isLeft);
   };
@@ -228,10 +233,10 @@ export function createRuntimeSequencer<Transaction>(
 
   return {
     enqueue,
-    publish: async (draft) => enqueue(sequenced(draft, parts)),
+    publish: async (draft) => enqueue(prepareSequenced(draft, parts)),
     async publishWithin(transaction, given) {
       if (isDirect) throw invalid('publishWithin needs mode "outbox": the relay publishes entries');
-      const group = listed<WithBody<SequencedDraft>>(given).map((draft) => sequenced(keyed(draft), parts));
+      const group = toDraftList<WithBody<SequencedDraft>>(given).map((draft) => prepareSequenced(requireKey(draft), parts));
       const entries = await writeWithin(transaction, parts, group);
       const all = group.map((unnumbered) => sequencedOf(entries.get(entryIdOf(unnumbered))));
       return (Array.isArray(given) ? all : all[0]) as never;

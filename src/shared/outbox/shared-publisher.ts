@@ -2,7 +2,7 @@ import type { OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
 import { type SharingClock, shareCalls } from '../core/shared-calls.ts';
-import { isHopeless, requestLimits } from './publishing.ts';
+import { isPermanentPublishError, requestLimits } from './publishing.ts';
 
 type Messages = readonly OutgoingMessage[];
 
@@ -16,7 +16,7 @@ export function sharedPublisher(publisher: Publisher, clock: SharingClock): Publ
 
   const sharingFor = (topic: string) =>
     shareCalls({
-      ...{ clock, limits: requestLimits, isDueToOne: isHopeless },
+      ...{ clock, limits: requestLimits, isDueToOne: isPermanentPublishError },
       sizeOf: (messages: Messages) => ({ items: messages.length, bytes: messages.reduce((sum, one) => sum + sizeOf(one), 0) }),
       sendAlone: (messages) => publisher.publish(topic, messages),
       async sendTogether(requests) {

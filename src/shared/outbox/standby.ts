@@ -1,6 +1,6 @@
 import type { Clock } from '../core/ports.ts';
 import type { DueWork } from '../scheduling/timer-driver.ts';
-import { recentVain, standbyRules } from './decide.ts';
+import { recentIdleWakeups, standbyRules } from './decide.ts';
 
 export type Standby = ReturnType<typeof createStandby>;
 
@@ -10,7 +10,7 @@ export type Standby = ReturnType<typeof createStandby>;
  * after each commit.
  */
 export function createStandby(clock: Clock) {
-  let vainAtMs: number[] = [];
+  let idleWakeupsAtMs: number[] = [];
   let untilMs = Number.NEGATIVE_INFINITY;
   let neededUntilMs = Number.NEGATIVE_INFINITY;
   let endRest: (() => void) | undefined;
@@ -18,11 +18,11 @@ export function createStandby(clock: Clock) {
   const isOn = () => clock.monotonicMs() < untilMs;
   const isNeeded = () => clock.monotonicMs() < neededUntilMs;
 
-  const countVain = () => {
+  const countIdleWakeup = () => {
     const nowMs = clock.monotonicMs();
     if (isOn() || isNeeded()) return;
-    vainAtMs = recentVain([...vainAtMs, nowMs], nowMs);
-    if (vainAtMs.length === standbyRules.vainCount) untilMs = nowMs + standbyRules.durationMs;
+    idleWakeupsAtMs = recentIdleWakeups([...idleWakeupsAtMs, nowMs], nowMs);
+    if (idleWakeupsAtMs.length === standbyRules.idleWakeupCount) untilMs = nowMs + standbyRules.durationMs;
   };
 
   /** Ends a standby, and allows none for a while. */
@@ -30,7 +30,7 @@ export function createStandby(clock: Clock) {
     const wasOn = isOn();
     untilMs = Number.NEGATIVE_INFINITY;
     neededUntilMs = clock.monotonicMs() + standbyRules.neededMs;
-    vainAtMs = [];
+    idleWakeupsAtMs = [];
     if (wasOn) endRest?.();
   };
 
@@ -41,13 +41,13 @@ export function createStandby(clock: Clock) {
     isOn,
     needed,
     /** Whether the relay stands by, or may begin to before it has seen an entry that is committed now. */
-    isLikely: (): boolean => isOn() || recentVain(vainAtMs, clock.monotonicMs()).length > 1,
+    isLikely: (): boolean => isOn() || recentIdleWakeups(idleWakeupsAtMs, clock.monotonicMs()).length > 1,
 
     /** Records a pass of the relay. `held`: streams that another relay was publishing. */
     passed({ published, failed, held }: { readonly published: number; readonly failed: number; readonly held: number }): void {
       if (failed > 0) needed();
-      else if (held > 0) countVain();
-      else if (published > 0) vainAtMs.pop();
+      else if (held > 0) countIdleWakeup();
+      else if (published > 0) idleWakeupsAtMs.pop();
     },
 
     /**
@@ -67,7 +67,7 @@ export function createStandby(clock: Clock) {
           return forget;
         }
         const onReport = (dueAtMs: number | undefined) => {
-          if (dueAtMs !== undefined && dueAtMs !== reportedAtMs) countVain();
+          if (dueAtMs !== undefined && dueAtMs !== reportedAtMs) countIdleWakeup();
           reportedAtMs = dueAtMs ?? reportedAtMs;
           if (isOn()) wake();
           else onNext(dueAtMs);

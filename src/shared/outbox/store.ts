@@ -1,9 +1,9 @@
 import { hash } from '../core/message.ts';
 import type { Version } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import type { TransactionCalls } from './calls.ts';
 import { type Counter, type CounterState, type Entry, keptAttributesOf, type Numbering, type Unnumbered } from './decide.ts';
 import { outboxOptions } from './options.ts';
+import type { TransactionCalls } from './transaction-calls.ts';
 
 export type PendingEntry = { readonly id: string; readonly entry: Entry; readonly version: Version };
 

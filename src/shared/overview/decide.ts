@@ -1,11 +1,11 @@
 import { malformed } from '../core/errors.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
 import type { RegisteredSubscription } from '../services/registry.ts';
-import type { Count, Some } from '../store/inspection.ts';
+import type { Count, LimitedRows } from '../store/inspection.ts';
 import type { OverviewRow } from './overview.ts';
 
 /** A row before its counts are read. `id` sorts as the ids of the consumer's records do. */
-export type Subject = Pick<OverviewRow, 'consumer' | 'name' | 'registered'> & { readonly id: string };
+export type OverviewSubject = Pick<OverviewRow, 'consumer' | 'name' | 'registered'> & { readonly id: string };
 
 const idOf = (consumer: string, name = ''): string => `${encodeName(consumer, 'the consumer')}~${name}`;
 
@@ -17,7 +17,7 @@ export function consumerOfPage(after: string): string {
 }
 
 /** The rows that follow `after`: the registered subscriptions, and the other consumers. */
-export function subjectsOf(registered: readonly RegisteredSubscription[], consumers: readonly string[], after = ''): Subject[] {
+export function subjectsOf(registered: readonly RegisteredSubscription[], consumers: readonly string[], after = ''): OverviewSubject[] {
   const known = new Set(registered.map(({ consumer }) => consumer));
   const others = [...new Set(consumers)].filter((consumer) => !known.has(consumer));
   return [
@@ -46,12 +46,15 @@ export function limitWithin(reads: number, counts: readonly Count[], most: numbe
 export const isAny = (total: Count | undefined): total is Count => total !== undefined && total.count > 0;
 
 /** The rows of a list that belong to a consumer, and how many there are at least. */
-export function shareOf<Row extends { readonly consumer: string }>({ rows, isMore }: Some<Row>, consumer: string): Some<Row> & Count {
+export function shareOf<Row extends { readonly consumer: string }>(
+  { rows, isMore }: LimitedRows<Row>,
+  consumer: string,
+): LimitedRows<Row> & Count {
   const own = rows.filter((row) => row.consumer === consumer);
   return { rows: own, count: own.length, isMore };
 }
 
-export const countOf = ({ rows, isMore }: Some<unknown>): Count => ({ count: rows.length, isMore });
+export const countOf = ({ rows, isMore }: LimitedRows<unknown>): Count => ({ count: rows.length, isMore });
 
 /** A list also has the records of version 0.2.0, which no count finds. */
 export const largerOf = (counted: Count | undefined, listed: Count): Count | undefined =>

@@ -1,4 +1,4 @@
-import type { Answer } from '../diagnosis/sources.ts';
+import type { ReadResult } from '../diagnosis/sources.ts';
 import type { RegisteredSubscription } from '../services/registry.ts';
 import type { Count } from '../store/inspection.ts';
 
@@ -39,7 +39,7 @@ export type OverviewRow = Counts & {
   readonly oldestAtMs: number | undefined;
 };
 
-export type Overview = Answer & {
+export type Overview = ReadResult & {
   /** Sorted by name. */
   readonly rows: readonly OverviewRow[];
   /** Totals for the whole store, not only for `rows`. */

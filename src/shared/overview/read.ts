@@ -1,9 +1,9 @@
 import { shortName } from '../core/names.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { findOverdueRetries, type OverdueRetry } from '../diagnosis/read-overdue.ts';
-import { type Answer, mostCounted, type Sources } from '../diagnosis/sources.ts';
+import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../services/registry.ts';
-import type { Count, Queries, Some } from '../store/inspection.ts';
+import type { Count, LimitedRows, Queries } from '../store/inspection.ts';
 import {
   consumerOfPage,
   countedInOneRead,
@@ -12,14 +12,14 @@ import {
   isAny,
   largerOf,
   limitWithin,
-  type Subject,
+  type OverviewSubject,
   shareOf,
   subjectsOf,
   withUncounted,
 } from './decide.ts';
 import type { Overview, OverviewRow, Totals } from './overview.ts';
 
-export type OverviewOptions = {
+type OverviewOptions = {
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
   /** A page has as many rows as fit into this many reads, the registry's included, and at least one. */
@@ -30,17 +30,17 @@ export type OverviewOptions = {
 
 /** The lists of running and retrying messages are this long. */
 const listed = 10;
-const mostRows = 50;
+const maxRows = 50;
 
 /** The totals alone, for badges: usually 7 reads with the default limit. @throws STORE_UNAVAILABLE */
-export async function readTotals(sources: Sources, limit = countedInOneRead): Promise<Totals & Answer> {
+export async function readTotals(sources: Sources, limit = countedInOneRead): Promise<Totals & ReadResult> {
   const queries = sources.store.inspect.begin();
   const { requested, overdue, ...totals } = await totalsOf(sources, queries, limit);
   return { ...totals, retrying: withUncounted(totals.retrying, requested, countOf(overdue)), ...queries.summary() };
 }
 
 /** `retrying` does not yet include the dead letters whose retry was `requested`, or the `overdue` stored retries. */
-type Stock = Totals & { readonly requested: Count; readonly overdue: Some<OverdueRetry> };
+type Stock = Totals & { readonly requested: Count; readonly overdue: LimitedRows<OverdueRetry> };
 
 async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
   // This count comes first, because only the summary shows whether its index is missing.
@@ -59,7 +59,7 @@ async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Pr
 type Run = { readonly consumer: string; readonly firstSeenAtMs: number };
 
 /** `undefined` without its index. */
-async function readRunning(queries: Queries): Promise<Some<Run> | undefined> {
+async function readRunning(queries: Queries): Promise<LimitedRows<Run> | undefined> {
   const { rows, isMore } = await queries.longRuns(listed);
   const live = rows.filter(({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs);
   return queries.summary().lacksIndex ? undefined : { rows: live.map(({ record }) => record), isMore };
@@ -77,7 +77,7 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
   const [registry, { requested, overdue, ...totals }, running] = await Promise.all([
     options.registry ?? readRegistry(store),
-    totalsOf(sources, queries, mostCounted),
+    totalsOf(sources, queries, maxCounted),
     redis ? undefined : readRunning(runQueries),
   ]);
   const retrying = totals.retrying ? await queries.retryingRuns(listed) : { rows: [], isMore: false };
@@ -88,12 +88,12 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   );
   const oldestReads = Number(isAny(totals.parked));
   // Finding a consumer in the store takes two reads.
-  const size = Math.min(Math.max(Math.floor((reads - used() - 2) / (2 + counted.length + oldestReads)), 1), mostRows);
+  const size = Math.min(Math.max(Math.floor((reads - used() - 2) / (2 + counted.length + oldestReads)), 1), maxRows);
   const found = await Promise.all([queries.cursorConsumers(size + 1, afterConsumer), queries.recordConsumers(size + 1, afterConsumer)]);
   const all = subjectsOf(registry.subscriptions, [...found.flat(), ...(sources.consumers ?? [])], after);
   const subjects = all.slice(0, size);
   const counts = subjects.flatMap(() => counted);
-  const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, mostCounted);
+  const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, maxCounted);
 
   const rowOf = createRows({ queries, registry, totals: { ...totals, requested, overdue }, running, retrying, limit });
   const rows = await Promise.all(subjects.filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer)).map(rowOf));
@@ -117,8 +117,8 @@ type RowParts = {
   readonly queries: Queries;
   readonly registry: Registry;
   readonly totals: Stock;
-  readonly running: Some<Run> | undefined;
-  readonly retrying: Some<Run>;
+  readonly running: LimitedRows<Run> | undefined;
+  readonly retrying: LimitedRows<Run>;
   readonly limit: number;
 };
 
@@ -133,7 +133,7 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     return largerOf(counted, { count, isMore });
   };
 
-  const countDeadLetters = async ({ consumer, name, registered }: Subject) => {
+  const countDeadLetters = async ({ consumer, name, registered }: OverviewSubject) => {
     const isShared = registry.subscriptions.filter((other) => other.consumer === consumer).length > 1;
     const query = { state: 'dead', consumer, ...(isShared && { subscription: name }) } as const;
     const count = await part(totals.deadLetters, () => queries.countDeadLetters(query, limit));
@@ -141,7 +141,7 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     return registered?.storesDeadLetters || isAny(count) ? count : undefined;
   };
 
-  return async (subject: Subject): Promise<OverviewRow> => {
+  return async (subject: OverviewSubject): Promise<OverviewRow> => {
     const { consumer, name, registered } = subject;
     const { topic = '', keys = 'database' } = registered ?? {};
     const hasRecords = keys === 'database' || keys === 'two-tier';

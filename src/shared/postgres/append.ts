@@ -4,14 +4,14 @@ import type { Numbering } from '../outbox/decide.ts';
 import { entryIdOf, type StreamStore } from '../outbox/store.ts';
 import { sqlState, sqlStateOf, storedName } from './decide.ts';
 import { conditionalWrites } from './records.ts';
-import { lockTimeoutMs, type Server, waitingAtMost } from './server.ts';
+import { lockTimeoutCondition, lockTimeoutMs, type Server } from './server.ts';
 import { bodyBytesOf, shareStatements } from './shared-statements.ts';
 import { list, prepared, sql } from './sql.ts';
 import { newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** A transaction that holds a counter will change it, so `append` waits for that without a connection. */
-const hardlyWaiting = waitingAtMost(1);
+const hardlyWaiting = lockTimeoutCondition(1);
 
 export const counterIdOf = (stream: string): string => encodeName(stream, attribute.stream);
 

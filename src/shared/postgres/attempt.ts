@@ -1,13 +1,13 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
-import { createCalls } from '../outbox/calls.ts';
-import { controlsTransaction, isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
+import { createTransactionCalls } from '../outbox/transaction-calls.ts';
+import { controlsTransaction, isContention, isOutage, postgresStoreError, sqlState, sqlStateOf } from './decide.ts';
 import type { Owner, Queryable, Session } from './driver.ts';
 import type { Server } from './server.ts';
 import { always, statementOf } from './sql.ts';
-import { oneAtATime, type Within, withinKey } from './within.ts';
+import { oneAtATime, type TransactionScope, transactionScopeKey } from './transaction-scope.ts';
 
 /** A client that is lent to the user's code, for one attempt or one step. */
-export type Loan<Client> = {
+type BorrowedClient<Client> = {
   readonly transaction: Client;
   /** Waits for the toolkit's calls that were not awaited. @throws the error of such a call */
   finish(): Promise<void>;
@@ -18,11 +18,11 @@ export type Loan<Client> = {
 };
 
 /** `opening`: statements without parameters that are sent together with BEGIN. */
-export type Beginning = { readonly owner: Owner; readonly opening?: string };
+export type BeginOptions = { readonly owner: Owner; readonly opening?: string };
 
-export type Attempt<Client> = Pick<Within, 'run'> & {
+export type PostgresAttempt<Client> = Pick<TransactionScope, 'run'> & {
   script(text: string): Promise<void>;
-  lend(): Loan<Client>;
+  lend(): BorrowedClient<Client>;
   /** Lends the client for the duration of `work`. */
   withLoan<T>(work: (transaction: Client) => Promise<T>): Promise<T>;
   /** The SQLSTATE of the statement that failed last, even if the user's code has caught or wrapped its error. */
@@ -39,8 +39,8 @@ export type Outcome<T> = { readonly result: T } | { readonly error: unknown; rea
  */
 export async function attempt<Client extends Queryable, T>(
   server: Server<Client>,
-  { owner, opening }: Beginning,
-  work: (attempt: Attempt<Client>) => Promise<T>,
+  { owner, opening }: BeginOptions,
+  work: (attempt: PostgresAttempt<Client>) => Promise<T>,
   awaitsHooks = false,
 ): Promise<Outcome<T>> {
   server.checkOpen();
@@ -62,26 +62,26 @@ export async function attempt<Client extends Queryable, T>(
 
   /** The user's code may have caught or wrapped the error of an outage. */
   const orOutage = (error: unknown): unknown =>
-    isOutage(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE' ? storeError(failure) : error;
+    isOutage(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE' ? postgresStoreError(failure) : error;
 
   const failOwn = (error: unknown): never => {
     record(error);
     const state = sqlStateOf(error);
     if (state === sqlState.denied && owner !== 'toolkit') throw deniedError(error);
-    throw state === sqlState.abortedTransaction || isContention(state) ? explained(error) : storeError(error);
+    throw state === sqlState.abortedTransaction || isContention(state) ? explained(error) : postgresStoreError(error);
   };
 
-  const attemptIn = (session: Session<Client>): Attempt<Client> => {
+  const attemptIn = (session: Session<Client>): PostgresAttempt<Client> => {
     const run = oneAtATime((statement) => session.query(statementOf(statement)).catch(failOwn));
-    const lend = (): Loan<Client> => {
-      const calls = createCalls();
+    const lend = (): BorrowedClient<Client> => {
+      const calls = createTransactionCalls();
       let isEnded = false;
       let unconfirmed = 0;
       const onStatement = (result: unknown) => {
         unconfirmed += 1;
         if (typeof Object(result).then === 'function') Object(result).then(() => (unconfirmed -= 1), record);
       };
-      const inside: Within = {
+      const inside: TransactionScope = {
         calls,
         run: (statement) => (isEnded ? Promise.reject(endedError()) : run(statement)),
         write: (statement) => inside.run(statement(always)),
@@ -153,7 +153,7 @@ const endedError = () => new Error('the transaction has ended: await every state
 /** Wraps the client to track its statements, and to block calls that would end the transaction. */
 function guarded<Client extends Queryable>(
   client: Client,
-  inside: Within,
+  inside: TransactionScope,
   isEnded: () => boolean,
   onStatement: (result: unknown) => void,
 ): Client {
@@ -165,7 +165,7 @@ function guarded<Client extends Queryable>(
   };
   return new Proxy(client, {
     get(target, name) {
-      if (name === withinKey) return inside;
+      if (name === transactionScopeKey) return inside;
       // A query builder releases the client that it has borrowed.
       if (name === 'release' || name === 'end') return async () => {};
       const member: unknown = Reflect.get(target, name, target);

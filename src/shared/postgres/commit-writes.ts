@@ -5,21 +5,21 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { CursorWrite } from '../fifo/store.ts';
 import { withParking } from './fifo.ts';
 import { conditionalWrites } from './records.ts';
-import { impatient, type Run, type Server } from './server.ts';
+import { defaultLockTimeout, type RunStatement, type Server } from './server.ts';
 import { always, list, prepared, raw, type Sql, sql } from './sql.ts';
 import { hasId, newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
 
 // The toolkit's last writes in the transaction of a handler.
 
-export type Marker = Stored<DedupRecord> | undefined;
+export type StoredDedupRecord = Stored<DedupRecord> | undefined;
 export type CursorMove = CursorWrite & { readonly key: string };
 
 /** Thrown to roll a transaction back. */
-export const lost = new Error('rolled back: another transaction won');
+export const rollbackSignal = new Error('rolled back: another transaction won');
 
 /** The dedup records that a transaction writes, and what it has read under their ids. */
-export type Marks = { readonly records: BatchWrites['records']; readonly read: ReadonlyMap<string, Marker> };
+export type Marks = { readonly records: BatchWrites['records']; readonly read: ReadonlyMap<string, StoredDedupRecord> };
 
 function moving(tables: Tables, moves: readonly CursorMove[], condition: Sql): Sql {
   const writes = moves.map(({ key: id, cursor: record, expected }) => ({ id, record, expected, keepMs: 'forever' as const }));
@@ -36,7 +36,13 @@ function moving(tables: Tables, moves: readonly CursorMove[], condition: Sql): S
  * cursors are moved directly after the commit. The dedup records then keep the order: a worker that takes the stream over begins with the same messages.
  * @returns the moves that are left for `moveAfterCommit`
  */
-export async function writeCommit(server: Server, tables: Tables, run: Run, { records, read }: Marks, moves: readonly CursorMove[]) {
+export async function writeCommit(
+  server: Server,
+  tables: Tables,
+  run: RunStatement,
+  { records, read }: Marks,
+  moves: readonly CursorMove[],
+) {
   const writes = [...new Map(records.map(({ documentId: id, ...write }) => [id, { id, ...write }])).values()].map((write) => {
     const marker = read.get(write.id);
     return marker ? { ...write, expected: marker.version } : write;
@@ -53,16 +59,16 @@ export async function writeCommit(server: Server, tables: Tables, run: Run, { re
         ${marked}, (SELECT count(*) FROM written)::text AS moved`,
     ),
   );
-  if (Number(row?.marked) < writes.length) throw lost;
+  if (Number(row?.marked) < writes.length) throw rollbackSignal;
   const moved = Number(row?.moved ?? 0);
   if (moved === moves.length) return [];
-  if (moved > 0 || (await server.run(sql`SELECT 1 WHERE ${areExpected()}`)).length === 0) throw lost;
+  if (moved > 0 || (await server.run(sql`SELECT 1 WHERE ${areExpected()}`)).length === 0) throw rollbackSignal;
   return moves;
 }
 
 /** @throws STORE_UNAVAILABLE; the messages are then duplicates when they are redelivered */
 export async function moveAfterCommit(server: Server, tables: Tables, moves: readonly CursorMove[]): Promise<void> {
   for (const move of moves)
-    if ((await server.run(sql`WITH ${moving(tables, [move], impatient)} SELECT id FROM written`)).length === 0)
+    if ((await server.run(sql`WITH ${moving(tables, [move], defaultLockTimeout)} SELECT id FROM written`)).length === 0)
       throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction is committed, but another worker has taken over its stream');
 }

@@ -42,7 +42,7 @@ export function isDueToRow(error: unknown): boolean {
   return state === undefined ? errorCodeOf(error) === undefined : !isOutage(state) && !/^(08|42|3F|57)/.test(state);
 }
 
-export function storeError(error: unknown): ToolkitError {
+export function postgresStoreError(error: unknown): ToolkitError {
   if (errorCodeOf(error) === 'STORE_UNAVAILABLE') return error as ToolkitError;
   // A refused connection to a host with two addresses is an AggregateError without a message.
   const reason = textOf(error) || textOf(Object(error).errors?.[0] ?? Object(error).code);

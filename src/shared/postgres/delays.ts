@@ -1,6 +1,6 @@
 import type { Version } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
-import { type DelayLedger, keepMsOf, ledgerKeyOf } from '../delay/ledger.ts';
+import { type DelayLedger, entryRetentionMs, ledgerKeyOf } from '../delay/ledger.ts';
 import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
 import { storedName } from './decide.ts';
 import type { Queryable } from './driver.ts';
@@ -8,9 +8,9 @@ import { watchingDue } from './due.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
 import { always, instant, sql } from './sql.ts';
-import { hasId, newVersion, storedOf } from './table.ts';
+import { hasId, newVersion, storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
-import { within } from './within.ts';
+import { transactionScopeOf } from './transaction-scope.ts';
 
 /** The ledger in the table `delays`. */
 export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLedger {
@@ -18,12 +18,12 @@ export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLe
     ...postgresRecordStore(server, delays),
     async look(key) {
       const [row] = await server.run(sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`);
-      return { nowMs: Math.floor(Number(row?.now)), stored: storedOf(delays.found(row)) };
+      return { nowMs: Math.floor(Number(row?.now)), stored: storedOfRow(delays.found(row)) };
     },
     async inState(state, limit, after) {
       const behind = after ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})` : always;
       const found = await delays.select(sql`t.state = ${state} AND ${behind} ORDER BY t.due_at, t.id LIMIT ${limit}`);
-      return found.map((one) => ({ key: one.id, stored: storedOf(one) }));
+      return found.map((one) => ({ key: one.id, stored: storedOfRow(one) }));
     },
     count: (state, dueBeforeMs = Number.POSITIVE_INFINITY) => delays.count(sql`state = ${state} AND due_at < ${instant(dueBeforeMs)}`),
   };
@@ -40,21 +40,23 @@ export function postgresDelayTransactions(server: Server, { delays, marks }: Tab
     async lookWithin(transaction, keys) {
       // Each write of an entry in a transaction adds a mark, which names that transaction.
       const isOwn = sql`EXISTS (SELECT FROM ${marks.name} m WHERE m.entry = t.id AND m.written_by = pg_current_xact_id())::text AS is_own`;
-      const rows = await delays.lock(within(transaction).run, keys, isOwn);
+      const rows = await delays.lock(transactionScopeOf(transaction).run, keys, isOwn);
       return keys.map((key) => {
         const row = rows.get(key);
-        const stored = checkedRecord(delays, key, storedOf(delays.found(row)));
+        const stored = checkedRecord(delays, key, storedOfRow(delays.found(row)));
         return { nowMs: Math.floor(Number(row?.now)), stored, ...(row?.is_own === 'true' && { isUncommitted: true }) };
       });
     },
 
     async setWithin(transaction, record, markId, dueAtMs, release) {
-      const inside = within(transaction);
+      const inside = transactionScopeOf(transaction);
       const [entryKey, version] = [ledgerKeyOf(record.id), newVersion()];
       const mark = { v: 1, entryKey, attempts: 0, dueAtMs, ...(release && { release }) } as const;
       inside.wrote(marks.tableName);
       await inside.write(
-        (isOpen) => sql`WITH entry AS (${delays.insert([{ id: entryKey, record, keepMs: keepMsOf(record) }], version, 'replace', isOpen)}),
+        (
+          isOpen,
+        ) => sql`WITH entry AS (${delays.insert([{ id: entryKey, record, keepMs: entryRetentionMs(record) }], version, 'replace', isOpen)}),
           mark AS (${marks.insert([{ id: markId, record: mark, keepMs: 'forever' }], version, 'fail', isOpen)})
           SELECT ${server.notifying(marks.tableName)} AS notified FROM mark`,
       );

@@ -1,11 +1,11 @@
 import { encodeName, hash, type Message } from '../core/message.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { type CursorWrite, type FifoStore, type Parked, type Place, parkedId } from '../fifo/store.ts';
+import { type CursorWrite, type FifoStore, type Parked, parkedId, type StreamPosition } from '../fifo/store.ts';
 import { storedName } from './decide.ts';
 import { extendedRecordStore, postgresRecordStore } from './records.ts';
-import { impatient, type Server } from './server.ts';
+import { defaultLockTimeout, type Server } from './server.ts';
 import { instant, millis, raw, type Sql, sql } from './sql.ts';
-import { hasId, newVersion, storedOf } from './table.ts';
+import { hasId, newVersion, storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** Streams whose lowest parked message one query reads. */
@@ -78,17 +78,22 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     async park(message) {
       const write = writeOf(message);
       for (;;) {
-        if ((await run(parked.insert([write], newVersion(), 'skip', impatient))).length > 0) return undefined;
+        if ((await run(parked.insert([write], newVersion(), 'skip', defaultLockTimeout))).length > 0) return undefined;
         // This duplicate also needs the row, so change its version: another worker may be about to delete the old version.
         const [row] = await run(sql`UPDATE ${parked.name} t SET version = ${newVersion()}::uuid
-          WHERE ${hasId([write.id])} AND ${impatient} RETURNING ${parked.fields()}`);
+          WHERE ${hasId([write.id])} AND ${defaultLockTimeout} RETURNING ${parked.fields()}`);
         const there = parked.found(row);
         if (there) return messageOf(there.record);
       }
     },
 
     async unpark(place, seen) {
-      await run(parked.remove([parkedId(place)], seen === undefined ? impatient : sql`t.version::text = ${seen} AND ${impatient}`));
+      await run(
+        parked.remove(
+          [parkedId(place)],
+          seen === undefined ? defaultLockTimeout : sql`t.version::text = ${seen} AND ${defaultLockTimeout}`,
+        ),
+      );
     },
 
     async look(cursorKey, place) {
@@ -98,7 +103,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
         [parked, [id]],
       ]);
       const there = parked.found(row(parked, id));
-      const cursor = storedOf(cursors.found(row(cursors, cursorKey)));
+      const cursor = storedOfRow(cursors.found(row(cursors, cursorKey)));
       return { cursor, parked: there && messageOf(there.record), parkedVersion: there?.version };
     },
 
@@ -127,7 +132,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
 
     async postpone(place, dueAtMs) {
       await run(sql`UPDATE ${parked.name} t SET due_at = ${instant(dueAtMs)}, version = ${newVersion()}::uuid
-        WHERE ${hasId([parkedId(place)])} AND ${impatient}`);
+        WHERE ${hasId([parkedId(place)])} AND ${defaultLockTimeout}`);
     },
 
     waiting: (consumer, stream) => parked.count(inStream(consumer, stream)),
@@ -135,9 +140,9 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     async blockedStreams(consumer) {
       const scope = `${encodeName(consumer, 'the consumer')}~`;
       const found = await cursors.select(sql`t.blocked_at IS NOT NULL AND left(t.id, ${scope.length}::int) = ${scope}`);
-      return found.map((one) => ({ stream: decodeURIComponent(one.id.slice(scope.length)), cursor: storedOf(one) }));
+      return found.map((one) => ({ stream: decodeURIComponent(one.id.slice(scope.length)), cursor: storedOfRow(one) }));
     },
   };
 }
 
-const placeOf = ({ consumer, stream, epoch, seq }: Place): Place => ({ consumer, stream, epoch, seq });
+const placeOf = ({ consumer, stream, epoch, seq }: StreamPosition): StreamPosition => ({ consumer, stream, epoch, seq });

@@ -1,6 +1,6 @@
 import type { CountQueries } from '../store/inspection.ts';
 import { storedName } from './decide.ts';
-import { isWaiting } from './inspect-delays.ts';
+import { waitingPredicate } from './inspect-delays.ts';
 import type { Reader } from './inspect-reader.ts';
 import { instant, list, raw, sql } from './sql.ts';
 import type { Tables } from './tables.ts';
@@ -18,7 +18,7 @@ export function countQueries({ first, count, fetchNowMs }: Reader, { dedup, park
     countAllParked: (limit, of) => count(parked, of ? parkedOf(of.consumer) : raw('true ORDER BY t.id'), limit),
     countDelayed(limit, of) {
       const rest = of ? sql`AND t.target = ANY (${list(of.topics.map(storedName))}) ORDER BY t.target` : raw('ORDER BY t.due_at');
-      return count(delays, sql`${isWaiting} ${rest}`, limit);
+      return count(delays, sql`${waitingPredicate} ${rest}`, limit);
     },
     firstParkedAtMs: async (consumer) => (await first(parked, parkedOf(consumer), 1, ({ record }) => record.parkedAtMs))[0],
   };

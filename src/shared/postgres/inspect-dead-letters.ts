@@ -16,7 +16,7 @@ const compared = (operator: '=' | '<', group: GroupKey): Sql =>
 const latestFirst = raw([...groupColumns, 't.written_at'].map((column) => `${column} DESC`).join(', '));
 
 /** `written_at` has microseconds, and `orderMs` drops them. */
-const within = ({ group, untilOrderMs = Number.POSITIVE_INFINITY }: GroupRange): Sql =>
+const transactionScopeOf = ({ group, untilOrderMs = Number.POSITIVE_INFINITY }: GroupRange): Sql =>
   sql`t.state = 'dead' AND ${compared('=', group)} AND t.written_at < ${instant(untilOrderMs + 1)}`;
 
 export function deadLetterQueries({ first, page, count }: Reader, { deadLetters }: Tables): DeadLetterQueries {
@@ -29,10 +29,10 @@ export function deadLetterQueries({ first, page, count }: Reader, { deadLetters 
       const ofSubscription = subscription === undefined ? always : sql`t.subscription = ${storedName(subscription)}`;
       return last(sql`t.state = 'dead' AND ${ofSubscription} AND ${after ? compared('<', after) : always}`);
     },
-    latestOfDeadLetterGroup: (group) => last(within({ group })),
+    latestOfDeadLetterGroup: (group) => last(transactionScopeOf({ group })),
     deadLettersOfGroup: (range, limit, after) =>
-      page(deadLetters, { where: within(range), order: [['written_at', 'time']], limit, after }, rowOf),
-    countDeadLetterGroup: (range, limit) => count(deadLetters, sql`${within(range)} ORDER BY t.written_at`, limit),
+      page(deadLetters, { where: transactionScopeOf(range), order: [['written_at', 'time']], limit, after }, rowOf),
+    countDeadLetterGroup: (range, limit) => count(deadLetters, sql`${transactionScopeOf(range)} ORDER BY t.written_at`, limit),
   };
 }
 

@@ -10,18 +10,22 @@ import { type Found, hasId } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** The predicate of two partial indexes. */
-export const isWaiting = raw("t.state IN ('pending', 'releasing')");
+export const waitingPredicate = raw("t.state IN ('pending', 'releasing')");
 
 export function delayQueries({ first, some, page, count }: Reader, { delays, lateness }: Tables): DelayQueries {
   return {
     pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
-      const where = sql`${isWaiting} AND t.due_at <= ${instant(dueByMs)}`;
+      const where = sql`${waitingPredicate} AND t.due_at <= ${instant(dueByMs)}`;
       return page(delays, { where, order: [['due_at', 'time']], limit, after }, currentRowOf);
     },
     countDelays: (fromMs, untilMs, limit) =>
-      count(delays, sql`${isWaiting} AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`, limit),
+      count(
+        delays,
+        sql`${waitingPredicate} AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`,
+        limit,
+      ),
     delaysOfTopic: (topics, limit) =>
-      some(delays, sql`${isWaiting} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`, limit, currentRowOf),
+      some(delays, sql`${waitingPredicate} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`, limit, currentRowOf),
     delayById: async (id) => (await first(delays, hasId([ledgerKeyOf(id)]), 1, delayRowOf))[0],
     delaysOfKey: async (key, limit) =>
       (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter((delay) => delay.key === key),

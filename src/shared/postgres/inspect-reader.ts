@@ -2,7 +2,7 @@ import { errorCodeOf, malformed } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
 import { afterNames } from '../core/names.ts';
-import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
+import type { Count, LimitedRows, ReadSummary, RowPage, Written } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Row } from './driver.ts';
 import type { Server } from './server.ts';
@@ -45,7 +45,7 @@ export function createReader(server: Server) {
     });
 
   /** The first rows of a query, without those for which `rowOf` returns nothing. @param rest the clauses between `WHERE` and `LIMIT` */
-  async function some<R, Out>(table: Table<R>, rest: Sql, limit: number, rowOf: RowOf<R, Out>): Promise<Some<Out>> {
+  async function some<R, Out>(table: Table<R>, rest: Sql, limit: number, rowOf: RowOf<R, Out>): Promise<LimitedRows<Out>> {
     const rows = await run(sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit + 1}`);
     return { rows: rowsIn(table, rows.slice(0, limit), rowOf), isMore: rows.length > limit };
   }
@@ -58,7 +58,7 @@ export function createReader(server: Server) {
     table: Table<R>,
     { where, order, limit, after }: { where: Sql; order: Order; limit: number; after: string | undefined },
     rowOf: RowOf<R, Out>,
-  ): Promise<Slice<Out>> {
+  ): Promise<RowPage<Out>> {
     const keys: Order = [...order, ['id', 'text']];
     const columns = raw(keys.map(([column]) => `t.${column}`).join(', '));
     const behind = after === undefined ? raw('true') : sql`(${columns}) > (${joined(decodePageCursor(after, keys))})`;
@@ -106,7 +106,7 @@ export function createReader(server: Server) {
     return nowMs();
   }
 
-  const summary = (): Summary => ({ reads, nowMs: nowMs(), lacksIndex: false });
+  const summary = (): ReadSummary => ({ reads, nowMs: nowMs(), lacksIndex: false });
   return { run, some, first, page, byIds, count, consumers, nowMs, fetchNowMs, summary };
 }
 

@@ -3,7 +3,7 @@ import { failedRowOf, retryingRowOf, runningRowOf, storedRetryRowOf, withOpenRun
 import { storedName } from './decide.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
-import { hasId, storedOf } from './table.ts';
+import { hasId, storedOfRow } from './table.ts';
 import { ownerOf, type Tables } from './tables.ts';
 
 export function recordQueries(
@@ -15,7 +15,7 @@ export function recordQueries(
       const find = await byIds([dedup, keys]);
       return keys.map((key) => {
         const found = find(dedup, key);
-        return found && { ...storedOf(found), ...writtenOf(found), record: { ...found.record, result: null } };
+        return found && { ...storedOfRow(found), ...writtenOf(found), record: { ...found.record, result: null } };
       });
     }),
     result: async (key) => (await first(dedup, hasId([key]), 1, ({ record: { result } }) => ({ result })))[0],

@@ -9,7 +9,7 @@ import { nameIn, storedName } from './decide.ts';
 import { inStream } from './fifo.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { millis, raw, type Sql, sql } from './sql.ts';
-import { type Found, storedOf, type Table } from './table.ts';
+import { type Found, storedOfRow, type Table } from './table.ts';
 import type { Tables } from './tables.ts';
 
 const cursorIdOf = ({ consumer, stream }: ConsumerStream): string => cursorKeyOf(consumer, stream);
@@ -39,19 +39,19 @@ export function streamQueries({ run, some, first, byIds, count, consumers }: Rea
     async progress(asked) {
       const ids = asked.map(cursorIdOf);
       const find = await byIds([cursors, ids]);
-      return ids.map((id) => storedOf(find(cursors, id))).map((cursor) => (cursor && isReadable(cursor.record) ? cursor : undefined));
+      return ids.map((id) => storedOfRow(find(cursors, id))).map((cursor) => (cursor && isReadable(cursor.record) ? cursor : undefined));
     },
     async stream(asked) {
       const [counterId, cursorId] = [encodeName(asked.stream, 'the stream'), cursorIdOf(asked)];
       const find = await byIds([streams, [counterId]], [cursors, [cursorId]]);
       const counter = find(streams, counterId);
-      return { counter: counter && counterRowOf(counter), cursor: storedOf(find(cursors, cursorId)) };
+      return { counter: counter && counterRowOf(counter), cursor: storedOfRow(find(cursors, cursorId)) };
     },
     async places(places) {
       const find = await byIds([withDueTime(cursors, raw('NULL')), places.map(cursorIdOf)], [parked, places.map(parkedId)]);
       return places.map((place) => {
         const message = find(parked, parkedId(place));
-        return { cursor: storedOf(find(cursors, cursorIdOf(place))), parked: message && parkedRowOf(message) };
+        return { cursor: storedOfRow(find(cursors, cursorIdOf(place))), parked: message && parkedRowOf(message) };
       });
     },
     blocked: (limit) => some(cursors, raw('t.blocked_at IS NOT NULL ORDER BY t.blocked_at'), limit, blockedRowOf),

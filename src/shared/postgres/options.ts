@@ -32,10 +32,10 @@ export type PostgresSettings = ReturnType<typeof settingsOf>;
 
 /** The name is part of SQL text, so it may hold nothing that needs escaping. */
 export const schemaName = /^(?!pg_|public$|information_schema$)[a-z_][a-z\d_]{0,62}$/;
-export const schemaRule = 'up to 63 lower-case letters, digits or _, not starting with a digit, and neither public nor pg_…';
+export const schemaNameRule = 'up to 63 lower-case letters, digits or _, not starting with a digit, and neither public nor pg_…';
 
 const shape: Shape<PostgresOptions> = {
-  schema: is.matching(schemaName, schemaRule),
+  schema: is.matching(schemaName, schemaNameRule),
   connections: is.integer(2, 100),
   listen: is.boolean,
   prepare: is.boolean,

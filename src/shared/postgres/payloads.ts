@@ -1,7 +1,7 @@
 import type { PayloadStore } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { isPayload } from '../delay/payloads.ts';
-import { impatient, type Server } from './server.ts';
+import { defaultLockTimeout, type Server } from './server.ts';
 import { sql } from './sql.ts';
 import { hasId, newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
@@ -10,7 +10,7 @@ import type { Tables } from './tables.ts';
 export function postgresPayloadStore({ run }: Server, { payloads }: Tables): PayloadStore {
   return {
     async put({ id, sha256 }, data, keepMs) {
-      await run(payloads.insert([{ id, record: { v: 1, sha256, message: { data } }, keepMs }], newVersion(), 'extend', impatient));
+      await run(payloads.insert([{ id, record: { v: 1, sha256, message: { data } }, keepMs }], newVersion(), 'extend', defaultLockTimeout));
     },
     async get(ref) {
       const [stored] = await payloads.read([ref.id], run);
@@ -21,7 +21,8 @@ export function postgresPayloadStore({ run }: Server, { payloads }: Tables): Pay
     async remove({ id }) {
       const [found] = await payloads.select(hasId([id]), { withBody: false });
       // A payload that a later version wrote is left to its expiry.
-      if (found && isReadable(found.record)) await run(payloads.remove([id], sql`t.version::text = ${found.version} AND ${impatient}`));
+      if (found && isReadable(found.record))
+        await run(payloads.remove([id], sql`t.version::text = ${found.version} AND ${defaultLockTimeout}`));
     },
   };
 }

@@ -1,5 +1,5 @@
 import { pause, system } from '../core/time.ts';
-import { createCalls } from '../outbox/calls.ts';
+import { createTransactionCalls } from '../outbox/transaction-calls.ts';
 import { sqlState, sqlStateOf } from './decide.ts';
 import type { Row, Session, Statement } from './driver.ts';
 import { createNesting, type Nested } from './pglite-nesting.ts';
@@ -25,7 +25,7 @@ export function sessionsOf(db: Connection) {
 
 function createSessions(db: Connection) {
   const nesting = createNesting(db);
-  const [steps, transactions] = [createCalls(), createCalls()];
+  const [steps, transactions] = [createTransactionCalls(), createTransactionCalls()];
   /** Set while the toolkit has the connection to itself. */
   let release: (() => void) | undefined;
   let isInOwnTransaction = false;

@@ -1,7 +1,7 @@
 import { textOf } from '../core/errors.ts';
-import { callsIn } from '../outbox/calls.ts';
+import { callsIn } from '../outbox/transaction-calls.ts';
 import type { DatabaseParts, OpenedStore } from '../store/database.ts';
-import { storeError } from './decide.ts';
+import { postgresStoreError } from './decide.ts';
 import type { Driver, Queryable, Row, Session } from './driver.ts';
 import { handlerSlotsOf } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
@@ -43,7 +43,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
       await client.exec('SELECT 1');
       return result;
     };
-    return db.transaction(inside).catch((error: unknown) => Promise.reject(hasBegun ? error : storeError(error)));
+    return db.transaction(inside).catch((error: unknown) => Promise.reject(hasBegun ? error : postgresStoreError(error)));
   };
 
   return {
@@ -89,7 +89,9 @@ export function pgliteStore<Client extends PGliteTransaction>(
   const { restore, transaction } = sessionsOf(db);
   const thenWatch = (setUp?: () => Promise<void>) => async () => {
     await setUp?.();
-    await transaction(({ script }) => script(watchScript(settings.schema))).catch((error: unknown) => Promise.reject(storeError(error)));
+    await transaction(({ script }) => script(watchScript(settings.schema))).catch((error: unknown) =>
+      Promise.reject(postgresStoreError(error)),
+    );
   };
   return {
     ...store,

@@ -1,11 +1,11 @@
 import type { Duplex } from 'node:stream';
 import type { Pool, PoolClient, PoolConfig } from 'pg';
 import { ToolkitError, textOf, unknownCommit } from '../core/errors.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { commitStatusOf, identifyTransaction } from './commit-status.ts';
-import { isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
+import { isContention, isOutage, postgresStoreError, sqlState, sqlStateOf } from './decide.ts';
 import type { Driver, Row, Session, Statement } from './driver.ts';
 import { handlerSlotsOf } from './driver.ts';
 import { startListener } from './listener.ts';
@@ -66,10 +66,12 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     const connecting = new Promise<PoolClient>((resolve, reject) => {
       from.connect((error, client) => (client ? resolve(client.on('error', onError)) : reject(error)));
     });
-    return within(clock, sessionTimeoutMs, 'STORE_UNAVAILABLE', 'the pool of Postgres connections', connecting).catch((error: unknown) => {
-      connecting.then((late) => late.off('error', onError).release()).catch(() => {});
-      throw storeError(error);
-    });
+    return withTimeout(clock, sessionTimeoutMs, 'STORE_UNAVAILABLE', 'the pool of Postgres connections', connecting).catch(
+      (error: unknown) => {
+        connecting.then((late) => late.off('error', onError).release()).catch(() => {});
+        throw postgresStoreError(error);
+      },
+    );
   };
 
   const query: Driver['query'] = async (statement) => {
@@ -92,8 +94,8 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   async function cancellingIfSlow(backend: Row | undefined, rollback: Promise<unknown>): Promise<unknown> {
     if (!backend) return rollback;
     const cancel = () =>
-      within(clock, rollbackTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', own.query(cancelStatement, [backend.pid, backend.started]));
-    await within(clock, cancelAfterMs, 'STORE_UNAVAILABLE', 'Postgres', rollback)
+      withTimeout(clock, rollbackTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', own.query(cancelStatement, [backend.pid, backend.started]));
+    await withTimeout(clock, cancelAfterMs, 'STORE_UNAVAILABLE', 'Postgres', rollback)
       .catch(cancel)
       .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'could not cancel the running statement of a handler'));
     return rollback;
@@ -121,7 +123,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     const send = async (statement: Statement | string, timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
       const result = typeof statement === 'string' ? client.query(statement) : execute(client, statement);
-      return within(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', result).catch((error: unknown) => {
+      return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', result).catch((error: unknown) => {
         if (sqlStateOf(error) === undefined) onError(error);
         throw error;
       });
@@ -146,10 +148,10 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
       if (phase === 'commit' && loss)
         throw new ToolkitError('STORE_UNAVAILABLE', `Postgres: the commit may or may not have been applied: ${textOf(error)}`, error);
-      if (loss) throw storeError(loss);
+      if (loss) throw postgresStoreError(loss);
       // After a failover this connection may lead to a read-only server for as long as it is in use. A new one finds the primary.
       if (isOutage(sqlStateOf(error))) onError(error);
-      throw phase === 'begin' || (phase === 'commit' && loss) ? storeError(error) : error;
+      throw phase === 'begin' || (phase === 'commit' && loss) ? postgresStoreError(error) : error;
     } finally {
       release();
     }
@@ -170,7 +172,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       const status = await commitStatusOf(query, clock, committing.identity);
       if (status === 'committed') return committing.result;
       const cause = error instanceof ToolkitError ? error.cause : error;
-      throw status === 'aborted' ? storeError(cause) : unknownCommit('Postgres', cause);
+      throw status === 'aborted' ? postgresStoreError(cause) : unknownCommit('Postgres', cause);
     }
   }
 
@@ -190,7 +192,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     async close() {
       pool.off('error', onIdleError).setMaxListeners(Math.max(pool.getMaxListeners() - 1, 0));
       const ended = Promise.all([own.end(), listener?.stop()]);
-      await within(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(() => {});
+      await withTimeout(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(() => {});
       // A server that has stopped responding never closes its side, which would keep the process alive.
       for (const socket of sockets) socket.destroy();
     },

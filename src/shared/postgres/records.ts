@@ -1,10 +1,10 @@
 import { ToolkitError } from '../core/errors.ts';
 import type { RecordStore, Revised, Stored, Version } from '../core/ports.ts';
 import { storedName } from './decide.ts';
-import { impatient, type Server, sharedWait } from './server.ts';
+import { defaultLockTimeout, type Server, sharedWait } from './server.ts';
 import { bodyBytesOf, shareStatements } from './shared-statements.ts';
 import { prepared, raw, type Sql, sql } from './sql.ts';
-import { newVersion, storedOf, type Table, type Write } from './table.ts';
+import { newVersion, storedOfRow, type Table, type Write } from './table.ts';
 
 /** @throws RECORD_UNREADABLE */
 export function checkedRecord<R extends Revised>(table: Pick<Table<R>, 'tableName'>, id: string, stored: Stored<R> | undefined) {
@@ -31,7 +31,7 @@ function sharePuts<R>(server: Server, table: Table<R>): (write: Write<R>) => Pro
   };
   return shareStatements(server.system.clock, {
     sizeOf: ({ id, record }) => ({ items: 1, bytes: bodyBytesOf(record), ids: [storedName(id)] }),
-    sendAlone: async (write) => (await putAll([write], impatient))[0],
+    sendAlone: async (write) => (await putAll([write], defaultLockTimeout))[0],
     sendTogether: async (writes) => (await putAll(writes, sharedWait)).map((response) => ({ response })),
   });
 }
@@ -44,7 +44,7 @@ function recordStoreOver<R extends Revised>(
 ): RecordStore<R> {
   const get = async (id: string) => {
     const { row } = await server.read([[table, [id]]]);
-    return checkedRecord(table, id, storedOf(table.found(row(table, id))));
+    return checkedRecord(table, id, storedOfRow(table.found(row(table, id))));
   };
   return {
     get,
@@ -67,7 +67,9 @@ export function extendedRecordStore<R extends Revised>(server: Server, table: Ta
   return recordStoreOver(server, table, async (write) => {
     const version = newVersion();
     const writing =
-      write.expected === undefined ? table.insert([write], version, 'skip', impatient) : table.update([write], version, impatient);
+      write.expected === undefined
+        ? table.insert([write], version, 'skip', defaultLockTimeout)
+        : table.update([write], version, defaultLockTimeout);
     return (await server.run(around(writing))).length > 0 ? version : undefined;
   });
 }

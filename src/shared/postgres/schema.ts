@@ -1,6 +1,6 @@
 import { invalid, textOf } from '../core/errors.ts';
 import type { DatabaseParts } from '../store/database.ts';
-import { type SchemaState, schemaFault, serverFault, sqlState, sqlStateOf, storeError } from './decide.ts';
+import { postgresStoreError, type SchemaState, schemaFault, serverFault, sqlState, sqlStateOf } from './decide.ts';
 import { latestVersion, migrationScript } from './migrations.ts';
 import type { Server } from './server.ts';
 import { millis, sql } from './sql.ts';
@@ -47,7 +47,7 @@ export async function migrate(server: Server): Promise<void> {
     )
     .catch((error: unknown) => {
       // Class 42: a missing privilege, or a user table with one of the toolkit's names.
-      if (!sqlStateOf(error)?.startsWith('42')) throw storeError(error);
+      if (!sqlStateOf(error)?.startsWith('42')) throw postgresStoreError(error);
       const fix =
         sqlStateOf(error) === sqlState.denied
           ? 'run "npx pubsub-toolkit migrate" as a role that may create it'

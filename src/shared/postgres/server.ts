@@ -3,14 +3,14 @@ import { jittered, pause } from '../core/time.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { createChanges } from './changes.ts';
 import { serverClock } from './clock.ts';
-import { isContention, sqlStateOf, storeError } from './decide.ts';
+import { isContention, postgresStoreError, sqlStateOf } from './decide.ts';
 import type { Driver, Queryable, Row } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 import { shareReads } from './shared-statements.ts';
 import { raw, type Sql, sql, statementOf } from './sql.ts';
 
 /** Runs a statement: on a connection of the toolkit, or in a transaction. */
-export type Run = (statement: Sql) => Promise<readonly Row[]>;
+export type RunStatement = (statement: Sql) => Promise<readonly Row[]>;
 
 export type Server<Client extends Queryable = Queryable> = ReturnType<typeof serverOf<Client>>;
 
@@ -21,12 +21,13 @@ const conflictPauseMs = 10;
 export const lockTimeoutMs = 250;
 
 /** A condition that is always true, and limits the lock waits of its statement. A session setting would not work behind PgBouncer. */
-export const waitingAtMost = (timeoutMs: number): Sql => raw(`(SELECT set_config('lock_timeout', '${timeoutMs}', true)) IS NOT NULL`);
+export const lockTimeoutCondition = (timeoutMs: number): Sql =>
+  raw(`(SELECT set_config('lock_timeout', '${timeoutMs}', true)) IS NOT NULL`);
 
-export const impatient = waitingAtMost(lockTimeoutMs);
+export const defaultLockTimeout = lockTimeoutCondition(lockTimeoutMs);
 
 /** For a statement that several requests share: a locked row must not hold up the others for long. */
-export const sharedWait = waitingAtMost(10);
+export const sharedWait = lockTimeoutCondition(10);
 
 /** What the parts of a store share: its driver, schema, clock and change notifications. */
 export function serverOf<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {
@@ -41,7 +42,7 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
   const changes = createChanges(driver, settings, system.clock);
 
   /** Runs a statement in its own transaction. A column `now` corrects the clock. @throws STORE_UNAVAILABLE */
-  const run: Run = async (given) => {
+  const run: RunStatement = async (given) => {
     const statement = statementOf(given);
     for (let tries = 1; ; tries++) {
       checkOpen();
@@ -52,7 +53,7 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
         return rows;
       } catch (error) {
         // Where SERIALIZABLE is the default, single statements conflict too.
-        if (!isContention(sqlStateOf(error)) || tries === conflictTries) throw storeError(error);
+        if (!isContention(sqlStateOf(error)) || tries === conflictTries) throw postgresStoreError(error);
         await pause(system.clock, jittered(system, conflictPauseMs * tries));
       }
     }

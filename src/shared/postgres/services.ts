@@ -4,7 +4,7 @@ import type { Row } from './driver.ts';
 import { postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
 import { sql } from './sql.ts';
-import { storedOf } from './table.ts';
+import { storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
 
 const unreadable: Stored<unknown> = { record: {}, version: '', writtenAtMs: 0, nowMs: 0 };
@@ -14,7 +14,7 @@ export function postgresServiceStore(server: Server, { services }: Tables): Serv
   /** A row that is invalid JSON must not hide the others. */
   const storedIn = (row: Row): Stored<unknown> => {
     try {
-      return storedOf(services.found(row)) ?? unreadable;
+      return storedOfRow(services.found(row)) ?? unreadable;
     } catch {
       return unreadable;
     }

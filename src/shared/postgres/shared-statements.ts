@@ -17,7 +17,7 @@ export const shareStatements = <Request, Response>(
 type Source = { readonly tableName: string; readonly name: Sql; readonly hasMessages: boolean; fields(): Sql };
 
 /** The ids to read, by table. */
-export type Lookup = readonly (readonly [table: Source, ids: readonly string[]])[];
+type Lookup = readonly (readonly [table: Source, ids: readonly string[]])[];
 
 /** Rows of one snapshot. `now` is the server's clock. */
 export type Snapshot = { readonly now: string | null | undefined; row(table: Source, id: string): Row | undefined };

@@ -15,9 +15,9 @@ import { postgresServiceStore } from './services.ts';
 import { sql } from './sql.ts';
 import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
+import { transactionScopeOf } from './transaction-scope.ts';
 import { postgresBatchTransactions, postgresFifoTransactions, postgresInbox, postgresTransaction } from './transactions.ts';
 import { postgresDeadLetterStore, postgresRetryStore } from './waiting.ts';
-import { within } from './within.ts';
 
 /** The store on Postgres. Closing it closes the driver. */
 export function postgresStore<Client extends Queryable>(
@@ -52,7 +52,7 @@ export function postgresStore<Client extends Queryable>(
     probes: postgresProbeStore(server, tables),
     transaction: postgresTransaction(server),
     afterCommit(transaction, work) {
-      const { afterCommit } = within(transaction);
+      const { afterCommit } = transactionScopeOf(transaction);
       afterCommit?.(work);
       return afterCommit !== undefined;
     },

@@ -15,11 +15,11 @@ import { counterIdOf, postgresAppend } from './append.ts';
 import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
 import type { Queryable, Row } from './driver.ts';
 import { watchingDue } from './due.ts';
-import { impatient, type Server } from './server.ts';
+import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, joined, list, millis, prepared, raw, type Sql, sql } from './sql.ts';
 import { type Found, hasId, newVersion, type Write } from './table.ts';
 import type { StoredEntry, Tables } from './tables.ts';
-import { gathering, within } from './within.ts';
+import { gathering, transactionScopeOf } from './transaction-scope.ts';
 
 /** Entries read at once to learn which streams are due. */
 const duePage = 100;
@@ -121,7 +121,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     nowMs: clock.nowMs,
     readClock: async () => Number((await run(sql`SELECT ${millis(clock.now())} AS now`))[0]?.now),
     watch: watchingDue(server, outbox, raw("state = 'pending'")),
-    callsIn: (transaction) => within(transaction).calls,
+    callsIn: (transaction) => transactionScopeOf(transaction).calls,
 
     async look(stream, group) {
       const [counterId, ids] = [counterIdOf(stream), entryIdsOf(stream, group)];
@@ -156,9 +156,9 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
         ...(version !== undefined && { expected: version }),
       }));
       const { plain = [], conditional = [] } = Object.groupBy(writes, ({ expected }) => (expected === undefined ? 'plain' : 'conditional'));
-      if (plain.length > 0) await run(prepared(outbox.insert(plain, newVersion(), 'replace', impatient)));
+      if (plain.length > 0) await run(prepared(outbox.insert(plain, newVersion(), 'replace', defaultLockTimeout)));
       if (conditional.length === 0) return;
-      await run(outbox.update(conditional, newVersion(), impatient)).catch((error: unknown) => {
+      await run(outbox.update(conditional, newVersion(), defaultLockTimeout)).catch((error: unknown) => {
         if (sqlStateOf(error) !== sqlState.lockNotAvailable) throw error;
         return run(outbox.update(conditional, newVersion(), isUnlocked(conditional.map(({ id }) => id))));
       });
@@ -221,7 +221,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     },
 
     async note(pending, change) {
-      await run(updating([{ ...pending, entry: { ...pending.entry, ...change } }], newVersion(), impatient));
+      await run(updating([{ ...pending, entry: { ...pending.entry, ...change } }], newVersion(), defaultLockTimeout));
     },
   };
 }

@@ -5,7 +5,7 @@ import type { Stored, Version } from '../core/ports.ts';
 import type { Written } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Row } from './driver.ts';
-import type { Run, Server } from './server.ts';
+import type { RunStatement, Server } from './server.ts';
 import { joined, list, millis, prepared, raw, type Sql, sql } from './sql.ts';
 
 /** A column that is derived from the record, for an index. A `time` is given in ms. */
@@ -22,7 +22,7 @@ export type TableShape<R> = {
 export type Write<R> = { readonly id: string; readonly record: R; readonly keepMs: number | 'forever'; readonly expected?: Version };
 
 /** What an insert does to a record that exists. `extend` replaces it, and keeps the later expiry. */
-export type OnConflict = 'skip' | 'replace' | 'extend' | 'fail';
+type OnConflict = 'skip' | 'replace' | 'extend' | 'fail';
 
 /** A row as it was read. `preciseMs` has its timestamps with microseconds. */
 export type Found<R> = Stored<R> & Written & { readonly id: string; readonly preciseMs: Written; readonly row: Row };
@@ -96,8 +96,10 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
   };
 
   /** @param rest the clauses after `WHERE`, with the alias `t` */
-  const select = async (rest: Sql, { run = server.run, withBody = true }: { run?: Run; withBody?: boolean } = {}): Promise<Found<R>[]> =>
-    (await run(sql`SELECT ${fields(withBody)} FROM ${name} t WHERE ${rest}`)).flatMap((row) => found(row) ?? []);
+  const select = async (
+    rest: Sql,
+    { run = server.run, withBody = true }: { run?: RunStatement; withBody?: boolean } = {},
+  ): Promise<Found<R>[]> => (await run(sql`SELECT ${fields(withBody)} FROM ${name} t WHERE ${rest}`)).flatMap((row) => found(row) ?? []);
 
   return {
     ...{ tableName, name, fields, found, select },
@@ -106,9 +108,9 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
     hasMessages: ['parked', 'outbox', 'delays', 'retries', 'dead_letters'].includes(tableName),
 
     /** The records of these ids, in their order, read in a transaction. `Server.read` reads outside one. */
-    async read(ids: readonly string[], run: Run): Promise<(Stored<R> | undefined)[]> {
+    async read(ids: readonly string[], run: RunStatement): Promise<(Stored<R> | undefined)[]> {
       const byId = new Map((await select(hasId(ids), { run: (statement) => run(prepared(statement)) })).map((one) => [one.id, one]));
-      return ids.map((id) => storedOf(byId.get(id)));
+      return ids.map((id) => storedOfRow(byId.get(id)));
     },
 
     /** Rows are inserted in the order of their ids, so that two statements do not deadlock. */
@@ -136,7 +138,7 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
      * so the primary key arbitrates between two transactions that would both create it.
      * @param more further columns to return
      */
-    async lock(run: Run, ids: readonly string[], more: Sql = raw('NULL')): Promise<Map<string, Row>> {
+    async lock(run: RunStatement, ids: readonly string[], more: Sql = raw('NULL')): Promise<Map<string, Row>> {
       const now = clock.now();
       const rows = await run(sql`INSERT INTO ${name} AS t (id, version, created_at, written_at, expires_at)
         SELECT r.id, ${newVersion()}::uuid, ${now}, ${now}, ${now} FROM unnest(${list([...new Set(ids)].map(storedName))}) AS r (id)
@@ -150,9 +152,9 @@ export const hasId = (ids: readonly string[]): Sql =>
   ids.length === 1 ? sql`t.id = ${storedName(ids[0] ?? '')}` : sql`t.id = ANY (${list(ids.map(storedName))})`;
 
 /** Drops the fields that are internal to this folder. */
-export function storedOf<R>(found: Found<R>): Stored<R>;
-export function storedOf<R>(found: Found<R> | undefined): Stored<R> | undefined;
-export function storedOf<R>(found: Found<R> | undefined): Stored<R> | undefined {
+export function storedOfRow<R>(found: Found<R>): Stored<R>;
+export function storedOfRow<R>(found: Found<R> | undefined): Stored<R> | undefined;
+export function storedOfRow<R>(found: Found<R> | undefined): Stored<R> | undefined {
   return found && { record: found.record, version: found.version, writtenAtMs: found.writtenAtMs, nowMs: found.nowMs };
 }
 

@@ -16,8 +16,8 @@ import { createTable, type TableShape } from './table.ts';
 
 /** Only a pending entry has `nextAttemptAtMs`. */
 export type StoredEntry = Omit<Entry, 'nextAttemptAtMs'> & { readonly nextAttemptAtMs?: number };
-export type StoredMark = Omit<TaskMark, 'id'> & { readonly v: 1; readonly dueAtMs: number };
-export type StoredPayload = { readonly v: 1; readonly sha256: string; readonly message: { readonly data: Uint8Array } };
+type StoredMark = Omit<TaskMark, 'id'> & { readonly v: 1; readonly dueAtMs: number };
+type StoredPayload = { readonly v: 1; readonly sha256: string; readonly message: { readonly data: Uint8Array } };
 export type HourlyCounts = { readonly v: 1; readonly hourAtMs: number; readonly counts: unknown };
 
 /** Consumer and subscription in one short column (**wire**). */

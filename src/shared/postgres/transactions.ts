@@ -4,14 +4,14 @@ import { jittered, pause } from '../core/time.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
 import type { Store } from '../store/store.ts';
-import { type Attempt, attempt, type Beginning } from './attempt.ts';
-import { type CursorMove, lost, type Marker, moveAfterCommit, writeCommit } from './commit-writes.ts';
-import { isContention, isOutage, sqlState, storeError } from './decide.ts';
+import { attempt, type BeginOptions, type PostgresAttempt } from './attempt.ts';
+import { type CursorMove, moveAfterCommit, rollbackSignal, type StoredDedupRecord, writeCommit } from './commit-writes.ts';
+import { isContention, isOutage, postgresStoreError, sqlState } from './decide.ts';
 import type { Queryable } from './driver.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import { lockTimeoutMs, type Server } from './server.ts';
 import { prepared, sql } from './sql.ts';
-import { hasId, storedOf } from './table.ts';
+import { hasId, storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** Thrown to roll a transaction back. */
@@ -26,12 +26,12 @@ const laterStepLockTimeoutMs = 20;
 async function transact<Client extends Queryable>(
   server: Server<Client>,
   tables: Tables,
-  work: (attempt: Attempt<Client>) => Promise<readonly CursorMove[]>,
-  how: Beginning = { owner: 'handler' },
+  work: (attempt: PostgresAttempt<Client>) => Promise<readonly CursorMove[]>,
+  how: BeginOptions = { owner: 'handler' },
 ): Promise<'committed' | 'nothing' | 'contended'> {
   const outcome = await attempt(server, how, work);
   if ('result' in outcome) return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
-  if (outcome.error === lost || isContention(outcome.state)) return 'contended';
+  if (outcome.error === rollbackSignal || isContention(outcome.state)) return 'contended';
   if (outcome.error === nothing) return 'nothing';
   throw outcome.error;
 }
@@ -41,13 +41,15 @@ export const postgresTransaction =
   <Client extends Queryable>(server: Server<Client>): Store<Client>['transaction'] =>
   async (work, how) => {
     const isUsers = how?.isUsers ?? false;
-    const beginning: Beginning = isUsers ? { owner: 'user' } : { owner: 'toolkit', opening: `SET LOCAL lock_timeout = ${lockTimeoutMs}` };
+    const beginning: BeginOptions = isUsers
+      ? { owner: 'user' }
+      : { owner: 'toolkit', opening: `SET LOCAL lock_timeout = ${lockTimeoutMs}` };
     for (let tries = 1; ; tries++) {
       const outcome = await attempt(server, beginning, ({ withLoan }) => withLoan(work), true);
       if ('result' in outcome) return outcome.result;
       const { error, state } = outcome;
       if (!isContention(state) && (isUsers || state !== sqlState.lockNotAvailable)) throw error;
-      if (tries === transactionTries) throw isUsers ? error : storeError(error);
+      if (tries === transactionTries) throw isUsers ? error : postgresStoreError(error);
       await pause(server.system.clock, jittered(server.system, exponentialBackOff(tries, 5, longestPauseMs)));
     }
   };
@@ -61,15 +63,15 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
     put,
     isBusy: () => slots.free() === 0,
     async transact(key, work, keepMs, isOwn) {
-      const once = async ({ run, withLoan }: Attempt<Client>) => {
+      const once = async ({ run, withLoan }: PostgresAttempt<Client>) => {
         // The lock only keeps a concurrent duplicate from running needlessly; correctness depends on `writeCommit`.
         const lock = sql`pg_try_advisory_xact_lock(hashtextextended(${JSON.stringify([server.settings.schema, key])}, 0))::text`;
         const [row] = await run(
           prepared(sql`SELECT l.is_locked, ${dedup.fields()}
           FROM (SELECT ${lock} AS is_locked) l LEFT JOIN ${dedup.name} t ON ${hasId([key])}`),
         );
-        if (row?.is_locked !== 'true') throw lost;
-        const marker = checkedRecord(dedup, key, storedOf(dedup.found(row)));
+        if (row?.is_locked !== 'true') throw rollbackSignal;
+        const marker = checkedRecord(dedup, key, storedOfRow(dedup.found(row)));
         const record = await withLoan((transaction) => work(marker, transaction));
         if (!record) throw nothing;
         return writeCommit(server, tables, run, { records: [{ documentId: key, record, keepMs }], read: new Map([[key, marker]]) }, []);
@@ -87,7 +89,7 @@ export function postgresBatchTransactions<Client extends Queryable>(server: Serv
     // Above READ COMMITTED, a transaction cannot write a row that has changed since its snapshot.
     allowsRenewals: (server.settings.isolation ?? 'read committed') === 'read committed',
     async transact(ids, work) {
-      const once = async ({ run, withLoan }: Attempt<Client>) => {
+      const once = async ({ run, withLoan }: PostgresAttempt<Client>) => {
         const markers = ids.length > 0 ? await tables.dedup.read(ids, (select) => run(sql`${select} FOR UPDATE OF t`)) : [];
         const writes = await withLoan((transaction) => work(markers, transaction));
         if (!writes) throw nothing;
@@ -106,8 +108,8 @@ export function postgresBatchTransactions<Client extends Queryable>(server: Serv
 export function postgresFifoTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): FifoTransactions<Client> {
   return {
     async transact(key, work) {
-      const once = async ({ run, script, lend, forgetFailure, failure }: Attempt<Client>) => {
-        const read = new Map<string, Marker>();
+      const once = async ({ run, script, lend, forgetFailure, failure }: PostgresAttempt<Client>) => {
+        const read = new Map<string, StoredDedupRecord>();
         const marks = new Map<string, BatchWrites['records'][number]>();
         let keptCount = 0;
         let isFirstLost = false;
@@ -151,7 +153,7 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
             },
             async discard() {
               await end();
-              if (isSavepointBehind) throw storeError(new Error('a step cannot be rolled back, because it has no savepoint'));
+              if (isSavepointBehind) throw postgresStoreError(new Error('a step cannot be rolled back, because it has no savepoint'));
               isFirstLost ||= keptCount === 0 && isLost();
               await script('ROLLBACK TO ptk_step');
             },
@@ -159,7 +161,7 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
         };
 
         const write = await work({ begin });
-        if (isFirstLost) throw lost;
+        if (isFirstLost) throw rollbackSignal;
         forgetFailure();
         if (isImpatient) await script('SET LOCAL lock_timeout TO DEFAULT');
         return writeCommit(server, tables, run, { records: [...marks.values()], read }, [{ ...write, key }]);

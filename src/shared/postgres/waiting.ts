@@ -5,10 +5,10 @@ import { dueByOwner } from './due.ts';
 import { notifyingRecordStore } from './records.ts';
 import type { Server } from './server.ts';
 import { instant, joined, raw, type Sql, sql } from './sql.ts';
-import { type Found, storedOf } from './table.ts';
+import { type Found, storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
 
-const listed = <R>(found: Found<R>) => ({ ...storedOf(found), id: found.id });
+const listed = <R>(found: Found<R>) => ({ ...storedOfRow(found), id: found.id });
 
 /** Messages that wait for a retry, the timers of streams, and the tasks of delayed messages, in the table `retries`. */
 export function postgresRetryStore(server: Server, { retries }: Tables): RetryStore {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { exponentialBackOff } from '../core/back-off.ts';
 import { invalid, ToolkitError, textOf } from '../core/errors.ts';
-import { nameOf } from '../core/guards.ts';
+import { describeType } from '../core/guards.ts';
 import type { Clock } from '../core/ports.ts';
-import { pause, system, within } from '../core/time.ts';
+import { pause, system, withTimeout } from '../core/time.ts';
 
 type ScriptArguments = { keys: string[]; arguments: string[] };
 
@@ -79,7 +79,7 @@ export function ioredisClient(client: IoredisClient): RedisClient {
     typeof evalSha === 'function'
       ? 'a client of the redis package; pass it to redisRecordStore as it is'
       : typeof evalsha !== 'function' || typeof status !== 'string'
-        ? nameOf(client)
+        ? describeType(client)
         : status === 'end' && 'a client that is closed';
   if (given) throw invalid(`ioredisClient takes a Redis or a Cluster of ioredis, and was given ${given}`);
   return {
@@ -125,7 +125,7 @@ export function scriptsOn(
   taker: string,
   { clock = system.clock, patienceMs = 5_000 }: RedisStoreOptions = {},
 ): { readonly run: SendScript; readonly write: SendScript } {
-  checkClient(client, taker);
+  checkRedisClient(client, taker);
   const isSingle = client.isPubSubActive !== undefined;
   // Single-connection clients skip the deadline, which adds 50% to the cost of a write. Dedup releases claims that are applied late.
   const holdsBack = !isSingle && client.isReady !== undefined;
@@ -161,7 +161,7 @@ export function scriptsOn(
   if (!holdsBack) return { run, write: run };
 
   const bounded = (untilMs: number, work: Promise<string>) =>
-    within(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', 'Redis', work);
+    withTimeout(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', 'Redis', work);
   /** The server's clock minus the local clock, measured when a reply arrives so that it is never overestimated. */
   let server = { aheadMs: 0, untilMs: Number.NEGATIVE_INFINITY };
   return {
@@ -183,9 +183,9 @@ export function scriptsOn(
  * Validates the client at startup. A wrong client would fail at the first message, or silently ignore unknown options.
  * @throws INVALID_SETTINGS unless the client is connected
  */
-export function checkClient(client: unknown, taker: string): void {
+function checkRedisClient(client: unknown, taker: string): void {
   const { isOpen, evalSha, evalsha, then } = (client ?? {}) as Readonly<Record<string, unknown>>;
-  let given = nameOf(client);
+  let given = describeType(client);
   if (typeof then === 'function') given = 'a promise; await it';
   else if (typeof evalSha === 'function' && typeof isOpen === 'boolean') {
     if (isOpen) return;
@@ -235,18 +235,18 @@ function endCommand(connection: Connection, nowMs: number): void {
 function textOfReply(reply: unknown): string {
   if (typeof reply === 'string') return reply;
   if (reply instanceof Uint8Array) return Buffer.from(reply.buffer, reply.byteOffset, reply.byteLength).toString();
-  throw notAnAnswer(reply === null ? 'null' : typeof reply);
+  throw unexpectedReplyError(reply === null ? 'null' : typeof reply);
 }
 
-export const notAnAnswer = (given: string): ToolkitError =>
+export const unexpectedReplyError = (given: string): ToolkitError =>
   new ToolkitError('STORE_UNAVAILABLE', `Redis: the client gave ${given} as the reply to a script`);
 
 async function storeError(client: Sender, key: string, error: unknown): Promise<ToolkitError> {
   const message = textOf(error);
   if (!message.includes('WRONGTYPE')) return new ToolkitError('STORE_UNAVAILABLE', `Redis: ${message}`, error);
   const asked = client.eval(`return redis.call('TYPE',KEYS[1])`, { keys: [key], arguments: [] });
-  return unreadable(key, `a ${await asked.then(textOfReply, () => 'value of another type')}`);
+  return unreadableValueError(key, `a ${await asked.then(textOfReply, () => 'value of another type')}`);
 }
 
-export const unreadable = (key: string, found: string): ToolkitError =>
+export const unreadableValueError = (key: string, found: string): ToolkitError =>
   new ToolkitError('RECORD_UNREADABLE', `the Redis key ${key} holds ${found} instead of a toolkit record`);

@@ -6,9 +6,9 @@ import type { Log } from '../core/ports.ts';
 import { system } from '../core/time.ts';
 import { loadClient } from '../packages.ts';
 import { redisClientOptions, silentMs } from './client.ts';
-import { watchStandstill } from './standstill.ts';
+import { watchCpuPauses } from './cpu-pauses.ts';
 
-export type RedisAddress = { readonly url: string; readonly caFile: string; readonly isCluster: boolean };
+type RedisAddress = { readonly url: string; readonly caFile: string; readonly isCluster: boolean };
 
 /**
  * Creates a client of one server or of a cluster. `connect` resolves once the server has answered.
@@ -34,9 +34,9 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
   const { createClient } = await loadClient('redis', () => import('redis').catch(withoutRedis));
   const client = createClient(redisClientOptions({ url, ...secured }));
   // A process without CPU sends no pings, so its idle connection times out when it wakes, and is replaced. A cluster reports no timeout of a node.
-  let standstill: ReturnType<typeof watchStandstill> | undefined;
+  let standstill: ReturnType<typeof watchCpuPauses> | undefined;
   client.once('ready', () => {
-    standstill = watchStandstill(system.clock, silentMs / 2);
+    standstill = watchCpuPauses(system.clock, silentMs / 2);
     client.once('end', standstill.stop);
   });
   client.on('error', (error: unknown) => {

@@ -4,7 +4,7 @@ import { tryParseJson } from '../core/json.ts';
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DoneCache } from '../dedup/two-tier.ts';
-import { notAnAnswer, type RedisClient, type RedisStoreOptions, script, scriptsOn, unreadable } from './client.ts';
+import { type RedisClient, type RedisStoreOptions, script, scriptsOn, unexpectedReplyError, unreadableValueError } from './client.ts';
 
 /*
  * A value has three lines: its version (`rev.runId`), the TTL that it was written with, and the record. Its age is that TTL minus the
@@ -132,16 +132,16 @@ function answerOf<R extends Revised>(key: string, text: string): { readonly nowM
   const versionAt = text.indexOf('\n') + 1;
   const leftAt = text.indexOf(' ') + 1;
   const nowMs = Number(versionAt === 0 ? text : text.slice(0, leftAt - 1));
-  if (!(nowMs > 0)) throw notAnAnswer('an unrecognised string');
+  if (!(nowMs > 0)) throw unexpectedReplyError('an unrecognised string');
   if (versionAt === 0) return { nowMs, stored: undefined };
   const keptAt = text.indexOf('\n', versionAt) + 1;
   const jsonAt = text.indexOf('\n', keptAt) + 1;
-  if (keptAt === 0 || jsonAt === 0) throw unreadable(key, 'an unrecognised string');
+  if (keptAt === 0 || jsonAt === 0) throw unreadableValueError(key, 'an unrecognised string');
   const version = text.slice(versionAt, keptAt - 1);
   const record = fieldsOf(key, withMs(text.slice(jsonAt))) as R;
   const writtenAtMs = writtenAtMsOf(text.slice(keptAt, jsonAt - 1), Number(text.slice(leftAt, versionAt - 1)), nowMs);
-  if (versionOf(record) !== version || !Number.isInteger(record.rev)) throw unreadable(key, 'a string in another format');
-  if (!Number.isInteger(writtenAtMs)) throw unreadable(key, 'a value whose age is unknown');
+  if (versionOf(record) !== version || !Number.isInteger(record.rev)) throw unreadableValueError(key, 'a string in another format');
+  if (!Number.isInteger(writtenAtMs)) throw unreadableValueError(key, 'a value whose age is unknown');
   return { nowMs, stored: { record, version, writtenAtMs, nowMs } };
 }
 
@@ -153,7 +153,7 @@ function writtenAtMsOf(kept: string, leftMs: number, nowMs: number): number {
 
 function fieldsOf(key: string, json: string): Readonly<Record<string, unknown>> {
   const value = tryParseJson(json);
-  if (value === undefined) throw unreadable(key, 'an unrecognised string');
+  if (value === undefined) throw unreadableValueError(key, 'an unrecognised string');
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Readonly<Record<string, unknown>>;
-  throw unreadable(key, Array.isArray(value) ? 'an array' : 'JSON of another shape');
+  throw unreadableValueError(key, Array.isArray(value) ? 'an array' : 'JSON of another shape');
 }

@@ -38,7 +38,7 @@ export type DeadLetterInfo = {
 };
 
 /** The attributes that Pub/Sub's dead-letter policy adds to a message (`docs/internals/facts.md` A.5). */
-export const policy = {
+export const deadLetterPolicyAttributes = {
   subscription: 'CloudPubSubDeadLetterSourceSubscription',
   project: 'CloudPubSubDeadLetterSourceSubscriptionProject',
   attempts: 'CloudPubSubDeadLetterSourceDeliveryCount',
@@ -64,10 +64,12 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
     key: knownId === noId ? `${source}/${originId}` : keyOfDeadLetter(deadLetter, source, originId),
     originId,
     firstPublishedMs:
-      instantMsOf(attributes[attribute.originTime]) ?? instantMsOf(attributes[policy.publishTime]) ?? deadLetter.publishTimeMs,
+      instantMsOf(attributes[attribute.originTime]) ??
+      instantMsOf(attributes[deadLetterPolicyAttributes.publishTime]) ??
+      deadLetter.publishTimeMs,
     sequenceRef: validSequenceRefOf(deadLetter.message),
     isSequenceConsumed: consumesSequence(reason),
-    attempts: parseCount(attributes[deadAttempts] ?? attributes[policy.attempts]),
+    attempts: parseCount(attributes[deadAttempts] ?? attributes[deadLetterPolicyAttributes.attempts]),
     evidence,
     // Protection: a redrive finds the record of a replayed message.
     documentId: evidence && recordIdOf(consumerScope(evidence.consumer), evidence.keyHash, evidence.round),
@@ -100,11 +102,13 @@ export function ownTopicOf({ source, deadLetter }: Pick<DeadLetterInfo, 'source'
 type Attributes = Readonly<Record<string, string>>;
 
 const reasonOfPolicy = (attributes: Attributes): Reason =>
-  attributes[policy.subscription] === undefined && attributes[policy.attempts] === undefined ? 'unknown' : 'deliveries';
+  attributes[deadLetterPolicyAttributes.subscription] === undefined && attributes[deadLetterPolicyAttributes.attempts] === undefined
+    ? 'unknown'
+    : 'deliveries';
 
 /** The attribute holds either a short subscription id or a full name. */
 function sourceOfPolicy(attributes: Attributes): string {
-  const { [policy.subscription]: name = '', [policy.project]: project = '' } = attributes;
+  const { [deadLetterPolicyAttributes.subscription]: name = '', [deadLetterPolicyAttributes.project]: project = '' } = attributes;
   return name === '' || name.startsWith('projects/') ? name : `projects/${project}/subscriptions/${name}`;
 }
 

@@ -8,7 +8,7 @@ import { createIdempotent } from '../dedup/idempotent.ts';
 import { decideRedrive, decideResend, type Redrive } from '../dedup/redrive.ts';
 import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
 import { restoreMessage, whyUnsendable, withFormerSequence, withoutSequence } from './restore.ts';
-import { forEachDeadLetter, type Pulled, type Selection } from './scan.ts';
+import { forEachDeadLetter, type Pulled, type RedriveSelection } from './scan.ts';
 import type { SendNext } from './send-next.ts';
 import type { DeadLetterSubscription } from './subscription.ts';
 import { withTaskMessage } from './task-message.ts';
@@ -21,7 +21,7 @@ export type StoredLetters = {
   end(info: DeadLetterInfo, isResolved: boolean): Promise<void>;
 };
 
-export type RedriveParts = Selection & {
+export type RedriveParts = RedriveSelection & {
   readonly store: RecordStore<DedupRecord>;
   readonly publisher: Publisher;
   readonly system: System;
@@ -106,7 +106,7 @@ const keepOld =
   };
 
 /** What resolving one dead letter needs. */
-export type AcceptParts = Omit<RedriveParts, keyof Selection | 'report' | 'namesUnhandled'> & {
+export type AcceptParts = Omit<RedriveParts, keyof RedriveSelection | 'report' | 'namesUnhandled'> & {
   readonly deadLetters: Pick<DeadLetterSubscription, 'topicOf'>;
 };
 

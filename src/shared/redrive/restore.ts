@@ -1,7 +1,7 @@
 import { dueOf } from '../core/due.ts';
+import { forwardedAttributes } from '../core/forwarded-messages.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
-import { onwardAttributes } from '../core/onward.ts';
-import { type DeadLetterInfo, ownTopicOf, policy } from './parse.ts';
+import { type DeadLetterInfo, deadLetterPolicyAttributes, ownTopicOf } from './parse.ts';
 
 /** Attributes to drop: why and where it was dead-lettered, its delay pass count, and the marker that its due time counts from the publish time. */
 const deadLetterAttributes = /^(ptk-dead-|CloudPubSubDeadLetter|ptk-delay-passes$|ptk-delay-from$)/;
@@ -11,7 +11,7 @@ const sequenceAttributes: readonly string[] = [attribute.stream, attribute.seque
 export function restoreMessage(info: DeadLetterInfo): OutgoingMessage {
   const { deadLetter, key, originId, firstPublishedMs } = info;
   const goesToTarget = ownTopicOf(info) !== undefined;
-  const own = Object.entries(onwardAttributes(deadLetter.message.attributes)).filter(
+  const own = Object.entries(forwardedAttributes(deadLetter.message.attributes)).filter(
     ([name]) => !deadLetterAttributes.test(name) && !(goesToTarget && name === attribute.target),
   );
   const known = {
@@ -38,9 +38,14 @@ function withOriginalSchedule(attributes: Record<string, string>, info: DeadLett
   const due = dueAtMs === undefined ? attributes : { ...others, [attribute.deliverAt]: new Date(dueAtMs).toISOString() };
   if (attributes[attribute.delayId] === undefined) return due;
   const [recordedTime = '', recordedSource] = attributes[redrivenAttribute]?.split(' ') ?? [];
-  const currentTime = deadLetter.message.attributes[policy.publishTime] ?? new Date(firstPublishedMs).toISOString();
+  const currentTime = deadLetter.message.attributes[deadLetterPolicyAttributes.publishTime] ?? new Date(firstPublishedMs).toISOString();
   const publishTime = recordedSource === source ? recordedTime : currentTime;
-  return { ...due, [redrivenAttribute]: `${publishTime} ${source}`, [policy.subscription]: source, [policy.publishTime]: publishTime };
+  return {
+    ...due,
+    [redrivenAttribute]: `${publishTime} ${source}`,
+    [deadLetterPolicyAttributes.subscription]: source,
+    [deadLetterPolicyAttributes.publishTime]: publishTime,
+  };
 }
 
 /** When a relative delay ends; `undefined` if the due time is absolute or invalid. */

@@ -6,7 +6,7 @@ import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from './sub
 export type Pulled = { readonly info: DeadLetterInfo; readonly pull: number };
 
 /** Selects the dead letters to visit. */
-export type Selection = {
+export type RedriveSelection = {
   readonly deadLetters: DeadLetterSubscription;
   /** Ids of dead letters or of their original messages; empty selects all. */
   readonly messageIds: ReadonlySet<string>;
@@ -19,7 +19,7 @@ export type Selection = {
  * Visits each selected dead letter once, acks the settled dead letters and nacks all others, also after an error.
  * @returns the number of nacked dead letters
  */
-export async function forEachDeadLetter(selection: Selection, isSettled: (pulled: Pulled) => Promise<boolean>): Promise<number> {
+export async function forEachDeadLetter(selection: RedriveSelection, isSettled: (pulled: Pulled) => Promise<boolean>): Promise<number> {
   const { deadLetters, limit } = selection;
   const unacked = new Map<string, AckHandle>();
   let visited = 0;
@@ -40,7 +40,7 @@ export async function forEachDeadLetter(selection: Selection, isSettled: (pulled
   return unacked.size;
 }
 
-async function* selected({ messageIds, isChosen = () => true }: Selection, all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
+async function* selected({ messageIds, isChosen = () => true }: RedriveSelection, all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
   for await (const pulled of all) {
     const { deadLetter, originId } = pulled.info;
     const isNamed = messageIds.size === 0 || messageIds.has(deadLetter.messageId) || messageIds.has(originId);

@@ -1,6 +1,6 @@
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import { publishTombstone } from '../core/forwarded-messages.ts';
 import { attribute, checkedKey, type OutgoingMessage } from '../core/message.ts';
-import { publishTombstone } from '../core/onward.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
 import type { Entry } from '../outbox/decide.ts';
 import { createNumbering } from '../outbox/numbering.ts';
@@ -12,7 +12,7 @@ import { entryIdOf, type StreamStore } from '../outbox/store.ts';
 export type SendNextParts = { readonly streams: StreamStore; readonly publisher: Publisher; readonly system: System; readonly log: Log };
 
 /** `refused`: the topic rejected the message. `unnumbered`: the stream cannot assign it a sequence number. */
-export type SendNextResult =
+type SendNextResult =
   | { readonly kind: 'sent'; readonly stream: string; readonly sequence: number }
   | { readonly kind: 'refused' | 'unnumbered'; readonly why: string };
 

@@ -1,7 +1,7 @@
 import { type ErrorCode, errorCodeOf, textOf } from '../core/errors.ts';
 import { attribute } from '../core/message.ts';
 import type { PayloadStore } from '../core/ports.ts';
-import { released } from '../delay/attributes.ts';
+import { messageToRelease } from '../delay/attributes.ts';
 import { unpack } from '../delay/payloads.ts';
 import { decodeTask, type TaskBody } from '../delay/tasks.ts';
 import { type DeadLetterInfo, parseDeadLetter } from './parse.ts';
@@ -31,7 +31,7 @@ export async function withTaskMessage(info: DeadLetterInfo, openPayloads?: () =>
   if (!task) return info;
   const { deadLetter } = info;
   try {
-    const message = released(await unpack(await openPayloads?.(), task));
+    const message = messageToRelease(await unpack(await openPayloads?.(), task));
     const deadAttributes = Object.entries(deadLetter.message.attributes).filter(([name]) => name.startsWith('ptk-dead-'));
     const attributes = {
       ...message.attributes,

@@ -11,7 +11,7 @@ import { copyIdOf } from './decide.ts';
 const copyKeepMs = 3_600_000;
 /** A copy must last until the redelivery after the next failure. */
 const rewriteAfterMs = copyKeepMs / 2;
-const mostRemembered = 10_000;
+const maxRemembered = 10_000;
 
 type Head = Omit<Message, 'data' | 'deliveryAttempt'>;
 
@@ -35,7 +35,7 @@ type CopyParts = { readonly owner: RetryOwner; payloads(): Promise<PayloadStore>
 
 /** @returns a function that stores a copy of a message, unless this process recently did so. It never rejects */
 export function createCopies({ owner, payloads, clock, log }: CopyParts): (message: Message) => Promise<PayloadRef | undefined> {
-  const written = new BoundedCache<string, { readonly ref: PayloadRef; readonly atMs: number }>(mostRemembered);
+  const written = new BoundedCache<string, { readonly ref: PayloadRef; readonly atMs: number }>(maxRemembered);
   return async (message) => {
     const [{ messageId }, atMs] = [message, clock.nowMs()];
     const earlier = written.get(messageId);

@@ -34,7 +34,7 @@ const texts: Readonly<Record<RetryNowRefusal['reason'], string>> = {
   unreadable: 'A later version of the toolkit wrote the record of this message.',
 };
 
-export function refusal(reason: RetryNowRefusal['reason'], retryAtMs?: number): RetryNowRefusal {
+export function retryNowRefusal(reason: RetryNowRefusal['reason'], retryAtMs?: number): RetryNowRefusal {
   if (retryAtMs === undefined) return { outcome: 'refused', reason, text: texts[reason] };
   const why = reason === 'not-stored' ? 'The message is not among the stored retries.' : texts[reason];
   return { outcome: 'refused', reason, text: `${why} Its next attempt is due at ${new Date(retryAtMs).toISOString()}.`, retryAtMs };
@@ -45,17 +45,17 @@ export function refusal(reason: RetryNowRefusal['reason'], retryAtMs?: number): 
  * @param attempts see `RetryNowRequest`
  */
 export function retryNowRefusalOf(current: Stored<DedupRecord> | undefined, attempts?: number): RetryNowRefusal | undefined {
-  if (!current) return refusal('unknown');
+  if (!current) return retryNowRefusal('unknown');
   const { record, writtenAtMs, nowMs } = current;
-  if (formatFault(record) !== undefined) return refusal('unreadable');
-  if (record.state === 'done') return refusal('done');
-  if (isGivenUp(record)) return refusal('dead-letter');
-  if (record.state === 'running') return refusal(nowMs < writtenAtMs + record.leaseMs ? 'running' : 'not-stored');
+  if (formatFault(record) !== undefined) return retryNowRefusal('unreadable');
+  if (record.state === 'done') return retryNowRefusal('done');
+  if (isGivenUp(record)) return retryNowRefusal('dead-letter');
+  if (record.state === 'running') return retryNowRefusal(nowMs < writtenAtMs + record.leaseMs ? 'running' : 'not-stored');
   const { subscription, copy, isExhausted } = record.retrying ?? {};
-  if (record.seqRef && subscription === undefined) return refusal('in-stream');
+  if (record.seqRef && subscription === undefined) return retryNowRefusal('in-stream');
   const retryAtMs = retryAtOf(current);
-  if (attempts !== undefined && attempts !== record.attempts) return refusal('changed', retryAtMs);
-  if (isExhausted) return refusal('exhausted');
+  if (attempts !== undefined && attempts !== record.attempts) return retryNowRefusal('changed', retryAtMs);
+  if (isExhausted) return retryNowRefusal('exhausted');
   // A stored retry stays until it has run, and a copy does not.
-  return subscription === undefined || (copy && !isRetrying(current)) ? refusal('not-stored', retryAtMs) : undefined;
+  return subscription === undefined || (copy && !isRetrying(current)) ? retryNowRefusal('not-stored', retryAtMs) : undefined;
 }

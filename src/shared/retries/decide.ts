@@ -19,7 +19,7 @@ export const copyIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messag
 /** The id of the timer of a stream (**wire**). */
 export const timerIdOf = (owner: RetryOwner, stream: string): string => digestOf(owner, 'stream', stream);
 /** Names the stored messages of one ordering key (**wire**). */
-export const queueOf = (owner: RetryOwner, orderingKey: string): string => digestOf(owner, 'queue', orderingKey);
+export const orderingQueueOf = (owner: RetryOwner, orderingKey: string): string => digestOf(owner, 'queue', orderingKey);
 
 export const isHeld = ({ record, writtenAtMs, nowMs }: Stored<RetryRecord>): boolean =>
   record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;
@@ -35,7 +35,7 @@ export const queuedSlackMs = 60_000;
 type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFromMs'>;
 
 /** When a stored message runs next, after a nack. One that asks for no wait, such as a message in progress elsewhere, gets the default back-off. */
-export function rescheduled(before: Omit<Schedule, 'dueAtMs'>, verdict: Verdict, nowMs: number, random: number): Schedule {
+export function rescheduledRetry(before: Omit<Schedule, 'dueAtMs'>, verdict: Verdict, nowMs: number, random: number): Schedule {
   const failures = before.failures + (isFailure(verdict) ? 1 : 0);
   const wait = waitOf(verdict);
   if (wait) {

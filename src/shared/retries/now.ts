@@ -7,12 +7,12 @@ import { retryAtOf } from '../dedup/retrying.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { loadCopy } from './copies.ts';
 import { isHeld, retryIdOf } from './decide.ts';
-import { type RetryNowRefusal, type RetryNowRequest, refusal, retryNowRefusalOf } from './decide-now.ts';
+import { type RetryNowRefusal, type RetryNowRequest, retryNowRefusal, retryNowRefusalOf } from './decide-now.ts';
 import type { WaitParts } from './parts.ts';
 import { recordCopy } from './record.ts';
 import type { RetryRecord } from './store.ts';
 
-export type RetryNowParts = Omit<WaitParts, 'owner'> & { readonly records: RecordStore<DedupRecord> };
+type RetryNowParts = Omit<WaitParts, 'owner'> & { readonly records: RecordStore<DedupRecord> };
 
 /**
  * Makes the next attempt of a message without a stream due. The attempt claims the key like any delivery, so the message is still done once, however
@@ -29,14 +29,14 @@ export async function requestRetry(
   let seen = attempts;
   for (let current = await settledGet(keyParts, recordId); ; ) {
     const refused = retryNowRefusalOf(current, seen);
-    if (refused || !current) return refused ?? refusal('unknown');
+    if (refused || !current) return refused ?? retryNowRefusal('unknown');
     const { record, version } = current;
     const { subscription = '', copy } = record.retrying ?? {};
     const parts = { ...given, owner: { consumer, subscription } };
-    if (copy) return (await requestCopy(parts, copy)) ? parts.owner : refusal('not-stored');
+    if (copy) return (await requestCopy(parts, copy)) ? parts.owner : retryNowRefusal('not-stored');
     const id = retryIdOf(parts.owner, record);
     const stored = await settledGet(parts, id);
-    if (!stored) return refusal('not-stored', retryAtOf(current));
+    if (!stored) return retryNowRefusal('not-stored', retryAtOf(current));
     if (retryAtOf(current) !== undefined) {
       // Any write ends the wait of the dedup record. It comes first, or the stored retry would only be told to wait again.
       const ended = { ...record, rev: record.rev + 1, runId: given.system.randomId() };
@@ -46,7 +46,7 @@ export async function requestRetry(
         continue;
       }
     }
-    return (await makeDue(parts, id, stored)) ? parts.owner : refusal('running');
+    return (await makeDue(parts, id, stored)) ? parts.owner : retryNowRefusal('running');
   }
 }
 

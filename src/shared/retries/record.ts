@@ -4,12 +4,12 @@ import type { Stored, Version } from '../core/ports.ts';
 import { firstRev, isReadable, refuseUnreadable, type Settled, settledPut } from '../core/records.ts';
 import { endOfWait, type Wait } from '../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
-import { copyIdOf, isHeld, isStaleCopy, queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
+import { copyIdOf, isHeld, isStaleCopy, queuedSlackMs, rescheduledRetry, retryIdOf, timerIdOf, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
 /** Where a message of an ordering key goes: behind `last`, or to the head of an empty queue. */
-export type QueuePlace = { readonly queue: string; readonly last: RetryRecord | undefined };
+export type QueuePosition = { readonly queue: string; readonly last: RetryRecord | undefined };
 
 /** The id of a stored record, and when it is due. */
 export type Recorded = { readonly id: string; readonly dueAtMs: number };
@@ -28,7 +28,7 @@ const sameWaitMs = 1_000;
  * needs no write: the dedup record enforces it.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
-export async function recordWait(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePlace): Promise<Recorded> {
+export async function recordWait(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePosition): Promise<Recorded> {
   const { id, record: asked, earlier } = await recordOnce(parts, message, verdict, place);
   for (let current = earlier; current; ) {
     const { record, version } = current;
@@ -52,14 +52,14 @@ export async function recordWait(parts: WaitParts, message: Message, verdict: Ve
  * @returns its new record, and as `earlier` the one that stays in its place
  * @throws STORE_UNAVAILABLE
  */
-export async function recordOnce(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePlace) {
+export async function recordOnce(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePosition) {
   const { owner, store, payloads, system } = parts;
   const id = retryIdOf(owner, message);
   const nowMs = store.nowMs();
   const unscheduled = { failures: 0, deferrals: 0, agedFromMs: message.publishTimeMs ?? nowMs };
   const schedule = place?.last
     ? { ...unscheduled, isQueued: true, dueAtMs: Math.max(place.last.dueAtMs, Math.ceil(nowMs) + queuedSlackMs) }
-    : rescheduled(unscheduled, verdict, nowMs, system.random());
+    : rescheduledRetry(unscheduled, verdict, nowMs, system.random());
   const record: RetryRecord = {
     ...fresh(parts, schedule.dueAtMs),
     ...schedule,

@@ -5,11 +5,11 @@ import type { Lease } from '../core/lease.ts';
 import { type Message, traceIdOf } from '../core/message.ts';
 import type { DeadLetters, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
-import { inTimeOf } from '../core/time.ts';
+import { withStoreClock } from '../core/time.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
 import type { Scope } from '../scheduling/due-source.ts';
 import { type Claimed, isRefusal, type LeasedRecords, leaseOf, type Run, type RunEnd } from '../scheduling/leased-runner.ts';
-import { isHeld, isStaleCopy, queuedDueAtMs, queuedSlackMs, rescheduled, withCheck } from './decide.ts';
+import { isHeld, isStaleCopy, queuedDueAtMs, queuedSlackMs, rescheduledRetry, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -27,7 +27,7 @@ type RunParts = WaitParts & RetryHandlers & Run;
 /** The stored messages and stream timers of one subscription. */
 export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
   const { store, owner } = given;
-  const parts = { ...given, system: inTimeOf(store, given.system) };
+  const parts = { ...given, system: withStoreClock(store, given.system) };
   return {
     ...parts,
     name: `the retries of ${owner.subscription}`,
@@ -101,7 +101,7 @@ async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Prom
   if (isRefusal(verdict, parts.scope)) return free(parts, lease, Math.floor(nowMs), record.checkFromMs);
   if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable'))
     return { ...(await finish(parts, id, lease)), verdict };
-  const schedule = rescheduled(record, verdict, nowMs, parts.system.random());
+  const schedule = rescheduledRetry(record, verdict, nowMs, parts.system.random());
   const dueAtMs = Math.round(nowMs + parts.limitDelay(id, record.rev, schedule.dueAtMs - nowMs));
   return { ...(await free(parts, lease, dueAtMs, nextCheckMs(parts, record, verdict), { ...schedule, waitsUntilMs: dueAtMs })), verdict };
 }

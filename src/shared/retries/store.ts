@@ -33,7 +33,7 @@ export type RetryRecord = RetryOwner & {
   readonly isCopy?: true;
 };
 
-export type ListedRetry = Stored<RetryRecord> & { readonly id: string };
+type ListedRetry = Stored<RetryRecord> & { readonly id: string };
 
 /** Stores waiting messages by id. They never expire. Every call throws STORE_UNAVAILABLE if the database does not respond. */
 export interface RetryStore extends RecordStore<RetryRecord> {

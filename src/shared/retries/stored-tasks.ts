@@ -1,9 +1,9 @@
-import { ack, nack, type Verdict, waiting } from '../core/delivery.ts';
+import { ack, nack, nackWithWait, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Scheduler, TaskName } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
-import { requestTimeLimit, within } from '../core/time.ts';
+import { requestTimeLimit, withTimeout } from '../core/time.ts';
 import type { DispatchedTask, Released } from '../delay/dispatch.ts';
 import { hopMs } from '../delay/tasks.ts';
 import { createLimiter } from '../outbox/limiter.ts';
@@ -28,7 +28,7 @@ const releasesAtOnce = 20;
 
 type Release = (task: DispatchedTask) => Promise<Released>;
 
-export type StoredTasksParts = Omit<WaitParts, 'owner' | 'checkEveryMs'>;
+type StoredTasksParts = Omit<WaitParts, 'owner' | 'checkEveryMs'>;
 
 /** A name is free again once its task has run. The ledger makes a second dispatch harmless. */
 export function createStoredTasks(given: StoredTasksParts) {
@@ -43,7 +43,7 @@ export function createStoredTasks(given: StoredTasksParts) {
   const scheduler: Scheduler = {
     async schedule({ id, queue, body, scheduledForMs }) {
       const message = { messageId: id, subscription: queue, data: body, attributes: {}, orderingKey: '' };
-      const wait = waiting({ forMs: 0, untilMs: scheduledForMs });
+      const wait = nackWithWait({ forMs: 0, untilMs: scheduledForMs });
       await recordOnce(parts, { ...message, publishTimeMs: undefined, deliveryAttempt: undefined }, wait);
     },
     async remove(name) {
@@ -88,7 +88,7 @@ export function createStoredTasks(given: StoredTasksParts) {
         async stop() {
           isStopped = true;
           await running.stop();
-          await within(clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', ended()).catch(() => {});
+          await withTimeout(clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', ended()).catch(() => {});
         },
       };
     };

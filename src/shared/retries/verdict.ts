@@ -1,5 +1,5 @@
-import { type Verdict, waiting } from '../core/delivery.ts';
-import { instantOf } from '../core/due.ts';
+import { nackWithWait, type Verdict } from '../core/delivery.ts';
+import { dueTimestampOf } from '../core/due.ts';
 import { invalid } from '../core/errors.ts';
 import { checkedOptions, is } from '../core/option-checks.ts';
 import { longestWaitMs, waitFor } from '../core/wait.ts';
@@ -23,11 +23,11 @@ const shape = {
 export function retry(when: RetryTime): Verdict {
   const hints = { deliverAt: 'Did you mean at?', inMs: 'Did you mean delayMs?', afterMs: 'Did you mean delayMs?' };
   const { delayMs, at } = checkedOptions<{ delayMs?: number; at?: Date | string | number }>('retry', when, shape, hints);
-  if (delayMs !== undefined && at === undefined) return waiting(waitFor(delayMs));
+  if (delayMs !== undefined && at === undefined) return nackWithWait(waitFor(delayMs));
   if (delayMs !== undefined || at === undefined) throw invalid('retry needs either delayMs or at');
   if (typeof at === 'string' && /^P/i.test(at)) throw invalid('retry: at is a duration; use delayMs');
   try {
-    return waiting({ forMs: 0, untilMs: instantOf({ at }, 0) });
+    return nackWithWait({ forMs: 0, untilMs: dueTimestampOf({ at }, 0) });
   } catch (error) {
     // A malformed-message error would make the message a dead letter.
     throw invalid(`retry: ${Object(error).message}`);

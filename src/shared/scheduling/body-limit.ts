@@ -2,12 +2,12 @@ import { ToolkitError } from '../core/errors.ts';
 import type { PayloadStore } from '../core/ports.ts';
 
 /** Matches the flow control limit of the Pub/Sub client. */
-const mostBodyBytes = 104_857_600;
+const maxBodyBytes = 104_857_600;
 
 type Waiter = { readonly bytes: number; resolve(): void; reject(error: Error): void };
 
 /** Limits the bytes of the stored bodies that runs hold at once. Runs get room in the order in which they ask; a single one always fits. */
-export function createBodyLimit(payloads: PayloadStore, mostBytes = mostBodyBytes) {
+export function createBodyLimit(payloads: PayloadStore, mostBytes = maxBodyBytes) {
   const waiters = new Set<Waiter>();
   let heldBytes = 0;
   let isClosed = false;

@@ -3,7 +3,7 @@ import type { Log } from '../core/ports.ts';
 import { backOffAfter, defaultBackOff } from '../core/retry-policy.ts';
 
 const immediateMs = 10;
-const mostInARow = 10;
+const maxInARow = 10;
 const backOff = { ...defaultBackOff, maxMs: 60_000 };
 
 /** The delay to apply in place of `askedMs`. Calls with the same `rev` count as one retry. */
@@ -17,9 +17,9 @@ export function limitImmediateRetries(log: Log): LimitDelay {
     const last = seen.get(id);
     const count = askedMs < immediateMs ? (last?.count ?? 0) + Number(last?.rev !== rev) : 0;
     if (last || count > 0) seen.set(id, { rev, count });
-    if (count <= mostInARow) return askedMs;
+    if (count <= maxInARow) return askedMs;
     if (!hasWarned) log.warn({ id }, 'a message keeps being retried without a delay, so it now backs off; use a longer retry delay');
     hasWarned = true;
-    return backOffAfter(backOff, count - mostInARow, 0);
+    return backOffAfter(backOff, count - maxInARow, 0);
   };
 }

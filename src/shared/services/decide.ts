@@ -3,7 +3,7 @@ import { accountName, queueName, releaseServiceName, releaseUrl, topicName } fro
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
-import type { DelayFacts, Registration, ServiceFacts, SubscriptionFacts } from './store.ts';
+import type { DelayRegistration, Registration, ServiceFacts, SubscriptionRegistration } from './store.ts';
 
 /** A registration is written again once it is this old, by whichever instance notices first. */
 export const renewEveryMs = 300_000;
@@ -13,7 +13,7 @@ export const silentAfterMs = 3 * renewEveryMs;
 const dayMs = 86_400_000;
 
 /** Only a pull renews by a timer. Any other role may be idle for weeks: a long delay calls its release service every 18 days. */
-export const keepMsOf = ({ subscription }: Registration): number => (subscription?.delivery === 'pull' ? 7 : 30) * dayMs;
+export const registrationRetentionMs = ({ subscription }: Registration): number => (subscription?.delivery === 'pull' ? 7 : 30) * dayMs;
 
 /** A release target as a string, equal for two targets exactly if their tasks call the same release. */
 export const releaseNameOf = (release: ReleaseTarget): string =>
@@ -84,7 +84,7 @@ const readRegistration = objectOf<Registration>({
     ...{ project: matching(/^[^\s/,]+$/), queues, deadLetterTopic: topic },
   }),
   subscription: orNull(
-    objectOf<SubscriptionFacts>({
+    objectOf<SubscriptionRegistration>({
       // A consumer name is an arbitrary user string, like a stream name.
       consumer: (value) => (typeof value === 'string' && value !== '' && value.length <= 1_500 && value.isWellFormed() ? value : undefined),
       name: matching(/^[\w.~+%-]{0,255}$/),
@@ -99,7 +99,7 @@ const readRegistration = objectOf<Registration>({
     }),
   ),
   delays: orNull(
-    objectOf<DelayFacts>({
+    objectOf<DelayRegistration>({
       queues,
       drainingQueues: queues,
       release: (value) => ('url' in Object(value) ? releaseAtUrl(value) : releaseOnAppEngine(value)),

@@ -1,11 +1,11 @@
 import type { Stored } from '../core/ports.ts';
-import { keepMsOf, registrationIn, silentAfterMs } from './decide.ts';
-import type { DelayFacts, ServiceFacts, ServiceStore, SubscriptionFacts } from './store.ts';
+import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
+import type { DelayRegistration, ServiceFacts, ServiceStore, SubscriptionRegistration } from './store.ts';
 
 /** `lastSeenAtMs` is by the database's clock, and up to about five minutes behind the last activity. */
-export type RegisteredService = ServiceFacts & { readonly lastSeenAtMs: number };
+type RegisteredService = ServiceFacts & { readonly lastSeenAtMs: number };
 
-export type RegisteredSubscription = SubscriptionFacts &
+export type RegisteredSubscription = SubscriptionRegistration &
   Pick<RegisteredService, 'version' | 'lastSeenAtMs'> & {
     /** The full name of the topic that gets the consumer's dead letters: the service's, else that of the policy; empty if there is none. */
     readonly deadLetterTopic: string;
@@ -18,7 +18,7 @@ export type RegisteredSubscription = SubscriptionFacts &
     readonly service: RegisteredService;
   };
 
-export type RegisteredDelays = DelayFacts & { readonly service: RegisteredService };
+type RegisteredDelays = DelayRegistration & { readonly service: RegisteredService };
 
 /** What running services have recorded about themselves. Versions up to 0.2.0 record nothing. */
 export type Registry = {
@@ -61,7 +61,7 @@ function registryOf(stored: readonly Stored<unknown>[]): Omit<Registry, 'isMore'
     return found ? [{ ...found, service: { ...found.service, lastSeenAtMs: writtenAtMs }, ageMs: nowMs - writtenAtMs }] : [];
   });
   // A TTL policy deletes late, and a database may have none.
-  const current = readable.filter((one) => one.ageMs < keepMsOf(one)).sort((a, b) => a.ageMs - b.ageMs);
+  const current = readable.filter((one) => one.ageMs < registrationRetentionMs(one)).sort((a, b) => a.ageMs - b.ageMs);
   const subscriptions = current.flatMap(({ subscription, service, ageMs }): RegisteredSubscription[] => {
     if (!subscription) return [];
     const status = ageMs < silentAfterMs ? 'up' : subscription.delivery === 'push' ? 'idle' : 'down';

@@ -1,7 +1,7 @@
 import type { RecordStore, System, Version } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
-import { within } from '../core/time.ts';
-import { keepMsOf, registrationKeyOf, renewalWaitMs, renewEveryMs } from './decide.ts';
+import { withTimeout } from '../core/time.ts';
+import { registrationKeyOf, registrationRetentionMs, renewalWaitMs, renewEveryMs } from './decide.ts';
 import type { Registration, ServiceRecord } from './store.ts';
 
 export type RenewalParts = {
@@ -41,8 +41,8 @@ export function createRenewal(own: Registration, { store: open, system, onFailur
       expected = stored && { version: stored.version, rev: stored.record.rev };
     }
     const record = { v: 1, rev: (expected?.rev ?? 0) + 1, runId: '', ...own } as const;
-    const put = store.put(key, record, expected?.version ?? 'absent', keepMsOf(own));
-    const result = await within(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'put', put);
+    const put = store.put(key, record, expected?.version ?? 'absent', registrationRetentionMs(own));
+    const result = await withTimeout(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'put', put);
     if ('version' in result) written = { version: result.version, rev: record.rev };
     else return result.conflict ? renewalWaitMs(result.conflict, own, !isRegistered) : 0;
     isRegistered = true;

@@ -2,7 +2,7 @@ import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
 
 /** Where a service keeps its dedup records. `custom`: in a user-supplied record store. No tool can read `redis` without its URL, or `custom` at all. */
-export type KeyPlace = 'database' | 'two-tier' | 'redis' | 'custom';
+export type KeyStoreKind = 'database' | 'two-tier' | 'redis' | 'custom';
 
 /** The service details in every registration (**wire**). Unknown values are empty strings. */
 export type ServiceFacts = {
@@ -21,7 +21,7 @@ export type ServiceFacts = {
 };
 
 /** A subscription that a service handles (**wire**). */
-export type SubscriptionFacts = {
+export type SubscriptionRegistration = {
   readonly consumer: string;
   /** The short name; empty for a function that was not told its subscription. */
   readonly name: string;
@@ -34,13 +34,13 @@ export type SubscriptionFacts = {
   readonly gapTimeoutMs: number | null;
   /** The sequence number at which it starts a stream, if it was given one. */
   readonly startAt?: number | null;
-  readonly keys: KeyPlace;
+  readonly keys: KeyStoreKind;
   /** Whether it stores its dead letters, and runs their retries. Otherwise they are only on a topic. */
   readonly storesDeadLetters: boolean;
 };
 
 /** Where a service creates the tasks of delayed messages, and what those call (**wire**). */
-export type DelayFacts = {
+export type DelayRegistration = {
   readonly queues: readonly string[];
   readonly drainingQueues: readonly string[];
   readonly release: ReleaseTarget;
@@ -49,8 +49,8 @@ export type DelayFacts = {
 /** One role of a service: it handles a subscription, it delays or releases messages, or (with neither member) it publishes. */
 export type Registration = {
   readonly service: ServiceFacts;
-  readonly subscription: SubscriptionFacts | null;
-  readonly delays: DelayFacts | null;
+  readonly subscription: SubscriptionRegistration | null;
+  readonly delays: DelayRegistration | null;
 };
 
 /**

@@ -1,5 +1,5 @@
 import type { Failure } from '../core/errors.ts';
-import type { Count, Slice, Some, Summary } from '../core/lists.ts';
+import type { Count, LimitedRows, ReadSummary, RowPage } from '../core/lists.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import type { DeadLetterQueries } from '../dead-letters/inspection.ts';
@@ -8,7 +8,7 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Histogram } from '../delay/status.ts';
 import type { Cursor } from '../fifo/cursor.ts';
-import type { Parked, Place } from '../fifo/store.ts';
+import type { Parked, StreamPosition } from '../fifo/store.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { RetryRecord } from '../retries/store.ts';
 
@@ -44,7 +44,7 @@ export type DatabaseHealth = {
 
 export type IndexDefinition = { readonly table: string; readonly fields: readonly string[] };
 /** `table` is the name in this database. `exists` throws the error of the database client. */
-export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
+type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
 
 /**
  * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. A row in a later format fails no
@@ -55,18 +55,18 @@ export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, Rec
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */
   fetchNowMs(): Promise<number>;
-  summary(): Summary;
+  summary(): ReadSummary;
   /** The message that a row's `body` names, or the reference to its payload; `undefined` if it is gone. */
   message(body: string): Promise<{ readonly message: OutgoingMessage } | { readonly payload: PayloadRef } | undefined>;
 }
 
-export type { Count, Slice, Some, Summary };
+export type { Count, LimitedRows, ReadSummary, RowPage };
 /** By the store's clock. */
 export type Written = { readonly createdAtMs: number; readonly writtenAtMs: number };
 /** An opaque name for `Queries.message`. */
 type HasBody = { readonly body: string };
 
-export type ConsumerStream = Pick<Place, 'consumer' | 'stream'>;
+export type ConsumerStream = Pick<StreamPosition, 'consumer' | 'stream'>;
 /** The publisher's side of a stream. */
 export type CounterRow = { readonly next: number; readonly epoch: number; readonly topic: string | undefined };
 /** As stored: `cursorOf` validates it. `recent` may be left out. */
@@ -76,7 +76,7 @@ export type ParkedRow = Omit<Parked, 'message'> & Written & HasBody & { readonly
 
 export interface StreamQueries {
   /** The streams whose names begin with `prefix`, by name. */
-  counters(prefix: string, limit: number, after?: string): Promise<Slice<CounterRow & { readonly stream: string }>>;
+  counters(prefix: string, limit: number, after?: string): Promise<RowPage<CounterRow & { readonly stream: string }>>;
   /** The consumers that have a cursor, in the order of their rows' ids; with `after`, those that follow that consumer. */
   cursorConsumers(limit: number, after?: string): Promise<readonly string[]>;
   /** In the order asked for. Only `last`, `epoch`, `runId`, `leaseMs` and `blocked` need be read. */
@@ -84,11 +84,13 @@ export interface StreamQueries {
   /** Counter and cursor from one snapshot. */
   stream(stream: ConsumerStream): Promise<{ readonly counter: CounterRow | undefined; readonly cursor: CursorRow | undefined }>;
   /** For each position, the stream's cursor and the message parked there, from one snapshot. */
-  places(places: readonly Place[]): Promise<readonly { readonly cursor: CursorRow | undefined; readonly parked: ParkedRow | undefined }[]>;
+  places(
+    places: readonly StreamPosition[],
+  ): Promise<readonly { readonly cursor: CursorRow | undefined; readonly parked: ParkedRow | undefined }[]>;
   /** The blocked streams of all consumers, the longest blocked first. */
-  blocked(limit: number): Promise<Some<BlockedRow>>;
+  blocked(limit: number): Promise<LimitedRows<BlockedRow>>;
   /** The parked messages of one stream from `place` on, by epoch and sequence number. */
-  parkedFrom(place: Place, limit: number): Promise<readonly ParkedRow[]>;
+  parkedFrom(place: StreamPosition, limit: number): Promise<readonly ParkedRow[]>;
   /** A consumer's parked messages in the streams after `after.stream`, by stream, epoch and sequence number. */
   parkedByStream(after: ConsumerStream, limit: number): Promise<readonly ParkedRow[]>;
   /** The parked messages of the consumers after `afterConsumer`, by consumer and due time. */
@@ -101,10 +103,10 @@ export type EntryRow = Omit<Entry, 'message' | 'nextAttemptAtMs'> & Written & Ha
 
 export interface OutboxQueries {
   /** Pending entries whose next attempt is due by `dueByMs`, earliest first. A store with compact streams adds theirs to the first page. */
-  dueEntries(dueByMs: number, limit: number, after?: string): Promise<Slice<EntryRow>>;
+  dueEntries(dueByMs: number, limit: number, after?: string): Promise<RowPage<EntryRow>>;
   /** Entries that their topic refused, by stream, epoch and sequence number. */
-  deadEntries(limit: number, after?: string): Promise<Slice<EntryRow>>;
-  entryAt(place: Omit<Place, 'consumer'>): Promise<EntryRow | undefined>;
+  deadEntries(limit: number, after?: string): Promise<RowPage<EntryRow>>;
+  entryAt(place: Omit<StreamPosition, 'consumer'>): Promise<EntryRow | undefined>;
   /** At most `limit` entries for each key. `stream` also finds entries that an earlier version stored without an indexed key. */
   entriesOfKeys(keys: readonly string[], limit: number, stream?: string): Promise<readonly EntryRow[]>;
 }
@@ -115,11 +117,11 @@ export type DelayRow = Pick<DelayRecord, DelayFields> & Written & HasBody & { re
 
 export interface DelayQueries {
   /** Delayed messages that are `pending` or `releasing`, earliest first; with `dueByMs` only those due by then. */
-  pendingDelays(limit: number, from?: { readonly after?: string | undefined; readonly dueByMs?: number }): Promise<Slice<DelayRow>>;
+  pendingDelays(limit: number, from?: { readonly after?: string | undefined; readonly dueByMs?: number }): Promise<RowPage<DelayRow>>;
   /** The number of those that are due from `fromMs` on and before `untilMs`, which may be infinite. */
   countDelays(fromMs: number, untilMs: number, limit: number): Promise<Count>;
   /** Those for a topic, in no particular order. @param topics every name by which a publisher may have called it */
-  delaysOfTopic(topics: readonly string[], limit: number): Promise<Some<DelayRow>>;
+  delaysOfTopic(topics: readonly string[], limit: number): Promise<LimitedRows<DelayRow>>;
   delayById(id: string): Promise<DelayRow | undefined>;
   /** Each id has its own row, so a key may have several. */
   delaysOfKey(key: string, limit: number): Promise<readonly DelayRow[]>;
@@ -156,22 +158,22 @@ export interface RecordQueries {
   /** The consumers that have a dedup record, as `cursorConsumers` lists them. */
   recordConsumers(limit: number, after?: string): Promise<readonly string[]>;
   /** Keys whose last run failed, by the name and code of the error. */
-  failedRuns(limit: number): Promise<Some<FailedRow>>;
+  failedRuns(limit: number): Promise<LimitedRows<FailedRow>>;
   /**
    * Messages that are expected to run again (see `isRetrying`), however many dead letters and older failures there are: first those that have failed, the
    * longest waiting first, then those that only asked for a wait. It reads at most `limit` + 4 rows. Of version 0.2.0 it finds the messages that have
    * been failing for more than 15 s, and others only if few records have failed. `isPartial`: the reads ran out, so failures of version 0.2.0, or any
    * failure while the index is missing, may be left out.
    */
-  retryingRuns(limit: number): Promise<Some<RetryingRow> & { readonly isPartial?: boolean }>;
+  retryingRuns(limit: number): Promise<LimitedRows<RetryingRow> & { readonly isPartial?: boolean }>;
   /** Those of one consumer, without the records of version 0.2.0. */
-  retryingRunsOf(consumer: string, limit: number): Promise<Some<RetryingRow>>;
+  retryingRunsOf(consumer: string, limit: number): Promise<LimitedRows<RetryingRow>>;
   /** The stored retries of the subscriptions that follow `after`, by subscription in a fixed order, then by due time. */
   storedRetries(limit: number, after?: RetryOwner): Promise<readonly StoredRetryRow[]>;
   /** Runs whose lease has been renewed, later attempts and long transactions (see `notingLongRuns`, `notingOpenRuns`). Those whose process died come first. */
-  longRuns(limit: number): Promise<Some<RunningRow>>;
+  longRuns(limit: number): Promise<LimitedRows<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
-  duplicates(afterMs: number, limit: number): Promise<Some<DuplicatesRow>>;
+  duplicates(afterMs: number, limit: number): Promise<LimitedRows<DuplicatesRow>>;
 }
 
 /** Each count costs one read for each 1,000 that it finds, and is `undefined` if its index is missing. Without `of` it covers the whole store. */

@@ -1,9 +1,9 @@
 import type { DeadLetter } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
+import { forwarded } from '../core/forwarded-messages.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, deadAttempts, deadRecord, keyOrIdOf, type Message, traceIdOf } from '../core/message.ts';
-import { most, mostMessageBytes, sizeOf } from '../core/message-limits.ts';
-import { forwarded } from '../core/onward.ts';
+import { maxMessageBytes, messageLimits, sizeOf } from '../core/message-limits.ts';
 import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
 
 /**
@@ -27,10 +27,11 @@ export function deadLetterCopies(publisher: Publisher, topic: string, markOf: (m
       });
     const whole = letterOf(cut);
     const count = Object.keys(whole.attributes).length;
-    const letter = count > most.attributes && cut === '' ? letterOf('cut, as the letter has no room for them: attributes; ') : whole;
+    const letter =
+      count > messageLimits.attributes && cut === '' ? letterOf('cut, as the letter has no room for them: attributes; ') : whole;
     const optional = Object.entries({ [deadRecord]: mark, [deadAttempts]: message.deliveryAttempt?.toString() })
       .flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
-      .slice(0, Math.max(most.attributes - count, 0));
+      .slice(0, Math.max(messageLimits.attributes - count, 0));
     const { [deadRecord]: _, ...own } = letter.attributes;
     await publisher.publish(topic, [{ ...letter, attributes: withinSize(message, fitting({ ...own, ...Object.fromEntries(optional) })) }]);
   };
@@ -58,7 +59,7 @@ export function deadLetterCopies(publisher: Publisher, topic: string, markOf: (m
 const isOurs = (name: string): boolean => name.startsWith('ptk-');
 
 /** Truncates at a character boundary, relying on a streaming decoder to withhold an incomplete final character. */
-function fittingText(text: string, mostBytes = most.value): string {
+function fittingText(text: string, mostBytes = messageLimits.value): string {
   return new TextDecoder('utf-8', { ignoreBOM: true }).decode(Buffer.from(text).subarray(0, mostBytes), { stream: true });
 }
 
@@ -73,19 +74,22 @@ function publishable(message: Message): { readonly fits: Message; readonly cut: 
   const entries = Object.entries(message.attributes);
   const named = entries.filter(([name]) => name !== '');
   if (named.length < entries.length) cut.add('attribute names');
-  if (named.length > most.attributes) cut.add('attributes');
+  if (named.length > messageLimits.attributes) cut.add('attributes');
   const attributes = Object.fromEntries(
-    named.map(([name, value]) => [fitted(name, most.name, 'attribute names'), fitted(value, most.value, 'attribute values')]),
+    named.map(([name, value]) => [
+      fitted(name, messageLimits.name, 'attribute names'),
+      fitted(value, messageLimits.value, 'attribute values'),
+    ]),
   );
-  const orderingKey = fitted(message.orderingKey, most.value, 'the ordering key');
+  const orderingKey = fitted(message.orderingKey, messageLimits.value, 'the ordering key');
   return { fits: { ...message, attributes, orderingKey }, cut: [...cut] };
 }
 
 /** Drops the last user attributes if needed to make room for the toolkit's. Otherwise the dead letter could never be published. */
 function fitting(attributes: Readonly<Record<string, string>>): Record<string, string> {
   const entries = Object.entries(attributes);
-  const ours = entries.filter(([name]) => isOurs(name)).slice(-most.attributes);
-  const own = entries.filter(([name]) => !isOurs(name)).slice(0, most.attributes - ours.length);
+  const ours = entries.filter(([name]) => isOurs(name)).slice(-messageLimits.attributes);
+  const own = entries.filter(([name]) => !isOurs(name)).slice(0, messageLimits.attributes - ours.length);
   return Object.fromEntries([...own, ...ours].map(([name, value]) => [name, fittingText(value)]));
 }
 
@@ -102,7 +106,7 @@ const added = [
 
 /** The original message always fits, because it was published before. Dead-letter attributes are added only as space allows. */
 function withinSize(message: Message, attributes: Record<string, string>): Record<string, string> {
-  const fits = (some: Record<string, string>) => sizeOf({ ...message, attributes: some }) <= mostMessageBytes;
+  const fits = (some: Record<string, string>) => sizeOf({ ...message, attributes: some }) <= maxMessageBytes;
   if (fits(attributes)) return attributes;
   let kept: Record<string, string> = Object.fromEntries(Object.entries(message.attributes).filter(([name]) => name in attributes));
   for (const name of added) {

@@ -1,14 +1,14 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
-import { type Aside, type Context, lazyContext } from '../core/delivery.ts';
+import { type Context, lazyContext, type ReleasableSlot } from '../core/delivery.ts';
 import { invalid, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
-import { within } from '../core/time.ts';
+import { withTimeout } from '../core/time.ts';
 import { onExtensionRefused } from '../google/pubsub-internals.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
-const leastVersion = '5.3.1';
+const minVersion = '5.3.1';
 
 /** @throws INVALID_SETTINGS for a subscription of a client that loses acks when it closes */
 export function checkClient(subscription: PulledSubscription): void {
@@ -16,9 +16,9 @@ export function checkClient(subscription: PulledSubscription): void {
   const version = String(options && Reflect.get(options, 'libVersion'));
   // A test double has no version.
   const isKnown = /^\d+\.\d+\.\d+/.test(version);
-  if (!isKnown || version.localeCompare(leastVersion, 'en', { numeric: true }) >= 0) return;
+  if (!isKnown || version.localeCompare(minVersion, 'en', { numeric: true }) >= 0) return;
   throw invalid(
-    `startPull was given a subscription of @google-cloud/pubsub ${version}, which loses acks when it closes; it needs ${leastVersion} or later`,
+    `startPull was given a subscription of @google-cloud/pubsub ${version}, which loses acks when it closes; it needs ${minVersion} or later`,
   );
 }
 
@@ -41,7 +41,7 @@ export type DeliveryParts = {
   readonly maxExtensionMs: number;
   /** How many deliveries are handled at once. */
   readonly places: number;
-  asideOf(delivery: PulledDelivery): Aside;
+  asideOf(delivery: PulledDelivery): ReleasableSlot;
   /** Called at most once, before the delivery is settled, if the maximum extension is reached or Pub/Sub rejects an extension. */
   onLost(delivery: PulledDelivery, why: 'time' | 'refused', reason: Error): void;
   /** Called once, after the ack or nack was handed to the client. */
@@ -152,7 +152,7 @@ export function closeClient(subscription: PulledSubscription, clock: Clock, log:
   return {
     closed: closed.catch(() => {}),
     async acksSent() {
-      await within(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
+      await withTimeout(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
         log.warn({ subscription: subscription.name, reason: textOf(error) }, 'client not closed yet'),
       );
     },

@@ -1,7 +1,7 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import type { System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
-import { outstandingOf, toldOrdering } from '../google/pubsub-internals.ts';
+import { orderingReportedByStream, outstandingOf } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient } from './pull-client.ts';
 import { keepOpen } from './pull-connection.ts';
 import { createPacedWindow, createWindow, type Load, type WindowParts } from './pull-window.ts';
@@ -31,7 +31,7 @@ export function createIntake(subscription: PulledSubscription, { extraStream, pe
     outstanding: window?.outstanding ?? outstandingOf(subscription),
     fault: connection.fault,
     /** Whether the subscription has message ordering, once Pub/Sub has said so on the stream. */
-    toldOrdering: () => toldOrdering(subscription),
+    toldOrdering: () => orderingReportedByStream(subscription),
     open(): void {
       subscription.on('message', receive);
       if (!extraStream) return;

@@ -3,10 +3,10 @@ import type { Clock } from '../core/ports.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
 /** How long after a nack the later messages of the same batch may still be in transit. */
-export const onTheWireMs = 3_000;
+export const inTransitMs = 3_000;
 
 /** The key under which a message waits for earlier ones; empty if it has none, or if its stream gives it the same order. */
-export const queueKeyOf = ({ orderingKey, attributes }: Pick<Message, 'orderingKey' | 'attributes'>): string =>
+const queueKeyOf = ({ orderingKey, attributes }: Pick<Message, 'orderingKey' | 'attributes'>): string =>
   orderingKey === attributes[attribute.stream] ? '' : orderingKey;
 
 /** A key whose message was nacked, with the deliveries that have arrived since. `nextId`: the first late delivery that was nacked in its turn. */
@@ -36,7 +36,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
    */
   const fail = (key: string, { messageId }: Pick<Message, 'messageId'>, nextId?: string) => {
     if (isClosed) return;
-    const cancel = clock.after(onTheWireMs, () => {
+    const cancel = clock.after(inTransitMs, () => {
       const [first] = forget(key);
       if (first) fail(key, { messageId }, first.message.messageId);
     });

@@ -1,6 +1,6 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { logDeadLetter } from '../core/dead-letter-log.ts';
-import { nack, toldVerdict, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import { nack, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { type Message, traceIdOf } from '../core/message.ts';
@@ -9,13 +9,13 @@ import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
-import { createAsides } from './pull-aside.ts';
 import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
 import { checkClient, pulledDelivery } from './pull-client.ts';
 import type { PullFault } from './pull-connection.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
+import { createReleasedSlots } from './pull-released-slots.ts';
 
 export const pullOptions = {
   concurrency: {
@@ -58,7 +58,7 @@ export type PullParts = {
    */
   readonly extraStream?: () => PulledSubscription;
   /** The handler. If it has a `sweep` method, as a fifo layer does, that is called about every `sweepEveryMs` until the pull closes. */
-  readonly handle: VerdictHandler & { sweep?(stream: undefined, places: SweepPlaces): Promise<unknown> };
+  readonly handle: VerdictHandler & { sweep?(stream: undefined, slots: SweepPlaces): Promise<unknown> };
   /** Runs the first sweep immediately instead of after `sweepEveryMs`. Defaults to false. */
   readonly sweepsAtStart?: boolean;
   readonly deadLetters: DeadLetters;
@@ -92,11 +92,11 @@ type Sweeper = NonNullable<PullParts['handle']['sweep']>;
 
 export type SharedPull = Pull & {
   /** For other work that counts against the concurrency, waits during a pause, and ends with the pull. */
-  readonly places: Scope;
+  readonly slots: Scope;
   /** Calls `sweep` now and about every `sweepEveryMs`, until the pull closes. */
   startSweeps(sweep: Sweeper): void;
   /** Whether `inPlace` would begin its work at once. */
-  hasFreePlace(): boolean;
+  hasFreeSlot(): boolean;
   /** Closes the streams and nacks deliveries without a slot. Work that has a slot continues. */
   pause(): void;
   resume(): void;
@@ -163,7 +163,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     if (ordering === 'unknown') toldOrdering ??= intake?.toldOrdering();
     unsettled += 1;
     (received.orderingKey && isOrdered() ? keyQueues.add : admit)(pulledDelivery(received, deliveryParts));
-    fillPlaces();
+    fillSlots();
   };
   const intakeParts: IntakeParts = {
     ackDelayMs,
@@ -180,12 +180,12 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
   const { outstanding } = intake;
   /** Closed streams that still extend deliveries and send their acks. */
   const draining = new Set<ClosingClient>();
-  const asides = createAsides(outstanding, () => fillPlaces());
-  const admission = pace && createPullGate(pace, clock, () => fillPlaces());
+  const asides = createReleasedSlots(outstanding, () => fillSlots());
+  const admission = pace && createPullGate(pace, clock, () => fillSlots());
   /** Delayed nacks. They use no concurrency slot. */
   const held = new Set<() => void>();
   /** The number of slots that sweeps hold, and the sweep work that waits for a slot. */
-  let sweepPlaces = 0;
+  let sweepSlots = 0;
   const toSweep: (() => void)[] = [];
   let isSweepsTurn = false;
   let isSweeping = false;
@@ -196,18 +196,18 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const taken = () => running.size - asides.waiting.size + sweepPlaces;
+  const taken = () => running.size - asides.waiting.size + sweepSlots;
   /** While the pull is closing, work gets a slot only to be skipped. */
   const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
   /** New deliveries alternate with resuming deliveries and sweep work, so that neither side starves the other. */
-  const nextToPlace = () => {
+  const nextToStart = () => {
     if (!mayBegin()) return asides.returning.shift();
     const toResume = () => asides.returning.shift() ?? toSweep.shift();
     return isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
   };
-  const fillPlaces = () => {
+  const fillSlots = () => {
     while (taken() < concurrency) {
-      const next = nextToPlace();
+      const next = nextToStart();
       if (!next) break;
       isSweepsTurn = typeof next !== 'function';
       if (typeof next === 'function') next();
@@ -217,14 +217,14 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     const isRateUnused = waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
     intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
     admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
-    if (isClosing && running.size + sweepPlaces === 0 && !isSweeping) idle.resolve();
+    if (isClosing && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
     const { message, context } = delivery;
     let verdict: Verdict;
     running.set(delivery, undefined);
     try {
-      verdict = toldVerdict(await handle(message, context));
+      verdict = transportVerdictOf(await handle(message, context));
       // A lost delivery is not acked, so the next one would publish the dead letter again.
       if (verdict.kind === 'deadLetter' && delivery.isExtended) {
         await deadLetters.publish(message, verdict);
@@ -237,7 +237,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     running.get(delivery)?.();
     running.delete(delivery);
     settle(delivery, verdict);
-    fillPlaces();
+    fillSlots();
   };
   const settle = (delivery: PulledDelivery, verdict: Verdict) => {
     const fields = { ...aboutMessage(delivery.message), reason: verdict.reason };
@@ -259,7 +259,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       held.delete(release);
       cancel();
       delivery.nack();
-      fillPlaces();
+      fillSlots();
     };
     const cancel = clock.after(jittered(system, Math.min(retryAfterMs, longestHoldMs)), release);
     held.add(release);
@@ -294,34 +294,34 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     asides.forget(delivery);
     log.error(aboutMessage(delivery.message), 'handler abandoned: still running after its delivery was lost; slot released');
     delivery.nack();
-    fillPlaces();
+    fillSlots();
   };
 
   const stopSweep = new AbortController();
   const inPlace: SweepPlaces['inPlace'] = async (work) => {
     await new Promise<void>((resolve) => {
       toSweep.push(() => {
-        sweepPlaces += 1;
+        sweepSlots += 1;
         resolve();
       });
-      fillPlaces();
+      fillSlots();
     });
     try {
       if (!isClosing) await work();
     } finally {
-      sweepPlaces -= 1;
-      fillPlaces();
+      sweepSlots -= 1;
+      fillSlots();
     }
   };
-  const places: Scope = { signal: stopSweep.signal, inPlace, mayBegin: () => !isPaused && !isClosing };
+  const slots: Scope = { signal: stopSweep.signal, inPlace, mayBegin: () => !isPaused && !isClosing };
   let cancelSweep = () => {};
   const sweepAfter = (sweep: Sweeper, delayMs = jittered(system, sweepEveryMs)) => {
     const once = async () => {
       isSweeping = true;
-      if (!isPaused) await sweep(undefined, places).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not swept'));
+      if (!isPaused) await sweep(undefined, slots).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not swept'));
       isSweeping = false;
       if (!isClosing) sweepAfter(sweep);
-      fillPlaces();
+      fillSlots();
     };
     cancelSweep = clock.after(delayMs, () => void once());
   };
@@ -336,7 +336,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     for (const delivery of waiting.splice(0)) delivery.nack();
     for (const release of held) release();
     asides.close(new Error(why));
-    fillPlaces();
+    fillSlots();
   };
   /** Without streams nothing else may keep the process alive. */
   const stayAlive = () => {
@@ -366,7 +366,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       intake = createIntake(next, intakeParts);
       intake.open();
     }
-    fillPlaces();
+    fillSlots();
   };
 
   const shutDown = async (timeoutMs: number) => {
@@ -385,19 +385,19 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       log.error(aboutMessage(delivery.message), 'handler abandoned: it did not stop');
       delivery.nack();
     }
-    if (isSweeping || sweepPlaces > 0) log.error({}, 'sweep abandoned: it did not stop');
+    if (isSweeping || sweepSlots > 0) log.error({}, 'sweep abandoned: it did not stop');
     await Promise.all(clients.map(({ acksSent }) => acksSent()));
   };
 
   intake.open();
   return {
-    places,
+    slots,
     startSweeps: (sweep) => sweepAfter(sweep, 0),
-    hasFreePlace: () => taken() < concurrency && mayBegin(),
+    hasFreeSlot: () => taken() < concurrency && mayBegin(),
     pause,
     resume,
     isPaused: () => isPaused,
-    isIdle: () => unsettled + running.size + sweepPlaces === 0 && (isPaused || (toSweep.length === 0 && !isSweeping)),
+    isIdle: () => unsettled + running.size + sweepSlots === 0 && (isPaused || (toSweep.length === 0 && !isSweeping)),
     isOrdered,
     fault: () => (isPaused ? undefined : intake?.fault()),
     close({ timeoutMs = closeTimeoutMs } = {}) {

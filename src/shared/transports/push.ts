@@ -1,5 +1,5 @@
 import { logDeadLetter } from '../core/dead-letter-log.ts';
-import { type Context, lazyContext, toldVerdict, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import { type Context, lazyContext, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { instantMsOf, type Message, traceIdOf } from '../core/message.ts';
@@ -48,17 +48,17 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
   checkHandler('createPush', parts.handle);
   const { log, strays, system, subscription } = parts;
   const unsaid = { subscription, newId: system && (() => unnamed + system.randomId()) };
-  let isToldOfIds = false;
-  const tellOfIds = ({ messageId }: Message) => {
-    if (isToldOfIds || !messageId.startsWith(unnamed)) return;
-    isToldOfIds = true;
+  let hasReportedIds = false;
+  const reportIds = ({ messageId }: Message) => {
+    if (hasReportedIds || !messageId.startsWith(unnamed)) return;
+    hasReportedIds = true;
     log.warn({ messageId }, 'pushes have no message ids: a redelivered message runs again unless its key is in the data');
   };
   return async (request) => {
     let message: Message;
     try {
       message = messageOf(request, unsaid);
-      tellOfIds(message);
+      reportIds(message);
     } catch (error) {
       log.error({ reason: textOf(error) }, 'push request rejected');
       if (errorCodeOf(error) !== 'MALFORMED_MESSAGE') return { status: 500 };
@@ -81,7 +81,7 @@ export async function answerPush(
 ): Promise<PushAnswer> {
   const about = { messageId: message.messageId, traceId: traceIdOf(message) };
   try {
-    const verdict = toldVerdict(await handle(message, context));
+    const verdict = transportVerdictOf(await handle(message, context));
     if (verdict.kind === 'deadLetter') {
       await deadLetters.publish(message, verdict);
       logDeadLetter({ log, deadLetters }, message, verdict);

@@ -55,7 +55,7 @@ export const needsCheck = ({ kind, reason }: Verdict): boolean =>
 export const isFullPassDue = (lastAtMs: number | undefined, nowMs: number): boolean =>
   lastAtMs === undefined || Math.abs(nowMs - lastAtMs) >= checkEveryMs / 2;
 
-export type PassEnd = {
+type PassEnd = {
   /** The earliest due time of each kind of stored work, after the pass. */
   readonly dueAtMs: readonly (number | undefined)[];
   readonly startedAtMs: number;

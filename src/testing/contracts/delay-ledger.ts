@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { shards } from '../../shared/core/message.ts';
 import type { Version } from '../../shared/core/ports.ts';
 import { claimed, created } from '../../shared/delay/decide.ts';
-import { type DelayLedger, type DelayRecord, ledgerKeyOf, type Page } from '../../shared/delay/ledger.ts';
+import { type DelayLedger, type DelayRecord, type LedgerPageCursor, ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 import { recordTests, roundedMs, written } from './record-store.ts';
 
@@ -98,7 +98,7 @@ export function delayLedgerContract(hooks: ContractHooks, open: OpenStore<DelayL
     await put(ledger, entryOf('cancelled', { state: 'cancelled', dueAtMs: dueAtMs - 1 }));
     await put(ledger, claimed(entryOf('releasing', { dueAtMs: dueAtMs - 2 }), 'run', 60_000));
     const expected = records
-      .map((record): Page => ({ dueAtMs: record.dueAtMs, key: ledgerKeyOf(record.id) }))
+      .map((record): LedgerPageCursor => ({ dueAtMs: record.dueAtMs, key: ledgerKeyOf(record.id) }))
       .sort((a, b) => a.dueAtMs - b.dueAtMs || (a.key < b.key ? -1 : 1));
     for (let from = 0; from <= expected.length; from += 7)
       assert.deepEqual(await pageOf(ledger, expected[from - 1]), expected.slice(from, from + 7));
@@ -141,5 +141,5 @@ export function delayLedgerContract(hooks: ContractHooks, open: OpenStore<DelayL
 const put = async (ledger: DelayLedger, record: DelayRecord): Promise<Version> =>
   written(await ledger.put(ledgerKeyOf(record.id), record, 'absent', 'forever'));
 
-const pageOf = async (ledger: DelayLedger, after?: Page): Promise<Page[]> =>
+const pageOf = async (ledger: DelayLedger, after?: LedgerPageCursor): Promise<LedgerPageCursor[]> =>
   (await ledger.inState('pending', 7, after)).map(({ key, stored }) => ({ dueAtMs: stored.record.dueAtMs, key }));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Message } from '../../shared/core/message.ts';
 import { system } from '../../shared/core/time.ts';
 import { type Cursor, cursorKeyOf, freshCursor } from '../../shared/fifo/cursor.ts';
-import { type FifoStore, type Parked, type Place, parkedFor } from '../../shared/fifo/store.ts';
+import { type FifoStore, type Parked, parkedFor, type StreamPosition } from '../../shared/fifo/store.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 import { recordTests, refused, written } from './record-store.ts';
 
@@ -21,7 +21,7 @@ const message: Message = {
   subscription: 'projects/test/subscriptions/test',
   deliveryAttempt: undefined,
 };
-export const parkedAt = (place: Place, parkedAtMs = 1_000): Parked => parkedFor(place, message, 'early', parkedAtMs, 60_000);
+export const parkedAt = (place: StreamPosition, parkedAtMs = 1_000): Parked => parkedFor(place, message, 'early', parkedAtMs, 60_000);
 
 /**
  * Registers a test for each guarantee of `FifoStore`, including those of `RecordStore`. The consumers are new in each run, so the store may hold
@@ -37,7 +37,13 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
   /** An open store, and the places of a consumer that nobody has used. */
   const begin = async () => {
     const consumer = `contract-${system.randomId()}`;
-    const at = (seq: number, changes: Partial<Place> = {}): Place => ({ consumer, stream: 's', epoch: 100, seq, ...changes });
+    const at = (seq: number, changes: Partial<StreamPosition> = {}): StreamPosition => ({
+      consumer,
+      stream: 's',
+      epoch: 100,
+      seq,
+      ...changes,
+    });
     return { store: await open(), consumer, key: cursorKeyOf(consumer, 's'), at };
   };
 
@@ -223,12 +229,17 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
 
 const sortedEntries = (found: Message | undefined) => Object.entries(found?.attributes ?? {}).sort();
 
-function assertPlace(found: Place | undefined, { consumer, stream, epoch, seq }: Place): void {
+function assertPlace(found: StreamPosition | undefined, { consumer, stream, epoch, seq }: StreamPosition): void {
   assert.deepEqual([found?.consumer, found?.stream, found?.epoch, found?.seq], [consumer, stream, epoch, seq]);
 }
 
 /** What is due, by stream: a sweep may begin with any. */
-async function dueOf(store: FifoStore, consumer: string, nowMs: number, after?: string): Promise<(Place & Pick<Parked, 'dueAtMs'>)[]> {
+async function dueOf(
+  store: FifoStore,
+  consumer: string,
+  nowMs: number,
+  after?: string,
+): Promise<(StreamPosition & Pick<Parked, 'dueAtMs'>)[]> {
   const found = [];
   for await (const place of store.due(consumer, nowMs, after)) found.push(place);
   return found.sort((a, b) => (a.stream < b.stream ? -1 : 1));

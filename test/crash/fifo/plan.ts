@@ -2,7 +2,7 @@ import type { Verdict } from '../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { Version } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
-import type { Place } from '../../../src/shared/fifo/store.ts';
+import type { StreamPosition } from '../../../src/shared/fifo/store.ts';
 import type { Protection } from './controls.ts';
 
 export const projectId = 'ptk-crash-fifo';
@@ -172,7 +172,7 @@ export type Line =
 
 /** A write of a cursor as it was sent, and what leaves the park with it. */
 export type LateWrite = {
-  readonly unpark: readonly Place[];
+  readonly unpark: readonly StreamPosition[];
   readonly key: string;
   readonly record: Cursor;
   readonly expected: Version | 'absent';

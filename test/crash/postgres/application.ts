@@ -2,7 +2,7 @@ import type { PubSub } from '@google-cloud/pubsub';
 import type pg from 'pg';
 import type { Outgoing, Toolkit } from '../../../src/entry/index.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
-import { system, within } from '../../../src/shared/core/time.ts';
+import { system, withTimeout } from '../../../src/shared/core/time.ts';
 import { hangMs } from '../../support/until.ts';
 import { holds } from '../timing.ts';
 import type { Journal } from './journal.ts';
@@ -65,7 +65,7 @@ export function createApplication(parts: ApplicationParts) {
       await client.query(`BEGIN; SET LOCAL idle_in_transaction_session_timeout = ${idleTimeoutOf(cell)}`);
       const { rowCount } = await client.query('INSERT INTO orders VALUES ($1, $2) ON CONFLICT DO NOTHING', [cell.id, name]);
       if (rowCount === 1) await work(client);
-      await within(system.clock, commitTimeoutMs, 'STORE_UNAVAILABLE', end, client.query(end));
+      await withTimeout(system.clock, commitTimeoutMs, 'STORE_UNAVAILABLE', end, client.query(end));
       client.off('error', ignore).release();
       return rowCount === 1;
     } catch (error) {

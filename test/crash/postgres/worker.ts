@@ -4,7 +4,7 @@ import { connect } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { presets } from '../../../src/runtime/config/config.ts';
 import { errorCodeOf, textOf } from '../../../src/shared/core/errors.ts';
-import { atOnce } from '../../../src/shared/core/time.ts';
+import { forEachConcurrently } from '../../../src/shared/core/time.ts';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';
 import { startWalk } from '../steps.ts';
 import { createApplication } from './application.ts';
@@ -121,4 +121,4 @@ async function start(cell: Cell): Promise<void> {
 }
 
 say({ said: 'ready', pid: process.pid });
-await atOnce(4, plan.cells, start, () => true);
+await forEachConcurrently(4, plan.cells, start, () => true);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { failureBehind, nack, verdictOfError } from '../../../src/shared/core/delivery.ts';
+import { failureOfVerdict, nack, verdictOfError } from '../../../src/shared/core/delivery.ts';
 import { asHandlerFailure, failureLine, failureOf, keptFailureOf, ToolkitError } from '../../../src/shared/core/errors.ts';
 
 test.each<[string, unknown, string, string]>([
@@ -46,13 +46,13 @@ test('an error of this very file has its line', () => {
 test('a verdict tells the failure behind it, and looks like any other', () => {
   const verdict = verdictOfError(new TypeError('no'));
   expect(verdict).toStrictEqual({ kind: 'nack', reason: 'failed' });
-  expect(failureBehind(verdict)).toMatchObject({ name: 'TypeError', code: '' });
+  expect(failureOfVerdict(verdict)).toMatchObject({ name: 'TypeError', code: '' });
   for (const other of [
     nack('failed'),
     verdictOfError(new ToolkitError('STORE_UNAVAILABLE', 'down')),
     { kind: 'nack', reason: 'failed' } as const,
   ])
-    expect(failureBehind(other)).toBeUndefined();
+    expect(failureOfVerdict(other)).toBeUndefined();
 });
 
 const coded = (code: string) => Object.assign(new Error('s3cret'), { code });

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { forwarded } from '../../../src/shared/core/forwarded-messages.ts';
 import { dedupKeyOf, fingerprintOf, hash, traceIdOf } from '../../../src/shared/core/message.ts';
-import { forwarded } from '../../../src/shared/core/onward.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { atOnce, timed } from '../../../src/shared/core/time.ts';
+import { forEachConcurrently, withStoreTimeouts } from '../../../src/shared/core/time.ts';
 import { manualSystem, settled } from '../../support/manual-system.ts';
 
 const never = () => new Promise<never>(() => {});
@@ -19,7 +19,7 @@ describe('timed', () => {
       },
       beside: () => ({ put: never }),
     };
-    return { system, store: timed(slow, system.clock, 500) };
+    return { system, store: withStoreTimeouts(slow, system.clock, 500) };
   };
 
   test('a call without an answer fails when its time is over, and names itself', async () => {
@@ -48,7 +48,7 @@ describe('timed', () => {
         return this.#value;
       }
     }
-    const asked = timed(Object.freeze(new Kept()), manualSystem().clock, 500);
+    const asked = withStoreTimeouts(Object.freeze(new Kept()), manualSystem().clock, 500);
     expect([await asked.get(), await asked.put(), await asked.look()]).toEqual([7, 7, 7]);
   });
 
@@ -90,7 +90,7 @@ test('what fails while the next item is on its way is thrown in the end, and end
     begun.push(item);
     throw new Error(`no answer for ${item}`);
   };
-  await expect(atOnce(10, slowly(), failing, () => true)).rejects.toThrow('no answer for 1');
+  await expect(forEachConcurrently(10, slowly(), failing, () => true)).rejects.toThrow('no answer for 1');
   await new Promise((resolve) => setImmediate(resolve));
   process.off('unhandledRejection', note);
   expect([begun, unhandled]).toEqual([[1], []]);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { queuesFor } from '../../../src/cli/delay/plan.ts';
 import { type DelayPlan, instructionKey, type PlanRules, planDelay } from '../../../src/shared/delay/decide.ts';
-import { hopsOf, ledgerTaskId, nextHop, queueOf, taskId } from '../../../src/shared/delay/tasks.ts';
+import { hopsOf, ledgerTaskId, nextHop, taskId, taskQueueOf } from '../../../src/shared/delay/tasks.ts';
 
 /** The first of January 2026. */
 const publishTimeMs = 1_767_225_600_000;
@@ -136,17 +136,17 @@ describe('queueOf', () => {
   const ten = queues.slice(0, 10);
 
   test('is the same for the same id, in whatever order the queues are named', () => {
-    for (const id of ids.slice(0, 200)) expect(queueOf(id, ten.toReversed())).toBe(queueOf(id, ten));
+    for (const id of ids.slice(0, 200)) expect(taskQueueOf(id, ten.toReversed())).toBe(taskQueueOf(id, ten));
   });
 
   test('is the only one there is', () => {
-    expect(queueOf('a', ['q'])).toBe('q');
+    expect(taskQueueOf('a', ['q'])).toBe('q');
   });
 
   test('a queue that is added takes over its share, and no other id moves', () => {
     const few = ids.slice(0, 2_200);
-    const moved = few.filter((id) => queueOf(id, queues) !== queueOf(id, ten));
-    expect(moved.filter((id) => queueOf(id, queues) !== queues[10])).toEqual([]);
+    const moved = few.filter((id) => taskQueueOf(id, queues) !== taskQueueOf(id, ten));
+    expect(moved.filter((id) => taskQueueOf(id, queues) !== queues[10])).toEqual([]);
     // An eleventh are 200; chance alone is further off than 41 once in three hundred times.
     expect(moved.length).toBeGreaterThan(159);
     expect(moved.length).toBeLessThan(241);
@@ -155,7 +155,7 @@ describe('queueOf', () => {
   test('ten queues get about the same', () => {
     const counts = new Map<string, number>();
     for (const id of ids) {
-      const queue = queueOf(id, ten);
+      const queue = taskQueueOf(id, ten);
       counts.set(queue, (counts.get(queue) ?? 0) + 1);
     }
     const chiSquare = ten.reduce((sum, queue) => sum + ((counts.get(queue) ?? 0) - 1_000) ** 2 / 1_000, 0);

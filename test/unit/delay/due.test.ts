@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { dueOf, instantOf, type When } from '../../../src/shared/core/due.ts';
+import { dueOf, dueTimestampOf, type When } from '../../../src/shared/core/due.ts';
 
 const publishTimeMs = Date.UTC(2026, 0, 1);
 const message = (attributes: Record<string, string>) => ({ attributes, publishTimeMs });
@@ -169,7 +169,7 @@ const nowMs = 1_767_225_600_000;
 
 describe('instantOf', () => {
   test.each(instants)('at %s is that instant, and never an earlier ms', (at, atMs) => {
-    expect(instantOf({ at }, nowMs)).toBe(atMs);
+    expect(dueTimestampOf({ at }, nowMs)).toBe(atMs);
   });
 
   test.each<[string, When, number]>([
@@ -184,19 +184,19 @@ describe('instantOf', () => {
     ['60.5 ms from now, rounded up', { inMs: 60.5 }, 1_767_225_600_061],
     ['as long as the year 9999 lasts', { inMs: 251_635_075_199_999 }, 253_402_300_799_999],
   ])('takes %s', (_, when, atMs) => {
-    expect(instantOf(when, nowMs)).toBe(atMs);
+    expect(dueTimestampOf(when, nowMs)).toBe(atMs);
   });
 
   test.each(durations)('at %s is so long from now', (at, ms) => {
-    expect(instantOf({ at }, nowMs)).toBe(nowMs + ms);
+    expect(dueTimestampOf({ at }, nowMs)).toBe(nowMs + ms);
   });
 
   test.each(before1970)('at %s is the first instant of 1970', (at) => {
-    expect(instantOf({ at }, nowMs)).toBe(0);
+    expect(dueTimestampOf({ at }, nowMs)).toBe(0);
   });
 
   test.each(noInstants)('refuses at %j', (at) => {
-    expect(() => instantOf({ at }, nowMs)).toThrow(malformed());
+    expect(() => dueTimestampOf({ at }, nowMs)).toThrow(malformed());
   });
 
   const at = (value: unknown) => ({ at: value }) as When;
@@ -225,6 +225,6 @@ describe('instantOf', () => {
     ['a wait in text', inMs('60'), /^inMs is "60"; it must be a number of ms from 0$/],
     ['a wait in words', inMs('1h'), /number of ms from 0/],
   ])('refuses %s', (_, when, reason) => {
-    expect(() => instantOf(when, nowMs)).toThrow(malformed(reason));
+    expect(() => dueTimestampOf(when, nowMs)).toThrow(malformed(reason));
   });
 });

@@ -4,12 +4,19 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { latenessBoundsMs } from '../../../src/shared/core/metrics.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
 import type { Histogram, LatenessHour, LatenessStore } from '../../../src/shared/delay/status.ts';
-import { counted, countOf, createLateness, merged, quantileMs, readHistogram } from '../../../src/shared/delay/status.ts';
+import {
+  addToHistogram,
+  createLateness,
+  histogramTotal,
+  mergeHistograms,
+  quantileMs,
+  readHistogram,
+} from '../../../src/shared/delay/status.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryLatenessStore } from '../../../src/testing/memory-delays.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';
 
-const of = (...latenessMs: number[]): Histogram => latenessMs.reduce(counted, {});
+const of = (...latenessMs: number[]): Histogram => latenessMs.reduce(addToHistogram, {});
 
 describe('a histogram of lateness', () => {
   test.each([
@@ -43,8 +50,8 @@ describe('a histogram of lateness', () => {
 
   test('adds up with others, and changes none', () => {
     const [a, b] = [of(1, 7), of(8, 200_000_000)];
-    expect(merged([a, b, {}])).toEqual({ 1: 1, 10: 2, Infinity: 1 });
-    expect([a, b, merged([]), countOf(merged([a, b]))]).toEqual([{ 1: 1, 10: 1 }, { 10: 1, Infinity: 1 }, {}, 4]);
+    expect(mergeHistograms([a, b, {}])).toEqual({ 1: 1, 10: 2, Infinity: 1 });
+    expect([a, b, mergeHistograms([]), histogramTotal(mergeHistograms([a, b]))]).toEqual([{ 1: 1, 10: 1 }, { 10: 1, Infinity: 1 }, {}, 4]);
   });
 
   test.each<[Histogram, number, number | undefined]>([

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { tombstoneFor } from '../../../src/shared/core/onward.ts';
+import { tombstoneFor } from '../../../src/shared/core/forwarded-messages.ts';
 import {
   cancelled,
   claimed,

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { diagnose } from '../../../src/shared/diagnosis/decide.ts';
 import type { MessageFacts } from '../../../src/shared/diagnosis/facts.ts';
-import { stepsOf, type Traces } from '../../../src/shared/diagnosis/steps.ts';
+import { historyEventsOf, type MessageRecords } from '../../../src/shared/diagnosis/history.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { dedupRecord } from '../../support/dedup-records.ts';
 
@@ -11,12 +11,12 @@ const place = { stream: 's', epoch: 100, sequence: 4 };
 const written = (createdAtMs: number, writtenAtMs = createdAtMs) => ({ createdAtMs, writtenAtMs });
 
 /** Of a number that was published, and of which its consumer knows nothing. */
-const traces = (changes: Partial<Traces> = {}): Traces => ({
+const traces = (changes: Partial<MessageRecords> = {}): MessageRecords => ({
   ...{ place, delay: undefined, record: undefined, cursor: undefined, parked: undefined },
   entry: { state: 'published', ...written(1_000, 1_500) },
   ...changes,
 });
-const record = (changes: Partial<DedupRecord>, at = written(2_000, 3_000)): Traces['record'] => ({
+const record = (changes: Partial<DedupRecord>, at = written(2_000, 3_000)): MessageRecords['record'] => ({
   ...{
     record: dedupRecord({ state: 'done', leaseMs: 60_000, ttlMs: 8 * 86_400_000, firstSeenAtMs: 1_900, ...changes }),
     version: 'v',
@@ -24,7 +24,7 @@ const record = (changes: Partial<DedupRecord>, at = written(2_000, 3_000)): Trac
   },
   ...at,
 });
-const cursor = (changes: Partial<Cursor>, writtenAtMs = 3_000): Traces['cursor'] => ({
+const cursor = (changes: Partial<Cursor>, writtenAtMs = 3_000): MessageRecords['cursor'] => ({
   ...{ record: { ...freshCursor(100, 1), ...changes }, version: 'v', writtenAtMs, nowMs },
 });
 const failure = { name: 'TypeError', code: '', place: 'src/billing.ts:17', failedAtMs: 2_500 };
@@ -85,9 +85,9 @@ describe('the diagnosis of a message', () => {
 });
 
 describe('its steps are in order of time', () => {
-  const steps = (changes: Partial<Traces>) => stepsOf(traces(changes)).map(({ what, atMs }) => `${what} ${atMs}`);
+  const steps = (changes: Partial<MessageRecords>) => historyEventsOf(traces(changes)).map(({ what, atMs }) => `${what} ${atMs}`);
 
-  test.each<[string, Partial<Traces>, string[]]>([
+  test.each<[string, Partial<MessageRecords>, string[]]>([
     [
       'also where its publisher wrote down last that it was published',
       { entry: { state: 'published', ...written(1_000, 9_000) }, record: record({}) },

@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import { forwarded } from '../../../src/shared/core/forwarded-messages.ts';
 import { hash } from '../../../src/shared/core/message.ts';
-import { forwarded } from '../../../src/shared/core/onward.ts';
 import { stamped } from '../../../src/shared/core/publishing.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../../src/shared/dedup/dedup.ts';

@@ -1,16 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import {
+  advancedTo,
   failed,
   freshCursor,
   inEpoch,
   keptFor,
-  moved,
   placedAt,
-  released,
   replayedFrom,
   skippedNext,
-  stopped,
+  withLeaseReleased,
+  withStreamBlocked,
 } from '../../../src/shared/fifo/cursor.ts';
 import {
   type Arrival,
@@ -53,7 +53,7 @@ describe('decideSequence', () => {
   test('an old message under a new number does not make reused numbers of the copies before it', () => {
     const sentAgain = { seq: 6, key: 'again', originMs: 1 };
     const after = Array.from({ length: 19 }, (_, at) => ({ seq: at + 7, key: `k${at}`, originMs: 70 + at }));
-    const cursor = moved({ ...freshCursor(100, 1), recent }, 25, [sentAgain, ...after]);
+    const cursor = advancedTo({ ...freshCursor(100, 1), recent }, 25, [sentAgain, ...after]);
     expect(cursor.recent[0]).toEqual({ ...sentAgain, originMs: 60 });
     expect(decideSequence(stored({ last: 25, recent: cursor.recent }), at(5, { key: 'other', originMs: 60 }), run(1), 1)).toEqual({
       kind: 'old',
@@ -146,17 +146,17 @@ describe('what becomes of a cursor', () => {
 
   test('moved on it has no attempts, and remembers the last twenty', () => {
     const many = Array.from({ length: 25 }, (_, index) => ({ seq: index + 6, key: 'k', originMs: 1 }));
-    const next = moved(held, 30, many);
+    const next = advancedTo(held, 30, many);
     expect(next).toMatchObject({ last: 30, attempts: 0, runId: 'mine' });
     expect([next.recent.length, next.recent[0]?.seq]).toEqual([20, 11]);
     expect(keptFor(next, 4, 90)).toMatchObject({ by: 4, started: 31, tried: { seq: 31, sinceMs: 90 }, runId: 'mine' });
   });
 
   test('released it stays where it was, and only a failure counts', () => {
-    expect(released(held)).toMatchObject({ last: 5, runId: '', opId: 'mine', by: 0, attempts: 2 });
-    expect(released(released(held))).toMatchObject({ runId: '', opId: 'mine' });
+    expect(withLeaseReleased(held)).toMatchObject({ last: 5, runId: '', opId: 'mine', by: 0, attempts: 2 });
+    expect(withLeaseReleased(withLeaseReleased(held))).toMatchObject({ runId: '', opId: 'mine' });
     expect(failed(held)).toMatchObject({ last: 5, runId: '', by: 0, attempts: 3 });
-    expect(stopped(held, { sinceMs: 7 })).toMatchObject({ last: 5, runId: '', by: 0, blocked });
+    expect(withStreamBlocked(held, { sinceMs: 7 })).toMatchObject({ last: 5, runId: '', by: 0, blocked });
   });
 
   test('a skip goes one number on and remembers it, of the last thousand', () => {

@@ -1,14 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { parseFilter as emulatorFilter } from '../../../src/emulator/pubsub/filter.ts';
-import { decideMissing, decideWithoutEntry, handledMsOf, type Reach } from '../../../src/shared/fifo/decide-missing.ts';
+import { decideMissing, decideWithoutEntry, handledMsOf, type SubscriptionCoverage } from '../../../src/shared/fifo/decide-missing.ts';
 import { type Filter, parseFilter } from '../../../src/shared/fifo/filter.ts';
-import type { DelayState } from '../../../src/shared/fifo/options.ts';
+import type { GapDelayState } from '../../../src/shared/fifo/options.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 
 const [minute, day] = [60_000, 86_400_000];
 const began = 100 * day;
 /** Somebody else created the subscription; the consumer began a minute ago. */
-const reach: Reach = {
+const reach: SubscriptionCoverage = {
   ...{ topic: 'projects/p/topics/t', filters: [() => true], joins: true, handledMs: undefined, gapTimeoutMs: 5 * minute },
   ...{ horizonMs: began - 7 * day, existedMs: began, nowMs: began + minute, quietMs: minute, waitingMs: minute },
   ...{ isFiltered: false, isCreated: false, receivingMs: 0 },
@@ -19,8 +19,11 @@ const created = { horizonMs: began - 1_000 };
 const fresh = (receivingMs: number) => ({ ...created, isCreated: true, nowMs: began + receivingMs, quietMs: 0, waitingMs: 0, receivingMs });
 const filtered = (...filters: string[]) => ({ joins: false, filters: filters.map((filter) => parseFilter(filter) as Filter) });
 
-type Missing = Partial<Entry> & { readonly createdAtMs?: number; readonly writtenAtMs?: number; readonly delay?: DelayState };
-function fateOf({ createdAtMs = began - 10_000, writtenAtMs = createdAtMs, delay, ...changes }: Missing, changed: Partial<Reach>) {
+type Missing = Partial<Entry> & { readonly createdAtMs?: number; readonly writtenAtMs?: number; readonly delay?: GapDelayState };
+function fateOf(
+  { createdAtMs = began - 10_000, writtenAtMs = createdAtMs, delay, ...changes }: Missing,
+  changed: Partial<SubscriptionCoverage>,
+) {
   const entry: Entry = {
     ...{
       state: 'published',
@@ -38,13 +41,13 @@ function fateOf({ createdAtMs = began - 10_000, writtenAtMs = createdAtMs, delay
   };
   return decideMissing({ entry, createdAtMs, writtenAtMs }, delay, { ...reach, ...changed });
 }
-const delayed = (state: DelayState['state'], writtenAtMs = began - 5_000, dueAtMs = 1) => ({
+const delayed = (state: GapDelayState['state'], writtenAtMs = began - 5_000, dueAtMs = 1) => ({
   dueAtMs: 1,
   delay: { state, dueAtMs, writtenAtMs },
 });
 const eu = { attributes: { region: 'eu' } };
 
-test.each<[string, Missing, Partial<Reach>, string]>([
+test.each<[string, Missing, Partial<SubscriptionCoverage>, string]>([
   ['published before the subscription was created', {}, created, 'unreachable'],
   ['published before the first subscribe, and so perhaps in the backlog', {}, {}, 'undecided'],
   ['published before the first subscribe, once the backlog is over', {}, settled, 'unreachable'],
@@ -90,7 +93,7 @@ test.each<[string, Missing, Partial<Reach>, string]>([
   expect(fateOf(missing, changed)).toBe(fate);
 });
 
-test.each<[string, number, boolean, Partial<Reach>, string]>([
+test.each<[string, number, boolean, Partial<SubscriptionCoverage>, string]>([
   ['that has expired', began - 30 * day, true, {}, 'unreachable'],
   ['that has expired, under a longer retention', began - 30 * day, true, { horizonMs: began - 31 * day }, 'undecided'],
   ['that has expired, under a filter', began - 30 * day, true, { joins: false, isFiltered: true }, 'unreachable'],

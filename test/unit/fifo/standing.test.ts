@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { freshCursor, skippedNext } from '../../../src/shared/fifo/cursor.ts';
-import { type Arrival, decideSequence, isUnderWay, triedMs } from '../../../src/shared/fifo/decide.ts';
+import { type Arrival, decideSequence, isAwaitingRedelivery, triedMs } from '../../../src/shared/fifo/decide.ts';
 import { context, fifoProcesses, numbered, recording } from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
@@ -49,9 +49,9 @@ describe('a diverted stream', () => {
 describe('a number that fails', () => {
   test('is no gap while its message is on its way again', () => {
     const failing = { ...freshCursor(100, 1), last: 1, started: 2, attempts: 3 };
-    expect(isUnderWay(failing, 1_799_999)).toBe(true);
-    expect(isUnderWay(failing, 1_800_000)).toBe(false);
-    expect(isUnderWay({ ...failing, started: 1, attempts: 0 }, 0)).toBe(false);
+    expect(isAwaitingRedelivery(failing, 1_799_999)).toBe(true);
+    expect(isAwaitingRedelivery(failing, 1_800_000)).toBe(false);
+    expect(isAwaitingRedelivery({ ...failing, started: 1, attempts: 0 }, 0)).toBe(false);
   });
 
   test('is not passed over by a sweep, though those behind it wait for longer than a gap may last', async () => {

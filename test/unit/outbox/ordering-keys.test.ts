@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import { createBatches } from '../../../src/shared/outbox/batches.ts';
+import { createBatchPublisher } from '../../../src/shared/outbox/batch-publisher.ts';
 
 const keysUpTo = (last: number) => Array.from({ length: last }, (_, index) => String(index + 1));
 
@@ -8,7 +8,7 @@ const keysUpTo = (last: number) => Array.from({ length: last }, (_, index) => St
 function topic(errorOf: (keys: readonly string[]) => Error | undefined = () => undefined) {
   const arrived: string[] = [];
   let turns = 200;
-  const publish = createBatches(
+  const publish = createBatchPublisher(
     {
       async publish(_, messages) {
         turns -= 10;

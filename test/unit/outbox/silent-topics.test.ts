@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import { patientPublisher } from '../../../src/shared/outbox/publishing.ts';
+import { publisherWithTopicBackOff } from '../../../src/shared/outbox/publishing.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
 /** A publisher for relays over topics of which `silent` never answers, and the seconds at which that one was asked. */
@@ -8,7 +8,7 @@ function setUp() {
   const system = manualSystem();
   const asked: number[] = [];
   const answers: { silent: () => Promise<readonly string[]> } = { silent: () => new Promise(() => {}) };
-  const publisher = patientPublisher(
+  const publisher = publisherWithTopicBackOff(
     {
       async publish(topic) {
         if (topic !== 'silent') return ['m'];

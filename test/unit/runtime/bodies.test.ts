@@ -2,7 +2,7 @@ import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { afterEach, expect, test } from 'vitest';
-import { createRoom } from '../../../src/shared/core/room.ts';
+import { createByteLimiter } from '../../../src/shared/core/byte-limiter.ts';
 import { readWhenAdmitted } from '../../../src/shared/transports/bodies.ts';
 import { gate } from '../../support/manual-system.ts';
 
@@ -15,7 +15,7 @@ afterEach(() => {
 
 /** A server that has room for one large body at a time; a request is answered when the gate of its path opens. */
 async function setUp() {
-  const room = createRoom(1_000_000);
+  const room = createByteLimiter(1_000_000);
   const came = new Map<string, ServerResponse>();
   const read: string[] = [];
   const gates = { '/a': gate(), '/b': gate(), '/c': gate() };

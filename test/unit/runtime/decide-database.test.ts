@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import {
   type DatabaseFlags,
+  type DatabaseProbe,
   decideDatabase,
   explicitPostgresOf,
-  type Look,
   publicUrlOf,
 } from '../../../src/runtime/config/decide-database.ts';
 import { readSettings } from '../../../src/runtime/config/settings.ts';
@@ -13,7 +13,7 @@ const url = 'postgres://shop:s3cret@127.0.0.1/shop';
 const DATABASE_URL = url;
 const schema = 'pubsub_toolkit';
 
-test.each<[Environment, DatabaseFlags, Look | undefined, boolean]>([
+test.each<[Environment, DatabaseFlags, DatabaseProbe | undefined, boolean]>([
   [{ DATABASE_URL }, {}, undefined, true],
   [{ DATABASE_URL: ` "${url}" `, STORE: 'redis' }, {}, 'schema', true],
   [{ DATABASE_URL, STORE: ' Postgres', FIRESTORE_DATABASE: 'x' }, {}, 'no schema', false],
@@ -32,7 +32,7 @@ test.each<Environment>([{}, { DATABASE_URL: '' }, { DATABASE_URL, STORE: 'firest
   expect(decideDatabase(environment)).toEqual({ database: 'firestore' });
 });
 
-test.each<[Environment, Look | undefined, string]>([
+test.each<[Environment, DatabaseProbe | undefined, string]>([
   [{ DATABASE_URL: 'mysql://shop:s3cret@127.0.0.1/shop' }, undefined, 'begins with postgres://'],
   [{ DATABASE_URL, FIRESTORE_DATABASE: 'x' }, undefined, 'set STORE=postgres'],
   [{ DATABASE_URL }, 'no schema', 'pubsub-toolkit migrate'],

@@ -4,7 +4,7 @@ import { resolveSettings } from '../../../src/runtime/config/resolve-settings.ts
 import { firestoreStore } from '../../../src/shared/firestore/store.ts';
 import { registrationKeyOf } from '../../../src/shared/services/decide.ts';
 import { readRegistry } from '../../../src/shared/services/registry.ts';
-import type { DelayFacts, Registration, SubscriptionFacts } from '../../../src/shared/services/store.ts';
+import type { DelayRegistration, Registration, SubscriptionRegistration } from '../../../src/shared/services/store.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
@@ -12,7 +12,7 @@ const [a, b, c] = ['a', 'b', 'c'].map((name) => `projects/p/locations/l/queues/$
 const service = { program: 'connect', name: '', revision: '', version: '1', project: 'p', queues: [], deadLetterTopic: '' };
 const atUrl = { url: 'https://shop.example.com', account: 'tasks@p.iam.gserviceaccount.com' };
 
-function subscribing(more: Partial<SubscriptionFacts> = {}, deadLetterTopic = ''): Registration {
+function subscribing(more: Partial<SubscriptionRegistration> = {}, deadLetterTopic = ''): Registration {
   const facts = { consumer: 'billing', name: 'billing', topic: '', delivery: 'pull', policyTopic: '', gapTimeoutMs: 1 } as const;
   return {
     service: { ...service, deadLetterTopic },
@@ -20,7 +20,7 @@ function subscribing(more: Partial<SubscriptionFacts> = {}, deadLetterTopic = ''
     delays: null,
   };
 }
-const delaying = (queue: string, release: DelayFacts['release'], drainingQueues: string[] = []): Registration => ({
+const delaying = (queue: string, release: DelayRegistration['release'], drainingQueues: string[] = []): Registration => ({
   ...{ service, subscription: null },
   delays: { queues: [queue], drainingQueues, release },
 });
@@ -32,7 +32,7 @@ const read = (records: readonly unknown[], ageMs = 0, limit?: number) =>
   );
 
 describe('reading the registry', () => {
-  test.each<[SubscriptionFacts['delivery'], number, string | undefined]>([
+  test.each<[SubscriptionRegistration['delivery'], number, string | undefined]>([
     ['pull', 14 * minuteMs, 'up'],
     ['pull', 15 * minuteMs, 'down'],
     ['pull', 7 * dayMs, undefined],

@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
 import { pause } from '../../../src/shared/core/time.ts';
 import { runSources } from '../../../src/shared/scheduling/request-driver.ts';
-import { createPushPlaces } from '../../../src/shared/transports/push-places.ts';
+import { createPushSlots } from '../../../src/shared/transports/push-slots.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
 test('a request that is answered begins no more work', async () => {
-  const scope = await createPushPlaces(1, manualSystem().clock).inRequest(async (given) => given);
+  const scope = await createPushSlots(1, manualSystem().clock).inRequest(async (given) => given);
   const work = vi.fn(async () => {});
   await scope.inPlace(work);
   expect(work).not.toHaveBeenCalled();

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { expiryOf } from '../../../src/runtime/consume/retention.ts';
+import { messageExpiryOf } from '../../../src/runtime/consume/retention.ts';
 import { factsOf } from '../../../src/shared/transports/subscription.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 test('a message does not expire while its topic retains it', () => {
   const [clock, message] = [{ nowMs: () => 8 * 86_400_000 }, testMessage({ publishTimeMs: 1 })];
-  const isExpiring = (metadata: object) => expiryOf(factsOf(metadata), clock).isExpiring(message, true);
+  const isExpiring = (metadata: object) => messageExpiryOf(factsOf(metadata), clock).isExpiring(message, true);
   expect([isExpiring({}), isExpiring({ topicMessageRetentionDuration: { seconds: 31 * 86_400 } })]).toEqual([true, false]);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type Deployable, doubtAbout, readSettings } from '../../../src/runtime/config/settings.ts';
+import { consumerNameWarning, type Deployable, readSettings } from '../../../src/runtime/config/settings.ts';
 
 const queue = 'projects/p/locations/l/queues/q';
 const dedup = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'topic:out' };
@@ -182,8 +182,8 @@ describe('readSettings', () => {
   );
 
   test('a consumer whose name has something around it is doubted', () => {
-    expect(doubtAbout({ CONSUMER: 'billing\r' })).toMatch(/^CONSUMER is "billing\\r", white space and quotes included: /);
-    expect(doubtAbout({ CONSUMER: 'billing of Bob' })).toBeUndefined();
+    expect(consumerNameWarning({ CONSUMER: 'billing\r' })).toMatch(/^CONSUMER is "billing\\r", white space and quotes included: /);
+    expect(consumerNameWarning({ CONSUMER: 'billing of Bob' })).toBeUndefined();
   });
 
   test.each([

@@ -6,7 +6,7 @@ import * as mini from 'zod/mini';
 import { z as z3 } from 'zod/v3';
 import type { StandardSchema } from '../../../src/runtime/consume/standard-schema.ts';
 import { validated, withValue } from '../../../src/runtime/consume/validation.ts';
-import { delivered } from '../../../src/runtime/context/message.ts';
+import { toDelivered } from '../../../src/runtime/context/message.ts';
 import { failureOf } from '../../../src/shared/core/errors.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
@@ -78,7 +78,7 @@ describe('a schema that throws', () => {
     ['Zod 3', z3.string().refine(fail)],
     ['Valibot', v.pipeAsync(v.string(), v.checkAsync(fail))],
   ])('is a failure that does not quote the error, with %s', async (_, schema) => {
-    const error = await withValue(schema, delivered(testMessage({ data: '"a"' }))).catch((thrown: unknown) => thrown);
+    const error = await withValue(schema, toDelivered(testMessage({ data: '"a"' }))).catch((thrown: unknown) => thrown);
     expect(failureOf(error).reason).toBe('the schema threw TypeError');
     expect(JSON.stringify(failureOf(error))).not.toContain('secret');
   });
@@ -86,16 +86,16 @@ describe('a schema that throws', () => {
 
 describe('a message', () => {
   test('without a schema is parsed once, when its value is read', () => {
-    const message = delivered(testMessage({ data: '{"a":1}' }));
+    const message = toDelivered(testMessage({ data: '{"a":1}' }));
     expect(message.value).toEqual({ a: 1 });
     expect(message.value).toBe(message.value);
-    const binary = delivered(testMessage({ data: 'no JSON' }));
+    const binary = toDelivered(testMessage({ data: 'no JSON' }));
     expect({ ...binary }.text()).toBe('no JSON');
     expect(() => binary.value).toThrow('is not valid JSON');
     expect(Object.assign(binary, { value: 1 }).value).toBe(1);
   });
 
   test('with broken stream attributes has no stream', () => {
-    expect(delivered(testMessage({ attributes: { 'ptk-stream': 's', 'ptk-seq': 'x' } }))).toMatchObject({ stream: undefined });
+    expect(toDelivered(testMessage({ attributes: { 'ptk-stream': 's', 'ptk-seq': 'x' } }))).toMatchObject({ stream: undefined });
   });
 });

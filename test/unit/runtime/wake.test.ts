@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest';
 import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
-import { createCommits } from '../../../src/runtime/publish/commits.ts';
+import { createCommitPublisher } from '../../../src/runtime/publish/commit-publisher.ts';
 import { beforeKill } from '../../../src/runtime/shutdown.ts';
 import { createRate } from '../../../src/shared/execution/rate.ts';
-import { createPushPlaces } from '../../../src/shared/transports/push-places.ts';
+import { createPushSlots } from '../../../src/shared/transports/push-slots.ts';
 import { checkTimeOf, nextPassOf, wakeBodyOf, wakeTimeOf, wakeUpOf } from '../../../src/shared/wake/decide.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { verdictOf } from '../../serverless/verdict.ts';
@@ -34,14 +34,14 @@ test('only the body of a wake-up names a subscription', () => {
 
 test('closing aborts a handler that hangs, skips work that waits, and ends before the platform kills the process', async () => {
   const system = manualSystem();
-  const places = createPushPlaces(1, system.clock);
+  const slots = createPushSlots(1, system.clock);
   const events: string[] = [];
-  void places.inRequest(({ inPlace, signal }) => {
+  void slots.inRequest(({ inPlace, signal }) => {
     signal.addEventListener('abort', () => events.push('aborted'));
     return inPlace(() => new Promise(() => {}));
   });
-  void places.inRequest(({ inPlace }) => inPlace(async () => events.push('began'))).then(() => events.push('skipped'));
-  const hanging = places.close(5_000).then((left) => new Promise<void>(() => events.push(`${left} left`)));
+  void slots.inRequest(({ inPlace }) => inPlace(async () => events.push('began'))).then(() => events.push('skipped'));
+  const hanging = slots.close(5_000).then((left) => new Promise<void>(() => events.push(`${left} left`)));
   void beforeKill(system.clock, silentLog, hanging).then(() => events.push('closed'));
   await system.time.advance(8_999);
   expect(events).toEqual(['skipped', 'aborted', '1 left']);
@@ -62,10 +62,10 @@ test('the check of a serverless run counts each kind of fault', () => {
 test('with a rate, requests wait before they have a place, and are skipped after 30 s', async () => {
   const { time, clock } = manualSystem();
   const rate = createRate(clock, 1);
-  const places = createPushPlaces(100, clock, { ...rate, running: () => 0 });
+  const slots = createPushSlots(100, clock, { ...rate, running: () => 0 });
   const waits: number[] = [];
   const request = () =>
-    places.inRequest(({ inPlace }) =>
+    slots.inRequest(({ inPlace }) =>
       inPlace(() => {
         const placedAtMs = clock.monotonicMs();
         return new Promise((resolve) => rate.acquire(() => resolve(waits.push(clock.monotonicMs() - placedAtMs))));
@@ -83,7 +83,11 @@ test('the wait after a commit ends after 5 s, whatever progress the publishing m
   let afterCommit = async () => {};
   const store = { current: () => ({ afterCommit: (_: unknown, work: typeof afterCommit) => (afterCommit = work) }) };
   const context = { system, log: silentLog, ownWrites: createOwnWrites(), store };
-  createCommits(context as never, { finish: () => new Promise(() => {}), mayLoseCpu: () => 'possible', check: async () => {} }).written({});
+  createCommitPublisher(context as never, {
+    finish: () => new Promise(() => {}),
+    mayLoseCpu: () => 'possible',
+    check: async () => {},
+  }).written({});
   const ended = vi.fn();
   void afterCommit().then(ended);
   await system.time.advance(5_000);

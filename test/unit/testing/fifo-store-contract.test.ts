@@ -1,5 +1,5 @@
 import { system } from '../../../src/shared/core/time.ts';
-import type { FifoStore, Place } from '../../../src/shared/fifo/store.ts';
+import type { FifoStore, StreamPosition } from '../../../src/shared/fifo/store.ts';
 import { fifoStoreContract } from '../../../src/testing/contracts/fifo-store.ts';
 import { memoryFifoStore } from '../../../src/testing/memory.ts';
 import { brokenRecordStores } from '../../support/broken-record-stores.ts';
@@ -131,7 +131,7 @@ const broken: Broken<FifoStore>[] = [
     'the message that was parked first is the lowest',
     'the lowest number counts, the older epoch first',
     ({ park }) => {
-      const parked: (Place & { readonly parkedAtMs: number })[] = [];
+      const parked: (StreamPosition & { readonly parkedAtMs: number })[] = [];
       return {
         park(one) {
           parked.push(one);

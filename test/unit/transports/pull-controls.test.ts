@@ -44,7 +44,7 @@ describe('rate', () => {
       return guarded({ attributes: {} } as never, { signal });
     };
     for (const id of ids(3)) fake.deliver(id);
-    for (const _ of ids(20)) void pull.places.inPlace(work);
+    for (const _ of ids(20)) void pull.slots.inPlace(work);
     await advance(2_000);
     expect(placed).toBeLessThanOrEqual(5);
     await advance(9_000);
@@ -80,7 +80,7 @@ describe('pause', () => {
     const { fake, streams, controls, pull, advance } = sharedPull(handle, { options: { concurrency: 1 } });
     for (const id of ids(2)) fake.deliver(id);
     controls.pause();
-    void pull.places.inPlace(async () => started.push('stored'));
+    void pull.slots.inPlace(async () => started.push('stored'));
     end('0');
     await advance(5 * 3_600_000);
     expect(fake.done.filter((one) => one !== 'ack 0')).toEqual(['closed', 'nack 1']);
@@ -117,7 +117,7 @@ describe('pause', () => {
     const { controls, pull, close, streams, advance } = sharedPull(async () => {});
     controls.pause();
     await advance();
-    await Promise.all([pull.places.inPlace(() => Promise.reject(new Error('ran'))), close()]);
+    await Promise.all([pull.slots.inPlace(() => Promise.reject(new Error('ran'))), close()]);
     controls.resume();
     expect([streams.length, controls.health()]).toEqual([1, undefined]);
   });

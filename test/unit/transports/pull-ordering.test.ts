@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { nack } from '../../../src/shared/core/delivery.ts';
-import { onTheWireMs } from '../../../src/shared/transports/pull-ordering.ts';
+import { inTransitMs } from '../../../src/shared/transports/pull-ordering.ts';
 import { fakePull } from '../../support/fake-subscription.ts';
 import { heldHandler, sharedPull } from '../../support/shared-pull.ts';
 
@@ -42,7 +42,7 @@ test('if another worker has handled the failed message, the next one is nacked o
   deliver('a1');
   await end('a1', nack('failed'));
   deliver('a2');
-  await advance(onTheWireMs);
+  await advance(inTransitMs);
   deliver('a2', 'a3');
   expect(fake.done).toEqual(['nack a1', 'nack a2']);
   expect(started).toEqual(['a1', 'a2']);
@@ -56,7 +56,7 @@ test.each([
   deliver('a1', 'a2');
   await end('a1', nack('failed'));
   deliver('a3');
-  await advance(onTheWireMs);
+  await advance(inTransitMs);
   deliver(...again);
   expect(started).toEqual(expected);
 });

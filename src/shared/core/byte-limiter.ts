@@ -1,5 +1,5 @@
 /** Limits the number of bytes held in memory at once. */
-export type Room = {
+export type ByteLimiter = {
   /** Calls `begin` once there is capacity, synchronously if possible. The caller must call `leave` exactly once when it is done. */
   enter(bytes: number, begin: (leave: () => void) => void): void;
 };
@@ -8,7 +8,7 @@ export type Room = {
 const smallBytes = 100_000;
 
 /** Admits requests in order, up to `mostBytes` in total. An oversized request is admitted once no other large request is active. */
-export function createRoom(mostBytes: number): Room {
+export function createByteLimiter(mostBytes: number): ByteLimiter {
   const waiting: { readonly bytes: number; readonly begin: (leave: () => void) => void }[] = [];
   let takenBytes = 0;
   const admit = () => {

@@ -7,7 +7,7 @@ import type { DelayRow, EntryRow, Written } from '../store/inspection.ts';
 import { passedBy } from './decide.ts';
 
 /** What happened to a message. `written`: into the outbox, without a sequence number. */
-export type Step = {
+export type HistoryEvent = {
   readonly what:
     | ('written' | 'numbered' | 'published' | 'refused' | 'delayed' | 'released' | 'cancelled')
     | ('parked' | 'running' | 'failed' | 'done');
@@ -16,7 +16,7 @@ export type Step = {
 };
 
 /** What is stored about one message, as far as it concerns one consumer. */
-export type Traces = {
+export type MessageRecords = {
   readonly place: SequenceRef | undefined;
   readonly entry: (Pick<EntryRow, 'state' | 'dueAtMs'> & Written) | undefined;
   readonly delay: (Pick<DelayRow, 'state'> & Written) | undefined;
@@ -28,9 +28,9 @@ export type Traces = {
 };
 
 /** The history of a message in order of time. */
-export function stepsOf({ place, entry, delay, record, parked, cursor, isDeadLetter }: Traces): readonly Step[] {
-  const steps: Step[] = [];
-  const add = (what: Step['what'], atMs: number | undefined) => void steps.push({ what, atMs });
+export function historyEventsOf({ place, entry, delay, record, parked, cursor, isDeadLetter }: MessageRecords): readonly HistoryEvent[] {
+  const steps: HistoryEvent[] = [];
+  const add = (what: HistoryEvent['what'], atMs: number | undefined) => void steps.push({ what, atMs });
   if (entry) add(place ? 'numbered' : 'written', entry.createdAtMs);
   if (entry?.state === 'dead') add('refused', entry.writtenAtMs);
   if (delay) add('delayed', delay.createdAtMs);
@@ -57,7 +57,7 @@ export function stepsOf({ place, entry, delay, record, parked, cursor, isDeadLet
  * When a message first ran, which is when its record was created. For a record from an earlier use of the key, or one created as done, only
  * the worker's timestamp is available.
  */
-function begunAtMs({ record, createdAtMs, writtenAtMs }: NonNullable<Traces['record']>): number {
+function begunAtMs({ record, createdAtMs, writtenAtMs }: NonNullable<MessageRecords['record']>): number {
   const { firstSeenAtMs, ttlMs, state } = record;
   const tells = createdAtMs !== undefined && firstSeenAtMs - createdAtMs < ttlMs && !(state === 'done' && createdAtMs === writtenAtMs);
   return tells ? createdAtMs : Math.min(firstSeenAtMs, writtenAtMs);

@@ -1,13 +1,13 @@
 import { invalid } from '../core/errors.ts';
-import { createCalls, type TransactionCalls } from '../outbox/calls.ts';
+import { createTransactionCalls, type TransactionCalls } from '../outbox/transaction-calls.ts';
 import type { Queryable, Row } from './driver.ts';
-import type { Run } from './server.ts';
+import type { RunStatement } from './server.ts';
 import { type Sql, sql, statementOf } from './sql.ts';
 
 /** The toolkit's statements in one transaction. */
-export type Within = {
+export type TransactionScope = {
   readonly calls: TransactionCalls;
-  readonly run: Run;
+  readonly run: RunStatement;
   /** Runs a write that returns rows unless `condition` is false, which it is once the transaction has ended. */
   write(statement: (condition: Sql) => Sql): Promise<readonly Row[]>;
   /** Records that the transaction has written new work to a table. */
@@ -17,13 +17,13 @@ export type Within = {
 };
 
 /** Registered, so that another copy of this package knows it too. */
-export const withinKey = Symbol.for('pubsub-toolkit.postgres.within');
+export const transactionScopeKey = Symbol.for('pubsub-toolkit.postgres.within');
 
-const ofUsers = new WeakMap<object, Within>();
+const ofUsers = new WeakMap<object, TransactionScope>();
 
 /** @throws INVALID_SETTINGS for an object that cannot run statements */
-export function within(transaction: Queryable): Within {
-  const known: Within | undefined = Reflect.get(transaction, withinKey) ?? ofUsers.get(transaction);
+export function transactionScopeOf(transaction: Queryable): TransactionScope {
+  const known: TransactionScope | undefined = Reflect.get(transaction, transactionScopeKey) ?? ofUsers.get(transaction);
   if (known) return known;
   if (typeof transaction.query !== 'function')
     throw invalid(
@@ -42,9 +42,9 @@ export function within(transaction: Queryable): Within {
  * made, and writes only under that id: a call that is not awaited, or waits behind a failed one, would otherwise write after ROLLBACK, or into the
  * client's next transaction.
  */
-function withinUsers(client: Queryable): Within {
-  const calls = createCalls();
-  const send: Run = async (given) => {
+function withinUsers(client: Queryable): TransactionScope {
+  const calls = createTransactionCalls();
+  const send: RunStatement = async (given) => {
     const { text, values } = statementOf(given);
     return (await client.query(text, values)).rows as readonly Row[];
   };
@@ -86,11 +86,11 @@ function withinUsers(client: Queryable): Within {
 }
 
 /** The pending calls of each open transaction. */
-const callsByTransaction = new Map<string, ReturnType<typeof createCalls>>();
+const callsByTransaction = new Map<string, ReturnType<typeof createTransactionCalls>>();
 
 /** Several objects may carry one transaction. Their calls take turns, because a row lock does not exclude its own transaction. */
 async function inTurn<T>(transactionId: string, call: () => Promise<T>): Promise<T> {
-  const calls = callsByTransaction.get(transactionId) ?? createCalls();
+  const calls = callsByTransaction.get(transactionId) ?? createTransactionCalls();
   callsByTransaction.set(transactionId, calls);
   try {
     return await calls.run(call);
@@ -100,7 +100,7 @@ async function inTurn<T>(transactionId: string, call: () => Promise<T>): Promise
 }
 
 /** `pg` deprecates a query on a client that is busy. */
-export function oneAtATime(run: Run): Run {
+export function oneAtATime(run: RunStatement): RunStatement {
   let last: Promise<unknown> = Promise.resolve();
   return (statement) => {
     const running = last.then(() => run(statement));
@@ -110,10 +110,10 @@ export function oneAtATime(run: Run): Run {
 }
 
 /** Gathers the calls that are made on one transaction in the same tick, so that they share statements. */
-export function gathering<Item, Result>(flush: (inside: Within, items: readonly Item[]) => Promise<Result>) {
-  const open = new WeakMap<Within, { readonly items: Item[]; readonly result: Promise<Result> }>();
+export function gathering<Item, Result>(flush: (inside: TransactionScope, items: readonly Item[]) => Promise<Result>) {
+  const open = new WeakMap<TransactionScope, { readonly items: Item[]; readonly result: Promise<Result> }>();
   return (transaction: Queryable, item: Item): Promise<Result> => {
-    const inside = within(transaction);
+    const inside = transactionScopeOf(transaction);
     let batch = open.get(inside);
     if (!batch) {
       const items: Item[] = [];

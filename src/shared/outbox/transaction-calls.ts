@@ -6,7 +6,7 @@ export type TransactionCalls = {
 };
 
 /** An empty queue of calls. */
-export function createCalls(): TransactionCalls & { isIdle(): boolean } {
+export function createTransactionCalls(): TransactionCalls & { isIdle(): boolean } {
   const pending = new Set<Promise<unknown>>();
   let last: Promise<unknown> = Promise.resolve();
   return {
@@ -37,7 +37,7 @@ export function callsIn<Transaction>(
 ): TransactionCalls {
   const known = store.callsIn?.(transaction) ?? byTransaction.get(Object(transaction));
   if (known) return known;
-  const calls = createCalls();
+  const calls = createTransactionCalls();
   byTransaction.set(Object(transaction), calls);
   return calls;
 }

@@ -1,8 +1,8 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { waitAtMost, within } from '../../shared/core/time.ts';
+import { waitAtMost, withTimeout } from '../../shared/core/time.ts';
 import type { Standby } from '../../shared/outbox/standby.ts';
-import type { Context } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
 
 type CommitParts = {
@@ -21,7 +21,10 @@ const transactionStallMs = 45_000;
 const afterCommitMs = 5_000;
 
 /** Publishes the messages of a transaction directly after its commit if the process may lose its CPU or its relay is on standby. */
-export function createCommits<Transaction>(context: Context<Transaction>, { finish, mayLoseCpu, check, standby }: CommitParts) {
+export function createCommitPublisher<Transaction>(
+  context: RuntimeContext<Transaction>,
+  { finish, mayLoseCpu, check, standby }: CommitParts,
+) {
   const { ownWrites, system, log } = context;
   const handled = new WeakSet<object>();
   const transactions = new Set<Promise<unknown>>();
@@ -36,7 +39,7 @@ export function createCommits<Transaction>(context: Context<Transaction>, { fini
 
   const publishAfterCommit = (transaction: Transaction): Promise<void> => {
     const finishing = finish(ownWrites.of(transaction), afterCommitMs);
-    const publishing = within(system.clock, afterCommitMs, 'SERVICE_UNAVAILABLE', 'the outbox', finishing)
+    const publishing = withTimeout(system.clock, afterCommitMs, 'SERVICE_UNAVAILABLE', 'the outbox', finishing)
       .catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, 'the messages of a transaction are not published yet; a relay publishes them');
         // Protection: a commit with unpublished messages schedules a wake-up.

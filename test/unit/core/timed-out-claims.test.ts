@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createLateClaims, type FreeClaim } from '../../../src/shared/core/late-claims.ts';
+import { createTimedOutClaims, type FreeClaim } from '../../../src/shared/core/timed-out-claims.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
@@ -16,8 +16,8 @@ test.each([600, 4_000, 9_900])(
   async (afterMs) => {
     const system = manualSystem();
     const store = memoryRecordStore<Held>(system.clock);
-    const late = createLateClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free);
-    late.forsake('k', { runId: 'given up', leaseMs: 10_000 }, 'absent');
+    const timedOutClaims = createTimedOutClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free);
+    timedOutClaims.releaseIfApplied('k', { runId: 'given up', leaseMs: 10_000 }, 'absent');
     await system.time.advance(afterMs);
     await store.put('k', { rev: 1, runId: 'given up', leaseMs: 10_000 }, 'absent', 'forever');
     await system.time.advance(10_000 - afterMs);
@@ -31,7 +31,7 @@ test('a claim that landed in an outage longer than its lease is taken back once 
   let isDown = true;
   const store = { put: records.put, get: (key: string) => (isDown ? new Promise<never>(() => {}) : records.get(key)) };
   const claim = { rev: 1, runId: 'given up', leaseMs: 10_000 };
-  createLateClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free).forsake('k', claim, 'absent');
+  createTimedOutClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free).releaseIfApplied('k', claim, 'absent');
   await records.put('k', claim, 'absent', 'forever');
   await system.time.advance(30_000);
   isDown = false;

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { createRoom } from '../../../src/shared/core/room.ts';
+import { createByteLimiter } from '../../../src/shared/core/byte-limiter.ts';
 
 const kb = 1_000;
 
 /** A room for 1 MB; `come` lets somebody in by name, `inside` are those who are in, in their order. */
 function setUp() {
-  const room = createRoom(1_000 * kb);
+  const room = createByteLimiter(1_000 * kb);
   const leaves = new Map<string, () => void>();
   return {
     come: (name: string, bytes: number) => room.enter(bytes, (leave) => void leaves.set(name, leave)),
@@ -51,7 +51,7 @@ test('never holds back what is small', () => {
 });
 
 test('lets each in once where one leaves as it comes in', () => {
-  const room = createRoom(1_000 * kb);
+  const room = createByteLimiter(1_000 * kb);
   const came: string[] = [];
   let leaveFirst = () => {};
   room.enter(900 * kb, (leave) => {

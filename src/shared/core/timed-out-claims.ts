@@ -6,14 +6,14 @@ import type { Log, Version } from './ports.ts';
 import { type StoreParts, settledGet, settledPut } from './records.ts';
 import { jittered, pause } from './time.ts';
 
-type Forsaken = { readonly claims: Map<string, Version | 'absent'>; untilMs: number };
+type TimedOutClaim = { readonly claims: Map<string, Version | 'absent'>; untilMs: number };
 
 const firstPauseMs = 500;
 const longestPauseMs = 10_000;
 /** Failed checks are retried until the store has been unavailable for this long. */
 const longestOutageMs = 120_000;
 /** Keys that are remembered after the search for their claims has ended, so that a redelivery still knows them. */
-const mostKeys = 10_000;
+const maxKeys = 10_000;
 
 /**
  * Releases the claim in a record, or returns `undefined` if it has none. The write uses a new id, because a late renewal may still be
@@ -25,12 +25,12 @@ export type FreeClaim<R> = (record: R, writeId: string) => { readonly record: R;
  * Tracks claims whose delivery was nacked because the store timed out. The write may still be applied later and lock the key for a run that
  * never starts. Such keys are released as soon as they are seen; otherwise the run would appear to have crashed.
  */
-export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Log, free: FreeClaim<R>) {
+export function createTimedOutClaims<R extends Leased>(parts: StoreParts<R>, log: Log, free: FreeClaim<R>) {
   const { clock } = parts.system;
-  const forsaken = new BoundedCache<string, Forsaken>(mostKeys);
+  const timedOut = new BoundedCache<string, TimedOutClaim>(maxKeys);
 
   /** Returns false once no further check is needed. */
-  const look = async (key: string, { claims }: Forsaken): Promise<boolean> => {
+  const look = async (key: string, { claims }: TimedOutClaim): Promise<boolean> => {
     const current = await settledGet(parts, key);
     const version = current?.version ?? 'absent';
     const freed = current && claims.has(current.record.runId) ? free(current.record, parts.system.randomId()) : undefined;
@@ -38,14 +38,14 @@ export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Lo
     return (await settledPut(parts, key, freed.record, version, freed.keepMs)).kind !== 'applied';
   };
 
-  const watch = async (key: string, given: Forsaken): Promise<void> => {
+  const watch = async (key: string, given: TimedOutClaim): Promise<void> => {
     const latestMs = given.untilMs + longestOutageMs;
     for (let waits = 0; clock.monotonicMs() < given.untilMs; waits++) {
       const pauseMs = exponentialBackOff(waits, firstPauseMs, longestPauseMs);
       // Check once more at the deadline, because the claim may have been applied just before it.
       await pause(clock, Math.min(jittered(parts.system, pauseMs), given.untilMs - clock.monotonicMs()));
       try {
-        if (!(await look(key, given))) return void forsaken.delete(key);
+        if (!(await look(key, given))) return void timedOut.delete(key);
       } catch (error) {
         given.untilMs = Math.max(given.untilMs, Math.min(clock.monotonicMs() + pauseMs, latestMs));
         log.debug({ key, reason: textOf(error) }, 'could not check whether a timed-out claim was applied');
@@ -55,17 +55,17 @@ export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Lo
 
   return {
     /** Records that this claim's run will not start, so the key must be released if the claim is applied. */
-    forsake(key: string, { runId, leaseMs }: Pick<Leased, 'runId' | 'leaseMs'>, expected: Version | 'absent'): void {
+    releaseIfApplied(key: string, { runId, leaseMs }: Pick<Leased, 'runId' | 'leaseMs'>, expected: Version | 'absent'): void {
       const nowMs = clock.monotonicMs();
-      const known = forsaken.get(key);
+      const known = timedOut.get(key);
       const isWatched = known !== undefined && nowMs < known.untilMs;
-      const given: Forsaken = isWatched ? known : { claims: new Map(known?.claims), untilMs: 0 };
+      const given: TimedOutClaim = isWatched ? known : { claims: new Map(known?.claims), untilMs: 0 };
       given.claims.set(runId, expected);
       given.untilMs = nowMs + leaseMs;
       if (isWatched) return;
-      forsaken.set(key, given);
+      timedOut.set(key, given);
       void watch(key, given);
     },
-    has: (key: string, runId: string): boolean => forsaken.get(key)?.claims.has(runId) ?? false,
+    has: (key: string, runId: string): boolean => timedOut.get(key)?.claims.has(runId) ?? false,
   };
 }

@@ -3,7 +3,7 @@ import type { Clock } from '../core/ports.ts';
 const beatMs = 1_000;
 
 /** Notices when this process gets no CPU, as between two requests on Cloud Run. */
-export function watchStandstill(clock: Clock, leastMs: number) {
+export function watchCpuPauses(clock: Clock, leastMs: number) {
   let beatAtMs = clock.monotonicMs();
   let wokeAtMs = Number.NEGATIVE_INFINITY;
   const look = () => {

@@ -3,13 +3,13 @@ import { requestRunMs, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
 
-export type PushPlaces = ReturnType<typeof createPushPlaces>;
+export type PushSlots = ReturnType<typeof createPushSlots>;
 
 /** How long a handler has to stop once its signal has aborted. */
 const stopMs = 1_000;
 
 /** Limits how much work the requests of one push subscription do at once. No work outlives its request, after which the process may have no CPU. */
-export function createPushPlaces(concurrency: number, clock: Clock, pace?: Pace) {
+export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) {
   const waiting = new Set<(hasPlace: boolean) => void>();
   const requests = new Map<Promise<unknown>, AbortController>();
   let taken = 0;
@@ -86,7 +86,7 @@ export function createPushPlaces(concurrency: number, clock: Clock, pace?: Pace)
       requests.set(request, stop);
       return request;
     },
-    hasFreePlace: () => taken < concurrency && !isPaused && !isClosing,
+    hasFreeSlot: () => taken < concurrency && !isPaused && !isClosing,
     isIdle: () => requests.size === 0,
     isPaused: () => isPaused,
     isClosing: () => isClosing,

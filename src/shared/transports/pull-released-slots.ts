@@ -1,4 +1,4 @@
-import type { Aside } from '../core/delivery.ts';
+import type { ReleasableSlot } from '../core/delivery.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
@@ -7,9 +7,9 @@ const share = 0.75;
 
 /**
  * Tracks deliveries that released their concurrency slots to wait for their turn in a stream.
- * @param fillPlaces called when a slot is released or requested
+ * @param fillSlots called when a slot is released or requested
  */
-export function createAsides(outstanding: { readonly messages: number; readonly bytes: number }, fillPlaces: () => void) {
+export function createReleasedSlots(outstanding: { readonly messages: number; readonly bytes: number }, fillSlots: () => void) {
   const bytesOf = new Map<PulledDelivery, number>();
   const returning: (() => void)[] = [];
   let bytes = 0;
@@ -19,7 +19,7 @@ export function createAsides(outstanding: { readonly messages: number; readonly 
     bytesOf.delete(delivery);
   };
   return {
-    of(delivery: PulledDelivery): Aside {
+    of(delivery: PulledDelivery): ReleasableSlot {
       const own = sizeOf(delivery.message);
       return {
         hasRoom: () => !isClosing && bytesOf.size + 1 <= outstanding.messages * share && bytes + own <= outstanding.bytes * share,
@@ -27,7 +27,7 @@ export function createAsides(outstanding: { readonly messages: number; readonly 
           bytesOf.set(delivery, own);
           bytes += own;
           // Deferred, because a backlog would otherwise recurse once per delivery.
-          queueMicrotask(fillPlaces);
+          queueMicrotask(fillSlots);
         },
         inherit: () => forget(delivery),
         back: () =>
@@ -36,7 +36,7 @@ export function createAsides(outstanding: { readonly messages: number; readonly 
               forget(delivery);
               resolve();
             });
-            fillPlaces();
+            fillSlots();
           }),
       };
     },

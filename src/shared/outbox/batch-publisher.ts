@@ -2,7 +2,7 @@ import { bisect } from '../core/bisect.ts';
 import type { Publisher } from '../core/ports.ts';
 import type { SharingClock } from '../core/shared-calls.ts';
 import type { Unnumbered } from './decide.ts';
-import { fitting, isHopeless, placeOf, publishRequest } from './publishing.ts';
+import { countThatFits, destinationOf, isPermanentPublishError, publishRequest } from './publishing.ts';
 import { sharedPublisher } from './shared-publisher.ts';
 
 type Published = { readonly key: string; readonly messageId: string };
@@ -14,7 +14,7 @@ type Queued = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
  *
  * The requests of an ordering key are sent one at a time. When one fails, so do the messages that wait behind it; the next message is sent as usual.
  */
-export function createBatches(publisher: Publisher, clock: SharingClock): (message: Unnumbered) => Promise<Published> {
+export function createBatchPublisher(publisher: Publisher, clock: SharingClock): (message: Unnumbered) => Promise<Published> {
   const shared = sharedPublisher(publisher, clock);
   /** By topic and ordering key. */
   const queues = new Map<string, Queued[]>();
@@ -27,13 +27,13 @@ export function createBatches(publisher: Publisher, clock: SharingClock): (messa
   /** Empties the queue, which may grow meanwhile. */
   const publishOrdered = async (place: string, queue: Queued[]): Promise<void> => {
     while (queue.length > 0) {
-      const count = fitting(queue, ({ entry }) => entry.message);
+      const count = countThatFits(queue, ({ entry }) => entry.message);
       const request = queue.splice(0, count);
       await bisect(request, async (part) => {
         try {
           await send(part);
         } catch (error) {
-          if (!isHopeless(error)) {
+          if (!isPermanentPublishError(error)) {
             for (const { reject } of [...request, ...queue.splice(0)]) reject(error);
             return 'stop';
           }
@@ -59,7 +59,7 @@ export function createBatches(publisher: Publisher, clock: SharingClock): (messa
       return { key: entry.key, messageId };
     }
     const queued = { ...Promise.withResolvers<Published>(), entry };
-    const place = placeOf(entry);
+    const place = destinationOf(entry);
     (queues.get(place) ?? open(place)).push(queued);
     return await queued.promise;
   };

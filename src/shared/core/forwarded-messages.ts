@@ -3,7 +3,7 @@ import { textOf } from './errors.ts';
 import { attribute, fittingKey, keyOrIdOf, type Message, type OutgoingMessage, type SequenceRef, sequenceRefOf } from './message.ts';
 import { checkedAttributes, refuseUnpublishable } from './message-limits.ts';
 import type { Log, Publisher } from './ports.ts';
-import { onwardTraceAttributes } from './trace-context.ts';
+import { forwardedTraceAttributes } from './trace-context.ts';
 
 /** The key suffix of a message that replaces another message (protocol 0.13). */
 const inPlace = /~[\da-f]{16}$/;
@@ -13,7 +13,7 @@ const inPlace = /~[\da-f]{16}$/;
  * message it replaced.
  * @param key the idempotency key
  */
-export function keyOnward(stamped: string, key: string): string {
+export function forwardedKeyOf(stamped: string, key: string): string {
   const [mark = ''] = inPlace.exec(key) ?? [];
   return stamped.endsWith(mark) ? stamped : fittingKey(`${stamped}${mark}`);
 }
@@ -22,8 +22,8 @@ export function keyOnward(stamped: string, key: string): string {
 const ofOnePublish = 'googclient_';
 
 /** The attributes for republishing a received message. Keeps the trace context and drops attributes specific to the last publish. */
-export function onwardAttributes(attributes: Message['attributes']): Record<string, string> {
-  const onward: Record<string, string> = { ...onwardTraceAttributes(attributes) };
+export function forwardedAttributes(attributes: Message['attributes']): Record<string, string> {
+  const onward: Record<string, string> = { ...forwardedTraceAttributes(attributes) };
   for (const [name, value] of Object.entries(attributes))
     if (!name.startsWith(ofOnePublish) && name !== attribute.numberedOnce && name !== attribute.formerSequence) onward[name] = value;
   return onward;
@@ -34,7 +34,7 @@ export function forwarded(message: Message, key: string, extra: Readonly<Record<
   const { attributes } = message;
   const origin: Record<string, string> = { [attribute.originId]: message.messageId };
   const stamped = attributes[attribute.key] ?? key;
-  const stamp: Record<string, string> = { [attribute.key]: keyOnward(stamped, key) };
+  const stamp: Record<string, string> = { [attribute.key]: forwardedKeyOf(stamped, key) };
   if (message.publishTimeMs !== undefined) {
     const published = new Date(message.publishTimeMs).toISOString();
     origin[attribute.originTime] = published;
@@ -42,7 +42,7 @@ export function forwarded(message: Message, key: string, extra: Readonly<Record<
   }
   return {
     data: message.data,
-    attributes: { ...origin, ...onwardAttributes(attributes), ...stamp, ...extra },
+    attributes: { ...origin, ...forwardedAttributes(attributes), ...stamp, ...extra },
     ...(message.orderingKey !== '' && { orderingKey: message.orderingKey }),
   };
 }
@@ -73,7 +73,7 @@ export function tombstoneOf(message: Message, key: string, reason: string): Outg
 }
 
 /** The tombstone for a received message, or `undefined` if its sequence number is missing or invalid. */
-export function tombstoneLeft(message: Message, reason: string, key = keyOrIdOf(message)): OutgoingMessage | undefined {
+export function tombstoneOfReceived(message: Message, reason: string, key = keyOrIdOf(message)): OutgoingMessage | undefined {
   try {
     return sequenceRefOf(message) && tombstoneOf(message, key, reason);
   } catch {
