@@ -3,7 +3,15 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { postgresTierOf, runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
-import { isSeeded, type Tier, testFiles, tierOf, tiers, usesBrowser, usesGoogleEmulators } from './test/support/tiers.ts';
+import {
+  isSeeded,
+  type Tier,
+  testFiles,
+  tierOf,
+  tiers,
+  usesBrowser,
+  usesGoogleEmulators,
+} from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
@@ -19,7 +27,11 @@ const redis = 'test/support/redis-server.ts';
 /** These files patch globals of their process for good, so each gets a process of its own. */
 const alone = ['test/unit/runtime/function-http.test.ts'];
 
-const project = (name: string, include: readonly string[], extra: Record<string, unknown> = {}) => ({
+const project = (
+  name: string,
+  include: readonly string[],
+  extra: Record<string, unknown> = {},
+) => ({
   resolve: { conditions: ['source'] },
   ssr: { resolve: { conditions: ['source'] } },
   test: {
@@ -27,7 +39,8 @@ const project = (name: string, include: readonly string[], extra: Record<string,
     include: [...include],
     environment: 'node',
     env: { METADATA_SERVER_DETECTION: 'none', GOOGLE_CLOUD_PROJECT: 'ptk-test' },
-    // A file leaves nothing behind, so one process takes many: Google's clients alone take longer to load than most files to run.
+    // A file leaves nothing behind, so one process takes many: Google's clients alone take longer
+    // to load than most files to run.
     isolate: false,
     setupFiles: [ownEnvironment],
     // Time limits only end a hang. No busy machine may reach them.
@@ -47,7 +60,9 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
   ),
   project(
     `${name}-postgres`,
-    testFiles(name).filter((file) => runsOnPostgres(file) && isIn(tier, file, postgresTierOf(file))),
+    testFiles(name).filter(
+      (file) => runsOnPostgres(file) && isIn(tier, file, postgresTierOf(file)),
+    ),
     {
       globalSetup: globalSetup.filter((setup) => setup !== google),
       setupFiles: [ownEnvironment, 'test/support/postgres-cleanup.ts'],
@@ -56,11 +71,16 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
   ),
 ];
 
-/** With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of `test/e2e` are about our own command. */
+/**
+ * With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of
+ * `test/e2e` are about our own command.
+ */
 function officialProjects() {
-  const portable = /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.|nightly\.)?test\.ts$/;
+  const portable =
+    /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.|nightly\.)?test\.ts$/;
   const tooLarge = /^test\/contract\/(behaviour\/.*|console-size|under-faults)\.nightly\.test\.ts$/;
-  const filesOf = (folder: string) => testFiles(folder).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
+  const filesOf = (folder: string) =>
+    testFiles(folder).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
   return [
     project('contract', filesOf('contract'), { globalSetup: [redis, postgres, google] }),
     project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),
@@ -75,7 +95,8 @@ function officialProjects() {
 /** Without a tier, as in `npx vitest run FILE`, files of every tier are found. */
 function isIn(tier: Tier | undefined, file: string, own = tierOf(file)): boolean {
   if (tier === undefined) return true;
-  // At night, files with random input run with a fresh seed, and the emulator's statements on Google's emulators too.
+  // At night, files with random input run with a fresh seed, and the emulator's statements on
+  // Google's emulators too.
   return own === tier || (tier === 'nightly' && (isSeeded(file) || usesGoogleEmulators(file)));
 }
 
@@ -98,7 +119,11 @@ function projects(tier: Tier | undefined) {
     ...onBothDatabases(tier, 'contract', [redis, postgres]),
     ...onBothDatabases(tier, 'emulator', [postgres, google]),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
-    ...onBothDatabases(tier, 'e2e', [build, postgres, ...(filesOf('e2e').some(usesBrowser) ? [chromium] : [])]),
+    ...onBothDatabases(tier, 'e2e', [
+      build,
+      postgres,
+      ...(filesOf('e2e').some(usesBrowser) ? [chromium] : []),
+    ]),
   ];
 }
 
@@ -109,9 +134,14 @@ export default defineConfig(({ mode }) => {
   if (tier === 'nightly') process.env.TEST_SEED ||= String(randomInt(2 ** 32));
   return {
     test: {
-      // More than the cores, because tests wait for processes and servers. Those of the long tier wait about half of their time.
+      // More than the cores, because tests wait for processes and servers. Those of the long tier
+      // wait about half of their time.
       maxWorkers: availableParallelism() + (tier === 'long' ? 2 : 1),
-      reporters: ['default', './test/support/budget-reporter.ts', './test/support/totals-reporter.ts'],
+      reporters: [
+        'default',
+        './test/support/budget-reporter.ts',
+        './test/support/totals-reporter.ts',
+      ],
       projects: process.env.EMULATORS === 'official' ? officialProjects() : projects(tier),
     },
   };

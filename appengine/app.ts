@@ -7,7 +7,10 @@ export type AppParts = TaskCallsParts & {
   readonly warmUp?: () => Promise<unknown>;
   /** Whether the stores respond; reported by `/ready`. */
   readonly isReady?: () => Promise<boolean>;
-  /** On App Engine its task headers cannot be forged, so App Engine tasks are accepted even while new tasks go to `RELEASE_URL`. */
+  /**
+   * On App Engine its task headers cannot be forged, so App Engine tasks are accepted even while
+   * new tasks go to `RELEASE_URL`.
+   */
   readonly isOnAppEngine?: boolean;
 };
 
@@ -15,13 +18,21 @@ export type AppParts = TaskCallsParts & {
 const bodyLimit = '2mb';
 
 /** Releases tasks at `POST /tasks/release` and serves health checks. */
-export function createApp({ warmUp, isReady, isOnAppEngine = false, ...parts }: AppParts): Express & { drain(): void } {
+export function createApp({
+  warmUp,
+  isReady,
+  isOnAppEngine = false,
+  ...parts
+}: AppParts): Express & { drain(): void } {
   const { log } = parts;
   const app = express().disable('x-powered-by').disable('etag');
   const handleTask = createTaskCalls(parts);
   const handleOwnTask = createTaskCalls({ ...parts, verify: undefined });
   let isDraining = false;
-  /** An array, because V8 retains the deleted members of a long-lived Set until a major garbage collection. */
+  /**
+   * An array, because V8 retains the deleted members of a long-lived Set until a major garbage
+   * collection.
+   */
   const inFlight: Response[] = [];
   app.use((_request, response, next) => {
     if (isDraining) response.set('connection', 'close');
@@ -31,25 +42,38 @@ export function createApp({ warmUp, isReady, isOnAppEngine = false, ...parts }: 
   });
 
   // Cloud Run reserves paths that end in z, so each check also has a path that does not.
-  app.get(['/', '/health', '/healthz', '/livez'], (_request, response) => void response.sendStatus(200));
+  app.get(
+    ['/', '/health', '/healthz', '/livez'],
+    (_request, response) => void response.sendStatus(200),
+  );
   app.get(['/ready', '/readyz'], async (_request, response) => {
     response.sendStatus(!isReady || (await isReady()) ? 200 : 503);
   });
   app.get(['/_ah/warmup', '/_ah/start', '/_ah/stop'], async (_request, response) => {
-    await warmUp?.().catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not warmed up'));
+    await warmUp?.().catch((error: unknown) =>
+      log.warn({ reason: textOf(error) }, 'not warmed up'),
+    );
     response.sendStatus(200);
   });
-  app.post('/tasks/release', express.text({ type: () => true, limit: bodyLimit }), async (request, response) => {
-    const isOwnTask = isOnAppEngine && request.headers['x-appengine-queuename'] !== undefined;
-    const { status, text } = await (isOwnTask ? handleOwnTask : handleTask)(request);
-    if (text === undefined) response.sendStatus(status);
-    else response.status(status).send(text);
-  });
+  app.post(
+    '/tasks/release',
+    express.text({ type: () => true, limit: bodyLimit }),
+    async (request, response) => {
+      const isOwnTask = isOnAppEngine && request.headers['x-appengine-queuename'] !== undefined;
+      const { status, text } = await (isOwnTask ? handleOwnTask : handleTask)(request);
+      if (text === undefined) response.sendStatus(status);
+      else response.status(status).send(text);
+    },
+  );
   return Object.assign(app, {
-    /** Closes keep-alive connections, which would otherwise deliver more tasks to an instance that is shutting down. */
+    /**
+     * Closes keep-alive connections, which would otherwise deliver more tasks to an instance that
+     * is shutting down.
+     */
     drain() {
       isDraining = true;
-      for (const response of inFlight) if (!response.headersSent) response.set('connection', 'close');
+      for (const response of inFlight)
+        if (!response.headersSent) response.set('connection', 'close');
     },
   });
 }

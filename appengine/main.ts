@@ -8,10 +8,14 @@ import { createApp } from './app.ts';
 try {
   preferBundledClients(import.meta.dirname);
   boundBodies();
-  const { flush, ...service } = await releaseService(await openDeployable('appengine', process.env));
+  const { flush, ...service } = await releaseService(
+    await openDeployable('appengine', process.env),
+  );
   const app = createApp({ ...service, isOnAppEngine: Boolean(process.env.GAE_SERVICE) });
   const port = process.env.PORT ?? '8080';
-  const server = app.listen(Number(port), (error) => (error ? refuse(error) : service.log.info({ port }, 'listening')));
+  const server = app.listen(Number(port), (error) =>
+    error ? refuse(error) : service.log.info({ port }, 'listening'),
+  );
   process.once('SIGTERM', () => {
     app.drain();
     // Flush now, because requests in flight may outlast the instance, and again after they finish.

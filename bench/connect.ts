@@ -10,7 +10,13 @@ import { slowLink, slowUrl } from './connect/slow-link.ts';
 import { benchmark as delay } from './delay.ts';
 import { startOurs } from './emulator/servers.ts';
 import { benchmark as functions } from './function.ts';
-import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
+import {
+  type Benchmark,
+  type Figures,
+  measureParts,
+  median,
+  type Target,
+} from './measure/figures.ts';
 import { printOwnProfile } from './measure/own-profile.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
 
@@ -44,14 +50,22 @@ const factorOf = (side: string): number => (/^(bare|redis|bullmq)/.test(side) ? 
 const warmUpMessages = 2_000;
 
 /** Measures the sides in turn. @returns their rounds, and each side's median as a figure */
-async function rates<Name extends string>({ repeats, messages, streams, profile }: Setup, sides: Readonly<Record<Name, Side>>) {
+async function rates<Name extends string>(
+  { repeats, messages, streams, profile }: Setup,
+  sides: Readonly<Record<Name, Side>>,
+) {
   const measures = Object.entries<Side>(sides).map(([name, side]) => {
     const counts = [Math.min(messages, warmUpMessages)];
-    return [name, () => throughput(side, (counts.pop() ?? messages) * factorOf(name), streams)] as const;
+    return [
+      name,
+      () => throughput(side, (counts.pop() ?? messages) * factorOf(name), streams),
+    ] as const;
   });
   const rounds = await inTurn('messages a second', repeats, Object.fromEntries(measures));
   for (const [name, measure] of profile ? measures : []) await printOwnProfile(name, measure);
-  const medians = Object.fromEntries(Object.entries(rounds).map(([name, values]) => [`${name}PerSecond`, median(values)]));
+  const medians = Object.fromEntries(
+    Object.entries(rounds).map(([name, values]) => [`${name}PerSecond`, median(values)]),
+  );
   return { rounds: rounds as Record<Name, readonly number[]>, medians };
 }
 
@@ -59,31 +73,45 @@ async function rates<Name extends string>({ repeats, messages, streams, profile 
 const picked = (figures: Figures | undefined, names: Readonly<Record<string, string>>): Figures =>
   Object.fromEntries(Object.entries(names).map(([name, from]) => [name, figures?.[from] ?? null]));
 
-const faster = (one: readonly number[], other: readonly number[]) => (median(one) > median(other) ? one : other);
+const faster = (one: readonly number[], other: readonly number[]) =>
+  median(one) > median(other) ? one : other;
 
-const onPostgres = (measure: (setup: Setup, url: string) => Promise<Figures>) => async (setup: Setup) => {
-  const server = await startPostgresServer({ durable: true });
-  try {
-    return await measure(setup, await slowUrl(server.url, setup.latencyMs));
-  } finally {
-    await server.stop();
-  }
-};
+const onPostgres =
+  (measure: (setup: Setup, url: string) => Promise<Figures>) => async (setup: Setup) => {
+    const server = await startPostgresServer({ durable: true });
+    try {
+      return await measure(setup, await slowUrl(server.url, setup.latencyMs));
+    } finally {
+      await server.stop();
+    }
+  };
 
 const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   async firestore(setup) {
-    const { rounds, medians } = await rates(setup, { bare, once: toolkit({}), transactionFloor: firestoreTransactionFloor });
+    const { rounds, medians } = await rates(setup, {
+      bare,
+      once: toolkit({}),
+      transactionFloor: firestoreTransactionFloor,
+    });
     return { ...medians, ...ratioWithSpread('onceRatio', rounds.once, rounds.bare) };
   },
 
   async firestoreOrdered(setup) {
     const ordered = toolkit({ isOrdered: true });
     const orderedTransaction = toolkit({ isOrdered: true, transaction: true });
-    const { rounds, medians } = await rates(setup, { bareBesideOrdered: bare, ordered, orderedTransaction });
+    const { rounds, medians } = await rates(setup, {
+      bareBesideOrdered: bare,
+      ordered,
+      orderedTransaction,
+    });
     return {
       ...medians,
       ...ratioWithSpread('orderedRatio', rounds.ordered, rounds.bareBesideOrdered),
-      ...ratioWithSpread('orderedTransactionRatio', rounds.orderedTransaction, rounds.bareBesideOrdered),
+      ...ratioWithSpread(
+        'orderedTransactionRatio',
+        rounds.orderedTransaction,
+        rounds.bareBesideOrdered,
+      ),
     };
   },
 
@@ -91,7 +119,12 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
     const server = await startRedisServer();
     try {
       const redisUrl = await slowUrl(server.url, setup.latencyMs);
-      const sides = { bareBesideRedis: bare, redis: toolkit({ redisUrl }), bullmq: bullmq(redisUrl), redisFloor: redisFloor(redisUrl) };
+      const sides = {
+        bareBesideRedis: bare,
+        redis: toolkit({ redisUrl }),
+        bullmq: bullmq(redisUrl),
+        redisFloor: redisFloor(redisUrl),
+      };
       const { rounds, medians } = await rates(setup, sides);
       return {
         ...medians,
@@ -110,7 +143,10 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
       graphile: graphileWorker(postgresUrl, false),
       postgresFloor: postgresFloor(postgresUrl),
     });
-    return { ...medians, ...ratioWithSpread('postgresRatio', rounds.postgres, faster(rounds.pgBoss, rounds.graphile)) };
+    return {
+      ...medians,
+      ...ratioWithSpread('postgresRatio', rounds.postgres, faster(rounds.pgBoss, rounds.graphile)),
+    };
   }),
 
   postgresOrdered: onPostgres(async (setup, postgresUrl) => {
@@ -130,29 +166,35 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
       ordered: () => loneMs(toolkit({ isOrdered: true })),
     });
     return {
-      ...{ loneBareMs: median(ms.bare), loneOnceMs: median(ms.once), loneOrderedMs: median(ms.ordered) },
+      loneBareMs: median(ms.bare),
+      loneOnceMs: median(ms.once),
+      loneOrderedMs: median(ms.ordered),
       ...ratioWithSpread('loneOnceRatio', ms.once, ms.bare),
       ...ratioWithSpread('loneOrderedRatio', ms.ordered, ms.bare),
     };
   },
 
   async fifoFunction({ repeats }) {
-    const figures = await functions(['--only', 'throughput', '--side', 'fifoFirestore', '--repeats', String(repeats)]);
+    const figures = await functions([
+      '--only',
+      'throughput',
+      '--side',
+      'fifoFirestore',
+      '--repeats',
+      String(repeats),
+    ]);
     return picked(figures, {
-      ...{
-        bareFunctionPerSecond: 'barePerSecond',
-        fifoFunctionPerSecond: 'fifoFirestorePerSecond',
-        fifoFunctionCpuMs: 'fifoFirestoreCpuMs',
-      },
-      ...{
-        fifoFunctionRatio: 'fifoFirestoreRateRatio',
-        fifoFunctionRatioMin: 'fifoFirestoreRateRatioMin',
-        fifoFunctionRatioMax: 'fifoFirestoreRateRatioMax',
-      },
+      bareFunctionPerSecond: 'barePerSecond',
+      fifoFunctionPerSecond: 'fifoFirestorePerSecond',
+      fifoFunctionCpuMs: 'fifoFirestoreCpuMs',
+      fifoFunctionRatio: 'fifoFirestoreRateRatio',
+      fifoFunctionRatioMin: 'fifoFirestoreRateRatioMin',
+      fifoFunctionRatioMax: 'fifoFirestoreRateRatioMax',
     });
   },
 
-  lateness: async ({ repeats }) => (await delay(['--only', 'lateness', '--repeats', String(repeats)])) ?? {},
+  lateness: async ({ repeats }) =>
+    (await delay(['--only', 'lateness', '--repeats', String(repeats)])) ?? {},
   processes,
   instances,
   backlog,
@@ -163,7 +205,10 @@ function whole(flag: string, text: string, least: number): number {
   throw new Error(`--${flag} is "${text}"; it must be a whole number from ${least}`);
 }
 
-/** From `publish` to the handler with default settings, beside Google's bare client and beside other job queues. */
+/**
+ * From `publish` to the handler with default settings, beside Google's bare client and beside other
+ * job queues.
+ */
 export const benchmark: Benchmark = async (args) => {
   const options = {
     only: { type: 'string', multiple: true, default: Object.keys(parts) },
@@ -184,7 +229,10 @@ export const benchmark: Benchmark = async (args) => {
   };
   const emulator = await startOurs(['--max-old-space-size=4000']);
   process.env.PUBSUB_EMULATOR_HOST = await slowLink(emulator.addresses.pubsub, setup.latencyMs);
-  process.env.FIRESTORE_EMULATOR_HOST = await slowLink(emulator.addresses.firestore, setup.latencyMs);
+  process.env.FIRESTORE_EMULATOR_HOST = await slowLink(
+    emulator.addresses.firestore,
+    setup.latencyMs,
+  );
   try {
     return await measureParts(parts, values.only, setup, targets);
   } finally {

@@ -7,7 +7,13 @@ import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';
 import { fill, pages } from '../test/support/full-console.ts';
 import { startOurs } from './emulator/servers.ts';
-import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
+import {
+  type Benchmark,
+  type Figures,
+  measureParts,
+  median,
+  type Target,
+} from './measure/figures.ts';
 
 const targets = {
   addressMs: { atMost: 300 },
@@ -20,12 +26,17 @@ const indexes = new URL('../terraform/firestore.indexes.json', import.meta.url).
 const command = new URL('../dist/src/cli/main.js', import.meta.url).pathname;
 const starts = 5;
 
-/** How long the command takes until it prints its address, and from then until the start page is there. */
+/**
+ * How long the command takes until it prints its address, and from then until the start page is
+ * there.
+ */
 async function startConsole(): Promise<Figures> {
   const [address, firstPage]: [number[], number[]] = [[], []];
   for (let start = 0; start < starts; start++) {
     const startMs = performance.now();
-    const child = spawn(process.execPath, [command, 'console', '--port', '0'], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(process.execPath, [command, 'console', '--port', '0'], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     try {
       let url: string | undefined;
       for await (const line of createInterface({ input: child.stdout })) {
@@ -43,7 +54,10 @@ async function startConsole(): Promise<Figures> {
   return { addressMs: median(address), firstPageMs: median(firstPage) };
 }
 
-/** How fast the console starts; and what its pages read, and for how long, in a database as full as `--streams`, `--parked` and `--delayed` say. */
+/**
+ * How fast the console starts; and what its pages read, and for how long, in a database as full as
+ * `--streams`, `--parked` and `--delayed` say.
+ */
 export const benchmark: Benchmark = async (args) => {
   const { values } = parseArgs({
     args: [...args],
@@ -54,7 +68,10 @@ export const benchmark: Benchmark = async (args) => {
       repeats: { type: 'string', default: '3' },
     },
   });
-  const emulator = await startOurs(['--max-old-space-size=16000'], ['--firestore-indexes', indexes]);
+  const emulator = await startOurs(
+    ['--max-old-space-size=16000'],
+    ['--firestore-indexes', indexes],
+  );
   const { pubsub, firestore, tasks } = emulator.addresses;
   Object.assign(process.env, {
     PUBSUB_EMULATOR_HOST: pubsub,
@@ -64,14 +81,19 @@ export const benchmark: Benchmark = async (args) => {
   });
   const db = firestoreClient({ projectId: 'console' });
   const sources: Sources = { store: firestoreStore(db, system.clock), clock: system.clock };
-  const size = { streams: Number(values.streams), parked: Number(values.parked), delayed: Number(values.delayed) };
+  const size = {
+    streams: Number(values.streams),
+    parked: Number(values.parked),
+    delayed: Number(values.delayed),
+  };
   try {
     const started = await startConsole();
     await fill(db, size, system.clock.nowMs());
     console.log(`filled; the emulator takes ${Math.round(emulator.rssMb())} MiB`);
     const figures: Record<string, number> = { ...started, mostReads: 0, slowestMs: 0 };
     for (const [name, read] of Object.entries(pages)) {
-      // The emulator puts documents in order when it is first asked for them in that order, as the service does when it makes an index.
+      // The emulator puts documents in order when it is first asked for them in that order, as the
+      // service does when it makes an index.
       await read(sources);
       const times: number[] = [];
       for (let turn = 0; turn < Number(values.repeats); turn++) {
@@ -84,7 +106,12 @@ export const benchmark: Benchmark = async (args) => {
       figures[`${name}: ms`] = median(times);
       figures.slowestMs = Math.max(figures.slowestMs ?? 0, median(times));
     }
-    return await measureParts<undefined>({ all: async (): Promise<Figures> => figures }, ['all'], undefined, targets);
+    return await measureParts<undefined>(
+      { all: async (): Promise<Figures> => figures },
+      ['all'],
+      undefined,
+      targets,
+    );
   } finally {
     await db.terminate();
     await emulator.stop();

@@ -14,7 +14,10 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
 
 /** Documents written or deleted for one numbered message, in order and once. */
 const headlines = ways
-  .filter(({ store, order, delay, commitEvery }) => store === 'firestore' && order && order !== 'direct' && !delay && !commitEvery)
+  .filter(
+    ({ store, order, delay, commitEvery }) =>
+      store === 'firestore' && order && order !== 'direct' && !delay && !commitEvery,
+  )
   .flatMap((way) =>
     (['lone', 'single', 'oneByOne', 'together'] as const).map((arrival) => ({
       name: `${way.order}, ${way.via}${way.waits ? ', waiting' : ''}: ${arrival}`,
@@ -23,17 +26,32 @@ const headlines = ways
     })),
   );
 
-/** The targets are of compact streams that go on, and whose early messages are not parked. DECISIONS.md says what the others pay for. */
+/**
+ * The targets are of compact streams that go on, and whose early messages are not parked.
+ * DECISIONS.md says what the others pay for.
+ */
 const aimedAt = headlines.filter(
-  ({ way, arrival }) => way.order === 'compact' && (way.via === 'connect' || way.waits) && arrival !== 'lone',
+  ({ way, arrival }) =>
+    way.order === 'compact' && (way.via === 'connect' || way.waits) && arrival !== 'lone',
 );
 
 const targets: Readonly<Record<string, Target>> = {
-  ...Object.fromEntries(aimedAt.map(({ name, arrival }) => [name, { atMost: arrival === 'together' ? 2.5 : 4 }])),
-  ...Object.fromEntries(dimensions.flatMap((dimension) => kinds.map((kind) => [`${dimension}${kind}Growth`, { atMost: 1.05 }]))),
+  ...Object.fromEntries(
+    aimedAt.map(({ name, arrival }) => [name, { atMost: arrival === 'together' ? 2.5 : 4 }]),
+  ),
+  ...Object.fromEntries(
+    dimensions.flatMap((dimension) =>
+      kinds.map((kind) => [`${dimension}${kind}Growth`, { atMost: 1.05 }]),
+    ),
+  ),
 };
 
-type Asked = { readonly isAsked: (way: Way) => boolean; readonly repeats: number; readonly scale: number; readonly records: boolean };
+type Asked = {
+  readonly isAsked: (way: Way) => boolean;
+  readonly repeats: number;
+  readonly scale: number;
+  readonly records: boolean;
+};
 
 const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
   async counts({ isAsked, repeats, records }) {
@@ -60,10 +78,17 @@ export const benchmark: Benchmark = async (args) => {
     },
   });
   const whole = (flag: 'repeats' | 'scale') => {
-    if (!/^[1-9]\d*$/.test(values[flag])) throw new Error(`--${flag} is "${values[flag]}"; it must be a whole number from 1`);
+    if (!/^[1-9]\d*$/.test(values[flag]))
+      throw new Error(`--${flag} is "${values[flag]}"; it must be a whole number from 1`);
     return Number(values[flag]);
   };
   const isAsked = (way: Way) => new RegExp(values.way).test(nameOf(way));
-  if (!ways.some(isAsked)) throw new Error(`--way "${values.way}" matches none of:\n${ways.map(nameOf).join('\n')}`);
-  return measureParts(parts, values.only, { isAsked, repeats: whole('repeats'), scale: whole('scale'), records: values.record }, targets);
+  if (!ways.some(isAsked))
+    throw new Error(`--way "${values.way}" matches none of:\n${ways.map(nameOf).join('\n')}`);
+  return measureParts(
+    parts,
+    values.only,
+    { isAsked, repeats: whole('repeats'), scale: whole('scale'), records: values.record },
+    targets,
+  );
 };

@@ -4,7 +4,13 @@ import { printProfiles } from './dedup/profile.ts';
 import { openPullLoad } from './dedup/pull-load.ts';
 import { openRedisLoad } from './dedup/redis-load.ts';
 import { startOurs } from './emulator/servers.ts';
-import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
+import {
+  type Benchmark,
+  type Figures,
+  measureParts,
+  median,
+  type Target,
+} from './measure/figures.ts';
 import { inTurn, medianRatio } from './measure/rounds.ts';
 
 const targets = {
@@ -72,5 +78,10 @@ export const benchmark: Benchmark = async (args) => {
     },
   });
   if (values.profile) return void (await printProfiles());
-  return measureParts(parts, values.only, { repeats: Number(values.repeats), timed: !values.untimed }, targets);
+  return measureParts(
+    parts,
+    values.only,
+    { repeats: Number(values.repeats), timed: !values.untimed },
+    targets,
+  );
 };

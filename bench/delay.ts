@@ -26,12 +26,16 @@ let earliestMs = Number.POSITIVE_INFINITY;
 /** Each part starts its own processes and ends them. */
 const parts: Readonly<Record<string, Part>> = {
   rates: withFlow(async (flow, repeats) => {
-    const { plain, released, ledger, ledgerReleased } = await inTurn('messages enqueued and released a second', repeats, {
-      plain: flow.enqueue.plain,
-      released: flow.release,
-      ledger: flow.enqueue.ledger,
-      ledgerReleased: flow.release,
-    });
+    const { plain, released, ledger, ledgerReleased } = await inTurn(
+      'messages enqueued and released a second',
+      repeats,
+      {
+        plain: flow.enqueue.plain,
+        released: flow.release,
+        ledger: flow.enqueue.ledger,
+        ledgerReleased: flow.release,
+      },
+    );
     return {
       enqueuePerSecond: median(plain),
       releasePerSecond: median(released),
@@ -41,8 +45,13 @@ const parts: Readonly<Record<string, Part>> = {
   }),
 
   lateness: withFlow(async (flow, repeats) => {
-    for (const side of sides) for (let round = 0; round < warmUps; round++) await flow.enqueue[side]().then(flow.release);
-    const { plain, ledger } = await inTurn('ms that the 99th of 100 messages is late', repeats, flow.latenessP99);
+    for (const side of sides)
+      for (let round = 0; round < warmUps; round++) await flow.enqueue[side]().then(flow.release);
+    const { plain, ledger } = await inTurn(
+      'ms that the 99th of 100 messages is late',
+      repeats,
+      flow.latenessP99,
+    );
     return {
       latenessP99Ms: median(plain),
       latenessBusyShare: median(flow.busyShares.plain.slice(-repeats)),
@@ -74,5 +83,8 @@ function withFlow(measure: (flow: Flow, repeats: number) => Promise<Figures>): P
   };
 }
 
-/** From a message to its task and from the task to the message, the built deployables in processes of their own. */
+/**
+ * From a message to its task and from the task to the message, the built deployables in processes
+ * of their own.
+ */
 export const benchmark = benchmarkOf(parts, targets, printProfiles);

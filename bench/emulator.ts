@@ -1,5 +1,9 @@
 import { parseArgs } from 'node:util';
-import { findGoogleEmulators, type GoogleService, startGoogleEmulator } from '../demo/google-emulators.ts';
+import {
+  findGoogleEmulators,
+  type GoogleService,
+  startGoogleEmulator,
+} from '../demo/google-emulators.ts';
 import { openContendedCounter, openFirestoreLoad } from './emulator/firestore-load.ts';
 import { millionRssRatio, rssMb100k } from './emulator/memory.ts';
 import { printProfiles } from './emulator/profile.ts';
@@ -28,7 +32,9 @@ const targets = {
 
 /** Each part starts its own processes and ends them. */
 const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
-  ready: async (repeats) => ({ readyMs: (await sideBySide('readyMs', repeats, { ours: readyMs })).ours }),
+  ready: async (repeats) => ({
+    readyMs: (await sideBySide('readyMs', repeats, { ours: readyMs })).ours,
+  }),
 
   pubsub: (repeats) =>
     besideGoogle('pubsub', async (ours, official) => {
@@ -57,13 +63,17 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
       });
       load.close();
       officialLoad?.close();
-      return { firestoreCreateRatioToOfficial: creates.ratio, firestoreTransactionRatioToOfficial: transactions.ratio };
+      return {
+        firestoreCreateRatioToOfficial: creates.ratio,
+        firestoreTransactionRatioToOfficial: transactions.ratio,
+      };
     }),
 
   contended: (repeats) =>
     besideGoogle('firestore', async (ours, official) => {
       const counter = await openContendedCounter(ours);
-      const officialCounter = official === undefined ? undefined : await openContendedCounter(official);
+      const officialCounter =
+        official === undefined ? undefined : await openContendedCounter(official);
       const { ratio } = await sideBySide('contended increments a second', repeats, {
         ours: () => counter.increments(5_000),
         official: officialCounter && (() => officialCounter.increments(5_000)),
@@ -76,18 +86,24 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
   burst: async (repeats) => {
     const ours = await startOurs();
     const counter = await openContendedCounter(ours.addresses.firestore);
-    const { ours: burstFailures } = await sideBySide('burstFailures', repeats, { ours: counter.burstFailures });
+    const { ours: burstFailures } = await sideBySide('burstFailures', repeats, {
+      ours: counter.burstFailures,
+    });
     await counter.close();
     await ours.stop();
     return { burstFailures };
   },
 
-  memory: async (repeats) => ({ rssMb100k: (await sideBySide('rssMb100k', repeats, { ours: rssMb100k })).ours }),
+  memory: async (repeats) => ({
+    rssMb100k: (await sideBySide('rssMb100k', repeats, { ours: rssMb100k })).ours,
+  }),
 
   tasks: async (repeats) => {
     const ours = await startOurs();
     const load = await openTasksLoad(ours.addresses.tasks);
-    const { ours: tasksPerSecond } = await sideBySide('tasks a second', repeats, { ours: () => load.pass(4_000) });
+    const { ours: tasksPerSecond } = await sideBySide('tasks a second', repeats, {
+      ours: () => load.pass(4_000),
+    });
     await load.close();
     await ours.stop();
     return { tasksPerSecond };
@@ -96,8 +112,12 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
   refusals: async (repeats) => {
     const ours = await startOurs();
     const refusals = await openRefusals(ours.addresses);
-    const { ours: refusalMs } = await sideBySide('refusalMs', repeats, { ours: refusals.invalidMs });
-    const { ours: oversizedRefusalMs } = await sideBySide('oversizedRefusalMs', repeats, { ours: refusals.oversizedMs });
+    const { ours: refusalMs } = await sideBySide('refusalMs', repeats, {
+      ours: refusals.invalidMs,
+    });
+    const { ours: oversizedRefusalMs } = await sideBySide('oversizedRefusalMs', repeats, {
+      ours: refusals.oversizedMs,
+    });
     refusals.close();
     await ours.stop();
     return { refusalMs, oversizedRefusalMs };
@@ -111,8 +131,12 @@ async function besideGoogle(
   measure: (ours: string, official: string | undefined) => Promise<Figures>,
 ): Promise<Figures> {
   const installed = findGoogleEmulators()[service];
-  if ('missing' in installed) console.log(`The ratios to Google's ${service} emulator are not measured: ${installed.missing}.`);
-  const official = 'missing' in installed ? undefined : await startGoogleEmulator(service, installed);
+  if ('missing' in installed)
+    console.log(
+      `The ratios to Google's ${service} emulator are not measured: ${installed.missing}.`,
+    );
+  const official =
+    'missing' in installed ? undefined : await startGoogleEmulator(service, installed);
   const ours = await startOurs();
   try {
     return await measure(ours.addresses[service], official?.address);
@@ -134,5 +158,10 @@ export const benchmark: Benchmark = async (args) => {
     },
   });
   if (values.profile) return void (await printProfiles());
-  return measureParts(parts, values.million ? ['million'] : values.only, Number(values.repeats), targets);
+  return measureParts(
+    parts,
+    values.million ? ['million'] : values.only,
+    Number(values.repeats),
+    targets,
+  );
 };

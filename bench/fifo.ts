@@ -30,22 +30,34 @@ const parts: Readonly<Record<string, Part>> = {
   sequence: withOurs(async (addresses, repeats) => {
     const load = await openSequenceLoad(addresses);
     await warmed(() => load.perSecond(2_000));
-    const { ours } = await inTurn('messages numbered a second', repeats, { ours: () => load.perSecond(2_000) });
+    const { ours } = await inTurn('messages numbered a second', repeats, {
+      ours: () => load.perSecond(2_000),
+    });
     await load.close();
     return { sequencePerSecond: median(ours) };
   }),
 
   contended: withOurs(async (addresses, repeats) => {
     const measure = async (name: string, firestore: string, publishedMs: number) => {
-      const contention = await openContention({ ...addresses, firestore }, { ours: 4_000, published: publishedMs });
+      const contention = await openContention(
+        { ...addresses, firestore },
+        { ours: 4_000, published: publishedMs },
+      );
       await warmed(contention.publish.ours);
-      const { ours, published } = await inTurn(`messages of 8 publishers a second, ${name}`, repeats, contention.publish);
+      const { ours, published } = await inTurn(
+        `messages of 8 publishers a second, ${name}`,
+        repeats,
+        contention.publish,
+      );
       await contention.close();
       return { perSecond: median(published), ratio: medianRatio(ours, published) };
     };
     const onOurs = await measure('our emulator', addresses.firestore, 3_000);
     const isMissing = 'missing' in googleFirestore;
-    if (isMissing) console.log(`The contended publishers are measured on our emulator alone: ${googleFirestore.missing}.`);
+    if (isMissing)
+      console.log(
+        `The contended publishers are measured on our emulator alone: ${googleFirestore.missing}.`,
+      );
     const google = isMissing ? undefined : await startGoogleEmulator('firestore', googleFirestore);
     const official = google && (await measure("Google's emulator", google.address, 4_000));
     await google?.kill();
@@ -70,7 +82,11 @@ const parts: Readonly<Record<string, Part>> = {
   streams: withOurs(async (addresses, repeats) => {
     const load = openStreamLoad(addresses);
     await warmed(load.streams.many);
-    const { one, many } = await inTurn('messages of one stream and of 64 a second', repeats, load.streams);
+    const { one, many } = await inTurn(
+      'messages of one stream and of 64 a second',
+      repeats,
+      load.streams,
+    );
     await load.close();
     return { streams64Ratio: medianRatio(many, one) };
   }),
@@ -78,14 +94,20 @@ const parts: Readonly<Record<string, Part>> = {
   relay: withOurs(async (addresses, repeats) => {
     const load = await openRelayLoad(addresses);
     await warmed(() => load.fill().then(load.pass));
-    const { ours } = await inTurn('entries relayed a second', repeats, { ours: () => load.fill().then(load.pass) });
+    const { ours } = await inTurn('entries relayed a second', repeats, {
+      ours: () => load.fill().then(load.pass),
+    });
     await load.close();
     return { relayPerSecond: median(ours) };
   }),
 
   blocked: withOurs(async (addresses, repeats) => {
     const load = openBlockedLoad(addresses);
-    const { none, blocked } = await inTurn('ms of the 99th of 100 messages of other streams', repeats, load.latencyP99);
+    const { none, blocked } = await inTurn(
+      'ms of the 99th of 100 messages of other streams',
+      repeats,
+      load.latencyP99,
+    );
     await load.close();
     return { blockedStreamP99Ratio: medianRatio(blocked, none) };
   }),
@@ -107,5 +129,8 @@ function withOurs(measure: (addresses: Addresses, repeats: number) => Promise<Fi
   };
 }
 
-/** Numbers, streams and the relay, beside the pattern that is published for them: a counter in a transaction, nack when early. */
+/**
+ * Numbers, streams and the relay, beside the pattern that is published for them: a counter in a
+ * transaction, nack when early.
+ */
 export const benchmark = benchmarkOf(parts, targets, printProfiles);

@@ -1,7 +1,10 @@
 import { readdirSync } from 'node:fs';
 import type { Benchmark } from './measure/figures.ts';
 
-/** `npm run bench -- NAME [options]`: one file here a benchmark, its parts in the folder of its name. */
+/**
+ * `npm run bench -- NAME [options]`: one file here a benchmark, its parts in the folder of its
+ * name.
+ */
 const [name = '', ...args] = process.argv.slice(2);
 const names = readdirSync(import.meta.dirname)
   .filter((file) => file.endsWith('.ts') && file !== 'main.ts')

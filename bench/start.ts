@@ -13,8 +13,14 @@ const targets = {
 
 const clients = ['@google-cloud/pubsub', '@google-cloud/firestore', '@google-cloud/tasks'] as const;
 
-const figuresOf = (name: string, { ms, cpuMs }: Start): Figures => ({ [`${name}Ms`]: ms, [`${name}CpuMs`]: cpuMs });
-const over = (start: Start, empty: Start): Start => ({ ms: start.ms - empty.ms, cpuMs: start.cpuMs - empty.cpuMs });
+const figuresOf = (name: string, { ms, cpuMs }: Start): Figures => ({
+  [`${name}Ms`]: ms,
+  [`${name}CpuMs`]: cpuMs,
+});
+const over = (start: Start, empty: Start): Start => ({
+  ms: start.ms - empty.ms,
+  cpuMs: start.cpuMs - empty.cpuMs,
+});
 
 /** Names that no other start has used. */
 let starts = 0;
@@ -39,9 +45,13 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
     const { empty, ours, google } = await startInTurn('import', repeats * 3, {
       empty: () => startProgram('ready();'),
       ours: () => startProgram(`import 'pubsub-toolkit'; ready();`),
-      google: () => startProgram(`${clients.map((name) => `import '${name}';`).join(' ')} ready();`),
+      google: () =>
+        startProgram(`${clients.map((name) => `import '${name}';`).join(' ')} ready();`),
     });
-    return { ...figuresOf('import', over(ours, empty)), ...figuresOf('googleImport', over(google, empty)) };
+    return {
+      ...figuresOf('import', over(ours, empty)),
+      ...figuresOf('googleImport', over(google, empty)),
+    };
   },
 
   connect: (repeats) =>
@@ -55,7 +65,13 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
 
   functions: (repeats) =>
     onEmulator(async (services) => {
-      const env = { ...services, CONSUMER: 'bench', SINK: 'topic:final', FINAL_TOPIC: 'final', TASK_QUEUES: queues[0] ?? '' };
+      const env = {
+        ...services,
+        CONSUMER: 'bench',
+        SINK: 'topic:final',
+        FINAL_TOPIC: 'final',
+        TASK_QUEUES: queues[0] ?? '',
+      };
       const own = { source: join(import.meta.dirname, '../dist/deploy/functions'), env };
       const alone = { source: join(import.meta.dirname, 'start/google-alone.mjs'), env };
       const push = () => pushBody({ 'ptk-key': fresh() });
@@ -67,19 +83,30 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
         delay: () => startFunction({ ...own, target: 'delay', push: later() }),
         googleLater: () => startFunction({ ...alone, target: 'later', push: later() }),
       });
-      return Object.assign({}, ...Object.entries(taken).map(([name, start]) => figuresOf(name, start)));
+      return Object.assign(
+        {},
+        ...Object.entries(taken).map(([name, start]) => figuresOf(name, start)),
+      );
     }),
 
   async install() {
     const [ours, google] = [installArchive(), install(...clients.map(asInstalledHere))];
-    return { installPackages: ours.packages, installMb: ours.mb, googleInstallPackages: google.packages, googleInstallMb: google.mb };
+    return {
+      installPackages: ours.packages,
+      installMb: ours.mb,
+      googleInstallPackages: google.packages,
+      googleInstallMb: google.mb,
+    };
   },
 };
 
 export const benchmark: Benchmark = async (args) => {
   const { values } = parseArgs({
     args: [...args],
-    options: { only: { type: 'string', multiple: true, default: Object.keys(parts) }, repeats: { type: 'string', default: '5' } },
+    options: {
+      only: { type: 'string', multiple: true, default: Object.keys(parts) },
+      repeats: { type: 'string', default: '5' },
+    },
   });
   return measureParts(parts, values.only, Number(values.repeats), targets);
 };

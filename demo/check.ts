@@ -18,10 +18,18 @@ export type Findings = {
   readonly early: number;
 };
 
-/** What went wrong: each count is 0 where every message had its effect once, in order, and not before its time. */
-export function checkEffects(publishedKeys: readonly string[], effects: readonly Effect[]): Findings {
+/**
+ * What went wrong: each count is 0 where every message had its effect once, in order, and not
+ * before its time.
+ */
+export function checkEffects(
+  publishedKeys: readonly string[],
+  effects: readonly Effect[],
+): Findings {
   const inTime = [...effects].sort(
-    (a, b) => a.committedAt.seconds - b.committedAt.seconds || a.committedAt.nanoseconds - b.committedAt.nanoseconds,
+    (a, b) =>
+      a.committedAt.seconds - b.committedAt.seconds ||
+      a.committedAt.nanoseconds - b.committedAt.nanoseconds,
   );
   const runs = new Map<string, number>();
   const highest = new Map<string, number>();
@@ -29,12 +37,19 @@ export function checkEffects(publishedKeys: readonly string[], effects: readonly
   let early = 0;
   for (const { key, stream, seq, dueMs, committedAt } of inTime) {
     runs.set(key, (runs.get(key) ?? 0) + 1);
-    if (committedAt.seconds * 1_000 + Math.floor(committedAt.nanoseconds / 1_000_000) < dueMs) early += 1;
+    if (committedAt.seconds * 1_000 + Math.floor(committedAt.nanoseconds / 1_000_000) < dueMs)
+      early += 1;
     if (stream === '') continue;
     const last = highest.get(stream) ?? 0;
     if (seq < last) outOfOrder += 1;
     highest.set(stream, Math.max(last, seq));
   }
   const doubled = [...runs.values()].reduce((sum, times) => sum + times - 1, 0);
-  return { effects: effects.length, lost: publishedKeys.filter((key) => !runs.has(key)).length, doubled, outOfOrder, early };
+  return {
+    effects: effects.length,
+    lost: publishedKeys.filter((key) => !runs.has(key)).length,
+    doubled,
+    outOfOrder,
+    early,
+  };
 }

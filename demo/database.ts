@@ -12,7 +12,10 @@ export type DemoDatabase = {
   record(effect: Omit<Effect, 'committedAt'>, transaction: unknown): Promise<void>;
   count(): Promise<number>;
   effects(): Promise<Effect[]>;
-  /** A fault for a database that is not part of the emulator. @returns how many connections of the deployables it has ended */
+  /**
+   * A fault for a database that is not part of the emulator.
+   * @returns how many connections of the deployables it has ended
+   */
   cutConnections?(): Promise<number>;
   close(): Promise<void>;
 };

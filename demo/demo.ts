@@ -18,8 +18,12 @@ const scheduleEveryMs = 2_000;
 
 /** Resolves to the exit code: 0 when nothing was lost, doubled, out of order or early. */
 export async function runDemo({ flags }: Invocation<'demo'>): Promise<number> {
-  const { keep, ...options } = { ...readFlags(flags), official: readOfficial(process.env.EMULATORS) };
-  // A signal alone would end this process without its exit hook, and leave the others behind; npm hands on a second one.
+  const { keep, ...options } = {
+    ...readFlags(flags),
+    official: readOfficial(process.env.EMULATORS),
+  };
+  // A signal alone would end this process without its exit hook, and leave the others behind; npm
+  // hands on a second one.
   process.on('SIGINT', () => process.exit(130)).on('SIGTERM', () => process.exit(143));
   const startedAtMs = performance.now();
   const suppressed = { count: 0 };
@@ -42,10 +46,15 @@ export async function runDemo({ flags }: Invocation<'demo'>): Promise<number> {
 /** Until a signal ends it all. */
 async function keepRunning(stack: Stack, official: boolean): Promise<never> {
   for (const [name, value] of Object.entries(stack.env)) console.log(`export ${name}=${value}`);
-  if (official) console.log('These are for another shell: there `npx pubsub-toolkit console` shows what the webhooks left.');
+  if (official)
+    console.log(
+      'These are for another shell: there `npx pubsub-toolkit console` shows what the webhooks left.',
+    );
   else {
     await stack.emulators.setFaults([]);
-    console.log(`What became of each webhook: http://${stack.env.PUBSUB_EMULATOR_HOST}/console/ until Ctrl-C`);
+    console.log(
+      `What became of each webhook: http://${stack.env.PUBSUB_EMULATOR_HOST}/console/ until Ctrl-C`,
+    );
   }
   runSchedule(stack);
   return new Promise<never>(() => {});
@@ -54,12 +63,21 @@ async function keepRunning(stack: Stack, official: boolean): Promise<never> {
 /** What a scheduler calls in production. */
 const runSchedule = ({ urls }: Stack) =>
   everyMs(scheduleEveryMs, async () => {
-    for (const command of ['relay', 'sweep']) await fetch(`${urls.fifo}${command}`, { method: 'POST' });
+    for (const command of ['relay', 'sweep'])
+      await fetch(`${urls.fifo}${command}`, { method: 'POST' });
   });
 
-type DemoOptions = Pick<StackOptions, 'seed' | 'without' | 'official'> & { readonly chaos: number; readonly rounds: number };
+type DemoOptions = Pick<StackOptions, 'seed' | 'without' | 'official'> & {
+  readonly chaos: number;
+  readonly rounds: number;
+};
 
-async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: number, suppressed: { count: number }): Promise<DemoResult> {
+async function pushThrough(
+  stack: Stack,
+  options: DemoOptions,
+  startedAtMs: number,
+  suppressed: { count: number },
+): Promise<DemoResult> {
   Object.assign(process.env, stack.env, { METADATA_SERVER_DETECTION: 'none' });
   const pubsub = new PubSub({ projectId });
   const db = await demoDatabase(stack.env);
@@ -67,11 +85,18 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
   const random = seededRandom(options.seed);
   const deliveries = readDeliveries(options.rounds, options.chaos, random);
   // Google's emulators take no faults: there the publisher alone makes trouble.
-  const unruly = options.official ? unrulyPublisher(pubsubPublisher(pubsub), options.chaos, random) : undefined;
+  const unruly = options.official
+    ? unrulyPublisher(pubsubPublisher(pubsub), options.chaos, random)
+    : undefined;
   if (!unruly) await stack.emulators.setFaults(faultsOf(options.chaos));
   const bar = progressBar(deliveries.length);
 
-  const publishing = publishAll(deliveries, unruly ?? pubsubPublisher(pubsub), db.streams(), topics);
+  const publishing = publishAll(
+    deliveries,
+    unruly ?? pubsubPublisher(pubsub),
+    db.streams(),
+    topics,
+  );
   publishing.catch(() => {});
   const stopSchedule = runSchedule(stack);
   const killAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.3) : Number.POSITIVE_INFINITY;
@@ -80,7 +105,8 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
   let cut: number | undefined;
   let progress = { done: 0, atMs: performance.now() };
   /** Doubled effects may make up the count while messages still wait for the relay or the sweep. */
-  const hasEveryKey = async () => new Set((await db.effects()).map(({ key }) => key)).size >= deliveries.length;
+  const hasEveryKey = async () =>
+    new Set((await db.effects()).map(({ key }) => key)).size >= deliveries.length;
   for (;;) {
     const done = await db.count();
     bar.show(done, killed > 0 ? 'fifo was killed and is back' : '');
@@ -92,8 +118,13 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
     if (done >= cutAt) cut ??= await db.cutConnections?.();
     if (done >= deliveries.length && (await stack.idle()) && (await hasEveryKey())) break;
     // Bounded, so that effects that keep doubling do not count as progress for ever.
-    if (done > progress.done && progress.done < deliveries.length) progress = { done, atMs: performance.now() };
-    if (performance.now() - progress.atMs > giveUpAfterMs[options.official ? 'official' : 'embedded']) break;
+    if (done > progress.done && progress.done < deliveries.length)
+      progress = { done, atMs: performance.now() };
+    if (
+      performance.now() - progress.atMs >
+      giveUpAfterMs[options.official ? 'official' : 'embedded']
+    )
+      break;
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
   stopSchedule();
@@ -123,17 +154,36 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
   return result;
 }
 
-type Run = { readonly killed: number; readonly cut: number | undefined; readonly streams: number; readonly place: string };
+type Run = {
+  readonly killed: number;
+  readonly cut: number | undefined;
+  readonly streams: number;
+  readonly place: string;
+};
 
-const resultTable = (result: DemoResult, faults: Readonly<Record<string, number>>, { killed, cut, streams, place }: Run): string =>
+const resultTable = (
+  result: DemoResult,
+  faults: Readonly<Record<string, number>>,
+  { killed, cut, streams, place }: Run,
+): string =>
   table([
     ['published', result.published, `real GitHub webhooks, ${streams} streams`],
     ['effects', result.effects, place],
-    ['duplicates injected', result.duplicatesInjected, `second publishes, and ${faults.duplicate ?? 0} by broker or network`],
-    ['duplicates suppressed', result.duplicatesSuppressed, 'acked without a run, or known to the outbox'],
+    [
+      'duplicates injected',
+      result.duplicatesInjected,
+      `second publishes, and ${faults.duplicate ?? 0} by broker or network`,
+    ],
+    [
+      'duplicates suppressed',
+      result.duplicatesSuppressed,
+      'acked without a run, or known to the outbox',
+    ],
     ['held back', faults.reorder ?? 0, 'deliveries that others overtook, or requests in disorder'],
     ['answers lost', faults['answer-lost'] ?? 0, 'calls applied, then UNAVAILABLE'],
-    cut === undefined ? ['transactions aborted', faults['abort-transaction'] ?? 0, ''] : ['connections cut', cut, 'by the Postgres server'],
+    cut === undefined
+      ? ['transactions aborted', faults['abort-transaction'] ?? 0, '']
+      : ['connections cut', cut, 'by the Postgres server'],
     ['killed', killed, 'kill -9 of functions/fifo at work'],
     ['lost', result.lost, ''],
     ['doubled', result.doubled, ''],
@@ -168,12 +218,18 @@ function everyMs(ms: number, call: () => Promise<unknown>): () => void {
 }
 
 function readOfficial(emulators = 'embedded'): boolean {
-  if (!['embedded', 'official'].includes(emulators)) throw new Error(`EMULATORS is ${emulators}; it must be embedded or official`);
+  if (!['embedded', 'official'].includes(emulators))
+    throw new Error(`EMULATORS is ${emulators}; it must be embedded or official`);
   return emulators === 'official';
 }
 
 function readFlags(flags: Invocation<'demo'>['flags']) {
-  const values = { ...flags, seed: flags.seed ?? '1', chaos: flags.chaos ?? '0.5', rounds: flags.rounds ?? '1' };
+  const values = {
+    ...flags,
+    seed: flags.seed ?? '1',
+    chaos: flags.chaos ?? '0.5',
+    rounds: flags.rounds ?? '1',
+  };
   const number = (name: 'seed' | 'chaos' | 'rounds', min: number, max: number, whole: boolean) => {
     const value = Number(values[name]);
     if (!(value >= min && value <= max) || (whole && !Number.isInteger(value)))

@@ -5,7 +5,9 @@ import { type Running, run } from './processes.ts';
 
 /** Pub/Sub, Firestore and Cloud Tasks for the demo's processes. */
 export type Emulators = {
-  readonly env: Readonly<Record<'PUBSUB_EMULATOR_HOST' | 'FIRESTORE_EMULATOR_HOST' | 'CLOUD_TASKS_EMULATOR_HOST', string>>;
+  readonly env: Readonly<
+    Record<'PUBSUB_EMULATOR_HOST' | 'FIRESTORE_EMULATOR_HOST' | 'CLOUD_TASKS_EMULATOR_HOST', string>
+  >;
   setFaults(rules: readonly FaultRule[]): Promise<void>;
   faultCounts(): Promise<Readonly<Record<string, number>>>;
   /** The messages without an ack; `undefined` where the emulator does not tell. */
@@ -25,13 +27,23 @@ export type EmulatorsOptions = {
 const command = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
 
 /** Each a process of its own. */
-export async function startEmulators({ official, ...options }: EmulatorsOptions): Promise<Emulators> {
-  const [own, google] = await Promise.all([startEmbedded(options), official ? startGoogles() : undefined]);
+export async function startEmulators({
+  official,
+  ...options
+}: EmulatorsOptions): Promise<Emulators> {
+  const [own, google] = await Promise.all([
+    startEmbedded(options),
+    official ? startGoogles() : undefined,
+  ]);
   const { pubsub = '', firestore = '', tasks = '' } = { ...own.addresses, ...google?.addresses };
   const ask = async (path: string, init?: RequestInit) =>
     (await fetch(`http://${tasks}${path}`, init)).json() as Promise<Record<string, unknown>>;
   return {
-    env: { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks },
+    env: {
+      PUBSUB_EMULATOR_HOST: pubsub,
+      FIRESTORE_EMULATOR_HOST: firestore,
+      CLOUD_TASKS_EMULATOR_HOST: tasks,
+    },
     async setFaults(rules) {
       await ask('/faults', { method: 'PUT', body: JSON.stringify(rules) });
     },
@@ -49,8 +61,13 @@ async function startEmbedded({ seed, appEngineUrl, settings }: Omit<EmulatorsOpt
     name: 'emulator',
     script: command,
     args: [
-      ...['emulator', '--json', '--pubsub-port=0', '--firestore-port=0', '--tasks-port=0'],
-      ...[`--seed=${seed}`, `--app-engine-url=${appEngineUrl}`],
+      'emulator',
+      '--json',
+      '--pubsub-port=0',
+      '--firestore-port=0',
+      '--tasks-port=0',
+      `--seed=${seed}`,
+      `--app-engine-url=${appEngineUrl}`,
     ],
     env: settings,
     untilReady: async (firstLine) => {
@@ -60,7 +77,16 @@ async function startEmbedded({ seed, appEngineUrl, settings }: Omit<EmulatorsOpt
   return { ...running, addresses };
 }
 
-async function startGoogles(): Promise<{ addresses: Readonly<Record<string, string>>; running: readonly Running[] }> {
-  const [pubsub, firestore] = await Promise.all([startGoogleEmulator('pubsub'), startGoogleEmulator('firestore')]);
-  return { addresses: { pubsub: pubsub.address, firestore: firestore.address }, running: [pubsub, firestore] };
+async function startGoogles(): Promise<{
+  addresses: Readonly<Record<string, string>>;
+  running: readonly Running[];
+}> {
+  const [pubsub, firestore] = await Promise.all([
+    startGoogleEmulator('pubsub'),
+    startGoogleEmulator('firestore'),
+  ]);
+  return {
+    addresses: { pubsub: pubsub.address, firestore: firestore.address },
+    running: [pubsub, firestore],
+  };
 }

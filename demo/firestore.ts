@@ -18,7 +18,10 @@ export function demoFirestore(projectId: string): DemoDatabase {
     },
     count: async () => (await effects.count().get()).data().count,
     effects: async () =>
-      (await effects.get()).docs.map((one) => ({ ...(one.data() as Omit<Effect, 'committedAt'>), committedAt: one.createTime })),
+      (await effects.get()).docs.map((one) => ({
+        ...(one.data() as Omit<Effect, 'committedAt'>),
+        committedAt: one.createTime,
+      })),
     close: () => db.terminate(),
   };
 }

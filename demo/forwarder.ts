@@ -6,8 +6,9 @@ const backOffMs = 100;
 const ackStatuses: readonly number[] = [102, 200, 201, 202, 204];
 
 /**
- * Pulls from a subscription and posts each message as Pub/Sub pushes it. Google's emulator cannot push what this demo needs: with a
- * retry policy it stops after some nacks, and without one it pushes early messages again before those that they wait for.
+ * Pulls from a subscription and posts each message as Pub/Sub pushes it. Google's emulator cannot
+ * push what this demo needs: with a retry policy it stops after some nacks, and without one it
+ * pushes early messages again before those that they wait for.
  */
 export function forward(pubsub: PubSub, name: string, endpoint: string): Subscription {
   const subscription = pubsub.subscription(name);
@@ -31,10 +32,18 @@ export function forward(pubsub: PubSub, name: string, endpoint: string): Subscri
   return subscription;
 }
 
-const pushBody = ({ id, data, attributes, orderingKey, publishTime }: Message, subscription: string) => ({
+const pushBody = (
+  { id, data, attributes, orderingKey, publishTime }: Message,
+  subscription: string,
+) => ({
   message: {
-    ...{ messageId: id, message_id: id, publishTime: publishTime.toISOString(), publish_time: publishTime.toISOString() },
-    ...{ data: data.toString('base64'), attributes, ...(orderingKey && { orderingKey }) },
+    messageId: id,
+    message_id: id,
+    publishTime: publishTime.toISOString(),
+    publish_time: publishTime.toISOString(),
+    data: data.toString('base64'),
+    attributes,
+    ...(orderingKey && { orderingKey }),
   },
   subscription,
 });

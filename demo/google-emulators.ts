@@ -5,8 +5,12 @@ import { freePort, type Running, runProgram, untilAnswers } from './processes.ts
 
 export type GoogleService = 'pubsub' | 'firestore';
 
-/** How one of Google's emulators is started with Java, or the sentence that says what is missing. */
-export type Installed = { readonly folder: string; readonly args: readonly string[] } | { readonly missing: string };
+/**
+ * How one of Google's emulators is started with Java, or the sentence that says what is missing.
+ */
+export type Installed =
+  | { readonly folder: string; readonly args: readonly string[] }
+  | { readonly missing: string };
 
 export type RunningGoogleEmulator = Running & { readonly address: string };
 
@@ -14,17 +18,26 @@ const emulators = {
   pubsub: { folder: 'pubsub-emulator/lib', argsFor: (jar: string) => ['-jar', jar] },
   firestore: {
     folder: 'cloud-firestore-emulator',
-    argsFor: (jar: string) => ['-cp', jar, 'com.google.cloud.datastore.emulator.firestore.CloudFirestore'],
+    argsFor: (jar: string) => [
+      '-cp',
+      jar,
+      'com.google.cloud.datastore.emulator.firestore.CloudFirestore',
+    ],
   },
 } as const;
 
-/** Looks where the Google Cloud CLI keeps them; `gcloud beta emulators` would start the same jars through Python. */
+/**
+ * Looks where the Google Cloud CLI keeps them; `gcloud beta emulators` would start the same jars
+ * through Python.
+ */
 export function findGoogleEmulators(): Readonly<Record<GoogleService, Installed>> {
   const platform = findPlatform();
   const find = (service: GoogleService): Installed => {
     if ('missing' in platform) return platform;
     const folder = join(platform.folder, emulators[service].folder);
-    const jar = existsSync(folder) && readdirSync(folder).find((file) => /^cloud-.*emulator.*\.jar$/.test(file));
+    const jar =
+      existsSync(folder) &&
+      readdirSync(folder).find((file) => /^cloud-.*emulator.*\.jar$/.test(file));
     if (!jar) return { missing: `Google's ${service} emulator is not installed` };
     return { folder, args: emulators[service].argsFor(join(folder, jar)) };
   };
@@ -45,7 +58,11 @@ export async function startGoogleEmulator(
   const running = await runProgram({
     name: `Google's ${service} emulator`,
     command: 'java',
-    args: [...installed.args, '--host=127.0.0.1', `--port=${address.slice(address.indexOf(':') + 1)}`],
+    args: [
+      ...installed.args,
+      '--host=127.0.0.1',
+      `--port=${address.slice(address.indexOf(':') + 1)}`,
+    ],
     cwd: installed.folder,
     env: {},
     untilReady: () => untilAnswers(`http://${address}/`),

@@ -16,7 +16,10 @@ export type Delivery = {
 /** When a delivery is due, for the sink: the toolkit's own instruction ends with the delay. */
 export const dueAttribute = 'demo-due-at';
 
-type Kind = { readonly name: string; readonly examples: readonly { readonly repository?: { readonly full_name?: string } }[] };
+type Kind = {
+  readonly name: string;
+  readonly examples: readonly { readonly repository?: { readonly full_name?: string } }[];
+};
 
 /**
  * Every payload of `@octokit/webhooks-examples`, in each round anew.

@@ -1,7 +1,16 @@
 import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { chownSync, existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -21,14 +30,23 @@ export type PostgresServer = {
 };
 
 export type PostgresServerOptions = {
-  /** Whether commits are flushed to disk, as in production. Without it, data survives `kill` but not a crash of the machine. */
+  /**
+   * Whether commits are flushed to disk, as in production. Without it, data survives `kill` but not
+   * a crash of the machine.
+   */
   readonly durable?: boolean;
   /** Parameters of `postgresql.conf`. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
 };
 
-/** An empty Postgres on a free loopback port, installed where the machine lets us. It ends with this process, however that ends. */
-export async function startPostgresServer({ durable = false, settings = {} }: PostgresServerOptions = {}): Promise<PostgresServer> {
+/**
+ * An empty Postgres on a free loopback port, installed where the machine lets us. It ends with this
+ * process, however that ends.
+ */
+export async function startPostgresServer({
+  durable = false,
+  settings = {},
+}: PostgresServerOptions = {}): Promise<PostgresServer> {
   const cluster = newCluster();
   const cleanUp = cleanUpAtExit(cluster);
   const [port, password] = [await freePort(), randomUUID()];
@@ -64,24 +82,41 @@ export async function startPostgresServer({ durable = false, settings = {} }: Po
     await stop();
     throw error;
   }
-  return { port, url: `postgres://postgres:${password}@127.0.0.1:${port}/postgres`, kill, restart, stop };
+  return {
+    port,
+    url: `postgres://postgres:${password}@127.0.0.1:${port}/postgres`,
+    kill,
+    restart,
+    stop,
+  };
 }
 
 type Cluster = {
   readonly binaries: string;
   readonly data: string;
   /** How the programs of Postgres are started. */
-  readonly options: { readonly cwd: string; readonly env: NodeJS.ProcessEnv; readonly uid?: number; readonly gid?: number };
+  readonly options: {
+    readonly cwd: string;
+    readonly env: NodeJS.ProcessEnv;
+    readonly uid?: number;
+    readonly gid?: number;
+  };
 };
 
 function newCluster(): Cluster {
   const binaries = findBinaries() ?? installBinaries();
-  if (!binaries) throw new Error('No Postgres server is installed: install Debian’s package postgresql. Tests also take POSTGRES_URL.');
+  if (!binaries)
+    throw new Error(
+      'No Postgres server is installed: install Debian’s package postgresql. Tests also take POSTGRES_URL.',
+    );
   const options = unprivileged('ptk-postgres-');
   return { binaries, data: join(options.cwd, 'data'), options };
 }
 
-/** Options of `spawn` with a new temporary directory, and under root with the user `nobody`: Postgres and PgBouncer refuse to run as root. */
+/**
+ * Options of `spawn` with a new temporary directory, and under root with the user `nobody`:
+ * Postgres and PgBouncer refuse to run as root.
+ */
 export function unprivileged(prefix: string): Cluster['options'] {
   const cwd = mkdtempSync(join(tmpdir(), prefix));
   const idOf = (flag: string) => Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }));
@@ -92,11 +127,18 @@ export function unprivileged(prefix: string): Cluster['options'] {
 
 /** The directory of the newest Debian installation, or else one on PATH. */
 function findBinaries(): string | undefined {
-  const debian = globSync('/usr/lib/postgresql/*/bin').sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
-  return [...debian, ...(process.env.PATH ?? '').split(delimiter)].find((directory) => existsSync(join(directory, 'initdb')));
+  const debian = globSync('/usr/lib/postgresql/*/bin').sort((a, b) =>
+    b.localeCompare(a, 'en', { numeric: true }),
+  );
+  return [...debian, ...(process.env.PATH ?? '').split(delimiter)].find((directory) =>
+    existsSync(join(directory, 'initdb')),
+  );
 }
 
-/** By default Debian's package creates a cluster and runs it as a system service. A setting turns that off during the installation. */
+/**
+ * By default Debian's package creates a cluster and runs it as a system service. A setting turns
+ * that off during the installation.
+ */
 function installBinaries(): string | undefined {
   if (!install('postgresql-common')) return undefined;
   const setting = '/etc/postgresql-common/createcluster.d/pubsub-toolkit-tests.conf';
@@ -107,17 +149,27 @@ function installBinaries(): string | undefined {
   return findBinaries();
 }
 
-/** Text sorts by the rules of English where the build has ICU, as on Cloud SQL: a query that needs byte order must ask for it. */
+/**
+ * Text sorts by the rules of English where the build has ICU, as on Cloud SQL: a query that needs
+ * byte order must ask for it.
+ */
 async function initialize({ binaries, data, options }: Cluster, password: string): Promise<void> {
   const passwordFile = join(options.cwd, 'password');
   writeFileSync(passwordFile, password);
   const access = ['--username=postgres', `--pwfile=${passwordFile}`, '--auth=scram-sha-256'];
   const initdb = (...args: string[]) =>
-    promisify(execFile)(join(binaries, 'initdb'), [data, '--encoding=UTF8', '--locale=C', '--no-sync', ...access, ...args], options);
+    promisify(execFile)(
+      join(binaries, 'initdb'),
+      [data, '--encoding=UTF8', '--locale=C', '--no-sync', ...access, ...args],
+      options,
+    );
   await initdb('--locale-provider=icu', '--icu-locale=en-US').catch(() => initdb());
 }
 
-/** A shell that stops the server and deletes its files when its input closes: at the call of the result, or when this process dies. */
+/**
+ * A shell that stops the server and deletes its files when its input closes: at the call of the
+ * result, or when this process dies.
+ */
 function cleanUpAtExit({ binaries, data, options }: Cluster): () => Promise<void> {
   const script = 'read -r line; "$1" stop --pgdata="$2" --mode=immediate; rm -rf "$3"';
   const shell = spawn('sh', ['-c', script, 'sh', join(binaries, 'pg_ctl'), data, options.cwd], {
@@ -136,7 +188,10 @@ type Postmaster = { readonly ready: Promise<void>; kill(): Promise<void> };
 
 function startPostmaster({ binaries, data, options }: Cluster, parameters: object): Postmaster {
   const flags = Object.entries(parameters).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
-  const child = spawn(join(binaries, 'postgres'), ['-D', data, ...flags], { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn(join(binaries, 'postgres'), ['-D', data, ...flags], {
+    ...options,
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
   // All processes of the server share the pipe, so it closes when the last one is gone.
   const closed = new Promise((resolve) => child.once('close', resolve));
   const ready = new Promise<void>((resolve, reject) => {
@@ -146,7 +201,9 @@ function startPostmaster({ binaries, data, options }: Cluster, parameters: objec
       if (log.includes('ready to accept connections')) resolve();
     });
     child.once('error', reject);
-    child.once('close', (code, signal) => reject(new Error(`postgres ended with ${code ?? signal}: ${log.trim()}`)));
+    child.once('close', (code, signal) =>
+      reject(new Error(`postgres ended with ${code ?? signal}: ${log.trim()}`)),
+    );
   });
   return {
     ready,
@@ -157,7 +214,10 @@ function startPostmaster({ binaries, data, options }: Cluster, parameters: objec
   };
 }
 
-/** Each child of Postgres has a process group of its own. The parent is stopped first, so that it starts no more and reaps none. */
+/**
+ * Each child of Postgres has a process group of its own. The parent is stopped first, so that it
+ * starts no more and reaps none.
+ */
 function killWithChildren(parent: ChildProcess): void {
   if (!parent.kill('SIGSTOP')) return;
   for (const pid of childrenOf(Number(parent.pid))) {
@@ -172,6 +232,8 @@ function killWithChildren(parent: ChildProcess): void {
 
 function childrenOf(pid: number): number[] {
   const linux = `/proc/${pid}/task/${pid}/children`;
-  const list = existsSync(linux) ? readFileSync(linux, 'utf8') : spawnSync('pgrep', ['-P', String(pid)], { encoding: 'utf8' }).stdout;
+  const list = existsSync(linux)
+    ? readFileSync(linux, 'utf8')
+    : spawnSync('pgrep', ['-P', String(pid)], { encoding: 'utf8' }).stdout;
   return (list?.match(/\d+/g) ?? []).map(Number);
 }

@@ -8,7 +8,10 @@ const application = 'ptk-demo';
 
 export function demoPostgres(connectionString: string): DemoDatabase {
   const pool = new pg.Pool({ connectionString, application_name: application });
-  const store = postgres(pool).openStore({ system, log: lineLog((line) => process.stderr.write(line), 'error') });
+  const store = postgres(pool).openStore({
+    system,
+    log: lineLog((line) => process.stderr.write(line), 'error'),
+  });
   const countOf = async (from: string, values: string[] = []) =>
     Number((await pool.query(`SELECT count(*) FROM ${from}`, values)).rows[0].count);
   return {
@@ -22,12 +25,10 @@ export function demoPostgres(connectionString: string): DemoDatabase {
     },
     streams: () => store.streams,
     async record({ key, stream, seq, dueMs }, transaction) {
-      await ((transaction as pg.PoolClient | undefined) ?? pool).query('INSERT INTO demo_effects VALUES ($1, $2, $3, $4)', [
-        key,
-        stream,
-        seq,
-        dueMs,
-      ]);
+      await ((transaction as pg.PoolClient | undefined) ?? pool).query(
+        'INSERT INTO demo_effects VALUES ($1, $2, $3, $4)',
+        [key, stream, seq, dueMs],
+      );
     },
     count: () => countOf('demo_effects'),
     async effects() {

@@ -21,7 +21,10 @@ export type ProgramPlan = {
   readonly onLine?: (line: string) => void;
 };
 
-export type ProcessPlan = Omit<ProgramPlan, 'command' | 'args'> & { readonly script: string; readonly args?: readonly string[] };
+export type ProcessPlan = Omit<ProgramPlan, 'command' | 'args'> & {
+  readonly script: string;
+  readonly args?: readonly string[];
+};
 
 /** Nothing outlives this process, however it ends. */
 const children = new Set<ChildProcess>();
@@ -62,7 +65,8 @@ export async function runProgram(plan: ProgramPlan): Promise<Running> {
     const died = new Promise<never>((_, reject) => {
       started.once('error', reject);
       started.once('exit', (code, signal) => {
-        if (!stopping) reject(new Error(`${plan.name} ended with ${code ?? signal}: ${errors.trim()}`));
+        if (!stopping)
+          reject(new Error(`${plan.name} ended with ${code ?? signal}: ${errors.trim()}`));
       });
     });
     died.catch(() => {});
@@ -84,12 +88,16 @@ export async function runProgram(plan: ProgramPlan): Promise<Running> {
   return { name: plan.name, kill, restart: start };
 }
 
-/** Where the next free port is looked for: processes that look at the same time begin at places of their own. */
+/**
+ * Where the next free port is looked for: processes that look at the same time begin at places of
+ * their own.
+ */
 let nextPort = process.pid * 61;
 
 /**
- * A free port for a server that takes no port 0, as the functions framework. It lies below those that the system gives to whoever asks for any
- * port, and to outgoing connections: nobody else gets it by chance before the server listens, or after it has ended.
+ * A free port for a server that takes no port 0, as the functions framework. It lies below those
+ * that the system gives to whoever asks for any port, and to outgoing connections: nobody else gets
+ * it by chance before the server listens, or after it has ended.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
@@ -101,7 +109,9 @@ export async function freePort(): Promise<number> {
 const isFree = (port: number) =>
   new Promise<boolean>((resolve, reject) => {
     const server = createServer();
-    server.once('error', (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(false) : reject(error)));
+    server.once('error', (error: NodeJS.ErrnoException) =>
+      error.code === 'EADDRINUSE' ? resolve(false) : reject(error),
+    );
     server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
   });
 
@@ -114,7 +124,8 @@ export async function untilAnswers(url: string, timeoutMs = 60_000): Promise<voi
       await response.body?.cancel();
       return;
     } catch (error) {
-      if (performance.now() > untilMs) throw new Error(`${url} gave no answer within ${timeoutMs} ms`, { cause: error });
+      if (performance.now() > untilMs)
+        throw new Error(`${url} gave no answer within ${timeoutMs} ms`, { cause: error });
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   }

@@ -18,7 +18,10 @@ const handoffMs = 4_000;
 /** Long: all streams commit at once, and Google's emulator takes its time. */
 const storeTimeoutMs = 60_000;
 
-/** The instruction does not travel to the final topic, so the sink is told by an attribute of our own what it is to compare. */
+/**
+ * The instruction does not travel to the final topic, so the sink is told by an attribute of our
+ * own what it is to compare.
+ */
 function dueIn(delayMs: number) {
   const deliverAtMs = system.clock.nowMs() + delayMs;
   return { deliverAtMs, attributes: { [dueAttribute]: new Date(deliverAtMs).toISOString() } };
@@ -41,7 +44,13 @@ export async function publishAll(
   topics: Topics,
 ): Promise<Published> {
   const log = lineLog((line) => process.stderr.write(line), 'error');
-  const sequencer = createSequencer({ streams, publisher, system, log, options: { handoffMs, storeTimeoutMs } });
+  const sequencer = createSequencer({
+    streams,
+    publisher,
+    system,
+    log,
+    options: { handoffMs, storeTimeoutMs },
+  });
   const plain = {
     later: createPublisher({ publisher, topic: topics.delayed, system }),
     now: createPublisher({ publisher, topic: topics.plain, system }),
@@ -52,13 +61,18 @@ export async function publishAll(
     const draft = { key, data, ...(delayMs !== undefined && dueIn(delayMs)) };
     const once = () => {
       if (stream === undefined) return (delayMs === undefined ? plain.now : plain.later)(draft);
-      return sequencer.publish({ ...draft, stream, topic: delayMs === undefined ? topics.final : topics.delayed });
+      return sequencer.publish({
+        ...draft,
+        stream,
+        topic: delayMs === undefined ? topics.final : topics.delayed,
+      });
     };
     const first = await once();
     if (!publishedTwice) return;
     again += 1;
     const second = await once();
-    if ('sequence' in first && 'sequence' in second && first.sequence === second.sequence) knownToOutbox += 1;
+    if ('sequence' in first && 'sequence' in second && first.sequence === second.sequence)
+      knownToOutbox += 1;
   };
   await Promise.all(deliveries.map(publish));
   await sequencer.flush();

@@ -5,8 +5,14 @@ import { demoDatabase } from './open-database.ts';
 
 const database = await demoDatabase(process.env);
 
-/** The demo's final handler: each run adds one effect, in the transaction that records the message where there is one. */
-export default async function recordEffect({ attributes }: Message, context: Context & { transaction?: unknown }): Promise<void> {
+/**
+ * The demo's final handler: each run adds one effect, in the transaction that records the message
+ * where there is one.
+ */
+export default async function recordEffect(
+  { attributes }: Message,
+  context: Context & { transaction?: unknown },
+): Promise<void> {
   const dueAt = attributes[dueAttribute];
   const effect = {
     key: attributes[attribute.key] ?? '',

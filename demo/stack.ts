@@ -7,7 +7,11 @@ import { startPostgresServer } from './postgres-server.ts';
 import { freePort, type ProcessPlan, type Running, run, untilAnswers } from './processes.ts';
 
 export const projectId = 'ptk-demo';
-export const topics = { delayed: 'ptk-demo-delayed', final: 'ptk-demo-final', plain: 'ptk-demo-plain' } as const;
+export const topics = {
+  delayed: 'ptk-demo-delayed',
+  final: 'ptk-demo-final',
+  plain: 'ptk-demo-plain',
+} as const;
 export const queue = `projects/${projectId}/locations/local/queues/ptk-demo`;
 
 export type StackOptions = {
@@ -25,7 +29,10 @@ export type Stack = {
   readonly urls: { readonly dedup: string; readonly delay: string; readonly fifo: string };
   readonly fifo: Running;
   readonly emulators: Emulators;
-  /** Whether every message is acked, as far as the emulator tells; else whether none has come for a while. */
+  /**
+   * Whether every message is acked, as far as the emulator tells; else whether none has come for a
+   * while.
+   */
   idle(): Promise<boolean>;
   stop(): Promise<void>;
 };
@@ -36,7 +43,10 @@ const mostStarts = 10;
 /** Above the longest back-off of the subscriptions. */
 const quietMs = 5_000;
 
-/** As the platform does: a function that does not start is started again. Google's Firestore emulator lets its check of the store wait. */
+/**
+ * As the platform does: a function that does not start is started again. Google's Firestore
+ * emulator lets its check of the store wait.
+ */
 async function untilUp<T>(start: () => Promise<T>): Promise<T> {
   for (let starts = 1; ; starts++) {
     try {
@@ -52,7 +62,10 @@ async function runUntilUp(plan: ProcessPlan): Promise<Running> {
   return { ...running, restart: () => untilUp(running.restart) };
 }
 
-/** A server with the schema and the table of effects: a deployable does not start without the schema. */
+/**
+ * A server with the schema and the table of effects: a deployable does not start without the
+ * schema.
+ */
 async function startPostgres() {
   const { url, stop } = await startPostgresServer();
   const env = { STORE: 'postgres', DATABASE_URL: url };
@@ -62,12 +75,37 @@ async function startPostgres() {
   return { env, stop };
 }
 
-/** The emulators, three functions and the App Engine app, each a process of its own, from what `npm run build` made. */
-export async function startStack({ seed, without, store, official, onLog }: StackOptions): Promise<Stack> {
-  const [appEnginePort, dedupPort, delayPort, fifoPort] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
+/**
+ * The emulators, three functions and the App Engine app, each a process of its own, from what
+ * `npm run build` made.
+ */
+export async function startStack({
+  seed,
+  without,
+  store,
+  official,
+  onLog,
+}: StackOptions): Promise<Stack> {
+  const [appEnginePort, dedupPort, delayPort, fifoPort] = await Promise.all([
+    freePort(),
+    freePort(),
+    freePort(),
+    freePort(),
+  ]);
   const server = store === 'postgres' ? await startPostgres() : undefined;
-  const settings = { ...server?.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'demo', FINAL_TOPIC: topics.final, TASK_QUEUES: queue };
-  const emulators = await startEmulators({ seed, official, settings, appEngineUrl: `http://127.0.0.1:${appEnginePort}` });
+  const settings = {
+    ...server?.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    CONSUMER: 'demo',
+    FINAL_TOPIC: topics.final,
+    TASK_QUEUES: queue,
+  };
+  const emulators = await startEmulators({
+    seed,
+    official,
+    settings,
+    appEngineUrl: `http://127.0.0.1:${appEnginePort}`,
+  });
   const env = { GOOGLE_CLOUD_PROJECT: projectId, ...emulators.env, ...server?.env };
   let lastLineAtMs = 0;
   const shared = {
@@ -87,7 +125,10 @@ export async function startStack({ seed, without, store, official, onLog }: Stac
     lastLineAtMs = performance.now();
     onLog(JSON.parse(line));
   };
-  const framework = join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js');
+  const framework = join(
+    dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
+    'main.js',
+  );
   const startFunction = (name: string, port: number) =>
     runUntilUp({
       name,
@@ -112,7 +153,11 @@ export async function startStack({ seed, without, store, official, onLog }: Stac
   ]);
   return {
     env,
-    urls: { dedup: `http://127.0.0.1:${dedupPort}/`, delay: `http://127.0.0.1:${delayPort}/`, fifo: `http://127.0.0.1:${fifoPort}/` },
+    urls: {
+      dedup: `http://127.0.0.1:${dedupPort}/`,
+      delay: `http://127.0.0.1:${delayPort}/`,
+      fifo: `http://127.0.0.1:${fifoPort}/`,
+    },
     fifo,
     emulators,
     async idle() {
@@ -120,7 +165,10 @@ export async function startStack({ seed, without, store, official, onLog }: Stac
       return backlog === undefined ? performance.now() - lastLineAtMs > quietMs : backlog === 0;
     },
     async stop() {
-      await Promise.all([...[dedup, delay, fifo, appEngine].map((running) => running.kill()), emulators.stop()]);
+      await Promise.all([
+        ...[dedup, delay, fifo, appEngine].map((running) => running.kill()),
+        emulators.stop(),
+      ]);
       await server?.stop();
     },
   };

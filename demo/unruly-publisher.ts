@@ -6,12 +6,16 @@ export type UnrulyPublisher = Publisher & {
 };
 
 /**
- * A publisher that does what publishers can do wrong on any broker: it sends a request again, and the messages of a request in
- * any order.
+ * A publisher that does what publishers can do wrong on any broker: it sends a request again, and
+ * the messages of a request in any order.
  *
  * @param random the seed's dice
  */
-export function unrulyPublisher(publisher: Publisher, chaos: number, random: () => number): UnrulyPublisher {
+export function unrulyPublisher(
+  publisher: Publisher,
+  chaos: number,
+  random: () => number,
+): UnrulyPublisher {
   const counts = { duplicate: 0, reorder: 0 };
   const shuffled = <T>(items: readonly T[]): readonly T[] =>
     items

@@ -5,7 +5,8 @@ import { connect } from 'pubsub-toolkit';
 
 let ptk;
 let shipping;
-const ship = (message, { transaction }) => transaction.create(ptk.firestore.doc(`shipments/${message.key}`), message.json());
+const ship = (message, { transaction }) =>
+  transaction.create(ptk.firestore.doc(`shipments/${message.key}`), message.json());
 
 // `firebase deploy` also loads this file locally, but skips `onInit`.
 onInit(async () => {
@@ -14,5 +15,7 @@ onInit(async () => {
 });
 
 // Without `retry: true`, Firebase drops nacked messages.
-export const onOrder = onMessagePublished({ topic: 'orders', retry: true }, (event) => shipping.event(event));
+export const onOrder = onMessagePublished({ topic: 'orders', retry: true }, (event) =>
+  shipping.event(event),
+);
 export const work = onSchedule('every 1 minutes', async () => void (await ptk.tick()));

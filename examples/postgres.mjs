@@ -4,7 +4,9 @@ import { postgres } from 'pubsub-toolkit/postgres';
 
 // Everything runs in this process. In production: postgres(new pg.Pool(…)), and no `emulator`.
 const db = new PGlite();
-await db.exec('CREATE TABLE orders (id text PRIMARY KEY); CREATE TABLE ledger (line serial, order_id text, step text)');
+await db.exec(
+  'CREATE TABLE orders (id text PRIMARY KEY); CREATE TABLE ledger (line serial, order_id text, step text)',
+);
 const ptk = await connect({ projectId: 'shop', emulator: true, database: postgres(db) });
 
 // Inbox: the row and the deduplication record commit together.
@@ -16,17 +18,23 @@ const book = async (message, { transaction }) => {
 };
 await ptk.subscribe('ledger', book, { topic: 'orders', transaction: true });
 
-// Outbox: the order and its messages commit together. A stream's messages are handled in order; the last is delayed.
+// Outbox: the order and its messages commit together. A stream's messages are handled in order; the
+// last is delayed.
 const id = 'order-17';
 const event = (step) => ({ key: `${id}/${step}`, stream: id, json: { id, step } });
 await db.transaction(async (transaction) => {
   await transaction.query('INSERT INTO orders VALUES ($1)', [id]);
-  await ptk.publish('orders', [event('placed'), event('paid'), { ...event('reminded'), delayMs: 1_000 }], { transaction });
+  await ptk.publish(
+    'orders',
+    [event('placed'), event('paid'), { ...event('reminded'), delayMs: 1_000 }],
+    { transaction },
+  );
 });
 // A duplicate has no effect.
 await ptk.publish('orders', event('paid'));
 
 await reminded;
 await ptk.close();
-for (const row of (await db.query('SELECT order_id, step FROM ledger ORDER BY line')).rows) console.log(row.order_id, row.step);
+for (const row of (await db.query('SELECT order_id, step FROM ledger ORDER BY line')).rows)
+  console.log(row.order_id, row.step);
 await db.close();

@@ -6,8 +6,9 @@ const sentType = Symbol('the content type as it was sent');
 type HiddenTypeRequest = IncomingMessage & { [sentType]?: string | undefined };
 
 /**
- * Hides each request's content type so that the framework leaves the body unread. Otherwise it decompresses the body and rejects a body that does not match its
- * type. In an unwrapped push, type and encoding are message attributes or missing, and must not cause a message to be lost.
+ * Hides each request's content type so that the framework leaves the body unread. Otherwise it
+ * decompresses the body and rejects a body that does not match its type. In an unwrapped push, type
+ * and encoding are message attributes or missing, and must not cause a message to be lost.
  */
 export function keepBodyBytes(): void {
   subscribe('http.server.request.start', (event) => {
@@ -26,7 +27,10 @@ export function sentHeaders({ headers, [sentType]: type }: HiddenTypeRequest): I
 /** The framework's own limit. */
 export const maxBodyBytes = 2 ** 30;
 
-/** The raw body; undefined if it exceeds the limit. Never settles for an aborted request, which cannot be answered anyway. */
+/**
+ * The raw body; undefined if it exceeds the limit. Never settles for an aborted request, which
+ * cannot be answered anyway.
+ */
 export const bodyBytes = (request: IncomingMessage): Promise<Buffer | undefined> =>
   new Promise((resolve) => {
     if (Number(request.headers['content-length']) > maxBodyBytes) return resolve(undefined);
@@ -37,7 +41,8 @@ export const bodyBytes = (request: IncomingMessage): Promise<Buffer | undefined>
       if (bytes > maxBodyBytes) resolve(undefined);
       else chunks.push(chunk);
     });
-    // The listeners live as long as the request, so empty `chunks` to avoid retaining a second copy of the body.
+    // The listeners live as long as the request, so empty `chunks` to avoid retaining a second copy
+    // of the body.
     request.on('end', () => resolve(Buffer.concat(chunks.splice(0))));
   });
 
@@ -45,9 +50,13 @@ const decompressors = { gzip: gunzipSync, deflate: inflateSync, br: brotliDecomp
 /** The size of a push of the largest message in base64. */
 const maxOutputLength = 16_000_000;
 
-/** Parses a compressed JSON body; undefined if the body is not compressed or not JSON. The raw bytes are left unchanged. */
+/**
+ * Parses a compressed JSON body; undefined if the body is not compressed or not JSON. The raw bytes
+ * are left unchanged.
+ */
 export function parseCompressed(headers: IncomingHttpHeaders, bytes: Uint8Array): unknown {
-  const decompress = decompressors[headers['content-encoding']?.toLowerCase() as keyof typeof decompressors];
+  const decompress =
+    decompressors[headers['content-encoding']?.toLowerCase() as keyof typeof decompressors];
   try {
     return decompress && JSON.parse(decompress(bytes, { maxOutputLength }).toString());
   } catch {

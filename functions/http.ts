@@ -8,8 +8,15 @@ export type HttpFunction = (request: Request, response: Response) => Promise<voi
 const tooLarge: PushAnswer = { status: 413, text: `a body may have ${maxBodyBytes} bytes at most` };
 const readyPaths = new Set(['/ready', '/readyz']);
 
-/** Exposes a service as an HTTP function. GET and HEAD are health checks: `/ready` checks the stores, and other paths report liveness. */
-export function httpFunction({ push, commands = {}, isReady = async () => true }: PushService): HttpFunction {
+/**
+ * Exposes a service as an HTTP function. GET and HEAD are health checks: `/ready` checks the
+ * stores, and other paths report liveness.
+ */
+export function httpFunction({
+  push,
+  commands = {},
+  isReady = async () => true,
+}: PushService): HttpFunction {
   return async (request, response) => {
     const { method, path } = request;
     const command = commands[path];
@@ -19,13 +26,19 @@ export function httpFunction({ push, commands = {}, isReady = async () => true }
     }
     // A test, or an app that mounts the function, has read the body already.
     if (method === 'POST' && request.readableEnded !== false) {
-      const { status, text } = await push({ headers: sentHeaders(request), body: request.body, rawBody: request.rawBody });
+      const { status, text } = await push({
+        headers: sentHeaders(request),
+        body: request.body,
+        rawBody: request.rawBody,
+      });
       response.status(status).send(text);
       return;
     }
     if (method === 'POST') {
       const [headers, rawBody] = [sentHeaders(request), await bodyBytes(request)];
-      const { status, text } = rawBody ? await push({ headers, body: parseCompressed(headers, rawBody), rawBody }) : tooLarge;
+      const { status, text } = rawBody
+        ? await push({ headers, body: parseCompressed(headers, rawBody), rawBody })
+        : tooLarge;
       if (text === undefined) response.status(status).end();
       else response.status(status).send(text);
       return;

@@ -10,18 +10,26 @@ import { startFifo } from './fifo.ts';
 import type { HttpFunction } from './http.ts';
 import { startRelease } from './release.ts';
 
-const targets: Readonly<Record<string, (environment: Environment, folder: string) => Promise<HttpFunction>>> = {
+const targets: Readonly<
+  Record<string, (environment: Environment, folder: string) => Promise<HttpFunction>>
+> = {
   dedup: startDedup,
   delay: startDelay,
   fifo: startFifo,
   release: startRelease,
 };
 
-/** Validates and connects the target before the framework listens, so that a misconfigured function never accepts a message. */
+/**
+ * Validates and connects the target before the framework listens, so that a misconfigured function
+ * never accepts a message.
+ */
 const target = process.env.FUNCTION_TARGET ?? '';
 try {
   const start = targets[target];
-  if (!start) throw new Error(`FUNCTION_TARGET is "${target}"; it must be one of ${Object.keys(targets).join(', ')}`);
+  if (!start)
+    throw new Error(
+      `FUNCTION_TARGET is "${target}"; it must be one of ${Object.keys(targets).join(', ')}`,
+    );
   preferBundledClients(import.meta.dirname);
   keepBodyBytes();
   boundBodies();

@@ -8,15 +8,22 @@ import { oidcVerifier } from '../src/shared/google/oidc.ts';
 import { type HttpFunction, httpFunction } from './http.ts';
 
 /**
- * Publishes delayed messages when their tasks call `POST /tasks/release`. Every call needs a token, because App Engine's headers can be
- * forged outside App Engine.
+ * Publishes delayed messages when their tasks call `POST /tasks/release`. Every call needs a token,
+ * because App Engine's headers can be forged outside App Engine.
  */
 export async function startRelease(environment: Environment): Promise<HttpFunction> {
   const runtime = await openDeployable('release', environment);
   const { settings, delays } = runtime.config;
   const audience = settings.DRAINING_RELEASE_URL || settings.RELEASE_URL;
-  if (audience === '') throw invalid('RELEASE_URL is not set; the release function needs its own URL to check the tokens of tasks');
-  const verify = oidcVerifier({ audience, account: settings.RELEASE_ACCOUNT, certsUrl: delays.certsUrl });
+  if (audience === '')
+    throw invalid(
+      'RELEASE_URL is not set; the release function needs its own URL to check the tokens of tasks',
+    );
+  const verify = oidcVerifier({
+    audience,
+    account: settings.RELEASE_ACCOUNT,
+    certsUrl: delays.certsUrl,
+  });
   const { flush, isReady, warmUp: _, ...parts } = await releaseService(runtime);
   process.once('SIGTERM', () => void flush());
   const release = httpHandlerOf(createTaskCalls({ ...parts, verify }), {
@@ -24,6 +31,10 @@ export async function startRelease(environment: Environment): Promise<HttpFuncti
     logText: 'not released',
     answerText: 'not released',
   });
-  const other = httpFunction({ push: async () => ({ status: 404, text: 'tasks are taken at /tasks/release' }), isReady });
-  return (request, response) => (request.path === '/tasks/release' ? release : other)(request, response);
+  const other = httpFunction({
+    push: async () => ({ status: 404, text: 'tasks are taken at /tasks/release' }),
+    isReady,
+  });
+  return (request, response) =>
+    (request.path === '/tasks/release' ? release : other)(request, response);
 }

@@ -7,21 +7,32 @@ import { code, codeBlock, generatedPage, paragraphs, table } from './markdown.ts
 import { numericOptionsTable, typesOnOptionsPage } from './reference-options.ts';
 import { optionTables } from './settings-read.ts';
 
-/** Stored records and plumbing, which are exported only because other exported types refer to them. */
-const internalTypes = 'Counter Cursor CursorWrite DedupRecord DelayRecord Entry LatenessHour RelayLease Step Steps SweepPlaces'.split(' ');
+/**
+ * Stored records and plumbing, which are exported only because other exported types refer to them.
+ */
+const internalTypes =
+  'Counter Cursor CursorWrite DedupRecord DelayRecord Entry LatenessHour RelayLease Step Steps SweepPlaces'.split(
+    ' ',
+  );
 
 /** The label of the list that names an export, or `undefined` if this page describes it. */
 function listOf(declaration: Declaration): string | undefined {
   const { name, isDeprecated } = declaration;
   if (isDeprecated) return 'Deprecated, and exported only for backward compatibility';
-  if (internalTypes.includes(name)) return 'Internal types (the [protocol](../internals/protocol.md) describes the stored records)';
+  if (internalTypes.includes(name))
+    return 'Internal types (the [protocol](../internals/protocol.md) describes the stored records)';
   if (typesOnOptionsPage.includes(name)) return 'Described under [options](options.md)';
   return idsOnMainPage.has(idOf(declaration)) ? 'Described in the [main API](api.md)' : undefined;
 }
 
 function withSupportingTypes(declaration: Declaration, shown: Set<string>): string {
   const signature = signatureOf(declaration);
-  return paragraphs(signature, ...supportingTypesOf(declaration.file, signature, shown).map((type) => withSupportingTypes(type, shown)));
+  return paragraphs(
+    signature,
+    ...supportingTypesOf(declaration.file, signature, shown).map((type) =>
+      withSupportingTypes(type, shown),
+    ),
+  );
 }
 
 function exportSection(declaration: Declaration, shown: Set<string>): string {
@@ -29,12 +40,15 @@ function exportSection(declaration: Declaration, shown: Set<string>): string {
   const options = optionTables[name];
   return paragraphs(
     `### ${name}`,
-    options ? numericOptionsTable(options) : codeBlock('ts', withSupportingTypes(declaration, shown)),
+    options
+      ? numericOptionsTable(options)
+      : codeBlock('ts', withSupportingTypes(declaration, shown)),
     ...docs.map(proseOf),
   );
 }
 
-const namesOf = (declarations: readonly Declaration[]): string => declarations.map(({ name }) => code(name)).join(', ');
+const namesOf = (declarations: readonly Declaration[]): string =>
+  declarations.map(({ name }) => code(name)).join(', ');
 
 /** `docs/reference/low-level-api.md`: every export that the main page leaves out. */
 export function renderLowLevelApi(): string {
@@ -42,8 +56,15 @@ export function renderLowLevelApi(): string {
   const all = entries.map(({ name, exported }) => {
     const described = exported.filter((each) => listOf(each) === undefined);
     const labels = [...new Set(exported.flatMap((each) => listOf(each) ?? []))];
-    const lists = labels.map((label) => `${label}: ${namesOf(exported.filter((each) => listOf(each) === label))}.`);
-    return { name, lists, values: described.filter((each) => !isType(each)), types: described.filter(isType) };
+    const lists = labels.map(
+      (label) => `${label}: ${namesOf(exported.filter((each) => listOf(each) === label))}.`,
+    );
+    return {
+      name,
+      lists,
+      values: described.filter((each) => !isType(each)),
+      types: described.filter(isType),
+    };
   });
   return generatedPage(
     'Low-level API reference',
@@ -52,7 +73,10 @@ export function renderLowLevelApi(): string {
       ['Import from', 'Functions and values'],
       all
         .filter(({ values }) => values.length > 0)
-        .map(({ name, values }) => [`[${code(name)}](#entry-point-${shortNameOf(name)})`, namesOf(values)]),
+        .map(({ name, values }) => [
+          `[${code(name)}](#entry-point-${shortNameOf(name)})`,
+          namesOf(values),
+        ]),
     ),
     ...all.flatMap(({ name, lists, values, types }) => [
       `## Entry point ${shortNameOf(name)}`,

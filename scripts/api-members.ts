@@ -32,11 +32,24 @@ function literalMembers(file: string, literal: SyntaxNode): readonly Member[] {
     const name = nameOf(member.key);
     if (name === '') continue;
     const isOptional = member.optional === true;
-    const node = (member.typeAnnotation as SyntaxNode | undefined)?.typeAnnotation as SyntaxNode | undefined;
-    const written = compact(node ? text.slice(startOf(node), endOf(node)) : text.slice(endOf(member.key), endOf(member)));
-    const type = isOptional ? written.replace(/^\?| \| undefined$/g, '').replace(/^\((\(.*)\)$/, '$1') : written;
+    const node = (member.typeAnnotation as SyntaxNode | undefined)?.typeAnnotation as
+      | SyntaxNode
+      | undefined;
+    const written = compact(
+      node ? text.slice(startOf(node), endOf(node)) : text.slice(endOf(member.key), endOf(member)),
+    );
+    const type = isOptional
+      ? written.replace(/^\?| \| undefined$/g, '').replace(/^\((\(.*)\)$/, '$1')
+      : written;
     const overload = members.get(name);
-    members.set(name, { name, file, node, isOptional, doc: overload?.doc || doc, types: [...(overload?.types ?? []), type] });
+    members.set(name, {
+      name,
+      file,
+      node,
+      isOptional,
+      doc: overload?.doc || doc,
+      types: [...(overload?.types ?? []), type],
+    });
   }
   return [...members.values()];
 }
@@ -44,24 +57,34 @@ function literalMembers(file: string, literal: SyntaxNode): readonly Member[] {
 /** A later part of an intersection narrows a member, and inherits its docstring. */
 function merged(members: readonly Member[]): readonly Member[] {
   const byName = new Map<string, Member>();
-  for (const member of members) byName.set(member.name, { ...member, doc: member.doc || (byName.get(member.name)?.doc ?? '') });
+  for (const member of members)
+    byName.set(member.name, { ...member, doc: member.doc || (byName.get(member.name)?.doc ?? '') });
   return [...byName.values()];
 }
 
 function referencedMembers(file: string, reference: SyntaxNode): readonly Member[] | undefined {
   const name = nameOf(reference.typeName);
   const [target, keys] = listOf((reference.typeArguments as SyntaxNode | undefined)?.params);
-  if (name === 'Partial') return membersOf(file, target)?.map((member) => ({ ...member, isOptional: true }));
+  if (name === 'Partial')
+    return membersOf(file, target)?.map((member) => ({ ...member, isOptional: true }));
   if (name === 'Pick' || name === 'Omit') {
     const listed = textOf(file).slice(startOf(keys), endOf(keys));
-    return membersOf(file, target)?.filter((member) => listed.includes(`'${member.name}'`) === (name === 'Pick'));
+    return membersOf(file, target)?.filter(
+      (member) => listed.includes(`'${member.name}'`) === (name === 'Pick'),
+    );
   }
   const declaration = declarationOf(file, name);
   return declaration && membersOf(declaration.file, declaration.node);
 }
 
-/** The members of an object type, through aliases, intersections, `Partial`, `Pick` and `Omit`; `undefined` for any other type. */
-export function membersOf(file: string, node: SyntaxNode | undefined): readonly Member[] | undefined {
+/**
+ * The members of an object type, through aliases, intersections, `Partial`, `Pick` and `Omit`;
+ * `undefined` for any other type.
+ */
+export function membersOf(
+  file: string,
+  node: SyntaxNode | undefined,
+): readonly Member[] | undefined {
   switch (node?.type) {
     case 'TSTypeAliasDeclaration':
     case 'TSParenthesizedType':
@@ -79,7 +102,10 @@ export function membersOf(file: string, node: SyntaxNode | undefined): readonly 
   }
 }
 
-/** The members of every object type within a union or intersection, such as `{ a } | { b } | undefined`. */
+/**
+ * The members of every object type within a union or intersection, such as
+ * `{ a } | { b } | undefined`.
+ */
 export function nestedMembersOf(file: string, node: SyntaxNode | undefined): readonly Member[] {
   if (!node) return [];
   const members = membersOf(file, node);

@@ -24,11 +24,13 @@ type Source = {
   readonly stars: readonly string[];
 };
 
-export const listOf = (value: unknown): readonly SyntaxNode[] => (Array.isArray(value) ? value : []);
+export const listOf = (value: unknown): readonly SyntaxNode[] =>
+  Array.isArray(value) ? value : [];
 export const startOf = (node: unknown): number => Number((node as SyntaxNode).start);
 export const endOf = (node: unknown): number => Number((node as SyntaxNode).end);
 
-export const isType = ({ node }: Declaration): boolean => /^TS(TypeAlias|Interface)Declaration$/.test(node.type);
+export const isType = ({ node }: Declaration): boolean =>
+  /^TS(TypeAlias|Interface)Declaration$/.test(node.type);
 export const idOf = ({ file, name }: Declaration): string => `${file} ${name}`;
 
 /** The docstring at the end of a piece of source text, without its comment markers. */
@@ -41,7 +43,11 @@ function sourceOf(file: string): Source {
   const known = sources.get(file);
   if (known) return known;
   const text = textOf(file);
-  const [declared, places, exported] = [new Map<string, Declaration>(), new Map<string, Place>(), new Map()];
+  const [declared, places, exported] = [
+    new Map<string, Declaration>(),
+    new Map<string, Place>(),
+    new Map(),
+  ];
   const stars: string[] = [];
   let before = 0;
   for (const statement of listOf(nodesOf(text)[0]?.body)) {
@@ -49,16 +55,25 @@ function sourceOf(file: string): Source {
     before = endOf(statement);
     let beforeSpecifier = startOf(statement);
     const from = (statement.source as SyntaxNode | null | undefined)?.value;
-    const target = typeof from === 'string' && from.startsWith('.') ? posix.join(posix.dirname(file), from) : undefined;
+    const target =
+      typeof from === 'string' && from.startsWith('.')
+        ? posix.join(posix.dirname(file), from)
+        : undefined;
     if (from !== undefined && target === undefined) continue;
     if (statement.type === 'ExportAllDeclaration' && target) stars.push(target);
     for (const specifier of listOf(statement.specifiers)) {
       const isImport = statement.type === 'ImportDeclaration';
-      const [name, there] = (isImport ? [specifier.local, specifier.imported] : [specifier.exported, specifier.local]).map(nameOf);
+      const [name, there] = (
+        isImport ? [specifier.local, specifier.imported] : [specifier.exported, specifier.local]
+      ).map(nameOf);
       if (name === undefined || there === undefined) continue;
       // What is imported and then exported under its own name comes from where it was imported.
-      if (target !== undefined || name !== there) places.set(name, { file: target ?? file, name: there });
-      if (!isImport) exported.set(name, { isDeprecated: text.slice(beforeSpecifier, startOf(specifier)).includes('@deprecated') });
+      if (target !== undefined || name !== there)
+        places.set(name, { file: target ?? file, name: there });
+      if (!isImport)
+        exported.set(name, {
+          isDeprecated: text.slice(beforeSpecifier, startOf(specifier)).includes('@deprecated'),
+        });
       beforeSpecifier = endOf(specifier);
     }
     const node = (statement.declaration as SyntaxNode | null | undefined) ?? statement;
@@ -68,8 +83,18 @@ function sourceOf(file: string): Source {
       if (name === '') continue;
       const isDeprecated = doc.includes('@deprecated');
       const earlier = declared.get(name);
-      const overloads = [...(earlier?.overloads ?? []), ...(each.type === 'TSDeclareFunction' ? [each] : [])];
-      declared.set(name, { name, file, node: each, overloads, docs: [doc, ...(earlier?.docs ?? [])], isDeprecated });
+      const overloads = [
+        ...(earlier?.overloads ?? []),
+        ...(each.type === 'TSDeclareFunction' ? [each] : []),
+      ];
+      declared.set(name, {
+        name,
+        file,
+        node: each,
+        overloads,
+        docs: [doc, ...(earlier?.docs ?? [])],
+        isDeprecated,
+      });
       if (statement.type === 'ExportNamedDeclaration') exported.set(name, { isDeprecated });
     }
   }
@@ -78,7 +103,9 @@ function sourceOf(file: string): Source {
   return source;
 }
 
-/** Where a name that a file uses or exports is declared; `undefined` if it is from another package. */
+/**
+ * Where a name that a file uses or exports is declared; `undefined` if it is from another package.
+ */
 export function declarationOf(file: string, name: string): Declaration | undefined {
   const { declared, places, stars } = sourceOf(file);
   const own = declared.get(name);

@@ -5,13 +5,19 @@ import { rolldown } from 'rolldown';
 const esmOnly = ['canonicalize', 'strip-json-comments'];
 
 /**
- * Converts the built library to CommonJS, for loaders that can neither require nor import an ES module, such as Jest with its default settings.
- * Node and bundlers take the ES modules for `require` too.
+ * Converts the built library to CommonJS, for loaders that can neither require nor import an ES
+ * module, such as Jest with its default settings. Node and bundlers take the ES modules for
+ * `require` too.
  * @param entries their paths in `dist`, without an extension
  * @param check code that runs first in each entry point
  * @returns the files that went into it
  */
-export async function buildCommonJs(root: string, dist: string, entries: readonly string[], check: string): Promise<readonly string[]> {
+export async function buildCommonJs(
+  root: string,
+  dist: string,
+  entries: readonly string[],
+  check: string,
+): Promise<readonly string[]> {
   const built = await rolldown({
     input: Object.fromEntries(entries.map((name) => [name, join(dist, `${name}.js`)])),
     // Keeps the name of the temporary folder out of the output.

@@ -10,14 +10,18 @@ const stampName = '.inputs';
 export function inputsDigest(root: string): string {
   const inFolders = folders
     .flatMap((folder) => readdirSync(join(root, folder), { recursive: true, withFileTypes: true }))
-    .flatMap((entry) => (entry.isFile() ? [relative(root, join(entry.parentPath, entry.name))] : []));
+    .flatMap((entry) =>
+      entry.isFile() ? [relative(root, join(entry.parentPath, entry.name))] : [],
+    );
   const hash = createHash('sha256');
-  for (const file of [...files, ...inFolders.sort()]) hash.update(`\0${file}\0`).update(readFileSync(join(root, file)));
+  for (const file of [...files, ...inFolders.sort()])
+    hash.update(`\0${file}\0`).update(readFileSync(join(root, file)));
   return hash.digest('hex');
 }
 
 /** Records in a build which inputs it was made from. */
-export const stampBuild = (dist: string, digest: string): void => writeFileSync(join(dist, stampName), digest);
+export const stampBuild = (dist: string, digest: string): void =>
+  writeFileSync(join(dist, stampName), digest);
 
 /** Whether `dist/` was built from the files as they are now. */
 export function isBuildCurrent(root: string): boolean {

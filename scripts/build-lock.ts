@@ -12,14 +12,21 @@ type Locked = {
 /** The `packages` of a `package-lock.json`, by folder. The project's own folder is `''`. */
 export type LockedPackages = Readonly<Record<string, Locked>>;
 
-/** Flags describe a package's role in one project, and `resolved` names the registry of the machine that wrote the lock file. */
+/**
+ * Flags describe a package's role in one project, and `resolved` names the registry of the machine
+ * that wrote the lock file.
+ */
 const notCopied = ['dev', 'devOptional', 'optional', 'peer', 'resolved'];
 
 /**
- * A lock file for `manifest` with the part of the repository's tree that its dependencies need, at the same versions and in the same folders.
+ * A lock file for `manifest` with the part of the repository's tree that its dependencies need, at
+ * the same versions and in the same folders.
  * @throws if the repository's lock file lacks a required package
  */
-export function lockOf(manifest: Locked & { readonly name: string }, repository: LockedPackages): object {
+export function lockOf(
+  manifest: Locked & { readonly name: string },
+  repository: LockedPackages,
+): object {
   const { name, dependencies = {}, engines } = manifest;
   const own = { name, dependencies, engines };
   const tree = { ...repository, '': own };
@@ -31,7 +38,9 @@ export function lockOf(manifest: Locked & { readonly name: string }, repository:
     .map(([folder, locked]) => [
       folder,
       {
-        ...Object.fromEntries(Object.entries(locked).filter(([field]) => !notCopied.includes(field))),
+        ...Object.fromEntries(
+          Object.entries(locked).filter(([field]) => !notCopied.includes(field)),
+        ),
         ...(!required.has(folder) && { optional: true }),
         ...(!withoutPeers.has(folder) && { peer: true }),
       },
@@ -39,12 +48,25 @@ export function lockOf(manifest: Locked & { readonly name: string }, repository:
   return { name, lockfileVersion: 3, requires: true, packages: Object.fromEntries(packages) };
 }
 
-/** The folders that the project needs, directly or not. npm installs no optional peer dependency by itself. */
-function reachable(tree: LockedPackages, follow: { readonly optional: boolean; readonly peers: boolean }): ReadonlySet<string> {
+/**
+ * The folders that the project needs, directly or not. npm installs no optional peer dependency by
+ * itself.
+ */
+function reachable(
+  tree: LockedPackages,
+  follow: { readonly optional: boolean; readonly peers: boolean },
+): ReadonlySet<string> {
   const folders = new Set(['']);
   for (const folder of folders) {
-    const { dependencies = {}, optionalDependencies = {}, peerDependencies = {}, peerDependenciesMeta = {} } = tree[folder] ?? {};
-    const peers = Object.keys(peerDependencies).filter((name) => !peerDependenciesMeta[name]?.optional);
+    const {
+      dependencies = {},
+      optionalDependencies = {},
+      peerDependencies = {},
+      peerDependenciesMeta = {},
+    } = tree[folder] ?? {};
+    const peers = Object.keys(peerDependencies).filter(
+      (name) => !peerDependenciesMeta[name]?.optional,
+    );
     const names = [
       ...Object.keys(dependencies),
       ...(follow.optional ? Object.keys(optionalDependencies) : []),
@@ -53,7 +75,8 @@ function reachable(tree: LockedPackages, follow: { readonly optional: boolean; r
     for (const name of names) {
       const found = resolved(tree, folder, name);
       if (found) folders.add(found);
-      else if (!(name in optionalDependencies)) throw new Error(`package-lock.json lacks ${name}, which ${folder || 'a deployable'} needs`);
+      else if (!(name in optionalDependencies))
+        throw new Error(`package-lock.json lacks ${name}, which ${folder || 'a deployable'} needs`);
     }
   }
   return folders;
@@ -63,5 +86,7 @@ function reachable(tree: LockedPackages, follow: { readonly optional: boolean; r
 function resolved(tree: LockedPackages, from: string, name: string): string | undefined {
   const folder = `${from && `${from}/`}node_modules/${name}`;
   if (folder in tree) return folder;
-  return from ? resolved(tree, from.slice(0, Math.max(0, from.lastIndexOf('/node_modules/'))), name) : undefined;
+  return from
+    ? resolved(tree, from.slice(0, Math.max(0, from.lastIndexOf('/node_modules/'))), name)
+    : undefined;
 }

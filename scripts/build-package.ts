@@ -8,7 +8,10 @@ import { noticesOf } from './build-notices.ts';
 /** Whether an import is of a package, or of Node, and no file of ours. */
 export const isPackage = (id: string): boolean => !id.startsWith('.') && !id.startsWith('/');
 
-const libraryGroup = { name: 'library', test: /\/src\/shared\/(core|dedup|delay|fifo|outbox|transports)\// };
+const libraryGroup = {
+  name: 'library',
+  test: /\/src\/shared\/(core|dedup|delay|fifo|outbox|transports)\//,
+};
 
 type Manifest = {
   readonly engines: { readonly node: string };
@@ -18,33 +21,56 @@ type Manifest = {
 /**
  * Writes what users import and run into `dist/src/`, and the demo into `dist/demo/`.
  *
- * The modules that nearly every program loads are one file: a hundred files take six times as long to import. Each module is in one file only, so
- * that a class or a `WeakMap` is the same by whichever entry point it is reached. Beside them stand the declarations, file by file.
+ * The modules that nearly every program loads are one file: a hundred files take six times as long
+ * to import. Each module is in one file only, so that a class or a `WeakMap` is the same by
+ * whichever entry point it is reached. Beside them stand the declarations, file by file.
  */
 export async function buildPackage(root: string, dist: string): Promise<void> {
   const tsc = join(root, 'node_modules/typescript/bin/tsc');
-  execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', dist], { stdio: 'inherit' });
-  const { engines, exports }: Manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const sources = new Map(Object.values(exports).map((entry) => [entry.default.replace(/^\.\/dist\/(.*)\.js$/, '$1'), entry.source]));
+  execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', dist], {
+    stdio: 'inherit',
+  });
+  const { engines, exports }: Manifest = JSON.parse(
+    readFileSync(join(root, 'package.json'), 'utf8'),
+  );
+  const sources = new Map(
+    Object.values(exports).map((entry) => [
+      entry.default.replace(/^\.\/dist\/(.*)\.js$/, '$1'),
+      entry.source,
+    ]),
+  );
   const library = [...sources.keys()];
   const programs = ['src/cli/main', 'demo/main', 'demo/sink'];
   const inputOf = (names: readonly string[]) =>
     Object.fromEntries(names.map((name) => [name, join(root, sources.get(name) ?? `${name}.ts`)]));
   const textFiles: string[] = [];
-  const texts: Plugin = { name: 'texts', transform: (code, id) => ({ code: withTexts(code, dirname(id), textFiles), map: null }) };
-  const built = await rolldown({ input: inputOf([...library, ...programs]), platform: 'node', external: isPackage, plugins: [texts] });
+  const texts: Plugin = {
+    name: 'texts',
+    transform: (code, id) => ({ code: withTexts(code, dirname(id), textFiles), map: null }),
+  };
+  const built = await rolldown({
+    input: inputOf([...library, ...programs]),
+    platform: 'node',
+    external: isPackage,
+    plugins: [texts],
+  });
   // The first import is the first to run.
   const checkFirst = ({ name }: RenderedChunk) =>
-    library.includes(name) ? `import '${'../'.repeat(name.split('/').length - 2)}node-version.js';` : '';
+    library.includes(name)
+      ? `import '${'../'.repeat(name.split('/').length - 2)}node-version.js';`
+      : '';
   await built.write({
     dir: dist,
     format: 'esm',
     entryFileNames: '[name].js',
     // What only the demo uses stays beside it, since the package does not contain it.
-    chunkFileNames: ({ moduleIds }) => `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
+    chunkFileNames: ({ moduleIds }) =>
+      `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
     codeSplitting: { groups: [libraryGroup] },
     banner: checkFirst,
-    plugins: [{ name: 'late-modules', renderChunk: (code) => ({ code: inLatin(late(code)), map: null }) }],
+    plugins: [
+      { name: 'late-modules', renderChunk: (code) => ({ code: inLatin(late(code)), map: null }) },
+    ],
     minify: false,
     minifyInternalExports: false,
     comments: { jsdoc: false },
@@ -55,8 +81,13 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   const check = versionCheck(engines.node);
   writeFileSync(join(dist, 'src/node-version.js'), check);
   const inCommonJs = await buildCommonJs(root, dist, library, check);
-  writeCommonJsTypes([...sources.values()].map((source) => join(dist, source.replace(/\.ts$/, '.d.ts'))));
-  writeFileSync(join(dist, 'src/THIRD-PARTY-NOTICES.txt'), noticesOf([...textFiles, ...inCommonJs]));
+  writeCommonJsTypes(
+    [...sources.values()].map((source) => join(dist, source.replace(/\.ts$/, '.d.ts'))),
+  );
+  writeFileSync(
+    join(dist, 'src/THIRD-PARTY-NOTICES.txt'),
+    noticesOf([...textFiles, ...inCommonJs]),
+  );
   chmodSync(join(dist, 'src/cli/main.js'), 0o755);
 }
 
@@ -65,34 +96,50 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
  * @param files gets their paths
  */
 const withTexts = (code: string, folder: string, files: string[]): string =>
-  code.replace(/readFileSync\(\s*new URL\('(\.\.?\/[^']+)', import\.meta\.url\),\s*'utf8',?\s*\)/g, (_, file: string) => {
-    files.push(join(folder, file));
-    const text = readFileSync(join(folder, file), 'utf8');
-    return JSON.stringify(file.endsWith('.json') ? JSON.stringify(JSON.parse(text)) : text);
-  });
+  code.replace(
+    /readFileSync\(\s*new URL\('(\.\.?\/[^']+)', import\.meta\.url\),\s*'utf8',?\s*\)/g,
+    (_, file: string) => {
+      files.push(join(folder, file));
+      const text = readFileSync(join(folder, file), 'utf8');
+      return JSON.stringify(file.endsWith('.json') ? JSON.stringify(JSON.parse(text)) : text);
+    },
+  );
 
 /**
- * What an older Node lacks is asked for when a module runs, and no longer when it is linked: before that nothing can run, the check of the version
- * neither. Digests and ids are first asked for when one is needed: Node's cryptography takes as long to load as all of the library.
+ * What an older Node lacks is asked for when a module runs, and no longer when it is linked: before
+ * that nothing can run, the check of the version neither. Digests and ids are first asked for when
+ * one is needed: Node's cryptography takes as long to load as all of the library.
  */
 const late = (code: string): string =>
-  code.replace(/^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|sqlite|timers))";$/gm, (_, list: string, module: string) => {
-    const load = `process.getBuiltinModule("${module}")`;
-    const names = list.split(', ').map((name) => name.split(' as '));
-    if (!names.every(([name = '']) => ['hash', 'randomUUID'].includes(name)))
-      return `const { ${list.replaceAll(' as ', ': ')} } = ${load};`;
-    const lazy = names.map(([name, own = name]) => `${own} = (...given) => (lateCrypto ??= ${load}).${name}(...given)`);
-    return `let lateCrypto; const ${lazy.join(', ')};`;
-  });
+  code.replace(
+    /^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|sqlite|timers))";$/gm,
+    (_, list: string, module: string) => {
+      const load = `process.getBuiltinModule("${module}")`;
+      const names = list.split(', ').map((name) => name.split(' as '));
+      if (!names.every(([name = '']) => ['hash', 'randomUUID'].includes(name)))
+        return `const { ${list.replaceAll(' as ', ': ')} } = ${load};`;
+      const lazy = names.map(
+        ([name, own = name]) => `${own} = (...given) => (lateCrypto ??= ${load}).${name}(...given)`,
+      );
+      return `let lateCrypto; const ${lazy.join(', ')};`;
+    },
+  );
 
-/** One character beyond Latin, be it an ellipsis, and V8 keeps and reads the whole file at two bytes a character. */
+/**
+ * One character beyond Latin, be it an ellipsis, and V8 keeps and reads the whole file at two bytes
+ * a character.
+ */
 const inLatin = (code: string): string =>
-  code.replace(/[^\0-\x7f]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  code.replace(
+    /[^\0-\x7f]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 
 /** For `import` and `require` alike, in a language that every Node reads. */
 function versionCheck(engines: string): string {
   const [, major, minor] = /^>=(\d+)\.(\d+)$/.exec(engines) ?? [];
-  if (major === undefined) throw new Error(`engines.node is "${engines}"; it must be one such as >=22.13`);
+  if (major === undefined)
+    throw new Error(`engines.node is "${engines}"; it must be one such as >=22.13`);
   return `const [major, minor] = process.versions.node.split('.').map(Number);
 if (major < ${major} || (major === ${major} && minor < ${minor}))
   throw new Error('pubsub-toolkit needs Node.js ${major}.${minor} or later, and this is ' + process.versions.node);
@@ -100,16 +147,19 @@ if (major < ${major} || (major === ${major} && minor < ${minor}))
 }
 
 /**
- * Copies declaration files, and all that they import, to `.d.cts` files. With `module: node16`, TypeScript does not let a CommonJS file import the
- * declarations of an ES module.
+ * Copies declaration files, and all that they import, to `.d.cts` files. With `module: node16`,
+ * TypeScript does not let a CommonJS file import the declarations of an ES module.
  */
 function writeCommonJsTypes(entries: readonly string[]): void {
   const files = new Set(entries);
   for (const file of files) {
-    const text = readFileSync(file, 'utf8').replace(/(?<=(?:from |import[ (])['"])(\.\.?\/[^'"]+)\.[jt]s(?=['"])/g, (_, path: string) => {
-      files.add(join(dirname(file), `${path}.d.ts`));
-      return `${path}.cjs`;
-    });
+    const text = readFileSync(file, 'utf8').replace(
+      /(?<=(?:from |import[ (])['"])(\.\.?\/[^'"]+)\.[jt]s(?=['"])/g,
+      (_, path: string) => {
+        files.add(join(dirname(file), `${path}.d.ts`));
+        return `${path}.cjs`;
+      },
+    );
     writeFileSync(file.replace(/\.d\.ts$/, '.d.cts'), text);
   }
 }

@@ -17,7 +17,13 @@ const keptColumn = googleColumnKept();
 const rows = [...statements].map(([number, statement]): Row => {
   const own = outcomes.filter((outcome) => outcome.number === number);
   const google = keptColumn ? (keptColumn.get(number) ?? 'not run') : googleResult(own);
-  return { number, statement, embedded: embeddedResult(own), google, note: noteOf(number, tests.get(number)) };
+  return {
+    number,
+    statement,
+    embedded: embeddedResult(own),
+    google,
+    note: noteOf(number, tests.get(number)),
+  };
 });
 writeFileSync(tablePath, renderTable(rows));
 report(rows);
@@ -42,9 +48,13 @@ async function runTests(): Promise<readonly Outcome[]> {
 
 /** The column as the file holds it, where this machine cannot fill it. */
 function googleColumnKept(): ReadonlyMap<number, string> | undefined {
-  const missing = Object.values(findGoogleEmulators()).flatMap((found) => ('missing' in found ? found.missing : []));
+  const missing = Object.values(findGoogleEmulators()).flatMap((found) =>
+    'missing' in found ? found.missing : [],
+  );
   if (missing.length === 0) return undefined;
-  console.log(`The column of Google's emulator is kept as it was: ${[...new Set(missing)].join(', ')}.`);
+  console.log(
+    `The column of Google's emulator is kept as it was: ${[...new Set(missing)].join(', ')}.`,
+  );
   const before = existsSync(tablePath) ? readTable(readFileSync(tablePath, 'utf8')) : [];
   return new Map(before.map(({ number, google }) => [number, google]));
 }
@@ -59,13 +69,25 @@ function report(rows: readonly Row[]): void {
       .join('\n'),
   );
   for (const { title, target, differs, passed } of outcomes) {
-    if (!passed) console.log(differs === undefined ? `failed on ${target}: ${title}` : `no longer differs on Google's emulator: ${title}`);
+    if (!passed)
+      console.log(
+        differs === undefined
+          ? `failed on ${target}: ${title}`
+          : `no longer differs on Google's emulator: ${title}`,
+      );
   }
   const passing = rows.filter(({ embedded }) => embedded === 'pass').map(({ number }) => number);
   const rewrittenCount = passing.filter((number) => number in rewritten).length;
   const fail = rows.length - passing.length;
   process.exitCode = fail > 0 || outcomes.some(({ passed }) => !passed) ? 1 : 0;
   console.log(
-    JSON.stringify({ conformance: { statements: rows.length, pass: passing.length - rewrittenCount, rewritten: rewrittenCount, fail } }),
+    JSON.stringify({
+      conformance: {
+        statements: rows.length,
+        pass: passing.length - rewrittenCount,
+        rewritten: rewrittenCount,
+        fail,
+      },
+    }),
   );
 }

@@ -4,16 +4,21 @@ import { startEmulator } from '../src/console/emulator.ts';
 import { silentLog } from '../src/testing/doubles.ts';
 
 const minute = 60_000;
-const range = (count: number, first = 1) => Array.from({ length: count }, (_, index) => first + index);
+const range = (count: number, first = 1) =>
+  Array.from({ length: count }, (_, index) => first + index);
 
 class CardError extends Error {
   override readonly name = 'CardError';
   readonly code = 'CARD_DECLINED';
 }
 
-const unreachable = () => new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
+const unreachable = () =>
+  new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
 
-/** A shop on an emulator, with two blocked streams, a failing mail server, dead letters and delayed reminders. */
+/**
+ * A shop on an emulator, with two blocked streams, a failing mail server, dead letters and delayed
+ * reminders.
+ */
 export async function stageIncident() {
   const emulator = await startEmulator();
   const ptk = await connect({ projectId: 'shop', emulator, log: silentLog });
@@ -26,7 +31,10 @@ export async function stageIncident() {
     { topic: 'orders', fifo: { maxAttempts: 3, holdMs: 0 } },
   );
   await ptk.subscribe('shipping', () => {}, { topic: 'orders' });
-  await ptk.subscribe('mailer', () => Promise.reject(unreachable()), { topic: 'mails', retry: { minMs: 5 * minute } });
+  await ptk.subscribe('mailer', () => Promise.reject(unreachable()), {
+    topic: 'mails',
+    retry: { minMs: 5 * minute },
+  });
   await ptk.subscribe(
     'webhooks',
     (message) => {

@@ -5,7 +5,14 @@ import { fileURLToPath } from 'node:url';
 const at = (path: string) => fileURLToPath(new URL(`../${path}`, import.meta.url));
 
 /** The pages of the web console that the docs show. */
-export const pictured = ['overview', 'dead-letters', 'stream', 'message', 'delayed', 'once'] as const;
+export const pictured = [
+  'overview',
+  'dead-letters',
+  'stream',
+  'message',
+  'delayed',
+  'once',
+] as const;
 export type Pictured = (typeof pictured)[number];
 
 export const pictureOf = (page: Pictured): string => at(`docs/images/console-${page}.png`);
@@ -27,6 +34,7 @@ const files: Readonly<Record<Pictured, readonly string[]>> = {
 /** The digest of a page's source: a picture that was made of another one is out of date. */
 export function sourceOf(page: Pictured): string {
   const digest = createHash('sha256');
-  for (const file of [...common, ...files[page].map((name) => `pages/${name}.ts`)]) digest.update(readFileSync(at(`src/console/${file}`)));
+  for (const file of [...common, ...files[page].map((name) => `pages/${name}.ts`)])
+    digest.update(readFileSync(at(`src/console/${file}`)));
   return digest.digest('hex');
 }

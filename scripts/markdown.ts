@@ -1,9 +1,14 @@
-export const code = (value: string | number | boolean): string => (String(value).includes('`') ? `\`\` ${value} \`\`` : `\`${value}\``);
+export const code = (value: string | number | boolean): string =>
+  String(value).includes('`') ? `\`\` ${value} \`\`` : `\`${value}\``;
 
-export const codeBlock = (language: string, text: string): string => `\`\`\`${language}\n${text}\n\`\`\``;
+export const codeBlock = (language: string, text: string): string =>
+  `\`\`\`${language}\n${text}\n\`\`\``;
 
-/** Escapes what GitHub or VitePress would read as HTML or emphasis. Inline code is left unchanged. */
-export const escaped = (text: string): string => text.replace(/`[^`]*`|[<*]/g, (match) => ({ '<': '&lt;', '*': '\\*' })[match] ?? match);
+/**
+ * Escapes what GitHub or VitePress would read as HTML or emphasis. Inline code is left unchanged.
+ */
+export const escaped = (text: string): string =>
+  text.replace(/`[^`]*`|[<*]/g, (match) => ({ '<': '&lt;', '*': '\\*' })[match] ?? match);
 
 export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
@@ -13,11 +18,17 @@ export const row = (...cells: readonly string[]): string =>
 /** A table without its empty columns, or an empty string if there are no rows. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   if (rows.length === 0) return '';
-  const used = (cells: readonly string[]) => cells.filter((_, column) => rows.some((other) => other[column]));
-  return [row(...used(head)), `|${'---|'.repeat(used(head).length)}`, ...rows.map((cells) => row(...used(cells)))].join('\n');
+  const used = (cells: readonly string[]) =>
+    cells.filter((_, column) => rows.some((other) => other[column]));
+  return [
+    row(...used(head)),
+    `|${'---|'.repeat(used(head).length)}`,
+    ...rows.map((cells) => row(...used(cells))),
+  ].join('\n');
 }
 
-export const paragraphs = (...parts: readonly string[]): string => parts.filter(Boolean).join('\n\n');
+export const paragraphs = (...parts: readonly string[]): string =>
+  parts.filter(Boolean).join('\n\n');
 
 export const generatedPage = (title: string, ...parts: readonly string[]): string =>
   `${paragraphs(`# ${title}`, '<!-- Generated from the source by `npm run readme`. Do not edit. -->', ...parts)}\n`;

@@ -15,10 +15,15 @@ const root = fileURLToPath(new URL('../', import.meta.url));
 /** The pages of the manual. `npm run readme` updates their examples and generated tables. */
 export const pages: readonly string[] = [
   'README.md',
-  ...readdirSync(`${root}docs`, { recursive: true, encoding: 'utf8' }).flatMap((path) => (path.endsWith('.md') ? [`docs/${path}`] : [])),
+  ...readdirSync(`${root}docs`, { recursive: true, encoding: 'utf8' }).flatMap((path) =>
+    path.endsWith('.md') ? [`docs/${path}`] : [],
+  ),
 ];
 
-/** The programs that have a table in `docs/reference/settings.md`. Other commands list their variables in `--help`. */
+/**
+ * The programs that have a table in `docs/reference/settings.md`. Other commands list their
+ * variables in `--help`.
+ */
 const readerNames = {
   dedup: 'dedup',
   fifo: 'fifo',
@@ -53,19 +58,45 @@ const takers: Readonly<Record<string, string>> = {
 const range = ({ min, max }: OptionTable[string]): string => `${min} to ${max}`;
 
 function settingRow(name: keyof typeof settings, program: Reader): string {
-  const setting: { about: string; default?: string; requiredBy?: readonly Program[]; oneOf?: readonly string[] } = settings[name];
-  const preset = setting.requiredBy?.includes(program) ? 'required' : setting.default ? code(setting.default) : '';
+  const setting: {
+    about: string;
+    default?: string;
+    requiredBy?: readonly Program[];
+    oneOf?: readonly string[];
+  } = settings[name];
+  const preset = setting.requiredBy?.includes(program)
+    ? 'required'
+    : setting.default
+      ? code(setting.default)
+      : '';
   // `connect` detects the project before it reads its settings.
   const isDetected = program === 'connect' && name === 'GOOGLE_CLOUD_PROJECT';
-  return row(code(name), isDetected ? 'detected' : preset, (setting.oneOf ?? []).map(code).join(', '), setting.about);
+  return row(
+    code(name),
+    isDetected ? 'detected' : preset,
+    (setting.oneOf ?? []).map(code).join(', '),
+    setting.about,
+  );
 }
 
-/** A variable that sets the same option for every feature. A feature's own variable overrides it. */
+/**
+ * A variable that sets the same option for every feature. A feature's own variable overrides it.
+ */
 const everyRow = ({ everyEnv = '', ...option }: Option): string =>
-  row(code(everyEnv), code(option.default), range(option), `${option.about} Option: ${code(option.name)}.`);
+  row(
+    code(everyEnv),
+    code(option.default),
+    range(option),
+    `${option.about} Option: ${code(option.name)}.`,
+  );
 const optionRow = ({ everyEnv, ...option }: Option, program: Reader): string =>
   everyEnv
-    ? row(code(option.env), '', range(option), `Overrides ${code(everyEnv)}. Option: ${code(option.name)}.`)
+    ? row(
+        code(option.env),
+        '',
+        range(option),
+        `Overrides ${code(everyEnv)}. Option: ${code(option.name)}.`,
+      )
     : row(
         code(option.env),
         code(programTable[program].preset.defaults[option.env] ?? option.default),
@@ -73,7 +104,13 @@ const optionRow = ({ everyEnv, ...option }: Option, program: Reader): string =>
         `${option.about} Option: ${code(option.name)}.`,
       );
 const libraryRow = (option: Option): string =>
-  row(takers[option.table] ?? '', code(option.name), code(option.default), range(option), option.about);
+  row(
+    takers[option.table] ?? '',
+    code(option.name),
+    code(option.default),
+    range(option),
+    option.about,
+  );
 
 /** The rows of the variables for which `isListed` holds, strings before numbers. */
 function variableRows(program: Reader, isListed: (variable: string) => boolean): readonly string[] {
@@ -92,9 +129,15 @@ type Manifest = {
 };
 
 function clientRows(): readonly string[] {
-  const { peerDependencies, peerDependenciesMeta }: Manifest = JSON.parse(readFileSync(`${root}package.json`, 'utf8'));
+  const { peerDependencies, peerDependenciesMeta }: Manifest = JSON.parse(
+    readFileSync(`${root}package.json`, 'utf8'),
+  );
   return Object.entries(peerDependencies).map(([name, range]) =>
-    row(code(name), range.replaceAll(' || ', ', '), name in peerDependenciesMeta ? 'if you use it' : 'always'),
+    row(
+      code(name),
+      range.replaceAll(' || ', ', '),
+      name in peerDependenciesMeta ? 'if you use it' : 'always',
+    ),
   );
 }
 
@@ -104,16 +147,33 @@ export function tablesOf(readers: Readers): Readonly<Record<string, readonly str
   const all = Object.values(programs);
   const isReadByAll = (variable: string) => all.every((read) => read.has(variable));
   const ofProgram = (program: Reader, above?: Reader) => {
-    const isAbove = (variable: string) => isReadByAll(variable) || (above !== undefined && readers[above].has(variable));
-    return [`settings: ${readerNames[program]}`, variableRows(program, (name) => readers[program].has(name) && !isAbove(name))] as const;
+    const isAbove = (variable: string) =>
+      isReadByAll(variable) || (above !== undefined && readers[above].has(variable));
+    return [
+      `settings: ${readerNames[program]}`,
+      variableRows(program, (name) => readers[program].has(name) && !isAbove(name)),
+    ] as const;
   };
   return {
     'settings: all': variableRows('dedup', isReadByAll),
-    ...Object.fromEntries([ofProgram('dedup'), ofProgram('fifo', 'dedup'), ofProgram('delay'), ofProgram('release'), ofProgram('relay')]),
+    ...Object.fromEntries([
+      ofProgram('dedup'),
+      ofProgram('fifo', 'dedup'),
+      ofProgram('delay'),
+      ofProgram('release'),
+      ofProgram('relay'),
+    ]),
     'settings: connect': variableRows('connect', (name) => connect.has(name)),
-    'settings: doctor': variableRows('doctor', (name) => doctor.has(name) && ![connect, ...all].some((read) => read.has(name))),
-    'settings: library': options.filter(({ env }) => !all.some((read) => read.has(env))).map(libraryRow),
-    ...Object.fromEntries(Object.entries(costTables).map(([name, rows]) => [name, rows.map((cells) => row(...cells))])),
+    'settings: doctor': variableRows(
+      'doctor',
+      (name) => doctor.has(name) && ![connect, ...all].some((read) => read.has(name)),
+    ),
+    'settings: library': options
+      .filter(({ env }) => !all.some((read) => read.has(env)))
+      .map(libraryRow),
+    ...Object.fromEntries(
+      Object.entries(costTables).map(([name, rows]) => [name, rows.map((cells) => row(...cells))]),
+    ),
     clients: clientRows(),
     faults: Object.entries(faultKinds).map(([kind, meaning]) => row(code(kind), meaning)),
   };
@@ -122,13 +182,19 @@ export function tablesOf(readers: Readers): Readonly<Record<string, readonly str
 /** Updates the examples of a page from their files, and its tables from the code. */
 export function renderPage(text: string, tables: ReturnType<typeof tablesOf>): string {
   return text
-    .replace(/<!-- example: (\S+\.(m?[jt]s|py|sh|yaml)) -->\n(?:\n```\w+\n[\s\S]*?```\n)?/g, (_, file, extension) => {
-      const shown = readFileSync(root + file, 'utf8').trimEnd();
-      return `<!-- example: ${file} -->\n\n\`\`\`${extension.replace(/^m/, '')}\n${shown}\n\`\`\`\n`;
-    })
+    .replace(
+      /<!-- example: (\S+\.(m?[jt]s|py|sh|yaml)) -->\n(?:\n```\w+\n[\s\S]*?```\n)?/g,
+      (_, file, extension) => {
+        const shown = readFileSync(root + file, 'utf8').trimEnd();
+        return `<!-- example: ${file} -->\n\n\`\`\`${extension.replace(/^m/, '')}\n${shown}\n\`\`\`\n`;
+      },
+    )
     .replace(/(<!-- ([\w: ]+) -->\n\|.*\n\|.*\n)(?:\|.*\n)*(?=<!-- end -->)/g, (_, head, name) => {
       const rows = tables[name];
-      if (!rows) throw new Error(`no table is called "${name}"; there are ${Object.keys(tables).join(', ')}`);
+      if (!rows)
+        throw new Error(
+          `no table is called "${name}"; there are ${Object.keys(tables).join(', ')}`,
+        );
       return head + rows.map((line) => `${line}\n`).join('');
     });
 }
@@ -136,6 +202,7 @@ export function renderPage(text: string, tables: ReturnType<typeof tablesOf>): s
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   for (const [page, render] of Object.entries(referencePages)) writeFileSync(root + page, render());
   const tables = tablesOf(readers);
-  for (const page of pages) writeFileSync(root + page, renderPage(readFileSync(root + page, 'utf8'), tables));
+  for (const page of pages)
+    writeFileSync(root + page, renderPage(readFileSync(root + page, 'utf8'), tables));
   await writeTerraform();
 }

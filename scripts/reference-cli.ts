@@ -1,11 +1,24 @@
-import { type CommandDefinition, commands, type Flag } from '../src/cli/command-line/definitions.ts';
-import { capitalized, code, codeBlock, escaped, generatedPage, paragraphs, table } from './markdown.ts';
+import {
+  type CommandDefinition,
+  commands,
+  type Flag,
+} from '../src/cli/command-line/definitions.ts';
+import {
+  capitalized,
+  code,
+  codeBlock,
+  escaped,
+  generatedPage,
+  paragraphs,
+  table,
+} from './markdown.ts';
 
 /** Help is plain text, so flags, variables and JSON are marked as code here. */
 const markdownOf = (text: string): string =>
   escaped(
-    capitalized(text).replace(/`[^`]*`|--[a-z][a-z-]*|\b(?:[A-Z]+_[A-Z_*]+|CONSUMER|SUBSCRIPTION|STORE)|\{\S+\}/g, (match) =>
-      match.startsWith('`') ? match : code(match),
+    capitalized(text).replace(
+      /`[^`]*`|--[a-z][a-z-]*|\b(?:[A-Z]+_[A-Z_*]+|CONSUMER|SUBSCRIPTION|STORE)|\{\S+\}/g,
+      (match) => (match.startsWith('`') ? match : code(match)),
     ),
   );
 
@@ -14,13 +27,26 @@ function flagRow([name, flag]: [string, Flag]): readonly string[] {
   const [prefix = '', variable] = /^or ([A-Z_]+): /.exec(flag.about) ?? [];
   const preset = variable ? `$${variable}` : flag.default;
   const choices = flag.choices ? ` Values: ${flag.choices.map(code).join(', ')}.` : '';
-  return [code(`--${name}${value ?? ''}`), preset ? code(preset) : '', `${markdownOf(flag.about.slice(prefix.length))}.${choices}`];
+  return [
+    code(`--${name}${value ?? ''}`),
+    preset ? code(preset) : '',
+    `${markdownOf(flag.about.slice(prefix.length))}.${choices}`,
+  ];
 }
 
 function commandSection(name: string, command: CommandDefinition): string {
   const { about, operands, hidden = [], notes = '', examples, verbs = {}, needsVerb } = command;
-  const flags = needsVerb ? [] : Object.entries(command.flags).filter(([flag]) => !hidden.includes(flag));
-  const usage = ['pubsub-toolkit', name, needsVerb ? '<command>' : operands, flags.length > 0 && '[flags]'].filter(Boolean).join(' ');
+  const flags = needsVerb
+    ? []
+    : Object.entries(command.flags).filter(([flag]) => !hidden.includes(flag));
+  const usage = [
+    'pubsub-toolkit',
+    name,
+    needsVerb ? '<command>' : operands,
+    flags.length > 0 && '[flags]',
+  ]
+    .filter(Boolean)
+    .join(' ');
   return paragraphs(
     `${name.includes(' ') ? '###' : '##'} ${name}`,
     code(usage),
@@ -28,7 +54,9 @@ function commandSection(name: string, command: CommandDefinition): string {
     codeBlock('sh', examples.map(([line, effect]) => `# ${effect}\n${line}`).join('\n')),
     table(['Flag', 'Default', 'Description'], flags.map(flagRow)),
     ...notes.split('\n').map(markdownOf),
-    ...Object.entries(verbs).map(([verb, definition]) => commandSection(`${name} ${verb}`, definition)),
+    ...Object.entries(verbs).map(([verb, definition]) =>
+      commandSection(`${name} ${verb}`, definition),
+    ),
   );
 }
 

@@ -12,7 +12,9 @@ import { type Member, membersOfType, nestedMembersOf } from './api-members.ts';
 import { code, escaped, generatedPage, paragraphs, table } from './markdown.ts';
 
 export const typesOnOptionsPage =
-  'ConnectOptions SubscribeOptions ReceiveOptions RetryOptions BatchOptions Outgoing TopicOptions PostgresOptions'.split(' ');
+  'ConnectOptions SubscribeOptions ReceiveOptions RetryOptions BatchOptions Outgoing TopicOptions PostgresOptions'.split(
+    ' ',
+  );
 
 type Texts = Readonly<Record<string, string>>;
 type Call = {
@@ -31,20 +33,24 @@ type Call = {
 
 const api = 'src/connect/api.ts';
 const push = membersOfType(api, 'PushOptions');
-const subscribe = membersOfType(api, 'AnySubscribeOptions').filter(({ name }) => !push.some((member) => member.name === name));
+const subscribe = membersOfType(api, 'AnySubscribeOptions').filter(
+  ({ name }) => !push.some((member) => member.name === name),
+);
 const isAdoption = ({ file }: Member) => Number(file !== api);
 const batch = batchLimitsOf({}, undefined, pullOptions.concurrency);
 
 const calls: readonly Call[] = [
   {
     name: 'connect',
-    intro: '`connect(options)`. An option takes precedence over its [environment variable](settings.md#connect).',
+    intro:
+      '`connect(options)`. An option takes precedence over its [environment variable](settings.md#connect).',
     members: membersOfType(api, 'ConnectOptions'),
     validate: checkedConnect,
     groups: { release: {} },
     descriptions: {
       'release.service': 'The App Engine service that tasks call; the default service if omitted.',
-      'release.url': 'The base URL of a service that mounts `ptk.release` at `/tasks/release`. It must not have a query.',
+      'release.url':
+        'The base URL of a service that mounts `ptk.release` at `/tasks/release`. It must not have a query.',
       'release.account': "The email address of the service account for the tasks' OIDC tokens.",
     },
   },
@@ -59,7 +65,8 @@ const calls: readonly Call[] = [
       text: 'The body, as a string to encode as UTF-8.',
       data: 'The body, as bytes or a string.',
       attributes: 'Pub/Sub message attributes.',
-      delayMs: 'Delays delivery by this many milliseconds, 0 or more. Cannot be combined with `deliverAt`.',
+      delayMs:
+        'Delays delivery by this many milliseconds, 0 or more. Cannot be combined with `deliverAt`.',
       deliverAt:
         'Delays delivery until this time: a `Date`, an RFC 3339 string, or milliseconds since 1970. It must not be after the year 9999.',
     },
@@ -69,7 +76,14 @@ const calls: readonly Call[] = [
     intro: '`ptk.subscribe(subscription, handler, options)`.',
     members: subscribe.toSorted((a, b) => isAdoption(a) - isAdoption(b)),
     validate: (options) => checkedSubscribe('any', options),
-    groups: { retry: {}, batch: {}, rate: {}, dedup: dedupOptions, fifo: fifoOptions, pull: pullOptions },
+    groups: {
+      retry: {},
+      batch: {},
+      rate: {},
+      dedup: dedupOptions,
+      fifo: fifoOptions,
+      pull: pullOptions,
+    },
     defaults: {
       'batch.size': code(batch.size),
       'batch.waitMs': code(batch.waitMs),
@@ -85,12 +99,14 @@ const calls: readonly Call[] = [
       batch: 'Passes several messages to each handler call ([batches](../batches.md)).',
       'pull.concurrency': 'The same setting as `concurrency`, which it overrides with a warning.',
       'rate.perSecond': 'The maximum number of handler calls that this process starts per second.',
-      'fifo.startAt': "The sequence number at which the consumer starts a stream that it has not seen before, or `'firstSeen'`.",
+      'fifo.startAt':
+        "The sequence number at which the consumer starts a stream that it has not seen before, or `'firstSeen'`.",
     },
   },
   {
     name: 'receive',
-    intro: '`ptk.receive(subscription, handler, options)` takes every option of [`subscribe`](#subscribe) except `pull`, and these:',
+    intro:
+      '`ptk.receive(subscription, handler, options)` takes every option of [`subscribe`](#subscribe) except `pull`, and these:',
     members: push,
     validate: (options) => checkedSubscribe('any', options, 'receive'),
     groups: { token: {} },
@@ -100,14 +116,21 @@ const calls: readonly Call[] = [
       'token.account': 'The email address of the service account that the subscription pushes as.',
     },
   },
-  { name: 'topic', intro: '`ptk.topic(name, options)`.', members: membersOfType(api, 'TopicOptions') },
+  {
+    name: 'topic',
+    intro: '`ptk.topic(name, options)`.',
+    members: membersOfType(api, 'TopicOptions'),
+  },
   {
     name: 'postgres',
     intro: '`postgres(pool, options)`, from `pubsub-toolkit/postgres`.',
     members: membersOfType('src/entry/postgres.ts', 'PostgresOptions'),
     validate: settingsOf,
     defaults: Object.fromEntries(
-      Object.entries(settingsOf({})).map(([name, value]) => [name, value === undefined ? "the database's default" : code(value)]),
+      Object.entries(settingsOf({})).map(([name, value]) => [
+        name,
+        value === undefined ? "the database's default" : code(value),
+      ]),
     ),
   },
 ];
@@ -117,10 +140,15 @@ const head = ['Option', 'Type', 'Default', 'Range', 'Description'];
 /** The range of a numeric option, as stated by the error for an invalid value. */
 function rangeOf({ validate }: Call, path: string): string {
   try {
-    validate?.(Object(path.split('.').reduceRight<unknown>((value, name) => ({ [name]: value }), Number.NaN)));
+    validate?.(
+      Object(
+        path.split('.').reduceRight<unknown>((value, name) => ({ [name]: value }), Number.NaN),
+      ),
+    );
     return '';
   } catch (error) {
-    const [, min, max] = /must be a (?:whole )?number from ([\d.]+)(?: to (\d+))?/.exec(textOf(error)) ?? [];
+    const [, min, max] =
+      /must be a (?:whole )?number from ([\d.]+)(?: to (\d+))?/.exec(textOf(error)) ?? [];
     if (min === undefined) return '';
     return max === undefined ? `${min} or more` : `${min} to ${max}`;
   }
@@ -147,7 +175,11 @@ function optionRow(call: Call, { name, types, doc }: Member, prefix = ''): reado
   ];
 }
 
-const numericRows = (options: OptionTable, prefix = '', { defaults = {}, descriptions = {} }: Partial<Call> = {}) =>
+const numericRows = (
+  options: OptionTable,
+  prefix = '',
+  { defaults = {}, descriptions = {} }: Partial<Call> = {},
+) =>
   Object.entries(options).map(([name, option]) => [
     code(prefix + name),
     code('number'),
@@ -156,12 +188,18 @@ const numericRows = (options: OptionTable, prefix = '', { defaults = {}, descrip
     descriptions[prefix + name] ?? escaped(option.about),
   ]);
 
-export const numericOptionsTable = (options: OptionTable): string => table(head, numericRows(options));
+export const numericOptionsTable = (options: OptionTable): string =>
+  table(head, numericRows(options));
 
 function callSection(call: Call): string {
   const groups = Object.entries(call.groups ?? {}).flatMap(([group, numeric]) => {
-    const members = call.members.flatMap(({ name, file, node }) => (name === group ? nestedMembersOf(file, node) : []));
-    const rows = [...members.map((member) => optionRow(call, member, `${group}.`)), ...numericRows(numeric, `${group}.`, call)];
+    const members = call.members.flatMap(({ name, file, node }) =>
+      name === group ? nestedMembersOf(file, node) : [],
+    );
+    const rows = [
+      ...members.map((member) => optionRow(call, member, `${group}.`)),
+      ...numericRows(numeric, `${group}.`, call),
+    ];
     return [`### ${group}`, table(head, rows)];
   });
   const rows = call.members.map((member) => optionRow(call, member));

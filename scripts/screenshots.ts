@@ -1,10 +1,18 @@
-/** `npm run screenshots`: takes the pictures of the console in `docs/`, during a staged incident. */
+/**
+ * `npm run screenshots`: takes the pictures of the console in `docs/`, during a staged incident.
+ */
 
 import { writeFileSync } from 'node:fs';
 import { chromium } from 'playwright-core';
 import { chromiumPath, quietChromium } from '../test/support/chromium.ts';
 import { stageIncident } from './console-incident.ts';
-import { type Pictured, pictured, pictureOf, pictureSources, sourceOf } from './console-pictures.ts';
+import {
+  type Pictured,
+  pictured,
+  pictureOf,
+  pictureSources,
+  sourceOf,
+} from './console-pictures.ts';
 
 const addresses: Readonly<Record<Pictured, string>> = {
   overview: '',
@@ -17,7 +25,9 @@ const addresses: Readonly<Record<Pictured, string>> = {
 
 const path = chromiumPath();
 if (path === undefined)
-  throw new Error('the pictures need a Chromium: install Debian’s package chromium, or set CHROMIUM to the path of one');
+  throw new Error(
+    'the pictures need a Chromium: install Debian’s package chromium, or set CHROMIUM to the path of one',
+  );
 const { url } = await stageIncident();
 const browser = await chromium.launch({ executablePath: path, args: quietChromium });
 const view = await browser.newPage({ timezoneId: 'UTC' });
@@ -26,6 +36,9 @@ for (const page of pictured) {
   await view.goto(url + addresses[page]);
   await view.screenshot({ path: pictureOf(page) });
 }
-writeFileSync(pictureSources, `${JSON.stringify(Object.fromEntries(pictured.map((page) => [page, sourceOf(page)])), undefined, 2)}\n`);
+writeFileSync(
+  pictureSources,
+  `${JSON.stringify(Object.fromEntries(pictured.map((page) => [page, sourceOf(page)])), undefined, 2)}\n`,
+);
 await browser.close();
 process.exit(0);

@@ -16,8 +16,13 @@ export const optionTables: Readonly<Record<string, OptionTable>> = {
   delayOptions,
 };
 
-const variablesOf = <Table extends OptionTable>(table: Table, ...unused: (keyof Table)[]): string[] =>
-  Object.entries(table).flatMap(([name, { env, everyEnv }]) => (unused.includes(name) ? [] : [env, everyEnv ?? env]));
+const variablesOf = <Table extends OptionTable>(
+  table: Table,
+  ...unused: (keyof Table)[]
+): string[] =>
+  Object.entries(table).flatMap(([name, { env, everyEnv }]) =>
+    unused.includes(name) ? [] : [env, everyEnv ?? env],
+  );
 
 /** Results are kept only for `replay`, which no deployable has. */
 const dedup = variablesOf(dedupOptions, 'maxResultBytes');

@@ -1,6 +1,12 @@
-/** A grant of `terraform/` in words. The role stands in the code alone; `member` must be the code's own expression. */
+/**
+ * A grant of `terraform/` in words. The role stands in the code alone; `member` must be the code's
+ * own expression.
+ */
 export type Grant = {
-  /** Folder and address, as `modules/delay google_cloud_tasks_queue_iam_member.enqueuer`; `.` is the root. */
+  /**
+   * Folder and address, as `modules/delay google_cloud_tasks_queue_iam_member.enqueuer`; `.` is the
+   * root.
+   */
   readonly at: string;
   readonly member: string;
   readonly who: string;
@@ -10,7 +16,10 @@ export type Grant = {
 
 const deployable = `\${google_service_account.deployable[each.key].member}`;
 const builder = `\${google_service_account.builder.member}`;
-const appEngineBuilders = { member: `\${each.value}`, who: 'release on App Engine, PROJECT@appspot' };
+const appEngineBuilders = {
+  member: `\${each.value}`,
+  who: 'release on App Engine, PROJECT@appspot',
+};
 const service = { member: `\${local.member}`, who: 'NAME-service' };
 const sharing = { ...service, who: 'NAME-service, with `release`' };
 const pubsubAgent = { member: `\${local.pubsub_agent}`, who: 'Pub/Sub service agent' };
@@ -28,7 +37,8 @@ export const grants: readonly Grant[] = [
     at: '. google_pubsub_topic_iam_member.publisher',
     member: `\${each.value.member}`,
     who: 'each deployable',
-    which: 'that it publishes to: sink, final, targets, diversion, probe, and for the relay of fifo its source and the delayed topic',
+    which:
+      'that it publishes to: sink, final, targets, diversion, probe, and for the relay of fifo its source and the delayed topic',
     why: 'to pass messages on',
   },
   {
@@ -263,8 +273,18 @@ export const libraryGrants: readonly Grant[] = [
     which: 'of the release',
     why: 'as on a queue of its own',
   },
-  { at: 'modules/library google_cloud_tasks_queue_iam_member.deleter', ...sharing, which: 'of the release', why: 'the same' },
-  { at: 'modules/library google_cloud_tasks_queue_iam_member.viewer', ...sharing, which: 'of the release', why: 'the same' },
+  {
+    at: 'modules/library google_cloud_tasks_queue_iam_member.deleter',
+    ...sharing,
+    which: 'of the release',
+    why: 'the same',
+  },
+  {
+    at: 'modules/library google_cloud_tasks_queue_iam_member.viewer',
+    ...sharing,
+    which: 'of the release',
+    why: 'the same',
+  },
   {
     at: 'modules/library google_service_account_iam_member.task_tokens',
     ...sharing,

@@ -14,7 +14,8 @@ type Allowed =
 
 /** Texts that a deployable reads and that no resource follows from, so that a user may set them. */
 const texts = {
-  dedup: /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+)$/,
+  dedup:
+    /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+)$/,
   fifo: /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+|FIFO_\w+)$/,
   delay: /^(DELAY_LEDGER|LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
   release: /^(LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
@@ -57,14 +58,19 @@ export function allowedSettings(): Readonly<Record<Configured, Readonly<Record<s
 /** `terraform/settings.json`: one line for each name. */
 export function renderSettings(): string {
   const line = ([name, allowed]: readonly [string, Allowed]) => {
-    const members = Object.entries(allowed).map(([key, value]) => `${JSON.stringify(key)}: ${inLine(value)}`);
+    const members = Object.entries(allowed).map(
+      ([key, value]) => `${JSON.stringify(key)}: ${inLine(value)}`,
+    );
     return `    ${JSON.stringify(name)}: ${members.length > 0 ? `{ ${members.join(', ')} }` : '{}'}`;
   };
   const groups = Object.entries(allowedSettings()).map(
-    ([deployable, names]) => `  ${JSON.stringify(deployable)}: {\n${Object.entries(names).map(line).join(',\n')}\n  }`,
+    ([deployable, names]) =>
+      `  ${JSON.stringify(deployable)}: {\n${Object.entries(names).map(line).join(',\n')}\n  }`,
   );
   return `{\n${groups.join(',\n')}\n}\n`;
 }
 
 const inLine = (value: unknown): string =>
-  Array.isArray(value) ? `[${value.map((element) => JSON.stringify(element)).join(', ')}]` : JSON.stringify(value);
+  Array.isArray(value)
+    ? `[${value.map((element) => JSON.stringify(element)).join(', ')}]`
+    : JSON.stringify(value);

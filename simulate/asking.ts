@@ -2,7 +2,10 @@ import type { Machine } from './machine.ts';
 import { minute } from './plan.ts';
 import type { Stage } from './stage.ts';
 
-/** Asks one of some processes to do something. Where that fails, or gives no answer for a minute, the caller asks again, until it is done. */
+/**
+ * Asks one of some processes to do something. Where that fails, or gives no answer for a minute,
+ * the caller asks again, until it is done.
+ */
 export async function untilDone<Process extends { readonly machine: Machine }, T>(
   { diceOf, time }: Stage,
   name: string,
@@ -13,7 +16,9 @@ export async function untilDone<Process extends { readonly machine: Machine }, T
   for (;;) {
     const alive = processes().filter(({ machine }) => machine.isAlive());
     const asked = alive[dice.below(alive.length)];
-    const [end] = (asked && (await Promise.race([Promise.allSettled([work(asked)]), time.pause(minute)]))) ?? [];
+    const [end] =
+      (asked && (await Promise.race([Promise.allSettled([work(asked)]), time.pause(minute)]))) ??
+      [];
     if (end?.status === 'fulfilled') return end.value;
     await time.pause(1_000 + dice.below(2_000));
   }

@@ -12,7 +12,10 @@ export type Receiver = {
   readonly machine: Machine;
   /** For how long a pull extends the ack deadline of a delivery. */
   readonly extendsForMs?: number;
-  receive(message: Message, answer: (kind: 'ack' | 'nack', reason: string | undefined) => void): void;
+  receive(
+    message: Message,
+    answer: (kind: 'ack' | 'nack', reason: string | undefined) => void,
+  ): void;
 };
 
 export type BrokerTrouble = {
@@ -63,7 +66,10 @@ export type Broker = {
   readonly publisher: Publisher;
   subscribe(subscription: Subscription): void;
   metadataOf(subscription: string): SubscriptionMetadata;
-  /** Delivers a subscription's messages to this receiver too, while its machine is alive. @returns detaches the receiver */
+  /**
+   * Delivers a subscription's messages to this receiver too, while its machine is alive.
+   * @returns detaches the receiver
+   */
   attach(subscription: string, receiver: Receiver): () => void;
   /** Has a subscription deliver everything again. */
   seek(subscription: string): void;
@@ -85,9 +91,17 @@ export type Published = {
 };
 
 /** A message in one subscription. */
-export type Taken = { readonly subscription: Subscription; readonly published: Published; attempts: number; isAcked: boolean };
+export type Taken = {
+  readonly subscription: Subscription;
+  readonly published: Published;
+  attempts: number;
+  isAcked: boolean;
+};
 
-/** Topics and subscriptions that deliver at least once: in any order, unless a subscription has message ordering. */
+/**
+ * Topics and subscriptions that deliver at least once: in any order, unless a subscription has
+ * message ordering.
+ */
 export function createBroker({ time, dice, trouble, isDown, onAck, tell }: BrokerParts): Broker {
   const subscriptions: Subscription[] = [];
   const log: Published[] = [];
@@ -95,12 +109,18 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   let waiting = 0;
 
   const receiverOf = ({ name }: Subscription): Receiver | undefined => {
-    const alive = attached.filter((one) => one.subscription === name && one.receiver.machine.isAlive());
+    const alive = attached.filter(
+      (one) => one.subscription === name && one.receiver.machine.isAlive(),
+    );
     return alive[dice.below(alive.length)]?.receiver;
   };
 
   /** Starts the ack deadline of one delivery. @returns hands it to the receiver, on its machine */
-  const lease = (taken: Taken, receiver: Receiver, onEnd: (isAcked: boolean) => void): (() => void) => {
+  const lease = (
+    taken: Taken,
+    receiver: Receiver,
+    onEnd: (isAcked: boolean) => void,
+  ): (() => void) => {
     const { subscription } = taken;
     const { outgoing, messageId, publishTimeMs } = taken.published;
     const key = outgoing.attributes[attribute.key] ?? '';
@@ -108,8 +128,12 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     taken.attempts += 1;
     const message: Message = {
       deliveryAttempt: subscription.hidesAttempts ? undefined : taken.attempts,
-      ...{ subscription: subscription.name, messageId, publishTimeMs },
-      ...{ data: outgoing.data, attributes: { ...outgoing.attributes }, orderingKey: outgoing.orderingKey ?? '' },
+      subscription: subscription.name,
+      messageId,
+      publishTimeMs,
+      data: outgoing.data,
+      attributes: { ...outgoing.attributes },
+      orderingKey: outgoing.orderingKey ?? '',
     };
     const extendedUntilMs = time.nowMs() + extendsForMs;
     let isExpired = false;
@@ -123,11 +147,15 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
       if (!machine.isAlive()) return;
       const route = extendsForMs > 0 ? 'pull' : 'push';
-      tell(() => `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`);
+      tell(
+        () =>
+          `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`,
+      );
       cancel();
       // Without its answer a delivery is no longer extended either.
       const isLost = dice.strikes('ack lost', trouble().lostAck);
-      if (isLost && !isExpired) time.at(time.nowMs() + subscription.ackDeadlineMs, () => onEnd(false));
+      if (isLost && !isExpired)
+        time.at(time.nowMs() + subscription.ackDeadlineMs, () => onEnd(false));
       if (isLost) return;
       // An expired delivery has been repeated already. Its ack may still count.
       if (kind === 'ack' && !taken.isAcked) {
@@ -141,8 +169,12 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   };
 
   const backOffMs = ({ attempts, subscription }: Taken) =>
-    100 + dice.below(attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000);
-  const onItsWayMs = () => (dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50));
+    100 +
+    dice.below(
+      attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000,
+    );
+  const onItsWayMs = () =>
+    dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50);
   const isDuplicated = () => dice.strikes('duplicate', trouble().duplicate);
 
   const deliver = (taken: Taken, afterMs: number): void =>
@@ -150,11 +182,19 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       if (taken.isAcked) return;
       const receiver = receiverOf(taken.subscription);
       if (!receiver) return deliver(taken, 1_000);
-      receiver.machine.here(lease(taken, receiver, (isAcked) => isAcked || deliver(taken, backOffMs(taken))));
+      receiver.machine.here(
+        lease(taken, receiver, (isAcked) => isAcked || deliver(taken, backOffMs(taken))),
+      );
     });
 
   const deliverInOrder = createOrderedDelivery({
-    ...{ time, dice, receiverOf, lease, backOffMs, onItsWayMs, isDuplicated },
+    time,
+    dice,
+    receiverOf,
+    lease,
+    backOffMs,
+    onItsWayMs,
+    isDuplicated,
     takeBack(taken) {
       if (taken.isAcked) waiting += 1;
       taken.isAcked = false;
@@ -163,7 +203,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
 
   const take = (subscription: Subscription, published: Published) => {
     const { topic, outgoing, takenBy } = published;
-    if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false) return;
+    if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false)
+      return;
     const lateMs = subscription.lateMsOf?.(outgoing) ?? 0;
     if (lateMs === Number.POSITIVE_INFINITY) return;
     const taken: Taken = { subscription, published, attempts: 0, isAcked: false };
@@ -178,7 +219,13 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     publisher: {
       publish: async (topic, messages) =>
         messages.map((outgoing) => {
-          const published = { topic, outgoing, messageId: String(log.length + 1), publishTimeMs: time.nowMs(), takenBy: new Set<string>() };
+          const published = {
+            topic,
+            outgoing,
+            messageId: String(log.length + 1),
+            publishTimeMs: time.nowMs(),
+            takenBy: new Set<string>(),
+          };
           log.push(published);
           for (const subscription of subscriptions) take(subscription, published);
           return published.messageId;
@@ -186,12 +233,15 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     },
     seek(name) {
       tell(() => `an operator seeks ${basename(name)} to its beginning`);
-      for (const subscription of subscriptions) if (subscription.name === name) for (const published of log) take(subscription, published);
+      for (const subscription of subscriptions)
+        if (subscription.name === name) for (const published of log) take(subscription, published);
     },
     keyOf: (stream, seq) =>
       log
         .map(({ outgoing }) => outgoing.attributes)
-        .find((one) => one[attribute.stream] === stream && one[attribute.sequence] === String(seq))?.[attribute.key] ?? '',
+        .find(
+          (one) => one[attribute.stream] === stream && one[attribute.sequence] === String(seq),
+        )?.[attribute.key] ?? '',
     subscribe: (subscription) => void subscriptions.push(subscription),
     metadataOf(name) {
       const found = subscriptions.find((subscription) => subscription.name === name);
@@ -200,9 +250,16 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
         topic: found.topic,
         filter: found.filterText ?? '',
         ackDeadlineSeconds: found.ackDeadlineMs / 1_000,
-        retryPolicy: found.hasNoPolicy ? null : { minimumBackoff: { nanos: 100e6 }, maximumBackoff: { seconds: longestBackOffMs / 1_000 } },
+        retryPolicy: found.hasNoPolicy
+          ? null
+          : {
+              minimumBackoff: { nanos: 100e6 },
+              maximumBackoff: { seconds: longestBackOffMs / 1_000 },
+            },
         enableMessageOrdering: found.isOrdered ?? false,
-        pushConfig: found.isPush ? { pushEndpoint: found.pushEndpoint ?? 'https://function.invalid' } : {},
+        pushConfig: found.isPush
+          ? { pushEndpoint: found.pushEndpoint ?? 'https://function.invalid' }
+          : {},
       };
     },
     attach(subscription, receiver) {

@@ -10,13 +10,17 @@ import type { World } from './world.ts';
 export function startCallers(world: World): void {
   const { plan, time } = world;
   for (const sent of plan.messages)
-    for (const atMs of [sent.atMs, sent.againMs]) if (atMs !== undefined) time.at(startMs + atMs, () => void publish(world, sent));
+    for (const atMs of [sent.atMs, sent.againMs])
+      if (atMs !== undefined) time.at(startMs + atMs, () => void publish(world, sent));
   for (const act of plan.acts) time.at(startMs + act.atMs, () => void change(world, act));
 }
 
 /** Asks any process of the shop, until it is done. */
-const untilAnyHas = <T>(world: World, name: string, work: (program: Program) => Promise<T>): Promise<T> =>
-  untilDone(world, name, () => world.programs, work);
+const untilAnyHas = <T>(
+  world: World,
+  name: string,
+  work: (program: Program) => Promise<T>,
+): Promise<T> => untilDone(world, name, () => world.programs, work);
 
 async function publish(world: World, sent: Sent): Promise<void> {
   const { plan, seen, services, tell } = world;
@@ -24,35 +28,53 @@ async function publish(world: World, sent: Sent): Promise<void> {
   const text = `order ${key}`;
   const due = dueMs === undefined ? {} : { deliverAt: new Date(startMs + dueMs) };
   let tries = 0;
-  await untilAnyHas(world, `publisher of ${key}`, async ({ machine, toolkit, publish: publishDirectly }) => {
-    const { system } = machine;
-    const { firestore } = toolkit;
-    tries += 1;
-    // A tracer gives each try attributes of its own, which 0.1.0 took for another message.
-    const traced = !plan.setup.hasFirstRelease && dueMs === undefined && { attributes: { span: system.randomId() } };
-    const outgoing: Outgoing = { key, text, ...due, ...traced, ...(stream !== undefined && { stream }) };
-    tell(() => `${machine.name}: publishes ${key}`);
-    if (way === 'direct') return publishDirectly(outgoing);
-    if (way === 'function') {
-      const publisher = machine.reach(services.publisher, 'SERVICE_UNAVAILABLE');
-      return createPublisher({ publisher, topic: topics.delayed, system })({ key, data: text, deliverAtMs: startMs + (dueMs ?? 0) });
-    }
-    const order = firestore.doc(`orders/${key}`);
-    const regret = new Error('the order is rolled back');
-    return firestore
-      .runTransaction(async (transaction) => {
-        if ((await transaction.get(order)).exists) return;
-        await toolkit.publish('orders', outgoing, { transaction });
-        transaction.set(order, { text });
-        if (way === 'regretted') throw regret;
-      })
-      .catch((error: unknown) => {
-        if (error !== regret) throw error;
-      });
-  });
+  await untilAnyHas(
+    world,
+    `publisher of ${key}`,
+    async ({ machine, toolkit, publish: publishDirectly }) => {
+      const { system } = machine;
+      const { firestore } = toolkit;
+      tries += 1;
+      // A tracer gives each try attributes of its own, which 0.1.0 took for another message.
+      const traced = !plan.setup.hasFirstRelease &&
+        dueMs === undefined && { attributes: { span: system.randomId() } };
+      const outgoing: Outgoing = {
+        key,
+        text,
+        ...due,
+        ...traced,
+        ...(stream !== undefined && { stream }),
+      };
+      tell(() => `${machine.name}: publishes ${key}`);
+      if (way === 'direct') return publishDirectly(outgoing);
+      if (way === 'function') {
+        const publisher = machine.reach(services.publisher, 'SERVICE_UNAVAILABLE');
+        return createPublisher({ publisher, topic: topics.delayed, system })({
+          key,
+          data: text,
+          deliverAtMs: startMs + (dueMs ?? 0),
+        });
+      }
+      const order = firestore.doc(`orders/${key}`);
+      const regret = new Error('the order is rolled back');
+      return firestore
+        .runTransaction(async (transaction) => {
+          if ((await transaction.get(order)).exists) return;
+          await toolkit.publish('orders', outgoing, { transaction });
+          transaction.set(order, { text });
+          if (way === 'regretted') throw regret;
+        })
+        .catch((error: unknown) => {
+          if (error !== regret) throw error;
+        });
+    },
+  );
   if (tries > 1 && dueMs !== undefined && dueMs <= world.sinceMs()) seen.delayedAnew.push(key);
   seen.accepted.set(key, sent);
-  tell(() => `the publisher of ${key} is told that it is ${way === 'regretted' ? 'rolled back' : 'published'}`);
+  tell(
+    () =>
+      `the publisher of ${key} is told that it is ${way === 'regretted' ? 'rolled back' : 'published'}`,
+  );
 }
 
 async function change(world: World, act: Act): Promise<void> {

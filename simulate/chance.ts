@@ -1,6 +1,9 @@
 import { hashOf, seededRandom } from '../src/emulator/core/faults.ts';
 
-/** Chance in one part of a run. What another part draws changes nothing here, so that a run can be shortened. */
+/**
+ * Chance in one part of a run. What another part draws changes nothing here, so that a run can be
+ * shortened.
+ */
 export type Dice = {
   next(): number;
   /** A whole number from 0 to below `limit`. */
@@ -10,7 +13,10 @@ export type Dice = {
   strikes(what: string, chance: number): boolean;
 };
 
-/** What went wrong by chance in a run, by a name that a repeated run gives it again; and what is spared there. */
+/**
+ * What went wrong by chance in a run, by a name that a repeated run gives it again; and what is
+ * spared there.
+ */
 export type Misfortunes = { readonly spared: ReadonlySet<string>; readonly struck: string[] };
 
 export function createDice(seed: number, name: string, { spared, struck }: Misfortunes): Dice {

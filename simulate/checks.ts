@@ -2,7 +2,10 @@
 export type Checked = { readonly tests: number; readonly broken: readonly string[] };
 
 /** A promise of `docs/internals/verification.md`, by the first words of its row. */
-export type SimulatedPromise<Outcome> = { readonly row: string; readonly check: (outcome: Outcome) => Checked };
+export type SimulatedPromise<Outcome> = {
+  readonly row: string;
+  readonly check: (outcome: Outcome) => Checked;
+};
 
 /** Each of them is one test; `fault` says what is wrong with it. */
 export const each = <T>(all: readonly T[], fault: (one: T) => string | false): Checked => ({
@@ -16,4 +19,5 @@ export const together = (...parts: readonly Checked[]): Checked => ({
 });
 
 /** Each item but the first, with the one before it. */
-export const pairsOf = <T>(all: readonly T[]): (readonly [T, T])[] => all.slice(1).map((one, index) => [all[index] as T, one]);
+export const pairsOf = <T>(all: readonly T[]): (readonly [T, T])[] =>
+  all.slice(1).map((one, index) => [all[index] as T, one]);

@@ -5,21 +5,43 @@ import type { Handle } from './billing.ts';
 import type { Setup } from './plan.ts';
 import { untilStarted } from './platform.ts';
 import type { Host } from './ports.ts';
-import { billingSubscriptions, consumer, dedupAttemptsOf, environment, gapTimeoutMs, maxExtensionMs, maxRunMs, projectId } from './shop.ts';
+import {
+  billingSubscriptions,
+  consumer,
+  dedupAttemptsOf,
+  environment,
+  gapTimeoutMs,
+  maxExtensionMs,
+  maxRunMs,
+  projectId,
+} from './shop.ts';
 import type { Releaser } from './tasks.ts';
 
-/** `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no token. */
+/**
+ * `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no
+ * token.
+ */
 export function connectOn(
   { machine, ports, firestore }: Host,
-  { store, ...options }: Pick<ConnectOptions, 'store' | 'relay' | 'numbering' | 'queues' | 'release' | 'create' | 'deadLetterTopic'>,
+  {
+    store,
+    ...options
+  }: Pick<
+    ConnectOptions,
+    'store' | 'relay' | 'numbering' | 'queues' | 'release' | 'create' | 'deadLetterTopic'
+  >,
   variables: Environment = environment,
 ): Toolkit {
   const { configOfOptions, createRuntime, toolkitOf } = machine.library;
   // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.
   const unused = {} as never;
   const keys = store !== undefined && store !== 'firestore' && { store, redis: unused, firestore };
-  const config = configOfOptions({ projectId, ...options, ...keys }, { ...variables, GAE_SERVICE: 'default' });
-  return toolkitOf(createRuntime(config, ports), { pubsub: unused, firestore: () => firestore }).toolkit;
+  const config = configOfOptions(
+    { projectId, ...options, ...keys },
+    { ...variables, GAE_SERVICE: 'default' },
+  );
+  return toolkitOf(createRuntime(config, ports), { pubsub: unused, firestore: () => firestore })
+    .toolkit;
 }
 
 /** Subscribes billing's handler to each of its subscriptions. */
@@ -34,17 +56,24 @@ export function subscribeBilling(host: Host, toolkit: Toolkit, setup: Setup, han
       pull: { maxExtensionMs },
     } satisfies SubscribeOptions;
     void untilStarted(host, 'subscribe', () =>
-      transaction ? toolkit.subscribe(name, handle, { ...options, transaction }) : toolkit.subscribe(name, handle, options),
+      transaction
+        ? toolkit.subscribe(name, handle, { ...options, transaction })
+        : toolkit.subscribe(name, handle, options),
     );
   }
 }
 
-/** `toolkit.release` behind a web framework, which has read the body and answers 500 if a route rejects. */
+/**
+ * `toolkit.release` behind a web framework, which has read the body and answers 500 if a route
+ * rejects.
+ */
 export const releaseRouteOf =
   (toolkit: Toolkit): Releaser['answer'] =>
   ({ headers, body }) =>
     new Promise((resolve) => {
       const request = { method: 'POST', headers, body } as unknown as IncomingMessage;
-      const response = { writeHead: (status: number) => ({ end: () => resolve({ status }) }) } as unknown as ServerResponse;
+      const response = {
+        writeHead: (status: number) => ({ end: () => resolve({ status }) }),
+      } as unknown as ServerResponse;
       toolkit.release(request, response).catch(() => resolve({ status: 500 }));
     });

@@ -19,7 +19,11 @@ export type Strike = (disaster: Omit<Disaster, 'atMs'>, machine?: Machine) => vo
 
 /** Lets disasters strike these processes, and adds their successors to the list. */
 export const strikesOn =
-  <App extends Placed>({ time, tell, beginOutage }: Stage, apps: App[], start: (place: number) => App): Strike =>
+  <App extends Placed>(
+    { time, tell, beginOutage }: Stage,
+    apps: App[],
+    start: (place: number) => App,
+  ): Strike =>
   ({ kind, place, forMs }, machine) => {
     const app = apps.findLast((one) => (machine ? one.machine === machine : one.place === place));
     if (kind === 'outage') beginOutage(forMs);
@@ -38,11 +42,18 @@ type Troubled = { readonly plan: TroubledPlan; readonly strike: Strike; isTroubl
 
 /** A point in a handler at which its process may be killed or frozen. */
 export const handlerStops =
-  ({ plan, strike, isTroubled }: Troubled, { machine, place }: Pick<Placed, 'machine' | 'place'>, dice: Dice) =>
+  (
+    { plan, strike, isTroubled }: Troubled,
+    { machine, place }: Pick<Placed, 'machine' | 'place'>,
+    dice: Dice,
+  ) =>
   async (when: string): Promise<void> => {
-    const strikes = (what: string, chance: number) => isTroubled() && dice.strikes(`${what} ${when}`, chance / 2);
-    if (strikes('killed', plan.handler.killed)) strike({ kind: 'kill', place, forMs: dice.below(60_000) }, machine);
-    else if (strikes('frozen', plan.handler.frozen)) strike({ kind: 'freeze', place, forMs: dice.below(150_000) }, machine);
+    const strikes = (what: string, chance: number) =>
+      isTroubled() && dice.strikes(`${what} ${when}`, chance / 2);
+    if (strikes('killed', plan.handler.killed))
+      strike({ kind: 'kill', place, forMs: dice.below(60_000) }, machine);
+    else if (strikes('frozen', plan.handler.frozen))
+      strike({ kind: 'freeze', place, forMs: dice.below(150_000) }, machine);
     // Nothing goes on at once in a process that is stopped.
     await pause(machine.system.clock, 0);
   };

@@ -47,7 +47,8 @@ type Asked = {
 type Found = { readonly id: string; readonly kept: Kept };
 
 /** An error as the client throws it. */
-const coded = (code: number, text: string) => Object.assign(new Error(`${code}: ${text}`), { code });
+const coded = (code: number, text: string) =>
+  Object.assign(new Error(`${code}: ${text}`), { code });
 const codes = { notFound: 5, alreadyExists: 6, failedPrecondition: 9, aborted: 10 } as const;
 /** Stands in a write for the instant of its commit. */
 const ofCommit = Symbol('the instant of the commit');
@@ -106,7 +107,8 @@ export function createDocuments(nowMs: () => number): Documents {
       const { conditions, orders, from, to, most, selected } = asked;
       const found: (Found & { readonly key: unknown[] })[] = [];
       collections.get(asked.collection)?.forEach((kept, id) => {
-        for (const condition of conditions) if (!fits(valueAt(id, kept.fields, condition.field), condition)) return;
+        for (const condition of conditions)
+          if (!fits(valueAt(id, kept.fields, condition.field), condition)) return;
         const key = orders.map((field) => valueAt(id, kept.fields, field));
         if (!key.includes(undefined)) found.push({ id, kept, key: [...key, id] });
       });
@@ -115,18 +117,25 @@ export function createDocuments(nowMs: () => number): Documents {
       const within = inOrder.filter(({ key }) => {
         const begins = from ? comparedAll(key.slice(0, from.values.length), from.values) : 1;
         const ends = to ? comparedAll(key.slice(0, to.values.length), to.values) : -1;
-        return (begins > 0 || (begins === 0 && from?.isInclusive)) && (ends < 0 || (ends === 0 && to?.isInclusive));
+        return (
+          (begins > 0 || (begins === 0 && from?.isInclusive)) &&
+          (ends < 0 || (ends === 0 && to?.isInclusive))
+        );
       });
       return (asked.isDescending ? within.toReversed() : within)
         .slice(0, most)
-        .map(({ id, kept }) => ({ id, kept: selected ? { ...kept, fields: picked(kept.fields, selected) } : kept }));
+        .map(({ id, kept }) => ({
+          id,
+          kept: selected ? { ...kept, fields: picked(kept.fields, selected) } : kept,
+        }));
     },
     commit(writes) {
       for (const write of writes) refuse(write);
       lastUs = Math.max(nowMs() * 1_000, lastUs + 1);
       const at = Instant.of(lastUs);
       const times = writes.map((write) => apply(write, at));
-      for (const [listener, collection] of listeners) if (writes.some(({ ref }) => ref.parent === collection)) listener();
+      for (const [listener, collection] of listeners)
+        if (writes.some(({ ref }) => ref.parent === collection)) listener();
       return times;
     },
     onCommit(collection, listener) {
@@ -138,7 +147,11 @@ export function createDocuments(nowMs: () => number): Documents {
 
 /** A nested field brings its whole map. */
 const picked = (fields: Fields, paths: readonly string[]): Fields =>
-  Object.fromEntries(paths.map((path) => path.replace(/\..*/, '')).flatMap((name) => (name in fields ? [[name, fields[name]]] : [])));
+  Object.fromEntries(
+    paths
+      .map((path) => path.replace(/\..*/, ''))
+      .flatMap((name) => (name in fields ? [[name, fields[name]]] : [])),
+  );
 
 const isPlain = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
@@ -157,7 +170,9 @@ function stored(value: unknown, at: Instant): unknown {
 function valueAt(id: string, fields: Fields, field: string): unknown {
   if (field === '__name__') return id;
   if (!field.includes('.')) return fields[field];
-  return field.split('.').reduce<unknown>((value, name) => (isPlain(value) ? value[name] : undefined), fields);
+  return field
+    .split('.')
+    .reduce<unknown>((value, name) => (isPlain(value) ? value[name] : undefined), fields);
 }
 
 /** `undefined`: values of two kinds, which no inequality compares. */
@@ -181,10 +196,19 @@ function fits(value: unknown, { op, value: wanted }: Condition): boolean {
   if (op === 'in') return (wanted as readonly unknown[]).some((one) => compared(value, one) === 0);
   const order = compared(value, wanted);
   if (order === undefined) return false;
-  return op === '==' ? order === 0 : op === '<' ? order < 0 : op === '<=' ? order <= 0 : op === '>' ? order > 0 : order >= 0;
+  return op === '=='
+    ? order === 0
+    : op === '<'
+      ? order < 0
+      : op === '<='
+        ? order <= 0
+        : op === '>'
+          ? order > 0
+          : order >= 0;
 }
 
-const pathsOf = (writes: readonly Write[]): string => writes.map(({ ref }) => ref.path).join(', ') || 'nothing';
+const pathsOf = (writes: readonly Write[]): string =>
+  writes.map(({ ref }) => ref.path).join(', ') || 'nothing';
 
 const protoOf = (at: Instant | undefined) => ({ seconds: at?.seconds, nanos: at?.nanoseconds });
 
@@ -199,7 +223,10 @@ export type Connection = {
 };
 
 /** The calls of Firestore's client that the toolkit makes, on one machine's connection. */
-export function documentsClient(documents: Documents, { call, pause, here }: Connection): Firestore {
+export function documentsClient(
+  documents: Documents,
+  { call, pause, here }: Connection,
+): Firestore {
   const snapshot = (ref: Ref, kept: Kept | undefined) => ({
     ref,
     id: ref.id,
@@ -212,14 +239,18 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
   });
   const read = (ref: Ref) => snapshot(ref, documents.get(ref.parent, ref.id));
   const answerOf = (asked: Asked) => {
-    const docs = documents.find(asked).map(({ id, kept }) => snapshot(documentRef(asked.collection, id), kept));
+    const docs = documents
+      .find(asked)
+      .map(({ id, kept }) => snapshot(documentRef(asked.collection, id), kept));
     return { docs, size: docs.length, empty: docs.length === 0, readTime: documents.now() };
   };
 
   const documentRef = (parent: string, id: string) => {
     const ref = { parent, id, path: `${parent}/${id}`, firestore: client };
     const write = (kind: Write['kind'], fields: Fields = {}, only: Precondition = {}) =>
-      call(`the ${kind} of ${ref.path}`, () => ({ writeTime: documents.commit([{ kind, ref, fields, only }])[0] }));
+      call(`the ${kind} of ${ref.path}`, () => ({
+        writeTime: documents.commit([{ kind, ref, fields, only }])[0],
+      }));
     return {
       ...ref,
       get: () => call(`a read of ${ref.path}`, () => read(ref)),
@@ -236,7 +267,10 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
       const [first] = values as [{ readonly id: string; get(field: string): unknown }];
       return {
         isInclusive,
-        values: typeof first?.get === 'function' ? [...asked.orders.map((field) => first.get(field)), first.id] : values,
+        values:
+          typeof first?.get === 'function'
+            ? [...asked.orders.map((field) => first.get(field)), first.id]
+            : values,
       };
     };
     return {
@@ -249,7 +283,10 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
         });
       },
       orderBy: (field: string, direction?: 'asc' | 'desc') =>
-        but({ orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field], isDescending: direction === 'desc' }),
+        but({
+          orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field],
+          isDescending: direction === 'desc',
+        }),
       limit: (most: number) => but({ most }),
       select: (...selected: string[]) => but({ selected }),
       startAt: (...values: unknown[]) => but({ from: bound(values, true) }),
@@ -257,13 +294,18 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
       endBefore: (...values: unknown[]) => but({ to: bound(values, false) }),
       get: () => call(`a query of ${asked.collection}`, () => answerOf(asked)),
       count: () => ({
-        get: () => call(`a count of ${asked.collection}`, () => ({ data: () => ({ count: documents.find(asked).length }) })),
+        get: () =>
+          call(`a count of ${asked.collection}`, () => ({
+            data: () => ({ count: documents.find(asked).length }),
+          })),
       }),
       onSnapshot(onNext: (answer: ReturnType<typeof answerOf>) => void) {
         let last: string | undefined;
         const look = () => {
           const answer = answerOf(asked);
-          const seen = answer.docs.map(({ id, updateTime }) => `${id} ${Number(updateTime)}`).join();
+          const seen = answer.docs
+            .map(({ id, updateTime }) => `${id} ${Number(updateTime)}`)
+            .join();
           if (seen === last) return;
           last = seen;
           here(() => onNext(answer));
@@ -276,20 +318,30 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
   };
 
   const writing = (writes: { push(write: Write): unknown }) => ({
-    create: (ref: Ref, fields: Fields) => void writes.push({ kind: 'create', ref, fields, only: {} }),
+    create: (ref: Ref, fields: Fields) =>
+      void writes.push({ kind: 'create', ref, fields, only: {} }),
     set: (ref: Ref, fields: Fields) => void writes.push({ kind: 'set', ref, fields, only: {} }),
-    update: (ref: Ref, fields: Fields, only: Precondition = {}) => void writes.push({ kind: 'update', ref, fields, only }),
-    delete: (ref: Ref, only: Precondition = {}) => void writes.push({ kind: 'delete', ref, fields: {}, only }),
+    update: (ref: Ref, fields: Fields, only: Precondition = {}) =>
+      void writes.push({ kind: 'update', ref, fields, only }),
+    delete: (ref: Ref, only: Precondition = {}) =>
+      void writes.push({ kind: 'delete', ref, fields: {}, only }),
   });
 
-  const commit = (writes: readonly Write[]) => call(`the write of ${pathsOf(writes)}`, () => documents.commit(writes));
+  const commit = (writes: readonly Write[]) =>
+    call(`the write of ${pathsOf(writes)}`, () => documents.commit(writes));
 
   /** Each write has a fate of its own, and the response waits for the slowest. */
   const batchWrite = async (writes: readonly Write[]) => {
     const results = await Promise.allSettled(writes.map((write) => commit([write])));
     return {
-      writeResults: results.map((one) => (one.status === 'fulfilled' ? { updateTime: protoOf(one.value[0]) } : {})),
-      status: results.map((one) => (one.status === 'fulfilled' ? { code: 0 } : { code: one.reason.code, message: one.reason.message })),
+      writeResults: results.map((one) =>
+        one.status === 'fulfilled' ? { updateTime: protoOf(one.value[0]) } : {},
+      ),
+      status: results.map((one) =>
+        one.status === 'fulfilled'
+          ? { code: 0 }
+          : { code: one.reason.code, message: one.reason.message },
+      ),
     };
   };
 
@@ -329,11 +381,16 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
           return writes.length === 0;
         },
       },
-      get: (what: Ref | { readonly asked: Asked }) => reading('a read in a transaction', () => noting(what)),
+      get: (what: Ref | { readonly asked: Asked }) =>
+        reading('a read in a transaction', () => noting(what)),
       getAll: (...refs: Ref[]) => reading('a read in a transaction', () => refs.map(noting)),
-      // The private methods that `hookAttempts` wraps. Each attempt has a new object here, so the first is never called.
+      // The private methods that `hookAttempts` wraps. Each attempt has a new object here, so the
+      // first is never called.
       runTransactionOnce() {},
-      commit: () => reading(`the commit of ${pathsOf(writes)}`, () => (writes.length > 0 ? documents.commit(writes) : [])),
+      commit: () =>
+        reading(`the commit of ${pathsOf(writes)}`, () =>
+          writes.length > 0 ? documents.commit(writes) : [],
+        ),
       async rollback() {},
     };
     const result = await work(transaction).catch(async (error: unknown) => {
@@ -346,14 +403,18 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
 
   class Client {
     static readonly FieldValue = { serverTimestamp: () => ofCommit };
-    /** `withWorkarounds` changes only a client that has a pool, and `afterCommit` depends on that change. */
+    /**
+     * `withWorkarounds` changes only a client that has a pool, and `afterCommit` depends on that
+     * change.
+     */
     _clientPool = { async run() {} };
     collection = (path: string) => ({
       ...query({ collection: path, conditions: [], orders: [] }),
       path,
       doc: (id = documents.newId()) => documentRef(path, id),
     });
-    doc = (path: string) => documentRef(path.slice(0, path.lastIndexOf('/')), path.slice(path.lastIndexOf('/') + 1));
+    doc = (path: string) =>
+      documentRef(path.slice(0, path.lastIndexOf('/')), path.slice(path.lastIndexOf('/') + 1));
     getAll = (...given: (Ref | { readonly fieldMask: readonly string[] })[]) => {
       const refs = given.filter((one) => 'path' in one);
       return call(`a read of ${refs.map(({ path }) => path).join(', ')}`, () => refs.map(read));
@@ -369,15 +430,23 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
         _commit: async ({ methodName }: { methodName?: string }) =>
           methodName === 'batchWrite'
             ? batchWrite(writes())
-            : { writeResults: (await commit(writes())).map((updateTime) => ({ updateTime: protoOf(updateTime) })) },
+            : {
+                writeResults: (await commit(writes())).map((updateTime) => ({
+                  updateTime: protoOf(updateTime),
+                })),
+              },
       };
     };
-    runTransaction = async <T>(work: (transaction: object) => Promise<T>, { maxAttempts = 5 } = {}): Promise<T> => {
+    runTransaction = async <T>(
+      work: (transaction: object) => Promise<T>,
+      { maxAttempts = 5 } = {},
+    ): Promise<T> => {
       for (let tries = 1; ; tries++) {
         try {
           return await transact(work);
         } catch (error) {
-          if ((error as { code?: unknown }).code !== codes.aborted || tries >= maxAttempts) throw error;
+          if ((error as { code?: unknown }).code !== codes.aborted || tries >= maxAttempts)
+            throw error;
           await pause(100 * tries);
         }
       }

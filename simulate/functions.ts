@@ -10,7 +10,15 @@ import type { Receiver } from './broker.ts';
 import type { Setup } from './plan.ts';
 import { untilStarted } from './platform.ts';
 import type { Host } from './ports.ts';
-import { billingEnvironment, dedupAttemptsOf, environment, gapTimeoutMs, keysIn, maxRunMs, subscriptions } from './shop.ts';
+import {
+  billingEnvironment,
+  dedupAttemptsOf,
+  environment,
+  gapTimeoutMs,
+  keysIn,
+  maxRunMs,
+  subscriptions,
+} from './shop.ts';
 import type { Releaser } from './tasks.ts';
 
 /** An instance of a deployed function. Its first request starts it, and waits for the start. */
@@ -23,7 +31,11 @@ const instanceOf = <Service>(
   serve: (runtime: Runtime<Transaction>) => Promise<Service>,
 ): Instance<Service> => {
   const { configOf, createRuntime } = host.machine.library;
-  return lazy(() => untilStarted(host, deployable, () => serve(createRuntime(configOf(deployable, variables), host.ports))));
+  return lazy(() =>
+    untilStarted(host, deployable, () =>
+      serve(createRuntime(configOf(deployable, variables), host.ports)),
+    ),
+  );
 };
 
 const dedupVariables = (setup: Setup, subscription: string): Environment => ({
@@ -52,7 +64,9 @@ export function fifoFunction(host: Host, setup: Setup, handle: Handle): Instance
     FIFO_GAP_TIMEOUT_MS: String(gapTimeoutMs),
     FIFO_ON_POISON: setup.onPoison === 'block' ? 'block' : 'dead-letter',
   };
-  return instanceOf(host, 'fifo', variables, (runtime) => host.machine.library.fifoService(runtime, { handle }));
+  return instanceOf(host, 'fifo', variables, (runtime) =>
+    host.machine.library.fifoService(runtime, { handle }),
+  );
 }
 
 export const delayFunction = (host: Host, { ledgerAll }: Setup): Instance<PushService> =>
@@ -67,7 +81,9 @@ export const delayFunction = (host: Host, { ledgerAll }: Setup): Instance<PushSe
 export function releaseApp(host: Host, { store }: Setup): Releaser['answer'] {
   const variables = { ...environment, ...keysIn(store) };
   const { createTaskCalls, releaseService } = host.machine.library;
-  const instance = instanceOf(host, 'appengine', variables, async (runtime) => createTaskCalls(await releaseService(runtime)));
+  const instance = instanceOf(host, 'appengine', variables, async (runtime) =>
+    createTaskCalls(await releaseService(runtime)),
+  );
   return async (call) => (await instance())(call);
 }
 
@@ -75,11 +91,17 @@ export function releaseApp(host: Host, { store }: Setup): Releaser['answer'] {
 export const acks = new Set([102, 200, 201, 202, 204]);
 
 /** A function as the endpoint of a push subscription. */
-export const pushEndpoint = ({ machine, reasonFor }: Host, instance: Instance<PushService>): Receiver => ({
+export const pushEndpoint = (
+  { machine, reasonFor }: Host,
+  instance: Instance<PushService>,
+): Receiver => ({
   machine,
   async receive(message, answer) {
     const { push } = await instance();
-    const { status } = await push({ headers: { 'content-type': 'application/json' }, body: envelopeOf(message) });
+    const { status } = await push({
+      headers: { 'content-type': 'application/json' },
+      body: envelopeOf(message),
+    });
     answer(acks.has(status) ? 'ack' : 'nack', reasonFor(message.messageId));
   },
 });

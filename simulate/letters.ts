@@ -1,13 +1,23 @@
 import type { OutgoingMessage } from '../src/shared/core/message.ts';
-import type { DeadLetterMessage, DeadLetterSubscription } from '../src/shared/redrive/subscription.ts';
+import type {
+  DeadLetterMessage,
+  DeadLetterSubscription,
+} from '../src/shared/redrive/subscription.ts';
 
 /** A pulled letter is kept from other pulls for so long. */
 const heldMs = 60_000;
 
-export type Letters = { readonly box: DeadLetterSubscription; add(message: OutgoingMessage): string; waiting(): number };
+export type Letters = {
+  readonly box: DeadLetterSubscription;
+  add(message: OutgoingMessage): string;
+  waiting(): number;
+};
 
 /** The subscription of dead letters, as `redrive` pulls it. */
-export function createLetters(nowMs: () => number, topicOf: (subscription: string) => string): Letters {
+export function createLetters(
+  nowMs: () => number,
+  topicOf: (subscription: string) => string,
+): Letters {
   const letters = new Map<string, DeadLetterMessage>();
   const heldUntilMs = new Map<string, number>();
   let ids = 0;
@@ -20,7 +30,9 @@ export function createLetters(nowMs: () => number, topicOf: (subscription: strin
     waiting: () => letters.size,
     box: {
       async pull(most) {
-        const free = [...letters.values()].filter(({ ackId }) => (heldUntilMs.get(ackId) ?? 0) <= nowMs()).slice(0, most);
+        const free = [...letters.values()]
+          .filter(({ ackId }) => (heldUntilMs.get(ackId) ?? 0) <= nowMs())
+          .slice(0, most);
         for (const { ackId } of free) heldUntilMs.set(ackId, nowMs() + heldMs);
         return free;
       },

@@ -2,19 +2,38 @@ import { configOfOptions, toolkitOf } from '../src/connect/toolkit.ts';
 import { configOf } from '../src/runtime/config/config.ts';
 import { createTaskCalls } from '../src/runtime/delays/task-calls.ts';
 import { createRuntime } from '../src/runtime/runtime.ts';
-import { dedupService, delayService, fifoService, releaseService } from '../src/runtime/services.ts';
+import {
+  dedupService,
+  delayService,
+  fifoService,
+  releaseService,
+} from '../src/runtime/services.ts';
 import { deadLetter } from '../src/shared/core/delivery.ts';
 import { ToolkitError } from '../src/shared/core/errors.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';
 import { retry } from '../src/shared/retries/verdict.ts';
 
 export const currentLibrary = {
-  ...{ configOf, configOfOptions, createRuntime, toolkitOf, firestoreStore },
-  ...{ dedupService, delayService, fifoService, releaseService, createTaskCalls },
-  ...{ deadLetter, retry, ToolkitError },
+  configOf,
+  configOfOptions,
+  createRuntime,
+  toolkitOf,
+  firestoreStore,
+  dedupService,
+  delayService,
+  fifoService,
+  releaseService,
+  createTaskCalls,
+  deadLetter,
+  retry,
+  ToolkitError,
 };
 
-/** The toolkit as installed on a simulated machine. If a name or signature changes here, adapt version 0.3.0 to it in `released.ts`. */
+/**
+ * The toolkit as installed on a simulated machine. If a name or signature changes here, adapt
+ * version 0.3.0 to it in `released.ts`.
+ */
 export type Library = typeof currentLibrary;
 
-export const isCurrent = ({ library }: { readonly library: Library }): boolean => library === currentLibrary;
+export const isCurrent = ({ library }: { readonly library: Library }): boolean =>
+  library === currentLibrary;

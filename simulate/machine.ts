@@ -31,14 +31,23 @@ export type Machine = {
   readonly stops: readonly number[];
   /** When each of its freezes ends. */
   readonly thaws: readonly number[];
-  /** Its calls that failed or were slow. `arrivesAtMs`: when the call reaches its service, or is refused. */
-  readonly badCalls: readonly { readonly what: string; readonly atMs: number; readonly arrivesAtMs: number }[];
+  /**
+   * Its calls that failed or were slow. `arrivesAtMs`: when the call reaches its service, or is
+   * refused.
+   */
+  readonly badCalls: readonly {
+    readonly what: string;
+    readonly atMs: number;
+    readonly arrivesAtMs: number;
+  }[];
   /** How many timers of its program are set: each holds what it is to work on in memory. */
   timers(): number;
   /** When it last called a service. */
   calledAtMs(): number;
   kill(): void;
-  /** Ends a process that has answered all its requests. That is no stop, so it excuses no repeat. */
+  /**
+   * Ends a process that has answered all its requests. That is no stop, so it excuses no repeat.
+   */
   exit(): void;
   /** Takes its CPU away until `resume`. That is a stop only if a request is still open. */
   suspend(isRequestOpen: boolean): void;
@@ -48,10 +57,20 @@ export type Machine = {
   freeze(untilMs: number): void;
   /** Runs on this machine, as soon as it can. */
   here(run: () => void): void;
-  /** Does something at a service, and hears of it; `failure` is what it hears where the service gives no answer. */
+  /**
+   * Does something at a service, and hears of it; `failure` is what it hears where the service
+   * gives no answer.
+   */
   call<T>(what: string, apply: () => T | Promise<T>, failure?: () => Error): Promise<T>;
-  /** A service, each of whose methods is a call of this machine. Each version of the library knows errors of its own class alone. */
-  reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE', Failure?: typeof ToolkitError): Port;
+  /**
+   * A service, each of whose methods is a call of this machine. Each version of the library knows
+   * errors of its own class alone.
+   */
+  reach<Port extends object>(
+    port: Port,
+    code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
+    Failure?: typeof ToolkitError,
+  ): Port;
 };
 
 export type MachineParts = {
@@ -69,7 +88,9 @@ export type MachineParts = {
 
 /** A call that its caller has given up is done after so long at most. */
 export const lateMs = 90_000;
-/** A turn of the event loop takes as long as in a busy process, so that requests often share a call. */
+/**
+ * A turn of the event loop takes as long as in a busy process, so that requests often share a call.
+ */
 const turnMs = 8;
 /** A younger timer may be the timeout of a periodic call that is under way. */
 const callMs = 50;
@@ -86,7 +107,16 @@ const ends = {
 /** What Google's clients throw for a service that gave no answer. */
 const unavailable = () => Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
 
-export function createMachine({ name, library, time, dice, skewMs, trouble, isDown, tell }: MachineParts): Machine {
+export function createMachine({
+  name,
+  library,
+  time,
+  dice,
+  skewMs,
+  trouble,
+  isDown,
+  tell,
+}: MachineParts): Machine {
   const bootedAtMs = time.nowMs();
   let isDead = false;
   let frozenUntilMs = 0;
@@ -154,7 +184,11 @@ export function createMachine({ name, library, time, dice, skewMs, trouble, isDo
     return dice.strikes('slow', slow) ? 'slow' : 'answered';
   };
 
-  const call = <T>(what: string, apply: () => T | Promise<T>, failure: () => Error = unavailable): Promise<T> =>
+  const call = <T>(
+    what: string,
+    apply: () => T | Promise<T>,
+    failure: () => Error = unavailable,
+  ): Promise<T> =>
     new Promise((resolve, reject) => {
       calledAtMs = time.nowMs();
       const end = endOf();
@@ -165,7 +199,12 @@ export function createMachine({ name, library, time, dice, skewMs, trouble, isDo
       }
       const answer = (tell: () => void) => void at(time.nowMs() + 1 + dice.below(10), tell);
       if (end === 'refused') return answer(() => reject(failure()));
-      const toMs = end === 'late' ? dice.below(lateMs) : end === 'slow' ? dice.below(9_000) : 1 + dice.below(10);
+      const toMs =
+        end === 'late'
+          ? dice.below(lateMs)
+          : end === 'slow'
+            ? dice.below(9_000)
+            : 1 + dice.below(10);
       if (end === 'late') answer(() => reject(failure()));
       record.arrivesAtMs += toMs;
       time.at(record.arrivesAtMs, () => {
@@ -213,12 +252,17 @@ export function createMachine({ name, library, time, dice, skewMs, trouble, isDo
     freeze,
     here: (run) => void at(time.nowMs() + 1 + dice.below(10), run),
     call,
-    reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE', Failure = library.ToolkitError): Port {
+    reach<Port extends object>(
+      port: Port,
+      code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
+      Failure = library.ToolkitError,
+    ): Port {
       const failure = () => new Failure(code, 'no answer');
       const calls = Object.entries(port).map(([name, member]: [string, unknown]) => [
         name,
         typeof member === 'function'
-          ? (...args: unknown[]) => call(`a call of ${name}`, () => Reflect.apply(member, port, args), failure)
+          ? (...args: unknown[]) =>
+              call(`a call of ${name}`, () => Reflect.apply(member, port, args), failure)
           : member,
       ]);
       return Object.fromEntries(calls) as Port;

@@ -33,20 +33,29 @@ const mixedEvery = 5;
 
 const recordedSeeds: Readonly<Record<string, number>> = recorded;
 
-const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, index) => from + index);
+const range = (from: number, count: number): number[] =>
+  Array.from({ length: count }, (_, index) => from + index);
 
 const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>
   seeds.filter((seed) => scenario === undefined || scenarioNameOf(seed) === scenario);
 
 const sources = readMarkedSources();
-const removalOf = (protection: Protection): Removal => ({ name: protection.name, sources: plant(protection, sources) });
+const removalOf = (protection: Protection): Removal => ({
+  name: protection.name,
+  sources: plant(protection, sources),
+});
 
-/** A change of the toolkit or the simulator may make another run of a recorded seed; then the search begins at 1. */
+/**
+ * A change of the toolkit or the simulator may make another run of a recorded seed; then the search
+ * begins at 1.
+ */
 function searchFor(without: Protection, count: number): Job {
   const seed = recordedSeeds[without.name] ?? 1;
   return {
     without: removalOf(without),
-    seeds: seedsOf(without.scenario ?? 'shop', [...new Set([Math.min(seed, count), ...range(1, count)])]),
+    seeds: seedsOf(without.scenario ?? 'shop', [
+      ...new Set([Math.min(seed, count), ...range(1, count)]),
+    ]),
   };
 }
 
@@ -61,9 +70,14 @@ const run = (job: Job): Promise<Done> =>
     worker.once('error', reject);
   });
 
-async function all(jobs: Iterator<Job>, threads: number, onDone: (done: Done, job: Job) => void): Promise<void> {
+async function all(
+  jobs: Iterator<Job>,
+  threads: number,
+  onDone: (done: Done, job: Job) => void,
+): Promise<void> {
   const one = async () => {
-    for (let next = jobs.next(); !next.done; next = jobs.next()) onDone(await run(next.value), next.value);
+    for (let next = jobs.next(); !next.done; next = jobs.next())
+      onDone(await run(next.value), next.value);
   };
   await Promise.all(Array.from({ length: threads }, one));
 }
@@ -96,18 +110,26 @@ async function main(): Promise<number> {
   }
   const without = protections.find(({ name }) => name === values.without);
   if (values.without !== undefined && !without) {
-    console.error(`there is no protection "${values.without}"; there are:\n${protections.map(({ name }) => `  ${name}`).join('\n')}`);
+    console.error(
+      `there is no protection "${values.without}"; there are:\n${protections.map(({ name }) => `  ${name}`).join('\n')}`,
+    );
     return 2;
   }
   const scenario = scenarioNames.find((name) => name === values.scenario);
   if (values.scenario !== undefined && !scenario)
-    throw new Error(`--scenario is ${values.scenario}; it must be one of ${scenarioNames.join(', ')}`);
+    throw new Error(
+      `--scenario is ${values.scenario}; it must be one of ${scenarioNames.join(', ')}`,
+    );
   const isMixed = values.mixed === true;
-  if (isMixed && (without || values.record)) throw new Error('--mixed removes no protections; omit --without and --record');
+  if (isMixed && (without || values.record))
+    throw new Error('--mixed removes no protections; omit --without and --record');
   const taken = without ? { without: removalOf(without) } : {};
-  if (values.seed !== undefined) return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true, isMixed });
+  if (values.seed !== undefined)
+    return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true, isMixed });
   if (without) {
-    const { broken } = await run(searchFor(without, whole('seeds', values.seeds ?? String(mostSeeds))));
+    const { broken } = await run(
+      searchFor(without, whole('seeds', values.seeds ?? String(mostSeeds))),
+    );
     if (!broken[0]) console.log(`no run missed it: ${without.name}`);
     return broken[0] ? tell({ ...taken, seeds: [broken[0].seed], tells: true }) : 0;
   }
@@ -149,26 +171,57 @@ function add(sums: Map<string, Tested>, counts: Readonly<Record<string, Tested>>
 
 function print(heading: string, sums: ReadonlyMap<string, Tested>): void {
   if (sums.size > 0) console.log(heading);
-  for (const [name, { runs, times }] of sums) console.log(`${String(runs).padStart(8)}  ${String(times).padStart(15)}  ${name}`);
+  for (const [name, { runs, times }] of sums)
+    console.log(`${String(runs).padStart(8)}  ${String(times).padStart(15)}  ${name}`);
 }
 
-async function proof({ seeds, firstSeed, threads, minutes, scenario, records, isMixed }: Proof): Promise<number> {
-  const sum = { seeds: 0, mixed: 0, messages: 0, kills: 0, faults: 0, promises: 0, broken: 0, planted: 0, found: 0 };
+async function proof({
+  seeds,
+  firstSeed,
+  threads,
+  minutes,
+  scenario,
+  records,
+  isMixed,
+}: Proof): Promise<number> {
+  const sum = {
+    seeds: 0,
+    mixed: 0,
+    messages: 0,
+    kills: 0,
+    faults: 0,
+    promises: 0,
+    broken: 0,
+    planted: 0,
+    found: 0,
+  };
   const tests = new Map<string, Tested>();
   const situations = new Map<string, Tested>();
-  const missedBy = new Map<string, number | undefined>(protections.map(({ name }) => [name, recordedSeeds[name]]));
-  const planted = protections.filter((one) => scenario === undefined || (one.scenario ?? 'shop') === scenario);
+  const missedBy = new Map<string, number | undefined>(
+    protections.map(({ name }) => [name, recordedSeeds[name]]),
+  );
+  const planted = protections.filter(
+    (one) => scenario === undefined || (one.scenario ?? 'shop') === scenario,
+  );
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
     // By the clock, so that no two such runs are the same.
     const first = minutes === undefined ? firstSeed : Date.now();
-    const isLeft = (from: number) => (minutes === undefined ? from < first + seeds : performance.now() < untilMs);
+    const isLeft = (from: number) =>
+      minutes === undefined ? from < first + seeds : performance.now() < untilMs;
     for (let from = first; isLeft(from); from += seedsAtOnce) {
-      const chunk = seedsOf(scenario, range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce));
+      const chunk = seedsOf(
+        scenario,
+        range(
+          from,
+          minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce,
+        ),
+      );
       if (!isMixed) yield { seeds: chunk };
       yield { seeds: chunk.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
     }
-    if (minutes === undefined && !isMixed) for (const without of planted) yield searchFor(without, mostSeeds);
+    if (minutes === undefined && !isMixed)
+      for (const without of planted) yield searchFor(without, mostSeeds);
   }
   let firstBroken: string | undefined;
   await all(jobs(), threads, (done, job) => {
@@ -196,7 +249,10 @@ async function proof({ seeds, firstSeed, threads, minutes, scenario, records, is
   });
   if (firstBroken !== undefined) console.log(`npm run simulate -- --seed ${firstBroken} tells why`);
   if (records && sum.planted > 0)
-    writeFileSync(new URL('./seeds.json', import.meta.url), `${JSON.stringify(Object.fromEntries(missedBy), null, 2)}\n`);
+    writeFileSync(
+      new URL('./seeds.json', import.meta.url),
+      `${JSON.stringify(Object.fromEntries(missedBy), null, 2)}\n`,
+    );
   print('    runs            times  situation', situations);
   print('    runs  put to the test  promise', tests);
   sum.promises = [...tests.values()].reduce((all, { times }) => all + times, 0);

@@ -11,16 +11,28 @@ const brokenOff = 0.2;
 const throughApp = 0.4;
 const lookEveryMs = 3 * minute;
 
-/** Operators give the commands of the plan, let blocked streams go on, and send dead letters again. Each CLI command is a process of its own. */
+/**
+ * Operators give the commands of the plan, let blocked streams go on, and send dead letters again.
+ * Each CLI command is a process of its own.
+ */
 export function startOperators(world: World): void {
   void giveCommands(world);
-  for (const stream of new Set(world.plan.commands.map((command) => command.stream))) seekWhenSetBack(world, stream);
+  for (const stream of new Set(world.plan.commands.map((command) => command.stream)))
+    seekWhenSetBack(world, stream);
   void resumeBlocked(world);
-  for (const [index, atMs] of world.plan.redrivesAtMs.entries()) void redriveFrom(world, `redrive ${index + 1}`, atMs);
+  for (const [index, atMs] of world.plan.redrivesAtMs.entries())
+    void redriveFrom(world, `redrive ${index + 1}`, atMs);
 }
 
-/** Runs the commands of one operator; one that fails or is killed answers `undefined`. @param takesMs about how long a command takes */
-function terminalOf({ diceOf, startHost, isTroubled, time, tell }: World, name: string, takesMs = 120) {
+/**
+ * Runs the commands of one operator; one that fails or is killed answers `undefined`.
+ * @param takesMs about how long a command takes
+ */
+function terminalOf(
+  { diceOf, startHost, isTroubled, time, tell }: World,
+  name: string,
+  takesMs = 120,
+) {
   const dice = diceOf(name);
   let count = 0;
   return <T>(work: (host: Host) => Promise<T>): Promise<T | undefined> =>
@@ -42,7 +54,10 @@ function terminalOf({ diceOf, startHost, isTroubled, time, tell }: World, name: 
 
 /** The commands of `pubsub-toolkit fifo`. */
 function commandsOn({ machine: { library }, ports }: Host): Promise<FifoCommands> {
-  const runtime = library.createRuntime(library.configOf('fifoCommand', { ...environment, CONSUMER: consumer }), ports);
+  const runtime = library.createRuntime(
+    library.configOf('fifoCommand', { ...environment, CONSUMER: consumer }),
+    ports,
+  );
   return runtime.streamCommands(consumer, { bring: runtime.redeliver });
 }
 
@@ -67,7 +82,10 @@ async function giveCommands(world: World): Promise<void> {
     const outcome = await (app
       ? Promise.race([call(changesOf(app.toolkit)).catch(() => undefined), app.machine.killed])
       : terminal(async (host) => call(await commandsOn(host))));
-    tell(() => `fifo ${words}: ${outcome?.kind === 'refused' ? outcome.reason : (outcome?.kind ?? 'no answer')}`);
+    tell(
+      () =>
+        `fifo ${words}: ${outcome?.kind === 'refused' ? outcome.reason : (outcome?.kind ?? 'no answer')}`,
+    );
     return outcome?.kind === 'done' ? outcome.status : undefined;
   };
 
@@ -75,14 +93,24 @@ async function giveCommands(world: World): Promise<void> {
     const cursor = world.cursorOf(stream);
     const last = cursor?.last ?? 0;
     const forced = force ? ' --force' : '';
-    if (kind === 'resume') return give(`resume ${stream}${forced}`, (fifo) => fifo.resume(stream, { force }));
-    if (kind === 'skip') return give(`skip ${stream} --number ${last + 1}${forced}`, (fifo) => fifo.skip(stream, last + 1, { force }));
+    if (kind === 'resume')
+      return give(`resume ${stream}${forced}`, (fifo) => fifo.resume(stream, { force }));
+    if (kind === 'skip')
+      return give(`skip ${stream} --number ${last + 1}${forced}`, (fifo) =>
+        fifo.skip(stream, last + 1, { force }),
+      );
     const to = last + numbers;
-    if (kind === 'reset') return give(`reset ${stream} --to ${to}${forced}`, (fifo) => fifo.reset(stream, { to, force }));
+    if (kind === 'reset')
+      return give(`reset ${stream} --to ${to}${forced}`, (fifo) =>
+        fifo.reset(stream, { to, force }),
+      );
     if (!cursor) return undefined;
-    // A replay without an answer may have been done, so the operator goes on until one is confirmed.
+    // A replay without an answer may have been done, so the operator goes on until one is
+    // confirmed.
     for (const from = Math.max(last + 1 - numbers, 1); ; await time.pause(10_000)) {
-      const status = await give(`replay ${stream} --from ${from}`, (fifo) => fifo.replay(stream, from));
+      const status = await give(`replay ${stream} --from ${from}`, (fifo) =>
+        fifo.replay(stream, from),
+      );
       if (!status) continue;
       seen.replays.push({ stream, from, round: status.round });
       world.seek(subscriptions.billing);
@@ -98,12 +126,16 @@ async function giveCommands(world: World): Promise<void> {
   }
 }
 
-/** A `reset --to` that its stream has overtaken sets the stream back. It then waits for numbers that are acked, which a seek brings again. */
+/**
+ * A `reset --to` that its stream has overtaken sets the stream back. It then waits for numbers that
+ * are acked, which a seek brings again.
+ */
 function seekWhenSetBack({ services, cursorOf, seek }: World, stream: string): void {
   let before = cursorOf(stream);
   services.documents.onCommit('ptk-cursors', () => {
     const now = cursorOf(stream);
-    if (before && now?.round === before.round && now.last < before.last) seek(subscriptions.billing);
+    if (before && now?.round === before.round && now.last < before.last)
+      seek(subscriptions.billing);
     before = now;
   });
 }
@@ -134,11 +166,19 @@ async function redriveFrom(world: World, name: string, atMs: number): Promise<ne
   for (await time.pause(atMs); ; await time.pause(minute)) {
     if (letters.waiting() === 0) continue;
     await terminal(({ machine, ports }) =>
-      machine.library.createRuntime(machine.library.configOf('redrive', billingEnvironment(plan.setup)), ports).redrive({
-        ...{ consumer, keyOf: undefined, as: 'accept-new', dryRun: false, messageIds: new Set(), limit: Number.POSITIVE_INFINITY },
-        deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
-        report: ({ key, reason }, fate) => tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
-      }),
+      machine.library
+        .createRuntime(machine.library.configOf('redrive', billingEnvironment(plan.setup)), ports)
+        .redrive({
+          consumer,
+          keyOf: undefined,
+          as: 'accept-new',
+          dryRun: false,
+          messageIds: new Set(),
+          limit: Number.POSITIVE_INFINITY,
+          deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
+          report: ({ key, reason }, fate) =>
+            tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
+        }),
     );
   }
 }

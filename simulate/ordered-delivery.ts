@@ -6,7 +6,10 @@ export type OrderedParts = {
   readonly time: VirtualTime;
   readonly dice: Dice;
   receiverOf(subscription: Subscription): Receiver | undefined;
-  /** Starts the ack deadline of a delivery; `onEnd` follows its ack, nack or expiry. @returns hands it to the receiver */
+  /**
+   * Starts the ack deadline of a delivery; `onEnd` follows its ack, nack or expiry.
+   * @returns hands it to the receiver
+   */
   lease(taken: Taken, receiver: Receiver, onEnd: (isAcked: boolean) => void): () => void;
   /** Undoes the ack of a message. */
   takeBack(taken: Taken): void;
@@ -23,8 +26,9 @@ const largestBatch = 4;
 const longestGapMs = 400;
 
 /**
- * Delivers by ordering key as Pub/Sub does (docs/internals/facts.md, A.6). A key has one outstanding batch, which goes to any receiver and arrives in order; a push has one message.
- * A message that is delivered again takes all later ones of its key with it, even acked ones.
+ * Delivers by ordering key as Pub/Sub does (docs/internals/facts.md, A.6). A key has one
+ * outstanding batch, which goes to any receiver and arrives in order; a push has one message. A
+ * message that is delivered again takes all later ones of its key with it, even acked ones.
  *
  * @returns adds a message
  */
@@ -36,7 +40,10 @@ export function createOrderedDelivery(parts: OrderedParts): (taken: Taken) => vo
     if (!first) return;
     first();
     if (dice.isBelow(0.7)) handOver(receiver, rest);
-    else time.at(time.nowMs() + dice.below(longestGapMs), () => receiver.machine.here(() => handOver(receiver, rest)));
+    else
+      time.at(time.nowMs() + dice.below(longestGapMs), () =>
+        receiver.machine.here(() => handOver(receiver, rest)),
+      );
   };
 
   const afterBatch = (key: Key, batch: readonly Taken[]): void => {
@@ -51,11 +58,16 @@ export function createOrderedDelivery(parts: OrderedParts): (taken: Taken) => vo
   const send = (key: Key, afterMs: number): void => {
     key.isOutstanding = true;
     time.at(time.nowMs() + afterMs, () => {
-      const batch = key.messages.slice(0, key.messages[0]?.subscription.isPush ? 1 : 1 + dice.below(largestBatch));
+      const batch = key.messages.slice(
+        0,
+        key.messages[0]?.subscription.isPush ? 1 : 1 + dice.below(largestBatch),
+      );
       const receiver = batch[0] && parts.receiverOf(batch[0].subscription);
       if (!receiver) return send(key, 1_000);
       let open = batch.length;
-      const deliveries = batch.map((taken) => parts.lease(taken, receiver, () => --open === 0 && afterBatch(key, batch)));
+      const deliveries = batch.map((taken) =>
+        parts.lease(taken, receiver, () => --open === 0 && afterBatch(key, batch)),
+      );
       receiver.machine.here(() => handOver(receiver, deliveries));
     });
   };

@@ -7,8 +7,8 @@ export type Sent = {
   readonly key: string;
   readonly atMs: number;
   /**
-   * `direct`: by `publish`. `transaction`: with a document of its publisher's. `regretted`: the same, and the transaction is rolled back. `function`: to the
-   * topic of the delay function.
+   * `direct`: by `publish`. `transaction`: with a document of its publisher's. `regretted`: the
+   * same, and the transaction is rolled back. `function`: to the topic of the delay function.
    */
   readonly way: 'direct' | 'transaction' | 'regretted' | 'function';
   readonly stream?: string;
@@ -20,7 +20,12 @@ export type Sent = {
 };
 
 /** What an operator does to a delayed message. */
-export type Act = { readonly kind: 'cancel' | 'move'; readonly key: string; readonly atMs: number; readonly toMs: number };
+export type Act = {
+  readonly kind: 'cancel' | 'move';
+  readonly key: string;
+  readonly atMs: number;
+  readonly toMs: number;
+};
 
 /** What an operator does to a stream: `reset` goes so many `numbers` on, `replay` so many back. */
 export type Command = {
@@ -31,7 +36,10 @@ export type Command = {
   readonly force: boolean;
 };
 
-/** What happens to a process, or to all of them; after a kill another one takes its place in `forMs`. */
+/**
+ * What happens to a process, or to all of them; after a kill another one takes its place in
+ * `forMs`.
+ */
 export type Disaster = {
   readonly kind: 'kill' | 'freeze' | 'outage' | 'failover';
   readonly atMs: number;
@@ -43,7 +51,10 @@ export type Disaster = {
 export type Deployment = {
   /** Billing pulls with `subscribe`, or its messages are pushed to the fifo function. */
   readonly billedBy: 'connect' | 'functions';
-  /** Messages without a stream have a subscription of their own. With functions it pushes to the dedup function. */
+  /**
+   * Messages without a stream have a subscription of their own. With functions it pushes to the
+   * dedup function.
+   */
   readonly splitsPlain: boolean;
   readonly releasedBy: 'connect' | 'appengine';
   /** Which processes of the app relay. With `none` only the schedule of the fifo function does. */
@@ -97,11 +108,16 @@ export type Troubles = {
   readonly skewsMs: readonly number[];
   /** What would go wrong by chance, and does not. */
   readonly spared: readonly string[];
-  /** Each new process runs either version 0.3.0 or the current code, so the run includes rollouts and rollbacks. */
+  /**
+   * Each new process runs either version 0.3.0 or the current code, so the run includes rollouts
+   * and rollbacks.
+   */
   readonly isMixed?: boolean;
 };
 
-/** Everything that is to happen in a run of the shop, so that a run can be repeated and shortened. */
+/**
+ * Everything that is to happen in a run of the shop, so that a run can be repeated and shortened.
+ */
 export type Plan = Troubles & {
   /** For so long from the start no task is dispatched. */
   readonly queuePausedMs?: number;
@@ -126,16 +142,29 @@ export function planOf(seed: number): Plan {
   const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
   const { store, isCompact, hasFirstRelease } = plan.setup;
   const billedBy = dice.isBelow(0.5) ? 'connect' : 'functions';
-  // An app that is given Redis starts its relay only at its first `subscribe` or its first write to the outbox.
+  // An app that is given Redis starts its relay only at its first `subscribe` or its first write to
+  // the outbox.
   const mayRelease = billedBy === 'connect' || store === 'firestore';
-  const releasedBy = mayRelease && dice.isBelow(billedBy === 'connect' ? 0.75 : 0.5) ? 'connect' : 'appengine';
+  const releasedBy =
+    mayRelease && dice.isBelow(billedBy === 'connect' ? 0.75 : 0.5) ? 'connect' : 'appengine';
   const splitsPlain = isCompact || dice.isBelow(billedBy === 'connect' ? 0.1 : 0.4);
-  const relays = billedBy === 'functions' && !hasFirstRelease && dice.isBelow(0.2) ? 'none' : dice.isBelow(0.15) ? 'all' : 'one';
-  const deployed: Plan = { ...plan, setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays } };
+  const relays =
+    billedBy === 'functions' && !hasFirstRelease && dice.isBelow(0.2)
+      ? 'none'
+      : dice.isBelow(0.15)
+        ? 'all'
+        : 'one';
+  const deployed: Plan = {
+    ...plan,
+    setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays },
+  };
   return relays === 'none' ? withoutOwnDelays(deployed) : deployed;
 }
 
-/** Only a relaying app creates the tasks that a publisher did not, so without one every delayed message goes through the delay function. */
+/**
+ * Only a relaying app creates the tasks that a publisher did not, so without one every delayed
+ * message goes through the delay function.
+ */
 const withoutOwnDelays = (plan: Plan): Plan => ({
   ...plan,
   acts: [],
@@ -161,12 +190,18 @@ function eventsOf(seed: number): Events {
   const later = (atMs: number) => ({ dueMs: atMs + dice.below(8 * minute) });
   /** Numbers that come in a burst overtake each other, and are committed in groups. */
   const burstAtMs = dice.isBelow(0.4) ? when() / 2 : undefined;
-  const numberedAt = () => (burstAtMs === undefined ? when() : Math.floor(burstAtMs) + dice.below(5_000));
+  const numberedAt = () =>
+    burstAtMs === undefined ? when() : Math.floor(burstAtMs) + dice.below(5_000);
   const messages: Sent[] = [
     ...some(4, (index): Sent => {
       const atMs = when();
       const way = pick('direct', 'transaction', 'regretted');
-      return { key: `plain-${index}`, atMs, way, ...(way === 'direct' && { againMs: atMs + dice.below(10 * minute) }) };
+      return {
+        key: `plain-${index}`,
+        atMs,
+        way,
+        ...(way === 'direct' && { againMs: atMs + dice.below(10 * minute) }),
+      };
     }),
     ...some(
       8,
@@ -180,13 +215,23 @@ function eventsOf(seed: number): Events {
     ...some(4, (index): Sent => {
       const atMs = when();
       const way = pick('direct', 'transaction', 'function');
-      return { key: `later-${index}`, atMs, way, ...later(atMs), ...(way !== 'function' && dice.isBelow(0.3) && stream()) };
+      return {
+        key: `later-${index}`,
+        atMs,
+        way,
+        ...later(atMs),
+        ...(way !== 'function' && dice.isBelow(0.3) && stream()),
+      };
     }),
   ];
   const leaseMs = pick(10_000, 10_000, 60_000);
   const delayed = messages.filter(({ dueMs, way }) => dueMs !== undefined && way !== 'function');
   const plan: Events = {
-    ...{ seed, messages, troubledMs, spared: [], commands: [] },
+    seed,
+    messages,
+    troubledMs,
+    spared: [],
+    commands: [],
     redrivesAtMs: dice.isBelow(0.7) ? some(2, when) : [],
     setup: {
       store: pick('firestore', 'redis', 'two-tier'),
@@ -205,8 +250,12 @@ function eventsOf(seed: number): Events {
     acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
       if (dice.isBelow(0.5)) return [];
       // Often just when the message is due.
-      const thenMs = dice.isBelow(0.5) ? atMs + dice.below(8 * minute) : (dueMs ?? 0) + dice.below(400) - 200;
-      return [{ kind: pick('cancel', 'move'), key, atMs: thenMs, toMs: thenMs + dice.below(8 * minute) }];
+      const thenMs = dice.isBelow(0.5)
+        ? atMs + dice.below(8 * minute)
+        : (dueMs ?? 0) + dice.below(400) - 200;
+      return [
+        { kind: pick('cancel', 'move'), key, atMs: thenMs, toMs: thenMs + dice.below(8 * minute) },
+      ];
     }),
     disasters: some(6, () => ({
       kind: pick('kill', 'kill', 'kill', 'freeze', 'freeze', 'outage', 'failover'),
@@ -215,8 +264,15 @@ function eventsOf(seed: number): Events {
       forMs: dice.below(90_000),
     })),
     broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
-    // More than a quarter of all calls for minutes, and a store may not take the end of a run for a whole lease.
-    calls: { refused: chance(0.08), lost: chance(0.08), late: chance(0.08), slow: chance(0.12), frozen: chance(0.01) },
+    // More than a quarter of all calls for minutes, and a store may not take the end of a run for a
+    // whole lease.
+    calls: {
+      refused: chance(0.08),
+      lost: chance(0.08),
+      late: chance(0.08),
+      slow: chance(0.12),
+      frozen: chance(0.01),
+    },
     handler: {
       fails: chance(0.6),
       slow: chance(0.7),
@@ -225,7 +281,9 @@ function eventsOf(seed: number): Events {
       frozen: chance(0.4),
       failover: pick(0, 0, 0, 0.1),
     },
-    skewsMs: Array.from({ length: places }, () => (dice.isBelow(0.3) ? dice.below(2 * minute) - minute : 0)),
+    skewsMs: Array.from({ length: places }, () =>
+      dice.isBelow(0.3) ? dice.below(2 * minute) - minute : 0,
+    ),
   };
 
   // What follows is rare in production too, and one kind at a time keeps a run's story short.
@@ -235,7 +293,14 @@ function eventsOf(seed: number): Events {
         // Mostly while the message is on its way, or its handler runs.
         stream === undefined || dice.isBelow(0.5)
           ? []
-          : [{ ...choose(), stream, atMs: atMs + dice.below(pick(200, 3_000, 2 * minute)), numbers: 1 + dice.below(3) }],
+          : [
+              {
+                ...choose(),
+                stream,
+                atMs: atMs + dice.below(pick(200, 3_000, 2 * minute)),
+                numbers: 1 + dice.below(3),
+              },
+            ],
       )
       .toSorted((a, b) => a.atMs - b.atMs);
   const poisoned = (poison: 'hangs' | 'kills') => {
@@ -243,7 +308,14 @@ function eventsOf(seed: number): Events {
     return messages.map((sent) => (sent === chosen ? { ...sent, poison } : sent));
   };
   const percent = dice.below(100);
-  if (percent < 15) return { ...plan, commands: commands(() => ({ kind: pick('skip', 'reset', 'resume'), force: dice.isBelow(0.5) })) };
+  if (percent < 15)
+    return {
+      ...plan,
+      commands: commands(() => ({
+        kind: pick('skip', 'reset', 'resume'),
+        force: dice.isBelow(0.5),
+      })),
+    };
   if (percent < 25)
     return {
       ...plan,
@@ -270,7 +342,10 @@ const withDeadLetters = (plan: Events): Events => ({
   handler: { ...plan.handler, fails: 0.8 },
 });
 
-/** Most handlers run for long enough to renew their lease. Many renewals time out, and are applied afterwards. */
+/**
+ * Most handlers run for long enough to renew their lease. Many renewals time out, and are applied
+ * afterwards.
+ */
 const withSlowRenewals = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, transaction: false, leaseMs: 10_000, storeTimeoutMs: 1_000 },
@@ -279,14 +354,26 @@ const withSlowRenewals = (plan: Events): Events => ({
 });
 
 const inOneStream = ({ messages }: Events) =>
-  messages.map((sent) => (sent.stream === undefined || sent.dueMs !== undefined ? sent : { ...sent, stream: 's0', atMs: 0 }));
+  messages.map((sent) =>
+    sent.stream === undefined || sent.dueMs !== undefined
+      ? sent
+      : { ...sent, stream: 's0', atMs: 0 },
+  );
 
-/** One stream's messages come at once, and an operator keeps trying to skip the one that is running. */
+/**
+ * One stream's messages come at once, and an operator keeps trying to skip the one that is running.
+ */
 const withSkipsDuringRuns = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, transaction: false, leaseMs: 60_000 },
   messages: inOneStream(plan),
-  commands: [2, 6, 10, 14].map((second) => ({ kind: 'skip', stream: 's0', atMs: second * 1_000, numbers: 1, force: false })),
+  commands: [2, 6, 10, 14].map((second) => ({
+    kind: 'skip',
+    stream: 's0',
+    atMs: second * 1_000,
+    numbers: 1,
+    force: false,
+  })),
   handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
 });
 
@@ -301,7 +388,9 @@ const withPausedQueue = (plan: Events): Events => ({
   ],
 });
 
-/** A stream's handler hangs when the faults end, so the stream stands still for all of `maxRunMs`. */
+/**
+ * A stream's handler hangs when the faults end, so the stream stands still for all of `maxRunMs`.
+ */
 const withHungStream = (plan: Events): Events => ({
   ...plan,
   messages: [
@@ -311,10 +400,20 @@ const withHungStream = (plan: Events): Events => ({
   ],
 });
 
-/** One stream's messages share transactions and read each other's writes. Many calls fail or are applied late. */
+/**
+ * One stream's messages share transactions and read each other's writes. Many calls fail or are
+ * applied late.
+ */
 const withSharedTransactions = (plan: Events): Events => ({
   ...plan,
-  setup: { ...plan.setup, transaction: true, reads: true, commitEvery: 5, leaseMs: 10_000, storeTimeoutMs: 1_000 },
+  setup: {
+    ...plan.setup,
+    transaction: true,
+    reads: true,
+    commitEvery: 5,
+    leaseMs: 10_000,
+    storeTimeoutMs: 1_000,
+  },
   messages: inOneStream(plan),
   calls: { ...plan.calls, lost: 0.08, late: 0.08, slow: 0.1 },
   handler: { ...plan.handler, slow: 0.5, slowMs: 10_000 },
@@ -323,17 +422,28 @@ const withSharedTransactions = (plan: Events): Events => ({
 /** Many writes get no answer, and nothing else goes wrong that would excuse a lost attempt. */
 const withUnansweredWrites = (plan: Events): Events => ({
   ...plan,
-  setup: { ...plan.setup, transaction: false, maxAttempts: 2, leaseMs: 60_000, storeTimeoutMs: 1_000 },
+  setup: {
+    ...plan.setup,
+    transaction: false,
+    maxAttempts: 2,
+    leaseMs: 60_000,
+    storeTimeoutMs: 1_000,
+  },
   disasters: [],
   calls: { refused: 0.08, lost: 0.08, late: 0.12, slow: 0.12, frozen: 0 },
   handler: { ...plan.handler, fails: 0.5, killed: 0, frozen: 0, failover: 0 },
 });
 
-/** 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it has neither. */
+/**
+ * 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it
+ * has neither.
+ */
 const withReleased = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, hasFirstRelease: true },
-  disasters: plan.disasters.map((disaster) => (disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' })),
+  disasters: plan.disasters.map((disaster) =>
+    disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' },
+  ),
   calls: { ...plan.calls, late: 0, slow: 0, frozen: 0 },
   handler: { ...plan.handler, frozen: 0 },
 });

@@ -7,7 +7,11 @@ import type { World } from './world.ts';
 const restartAfterMs = 1_000;
 
 /** Repeats a start that fails, as Cloud Run and App Engine do. */
-export async function untilStarted<T>({ machine, ports }: Host, what: string, start: () => Promise<T>): Promise<T> {
+export async function untilStarted<T>(
+  { machine, ports }: Host,
+  what: string,
+  start: () => Promise<T>,
+): Promise<T> {
   for (; ; await pause(machine.system.clock, restartAfterMs)) {
     try {
       return await start();
@@ -17,7 +21,10 @@ export async function untilStarted<T>({ machine, ports }: Host, what: string, st
   }
 }
 
-/** Cloud Scheduler, as Terraform sets it up: each minute it posts to each path of one instance of the fifo function, and ignores the answer. */
+/**
+ * Cloud Scheduler, as Terraform sets it up: each minute it posts to each path of one instance of
+ * the fifo function, and ignores the answer.
+ */
 export function startSchedule({ time, programs, diceOf }: World): void {
   const dice = diceOf('schedule');
   const post = (path: string) => {

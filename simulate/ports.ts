@@ -26,7 +26,10 @@ export type Host = {
   readonly machine: Machine;
   readonly firestore: Firestore;
   readonly ports: Ports<Transaction>;
-  /** Why this machine last acked or nacked a message. Pub/Sub is not told the reason, so it is read from the log. */
+  /**
+   * Why this machine last acked or nacked a message. Pub/Sub is not told the reason, so it is read
+   * from the log.
+   */
   reasonFor(messageId: string): string | undefined;
 };
 
@@ -36,17 +39,25 @@ const verdictLines = new Set(['acked', 'not acked', 'dead letter']);
 const nothingToLoad = async () => {};
 const notPermitted = () => Promise.reject(new Error('this account may not create resources'));
 
-/** The ports of a runtime. Each call to a service goes through the machine, where it may be refused, lost or late. */
+/**
+ * The ports of a runtime. Each call to a service goes through the machine, where it may be refused,
+ * lost or late.
+ */
 export function hostOf(machine: Machine, services: Services, output: Log): Host {
   const { system, call, here } = machine;
   const { createSubscription } = services;
-  const firestore = documentsClient(services.documents, { call, here, pause: (ms) => pause(system.clock, ms) });
+  const firestore = documentsClient(services.documents, {
+    call,
+    here,
+    pause: (ms) => pause(system.clock, ms),
+  });
   const inRedis = <Port extends object>(port: Port) => machine.reach(port, 'STORE_UNAVAILABLE');
   const lookUp = (name: string) => call(`a look-up of ${name}`, () => ({ name }));
 
   const reasons = new Map<string, string>();
   const notingReasons = (level: 'debug' | 'warn') => (fields: object, text: string) => {
-    if (verdictLines.has(text) && 'messageId' in fields && 'reason' in fields) reasons.set(String(fields.messageId), String(fields.reason));
+    if (verdictLines.has(text) && 'messageId' in fields && 'reason' in fields)
+      reasons.set(String(fields.messageId), String(fields.reason));
     output[level]({ ...fields }, text);
   };
   const reasonFor = (messageId: string) => reasons.get(messageId);
@@ -65,17 +76,24 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
       getTopic: lookUp,
       subscription: (name) => ({
         name,
-        getMetadata: () => call(`a look-up of ${name}`, () => [services.broker.metadataOf(name)] as const),
+        getMetadata: () =>
+          call(`a look-up of ${name}`, () => [services.broker.metadataOf(name)] as const),
       }),
-      pull: async (name) => ({ subscription: streamingPull(services.broker, name, machine, reasonFor), system }),
+      pull: async (name) => ({
+        subscription: streamingPull(services.broker, name, machine, reasonFor),
+        system,
+      }),
       createTopic: notPermitted,
       createSubscription: (_, name) =>
-        createSubscription ? call(`the creation of ${name}`, () => createSubscription(name)) : notPermitted(),
+        createSubscription
+          ? call(`the creation of ${name}`, () => createSubscription(name))
+          : notPermitted(),
       load: nothingToLoad,
       warmUp: nothingToLoad,
     },
     tasks: {
-      schedulerFor: (release) => machine.reach(services.queue.schedulerFor(release, machine.name), 'SERVICE_UNAVAILABLE'),
+      schedulerFor: (release) =>
+        machine.reach(services.queue.schedulerFor(release, machine.name), 'SERVICE_UNAVAILABLE'),
       getQueue: lookUp,
       createQueue: notPermitted,
       load: nothingToLoad,

@@ -2,7 +2,13 @@ import type { Toolkit } from '../src/connect/api.ts';
 import type { Outgoing } from '../src/runtime/context/message.ts';
 import type { Handle } from './billing.ts';
 import { connectOn, releaseRouteOf, subscribeBilling } from './connect.ts';
-import { dedupFunction, delayFunction, fifoFunction, pushEndpoint, releaseApp } from './functions.ts';
+import {
+  dedupFunction,
+  delayFunction,
+  fifoFunction,
+  pushEndpoint,
+  releaseApp,
+} from './functions.ts';
 import type { Machine } from './machine.ts';
 import type { Setup } from './plan.ts';
 import type { Host, Services } from './ports.ts';
@@ -18,7 +24,10 @@ export type Program = {
   readonly release: Releaser['answer'];
   /** Posts to a path of the fifo function, where one runs here. */
   readonly post?: (path: string) => Promise<unknown>;
-  /** How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries and the retries of stored dead letters, and one for all registrations. */
+  /**
+   * How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries
+   * and the retries of stored dead letters, and one for all registrations.
+   */
   readonly subscriberTimers: number;
 };
 
@@ -31,11 +40,24 @@ export type ProgramParts = {
   readonly handle: Handle;
 };
 
-/** Starts the shop's app, which publishes through `connect`, and an instance of each function that the setup deploys. */
-export function startProgram({ host, services: { broker }, setup, isRelay, handle }: ProgramParts): Program {
+/**
+ * Starts the shop's app, which publishes through `connect`, and an instance of each function that
+ * the setup deploys.
+ */
+export function startProgram({
+  host,
+  services: { broker },
+  setup,
+  isRelay,
+  handle,
+}: ProgramParts): Program {
   const { billedBy, releasedBy, store, isCompact } = setup;
   const needsKeys = billedBy === 'connect' || releasedBy === 'connect';
-  const toolkit = connectOn(host, { relay: isRelay, numbering: isCompact ? 'compact' : 'outbox', ...(needsKeys && { store }) });
+  const toolkit = connectOn(host, {
+    relay: isRelay,
+    numbering: isCompact ? 'compact' : 'outbox',
+    ...(needsKeys && { store }),
+  });
   broker.attach(subscriptions.delay, pushEndpoint(host, delayFunction(host, setup)));
   const app = {
     machine: host.machine,
@@ -49,6 +71,7 @@ export function startProgram({ host, services: { broker }, setup, isRelay, handl
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));
-  if (setup.splitsPlain) broker.attach(subscriptions.plain, pushEndpoint(host, dedupFunction(host, setup, handle)));
+  if (setup.splitsPlain)
+    broker.attach(subscriptions.plain, pushEndpoint(host, dedupFunction(host, setup, handle)));
   return { ...app, subscriberTimers: 0, post: async (path) => (await fifo()).commands?.[path]?.() };
 }

@@ -1,7 +1,10 @@
 import type { Mutation } from './planting/mutations.ts';
 import type { ScenarioName } from './seeds.ts';
 
-/** The code that follows the comment `// Protection: NAME.` in `src/`, and the change that disables it. */
+/**
+ * The code that follows the comment `// Protection: NAME.` in `src/`, and the change that disables
+ * it.
+ */
 export type Site = { readonly name: string; readonly bug: Mutation };
 
 /** Code that a guarantee depends on. `--without` takes its name. */
@@ -12,4 +15,5 @@ export type Protection = Site & {
   readonly scenario?: ScenarioName;
 };
 
-export const sitesOf = (protection: Protection): readonly Site[] => (protection.also ? [protection, protection.also] : [protection]);
+export const sitesOf = (protection: Protection): readonly Site[] =>
+  protection.also ? [protection, protection.also] : [protection];

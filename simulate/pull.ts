@@ -4,7 +4,10 @@ import type { Broker, Receiver } from './broker.ts';
 import type { Machine } from './machine.ts';
 import { maxExtensionMs } from './shop.ts';
 
-/** A subscription of Google's client, as `startPull` uses it. It extends the ack deadline of each delivery while its machine runs. */
+/**
+ * A subscription of Google's client, as `startPull` uses it. It extends the ack deadline of each
+ * delivery while its machine runs.
+ */
 export function streamingPull(
   broker: Broker,
   name: string,
@@ -16,11 +19,18 @@ export function streamingPull(
   const receiverOf = (stream: number): Receiver => ({
     machine,
     extendsForMs: maxExtensionMs,
-    receive({ messageId, data, attributes, orderingKey, publishTimeMs = 0, deliveryAttempt }, answer) {
+    receive(
+      { messageId, data, attributes, orderingKey, publishTimeMs = 0, deliveryAttempt },
+      answer,
+    ) {
       // What was in transit on a closed stream does not arrive on the next stream.
       if (stream !== streams) return;
       events.emit('message', {
-        ...{ id: messageId, data: Buffer.from(data), attributes, orderingKey, deliveryAttempt },
+        id: messageId,
+        data: Buffer.from(data),
+        attributes,
+        orderingKey,
+        deliveryAttempt,
         publishTime: new Date(publishTimeMs),
         received: machine.system.clock.nowMs(),
         async ackWithResponse() {

@@ -19,7 +19,9 @@ const releases = {
     tree: 'src/shared',
     modules: [
       'index',
-      ...['firestore', 'firestore-streams', 'firestore-fifo', 'firestore-delays', 'two-tier'].map((name) => `adapters/${name}`),
+      ...['firestore', 'firestore-streams', 'firestore-fifo', 'firestore-delays', 'two-tier'].map(
+        (name) => `adapters/${name}`,
+      ),
     ],
   },
   '0.3.0': {
@@ -28,7 +30,9 @@ const releases = {
     modules: [
       'connect/toolkit',
       ...['config', 'runtime', 'services', 'task-calls'].map((name) => `runtime/${name}`),
-      ...['core/delivery', 'core/errors', 'firestore/store', 'retries/verdict'].map((name) => `shared/${name}`),
+      ...['core/delivery', 'core/errors', 'firestore/store', 'retries/verdict'].map(
+        (name) => `shared/${name}`,
+      ),
     ],
   },
 };
@@ -37,7 +41,10 @@ type Libraries = { '0.1.0': Released; '0.3.0': Library };
 
 const root = dirname(import.meta.dirname);
 
-/** Extracts a release from the Git history, once. @returns its folder, which is inside the checkout so that it finds the installed packages */
+/**
+ * Extracts a release from the Git history, once.
+ * @returns its folder, which is inside the checkout so that it finds the installed packages
+ */
 function unpack(version: keyof Libraries): string {
   const { commit, tree } = releases[version];
   const folder = join(root, '.released', commit);
@@ -45,7 +52,11 @@ function unpack(version: keyof Libraries): string {
   mkdirSync(dirname(folder), { recursive: true });
   const unpacked = mkdtempSync(`${folder}-`);
   try {
-    const input = execFileSync('git', ['archive', `${commit}:${tree}`], { cwd: root, stdio: 'pipe', maxBuffer: 64_000_000 });
+    const input = execFileSync('git', ['archive', `${commit}:${tree}`], {
+      cwd: root,
+      stdio: 'pipe',
+      maxBuffer: 64_000_000,
+    });
     execFileSync('tar', ['-x', '-C', unpacked], { input });
     renameSync(unpacked, folder);
   } catch (error) {
@@ -63,8 +74,10 @@ const loaded: Partial<Libraries> = {};
 
 /** The code of an earlier release. @throws Error if the checkout does not have its commit */
 export function released<Version extends keyof Libraries>(version: Version): Libraries[Version] {
-  const load = (file: string) => createRequire(import.meta.url)(join(unpack(version), `${file}.ts`));
-  const library: Libraries[Version] = loaded[version] ?? Object.assign({}, ...releases[version].modules.map(load));
+  const load = (file: string) =>
+    createRequire(import.meta.url)(join(unpack(version), `${file}.ts`));
+  const library: Libraries[Version] =
+    loaded[version] ?? Object.assign({}, ...releases[version].modules.map(load));
   loaded[version] = library;
   return library;
 }

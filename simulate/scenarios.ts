@@ -53,9 +53,11 @@ type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
 };
 
-function scenario<List extends string, Plan extends AnyPlan & Record<List, readonly unknown[]>, Outcome extends AnyOutcome>(
-  parts: Parts<List, Plan, Outcome>,
-): Scenario {
+function scenario<
+  List extends string,
+  Plan extends AnyPlan & Record<List, readonly unknown[]>,
+  Outcome extends AnyOutcome,
+>(parts: Parts<List, Plan, Outcome>): Scenario {
   return {
     rows: parts.promises.map(({ row }) => row),
     async run(seed, isTold = false, isMixed = false) {
@@ -66,12 +68,15 @@ function scenario<List extends string, Plan extends AnyPlan & Record<List, reado
         kills: outcome.machines.filter((machine) => !machine.isAlive()).length,
         faults: outcome.misfortunes.length + plan.disasters.length,
         checks: parts.promises.map(({ row, check }) => ({ row, ...check(outcome) })),
-        situations: Object.fromEntries(Object.entries(parts.situations ?? {}).map(([name, count]) => [name, count(outcome)])),
+        situations: Object.fromEntries(
+          Object.entries(parts.situations ?? {}).map(([name, count]) => [name, count(outcome)]),
+        ),
         story: outcome.story,
       };
     },
     async shortestStory(seed, row, isMixed) {
-      const brokenIn = (outcome: Outcome) => parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
+      const brokenIn = (outcome: Outcome) =>
+        parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
       const plan = await shortened({ ...parts.planOf(seed), isMixed }, parts, async (tried) => {
         const outcome = await parts.simulate(tried, false);
         return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
@@ -83,7 +88,13 @@ function scenario<List extends string, Plan extends AnyPlan & Record<List, reado
 }
 
 export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
-  shop: scenario({ planOf, simulate, promises, lists: ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'], leastPlaces: 1 }),
+  shop: scenario({
+    planOf,
+    simulate,
+    promises,
+    lists: ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'],
+    leastPlaces: 1,
+  }),
   teams: scenario({
     planOf: teamsPlanOf,
     simulate: simulateTeams,

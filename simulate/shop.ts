@@ -3,7 +3,11 @@ import { minute, type Setup } from './plan.ts';
 export const projectId = 'shop';
 export const consumer = 'billing';
 const project = `projects/${projectId}`;
-export const topics = { orders: `${project}/topics/orders`, delayed: `${project}/topics/delayed`, dead: `${project}/topics/dead` };
+export const topics = {
+  orders: `${project}/topics/orders`,
+  delayed: `${project}/topics/delayed`,
+  dead: `${project}/topics/dead`,
+};
 export const subscriptions = {
   billing: `${project}/subscriptions/billing`,
   /** Takes the messages without a stream, where `Setup.splitsPlain` is set. */
@@ -25,10 +29,19 @@ export const environment = {
   FINAL_TOPIC: 'orders',
 };
 
-/** The variables that say where dedup keys are kept. The simulated Redis is a port, so nothing connects to the URL. */
-export const keysIn = (store: Setup['store']) => ({ STORE: store, ...(store !== 'firestore' && { REDIS_URL: 'redis://simulated' }) });
+/**
+ * The variables that say where dedup keys are kept. The simulated Redis is a port, so nothing
+ * connects to the URL.
+ */
+export const keysIn = (store: Setup['store']) => ({
+  STORE: store,
+  ...(store !== 'firestore' && { REDIS_URL: 'redis://simulated' }),
+});
 
-/** Billing's own variables. A transaction records its message in Firestore, wherever other keys are kept. */
+/**
+ * Billing's own variables. A transaction records its message in Firestore, wherever other keys are
+ * kept.
+ */
 export const billingEnvironment = ({ transaction, store }: Setup) => ({
   ...environment,
   ...keysIn(transaction ? 'firestore' : store),
@@ -38,6 +51,9 @@ export const billingEnvironment = ({ transaction, store }: Setup) => ({
 export const billingSubscriptions = ({ splitsPlain }: Setup): readonly string[] =>
   splitsPlain ? [subscriptions.billing, subscriptions.plain] : [subscriptions.billing];
 
-/** A dedup layer that counts attempts writes a record for each run, so compact streams leave the counting to their cursor. */
+/**
+ * A dedup layer that counts attempts writes a record for each run, so compact streams leave the
+ * counting to their cursor.
+ */
 export const dedupAttemptsOf = ({ isCompact, maxAttempts }: Setup, subscription: string): number =>
   isCompact && subscription === subscriptions.billing ? 0 : maxAttempts;

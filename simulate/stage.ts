@@ -13,7 +13,10 @@ export const calmBroker = { duplicate: 0, detour: 0, lostAck: 0 };
 
 export type Stage = ReturnType<typeof createStage>;
 
-/** What a run of any scenario has: its time, chance and story, the databases, and machines whose calls go wrong as planned. */
+/**
+ * What a run of any scenario has: its time, chance and story, the databases, and machines whose
+ * calls go wrong as planned.
+ */
 export function createStage(plan: Troubles, isTold: boolean) {
   const time = virtualTime(startMs);
   const sinceMs = () => time.nowMs() - startMs;
@@ -31,17 +34,34 @@ export function createStage(plan: Troubles, isTold: boolean) {
   const callTrouble = () => (isTroubled() ? plan.calls : calmCalls);
 
   return {
-    ...{ time, sinceMs, isTroubled, diceOf, story, tell, isDown, documents },
+    time,
+    sinceMs,
+    isTroubled,
+    diceOf,
+    story,
+    tell,
+    isDown,
+    documents,
     misfortunes: misfortunes.struck,
     redis: createRedis(time.nowMs),
     /** Looks into Firestore, without a call. */
-    all: <T>(collection: string): T[] => [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
+    all: <T>(collection: string): T[] =>
+      [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
     startMachine(name: string, skewMs: number): Machine {
       const isOld = plan.isMixed && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
       if (isOld) tell(() => `${name} has version 0.3.0`);
       const library = isOld ? released('0.3.0') : currentLibrary;
-      return createMachine({ name, library, time, dice: diceOf(name), skewMs, trouble: callTrouble, isDown, tell });
+      return createMachine({
+        name,
+        library,
+        time,
+        dice: diceOf(name),
+        skewMs,
+        trouble: callTrouble,
+        isDown,
+        tell,
+      });
     },
     /** Calls, deliveries and handlers go wrong again, as in the first minutes. */
     resumeTrouble(forMs: number): void {

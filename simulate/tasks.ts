@@ -6,7 +6,10 @@ import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
 import type { VirtualTime } from './time.ts';
 
-export type Releaser = { readonly machine: Machine; readonly answer: (call: HttpCall) => Promise<HttpReply> };
+export type Releaser = {
+  readonly machine: Machine;
+  readonly answer: (call: HttpCall) => Promise<HttpReply>;
+};
 
 export type QueueParts = {
   /** No task is dispatched before this instant. */
@@ -23,7 +26,11 @@ export type QueueParts = {
 const deadlineMs = 600_000;
 const longestPauseMs = 60_000;
 
-export type CreatedTask = Task & { readonly release: ReleaseTarget; readonly creator: string; readonly createdAtMs: number };
+export type CreatedTask = Task & {
+  readonly release: ReleaseTarget;
+  readonly creator: string;
+  readonly createdAtMs: number;
+};
 
 export type Queue = {
   /** @param creator the name of the machine that calls */
@@ -33,8 +40,17 @@ export type Queue = {
   readonly created: readonly CreatedTask[];
 };
 
-/** Queues that dispatch each task at least once, at its time or later, and keep its name taken for ever. */
-export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble }: QueueParts): Queue {
+/**
+ * Queues that dispatch each task at least once, at its time or later, and keep its name taken for
+ * ever.
+ */
+export function createQueue({
+  pausedUntilMs = 0,
+  time,
+  dice,
+  releasers,
+  trouble,
+}: QueueParts): Queue {
   const waiting = new Map<string, Task>();
   const names = new Set<string>();
   const created: CreatedTask[] = [];
@@ -43,10 +59,13 @@ export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble 
   const dispatch = (task: CreatedTask, retries: number, atMs: number): void =>
     void time.at(Math.max(atMs, pausedUntilMs), () => {
       if (!waiting.has(nameOf(task))) return;
-      const alive = releasers(task.release, task.callTo?.url).filter(({ machine }) => machine.isAlive());
+      const alive = releasers(task.release, task.callTo?.url).filter(({ machine }) =>
+        machine.isAlive(),
+      );
       const releaser = alive[dice.below(alive.length)];
       if (!releaser) return dispatch(task, retries, time.nowMs() + 1_000);
-      const again = () => dispatch(task, retries + 1, time.nowMs() + Math.min(1_000 * 2 ** retries, longestPauseMs));
+      const again = () =>
+        dispatch(task, retries + 1, time.nowMs() + Math.min(1_000 * 2 ** retries, longestPauseMs));
       const cancel = time.at(time.nowMs() + deadlineMs, again);
       const kind = task.callTo ? 'cloudtasks' : 'appengine';
       const headers = {
@@ -60,7 +79,10 @@ export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble 
         if (status >= 200 && status < 300) waiting.delete(nameOf(task));
         else again();
       };
-      releaser.machine.here(() => void releaser.answer({ headers, body: Buffer.from(task.body).toString() }).then(answered));
+      releaser.machine.here(
+        () =>
+          void releaser.answer({ headers, body: Buffer.from(task.body).toString() }).then(answered),
+      );
     });
 
   return {
@@ -74,8 +96,14 @@ export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble 
         names.add(name);
         created.push(task);
         waiting.set(name, task);
-        dispatch(task, 0, task.scheduledForMs + (dice.strikes('dispatched late', trouble().detour) ? dice.below(longestPauseMs) : 0));
-        if (dice.strikes('dispatched twice', trouble().duplicate)) dispatch(task, 0, task.scheduledForMs + dice.below(100));
+        dispatch(
+          task,
+          0,
+          task.scheduledForMs +
+            (dice.strikes('dispatched late', trouble().detour) ? dice.below(longestPauseMs) : 0),
+        );
+        if (dice.strikes('dispatched twice', trouble().duplicate))
+          dispatch(task, 0, task.scheduledForMs + dice.below(100));
       },
       remove: async (name) => void waiting.delete(nameOf(name)),
       exists: async (name) => waiting.has(nameOf(name)),

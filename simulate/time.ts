@@ -1,6 +1,9 @@
 import { timerHeap } from '../src/emulator/core/timer-heap.ts';
 
-/** The one true time of a run. Everything that happens is an event at an instant; between two events all that follows from the first has happened. */
+/**
+ * The one true time of a run. Everything that happens is an event at an instant; between two events
+ * all that follows from the first has happened.
+ */
 export type VirtualTime = {
   nowMs(): number;
   /** @returns cancels it */
@@ -11,8 +14,8 @@ export type VirtualTime = {
 };
 
 /**
- * Has all promises go on that can. A turn of the event loop does that too, and takes three times as long as all else in a run. Node has no documented
- * name for it.
+ * Has all promises go on that can. A turn of the event loop does that too, and takes three times as
+ * long as all else in a run. Node has no documented name for it.
  */
 const settle = (process as unknown as { readonly _tickCallback: () => void })._tickCallback;
 
@@ -34,7 +37,8 @@ export function virtualTime(startMs: number): VirtualTime {
       const event = events.add(Math.max(atMs, nowMs), run);
       return () => events.cancel(event);
     },
-    pause: (ms) => new Promise((resolve) => void events.add(nowMs + Math.max(ms, 0), () => resolve(undefined))),
+    pause: (ms) =>
+      new Promise((resolve) => void events.add(nowMs + Math.max(ms, 0), () => resolve(undefined))),
     // Outside of promises: within one, no other goes on.
     runUntil: (untilMs) =>
       new Promise((resolve, reject) =>

@@ -3,10 +3,20 @@ import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Sources } from './planting/plant.ts';
 
-/** The name of a protection, and the files to load instead of the originals in order to remove it. */
+/**
+ * The name of a protection, and the files to load instead of the originals in order to remove it.
+ */
 export type Removal = { readonly name: string; readonly sources: Sources };
-/** The seeds for one thread; `tells` asks for a timeline. If a protection is removed, the thread stops at the first seed that fails. */
-export type Job = { readonly seeds: readonly number[]; readonly without?: Removal; readonly tells?: boolean; readonly isMixed?: boolean };
+/**
+ * The seeds for one thread; `tells` asks for a timeline. If a protection is removed, the thread
+ * stops at the first seed that fails.
+ */
+export type Job = {
+  readonly seeds: readonly number[];
+  readonly without?: Removal;
+  readonly tells?: boolean;
+  readonly isMixed?: boolean;
+};
 export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
 export type Tested = { readonly runs: number; readonly times: number };
 export type Done = {
@@ -28,7 +38,10 @@ enableCompileCache();
 for (const [path, source] of without?.sources ?? []) {
   const { href } = pathToFileURL(path);
   registerHooks({
-    load: (url, context, nextLoad) => (url === href ? { format: 'module-typescript', shortCircuit: true, source } : nextLoad(url, context)),
+    load: (url, context, nextLoad) =>
+      url === href
+        ? { format: 'module-typescript', shortCircuit: true, source }
+        : nextLoad(url, context),
   });
 }
 // Thousands of errors are made on purpose, and nobody reads where.
@@ -57,5 +70,6 @@ for (const seed of seeds) {
   ({ story } = report);
 }
 const [first] = broken;
-if (tells && first) story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, isMixed);
+if (tells && first)
+  story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, isMixed);
 parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);

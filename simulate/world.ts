@@ -18,7 +18,15 @@ import { type Host, hostOf, type Services } from './ports.ts';
 import { type Program, startProgram } from './process.ts';
 import { released } from './released.ts';
 import { startReleasedProgram } from './released-process.ts';
-import { billingSubscriptions, consumer, maxExtensionMs, maxRunMs, projectId, subscriptions, topics } from './shop.ts';
+import {
+  billingSubscriptions,
+  consumer,
+  maxExtensionMs,
+  maxRunMs,
+  projectId,
+  subscriptions,
+  topics,
+} from './shop.ts';
 import { createStage, type Stage } from './stage.ts';
 import { createQueue } from './tasks.ts';
 
@@ -43,36 +51,66 @@ export type World = Stage & {
 const longestMs = 300 * minute;
 /** Where a failover of Redis goes back to. */
 const forgottenMs = 1_000;
-/** A stream that has made no way for so many calm minutes must have been told: they cover the gap's time-out, wrong clocks, and the next look. */
+/**
+ * A stream that has made no way for so many calm minutes must have been told: they cover the gap's
+ * time-out, wrong clocks, and the next look.
+ */
 const toldAfterMinutes = 10;
-/** After so long an operator restarts a process of an earlier version whose handler hangs in a stream. */
+/**
+ * After so long an operator restarts a process of an earlier version whose handler hangs in a
+ * stream.
+ */
 const restartAfterMs = 13 * minute;
 /** A duplicate is counted in the store, which leaves a timer for up to twice ten seconds. */
 const settleMs = 30_000;
 /** The timers of the relay and of the creation of tasks. */
 const relayTimers = 5;
 
-/** The toolkit's own code in as many processes as production has, on one virtual clock, through a plan of disasters. */
+/**
+ * The toolkit's own code in as many processes as production has, on one virtual clock, through a
+ * plan of disasters.
+ */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const stage = createStage(plan, isTold);
-  const { time, sinceMs, diceOf, tell, isDown, documents, all, redis, deliveryTrouble: trouble } = stage;
+  const {
+    time,
+    sinceMs,
+    diceOf,
+    tell,
+    isDown,
+    documents,
+    all,
+    redis,
+    deliveryTrouble: trouble,
+  } = stage;
   const seen = nothingSeen();
   const programs: Program[] = [];
 
   const broker = createBroker({
-    ...{ time, dice: diceOf('broker'), tell, trouble, isDown },
+    time,
+    dice: diceOf('broker'),
+    tell,
+    trouble,
+    isDown,
     // An ack for which no reason was logged must pass the check too.
     onAck(subscription, key, reason = 'processed') {
-      if (subscription === subscriptions.delay || (reason !== 'processed' && reason !== 'duplicate')) return;
+      if (
+        subscription === subscriptions.delay ||
+        (reason !== 'processed' && reason !== 'duplicate')
+      )
+        return;
       seen.acked.push(key);
       const isBilled = [...seen.effects, ...all<Bill>('bills')].some((bill) => bill.key === key);
       // Redis may have forgotten it already.
       const isRecorded =
-        plan.setup.store === 'redis' || all<DedupRecord>('ptk-dedup').some((one) => one.key === key && one.state === 'done');
+        plan.setup.store === 'redis' ||
+        all<DedupRecord>('ptk-dedup').some((one) => one.key === key && one.state === 'done');
       if (!isBilled || !(isRecorded || isBehindCursor(key))) seen.ackedUndone.push(key);
     },
   });
-  const letters = createLetters(time.nowMs, (subscription) => (subscription === subscriptions.delay ? topics.delayed : topics.orders));
+  const letters = createLetters(time.nowMs, (subscription) =>
+    subscription === subscriptions.delay ? topics.delayed : topics.orders,
+  );
   const publisher: Publisher = {
     async publish(name, messages) {
       const topic = fullTopicName(name, projectId);
@@ -80,22 +118,47 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     },
   };
   const releasers = () => programs.map(({ machine, release }) => ({ machine, answer: release }));
-  const queue = createQueue({ pausedUntilMs: startMs + (plan.queuePausedMs ?? 0), time, dice: diceOf('queue'), trouble, releasers });
+  const queue = createQueue({
+    pausedUntilMs: startMs + (plan.queuePausedMs ?? 0),
+    time,
+    dice: diceOf('queue'),
+    trouble,
+    releasers,
+  });
   const services = { documents, redis, broker, publisher, queue };
   const world: World = {
-    ...{ ...stage, plan, seen, services, letters, programs, startHost, strike },
-    ...{ seek: broker.seek, keyOf: broker.keyOf },
-    cursorOf: (stream) => documents.get('ptk-cursors', cursorKeyOf(consumer, stream))?.fields as Cursor | undefined,
+    ...stage,
+    plan,
+    seen,
+    services,
+    letters,
+    programs,
+    startHost,
+    strike,
+    seek: broker.seek,
+    keyOf: broker.keyOf,
+    cursorOf: (stream) =>
+      documents.get('ptk-cursors', cursorKeyOf(consumer, stream))?.fields as Cursor | undefined,
   };
 
   const { billedBy, splitsPlain, leaseMs, relays } = plan.setup;
   // The longest ack deadline that the lease allows.
-  const billing = { topic: topics.orders, isPush: billedBy === 'functions', ackDeadlineMs: leaseMs };
+  const billing = {
+    topic: topics.orders,
+    isPush: billedBy === 'functions',
+    ackDeadlineMs: leaseMs,
+  };
   for (const name of billingSubscriptions(plan.setup)) {
-    const filter = (attributes: object) => attribute.stream in attributes === (name === subscriptions.billing);
+    const filter = (attributes: object) =>
+      attribute.stream in attributes === (name === subscriptions.billing);
     broker.subscribe({ ...billing, name, ...(splitsPlain && { filter }) });
   }
-  broker.subscribe({ topic: topics.delayed, name: subscriptions.delay, isPush: true, ackDeadlineMs: minute });
+  broker.subscribe({
+    topic: topics.delayed,
+    name: subscriptions.delay,
+    isPush: true,
+    ackDeadlineMs: minute,
+  });
   for (const place of plan.skewsMs.keys()) boot(place, 1);
   if (billedBy === 'functions') startSchedule(world);
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
@@ -110,17 +173,29 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     tasks: queue.waiting(),
     'parked messages': all('ptk-parked').length,
     'marks of tasks': all('ptk-untasked').length,
-    'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending').length,
+    'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
+      .length,
     'groups in counters': all<Counter>('ptk-streams').filter(({ carried }) => carried).length,
     'dead letters to send again': plan.redrivesAtMs.length > 0 ? letters.waiting() : 0,
   });
-  const lastCallMs = Math.max(...plan.acts.map(({ atMs }) => atMs), ...plan.messages.map(({ againMs = 0 }) => againMs));
-  // A hung handler keeps a timer for `maxRunMs` and a lease. Version 0.3.0 keeps a pulled delivery for a minute after its extension.
-  const quietMinutes = () => (seen.hung.length > 0 ? Math.max(maxRunMs, billedBy === 'connect' ? maxExtensionMs : 0) / minute + 2 : 3);
+  const lastCallMs = Math.max(
+    ...plan.acts.map(({ atMs }) => atMs),
+    ...plan.messages.map(({ againMs = 0 }) => againMs),
+  );
+  // A hung handler keeps a timer for `maxRunMs` and a lease. Version 0.3.0 keeps a pulled delivery
+  // for a minute after its extension.
+  const quietMinutes = () =>
+    seen.hung.length > 0
+      ? Math.max(maxRunMs, billedBy === 'connect' ? maxExtensionMs : 0) / minute + 2
+      : 3;
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);
-  // What is repeated is repeated once a lease is over, so the run goes on for some minutes in which nothing is left.
-  for (let quiet = 0; (quiet < quietMinutes() || sinceMs() <= lastCallMs + settleMs) && sinceMs() < longestMs; ) {
+  // What is repeated is repeated once a lease is over, so the run goes on for some minutes in which
+  // nothing is left.
+  for (
+    let quiet = 0;
+    (quiet < quietMinutes() || sinceMs() <= lastCallMs + settleMs) && sinceMs() < longestMs;
+  ) {
     await time.runUntil(time.nowMs() + minute);
     noteStandstills();
     restartHung();
@@ -129,20 +204,41 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   const streams = Map.groupBy(all<Entry>('ptk-outbox'), ({ stream }) => stream);
   streams.delete('');
-  const own = [...documents.collections.keys()].filter((collection) => collection.startsWith('ptk-'));
+  const own = [...documents.collections.keys()].filter((collection) =>
+    collection.startsWith('ptk-'),
+  );
   return {
-    ...{ ...seen, plan, story: stage.story, misfortunes: stage.misfortunes, left: left(), bills: all<Bill>('bills') },
-    books: new Map([...(documents.collections.get('books') ?? [])].map(([book, { fields }]) => [book, fields.numbers as number[]])),
-    numbers: new Map([...streams].map(([stream, entries]) => [stream, entries.map(({ seq }) => seq)])),
+    ...seen,
+    plan,
+    story: stage.story,
+    misfortunes: stage.misfortunes,
+    left: left(),
+    bills: all<Bill>('bills'),
+    books: new Map(
+      [...(documents.collections.get('books') ?? [])].map(([book, { fields }]) => [
+        book,
+        fields.numbers as number[],
+      ]),
+    ),
+    numbers: new Map(
+      [...streams].map(([stream, entries]) => [stream, entries.map(({ seq }) => seq)]),
+    ),
     stored: own.flatMap((collection) =>
-      all<{ expireAt?: unknown }>(collection).map(({ expireAt }) => ({ collection, expires: Boolean(expireAt) })),
+      all<{ expireAt?: unknown }>(collection).map(({ expireAt }) => ({
+        collection,
+        expires: Boolean(expireAt),
+      })),
     ),
   };
 
   /** Whether a cursor stands in for the record of a message, or has until a replay. */
   function isBehindCursor(key: string): boolean {
     return seen.runs.some((run) => {
-      const cursor = plan.setup.isCompact && run.key === key && run.stream !== undefined && world.cursorOf(run.stream);
+      const cursor =
+        plan.setup.isCompact &&
+        run.key === key &&
+        run.stream !== undefined &&
+        world.cursorOf(run.stream);
       return cursor && (cursor.round > run.round || run.seq <= (cursor.unrecorded ?? 0));
     });
   }
@@ -153,10 +249,14 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
 
   function logOf({ name }: Machine): Log {
-    const noted = (fields: object, text: string) => tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
-    const ofStream = (fields: object) => 'stream' in fields && seen.loggedAtMs.set(String(fields.stream), sinceMs());
+    const noted = (fields: object, text: string) =>
+      tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
+    const ofStream = (fields: object) =>
+      'stream' in fields && seen.loggedAtMs.set(String(fields.stream), sinceMs());
     return {
-      ...{ debug() {}, info: ofStream, warn: noted },
+      debug() {},
+      info: ofStream,
+      warn: noted,
       error(fields, text) {
         ofStream(fields);
         noted(fields, text);
@@ -164,21 +264,36 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     };
   }
 
-  /** Where versions are mixed each new process has either, so that a run holds rollouts and rollbacks. */
+  /**
+   * Where versions are mixed each new process has either, so that a run holds rollouts and
+   * rollbacks.
+   */
   function boot(place: number, life: number): void {
     const name = `${'ABC'[place]}${life}`;
     const skewMs = plan.skewsMs[place] ?? 0;
     const host = startHost(name, skewMs);
     const { machine } = host;
-    const old = plan.setup.hasFirstRelease && diceOf(`version of ${name}`).strikes('0.1.0', 0.5) ? released('0.1.0') : undefined;
+    const old =
+      plan.setup.hasFirstRelease && diceOf(`version of ${name}`).strikes('0.1.0', 0.5)
+        ? released('0.1.0')
+        : undefined;
     seen.machines.push(machine);
     if (old) seen.released.push(machine);
     const isRelay = relays === 'all' || (relays === 'one' && place === 0);
-    const parts = { host, services, setup: plan.setup, isRelay, handle: billingOn(world, host, place) };
+    const parts = {
+      host,
+      services,
+      setup: plan.setup,
+      isRelay,
+      handle: billingOn(world, host, place),
+    };
     const program = old ? startReleasedProgram(parts, old) : startProgram(parts);
     programs[place] = program;
     seen.timersAtRest.set(machine, program.subscriberTimers + (isRelay ? relayTimers : 0));
-    tell(() => `${name} begins${old ? ' with version 0.1.0' : ''}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
+    tell(
+      () =>
+        `${name} begins${old ? ' with version 0.1.0' : ''}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`,
+    );
   }
 
   function strike({ kind, place, forMs }: Omit<Disaster, 'atMs'>): void {
@@ -207,9 +322,14 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
 
   function isDelayed(stream: string, sequence: number): boolean {
-    return all<Pick<DelayRecord, 'state' | 'seqRef'> & { dueAt: { toMillis(): number } }>('ptk-delays').some(
+    return all<Pick<DelayRecord, 'state' | 'seqRef'> & { dueAt: { toMillis(): number } }>(
+      'ptk-delays',
+    ).some(
       ({ state, seqRef, dueAt }) =>
-        state === 'pending' && seqRef?.stream === stream && seqRef.sequence === sequence && dueAt.toMillis() > time.nowMs(),
+        state === 'pending' &&
+        seqRef?.stream === stream &&
+        seqRef.sequence === sequence &&
+        dueAt.toMillis() > time.nowMs(),
     );
   }
 
@@ -217,9 +337,16 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   function noteStandstills(): void {
     const before = standing;
     standing = new Map();
-    for (const [stream, parked] of Map.groupBy(all<{ stream: string; seq: number }>('ptk-parked'), ({ stream }) => stream)) {
+    for (const [stream, parked] of Map.groupBy(
+      all<{ stream: string; seq: number }>('ptk-parked'),
+      ({ stream }) => stream,
+    )) {
       const { round, last, tried } = world.cursorOf(stream) ?? {};
-      const count = (report: string, position: string, reportedAtMs: ReadonlyMap<string, number>) => {
+      const count = (
+        report: string,
+        position: string,
+        reportedAtMs: ReadonlyMap<string, number>,
+      ) => {
         const name = `${stream} ${report} ${position}`;
         const minutes = (before.get(name) ?? 0) + 1;
         standing.set(name, minutes);
@@ -227,10 +354,16 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
         if (minutes === toldAfterMinutes) seen.standstills.push({ stream, report, isReported });
       };
       count('logged', `${round} ${last}`, seen.loggedAtMs);
-      // The command waits for the default gap timeout of five minutes. That starts again when a lower message is parked, or the next one begins to run.
+      // The command waits for the default gap timeout of five minutes. That starts again when a
+      // lower message is parked, or the next one begins to run.
       const lowest = Math.min(...parked.map(({ seq }) => seq));
       // A stream that waits for a delayed message is not listed before that message is due.
-      if (!isDelayed(stream, (last ?? 0) + 1)) count('listed by fifo blocked', `${round} ${last} ${lowest} ${tried?.seq}`, seen.listedAtMs);
+      if (!isDelayed(stream, (last ?? 0) + 1))
+        count(
+          'listed by fifo blocked',
+          `${round} ${last} ${lowest} ${tried?.seq}`,
+          seen.listedAtMs,
+        );
     }
   }
 
@@ -242,6 +375,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
         machine.isAlive() &&
         sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs
       )
-        strike({ kind: 'kill', place: programs.findIndex((program) => program.machine === machine), forMs: 0 });
+        strike({
+          kind: 'kill',
+          place: programs.findIndex((program) => program.machine === machine),
+          forMs: 0,
+        });
   }
 }

@@ -5,7 +5,8 @@ import { realTime } from '../../src/emulator/core/time.ts';
 import { createLimiter } from '../../src/shared/outbox/limiter.ts';
 import { guardedClient, projectId } from './sides.ts';
 
-// The fewest calls that deduplicate a message on each store, sent bare: no leases, retries, order or diagnostics. They show what limits the toolkit.
+// The fewest calls that deduplicate a message on each store, sent bare: no leases, retries, order
+// or diagnostics. They show what limits the toolkit.
 
 /** A claim before the handler, and a completion after it. */
 export const redisFloor = (url: string) =>
@@ -30,7 +31,11 @@ export const postgresFloor = (connectionString: string) =>
       async once(key, run) {
         const client = await pool.connect();
         await client.query('BEGIN');
-        if ((await client.query('INSERT INTO inbox VALUES ($1) ON CONFLICT DO NOTHING', [key])).rowCount) run();
+        if (
+          (await client.query('INSERT INTO inbox VALUES ($1) ON CONFLICT DO NOTHING', [key]))
+            .rowCount
+        )
+          run();
         await client.query('COMMIT');
         client.release();
       },

@@ -13,7 +13,9 @@ const slowHandlerMs = 1_000;
 const messagesPerProcess = 1_500;
 
 async function startSubscriber(name: string, handlerMs: number, handle: (job: Job) => void) {
-  const child = fork(new URL('subscriber-process.ts', import.meta.url), [name, String(handlerMs)], { execArgv: ['--expose-gc'] });
+  const child = fork(new URL('subscriber-process.ts', import.meta.url), [name, String(handlerMs)], {
+    execArgv: ['--expose-gc'],
+  });
   let onHeap = (_heapMb: number) => {};
   child.on('message', ({ job, heapMb }: { job?: Job; heapMb?: number }) => {
     if (job) handle(job);
@@ -36,7 +38,9 @@ async function startSubscriber(name: string, handlerMs: number, handle: (job: Jo
 const subscriberProcesses = (count: number): Side => ({
   isOrdered: false,
   async open(name, handle) {
-    const subscribers = await Promise.all(Array.from({ length: count }, () => startSubscriber(name, slowHandlerMs, handle)));
+    const subscribers = await Promise.all(
+      Array.from({ length: count }, () => startSubscriber(name, slowHandlerMs, handle)),
+    );
     const ptk = await connect({ projectId });
     return {
       send: (job) => ptk.publish(name, { key: `${name}-${job.index}`, json: job }),
@@ -47,8 +51,12 @@ const subscriberProcesses = (count: number): Side => ({
 
 /** Three subscriber processes beside one, with handlers of a second. */
 export async function processes({ repeats }: { readonly repeats: number }): Promise<Figures> {
-  const rateOf = (count: number) => () => throughput(subscriberProcesses(count), count * messagesPerProcess, 1);
-  const { one, three } = await inTurn('messages a second', repeats, { one: rateOf(1), three: rateOf(3) });
+  const rateOf = (count: number) => () =>
+    throughput(subscriberProcesses(count), count * messagesPerProcess, 1);
+  const { one, three } = await inTurn('messages a second', repeats, {
+    one: rateOf(1),
+    three: rateOf(3),
+  });
   return {
     oneProcessPerSecond: median(one),
     threeProcessesPerSecond: median(three),
@@ -56,7 +64,10 @@ export async function processes({ repeats }: { readonly repeats: number }): Prom
   };
 }
 
-/** Documents read for a message of a transaction, while the instances of a service take turns at publishing 20 a second. */
+/**
+ * Documents read for a message of a transaction, while the instances of a service take turns at
+ * publishing 20 a second.
+ */
 async function readsPerMessage(count: number, messages = 200): Promise<number> {
   const emulator = await startEmulator();
   const before = { ...process.env };
@@ -72,11 +83,17 @@ async function readsPerMessage(count: number, messages = 200): Promise<number> {
     const readsBefore = emulator.firestore.documentReads();
     for (const [index, ptk] of publishers.entries()) {
       const message = { key: `order-${index}`, stream: `order-${index}`, json: index };
-      await Promise.all([ptk.firestore.runTransaction((transaction) => ptk.publish('orders', message, { transaction })), sleep(50)]);
+      await Promise.all([
+        ptk.firestore.runTransaction((transaction) =>
+          ptk.publish('orders', message, { transaction }),
+        ),
+        sleep(50),
+      ]);
     }
     await sleep(500);
     const published = emulator.pubsub.backlog(`projects/${projectId}/subscriptions/kept`);
-    if (published !== messages) throw new Error(`${published} of ${messages} messages were published in time`);
+    if (published !== messages)
+      throw new Error(`${published} of ${messages} messages were published in time`);
     return (emulator.firestore.documentReads() - readsBefore) / messages;
   } finally {
     await Promise.all(instances.map((ptk) => ptk.close()));
@@ -100,7 +117,11 @@ async function heapsWithBacklog(backlog: number, counts: readonly number[]): Pro
   await pubsub.createSubscription(name, name);
   const topic = pubsub.topic(name, { batching: { maxMessages: 1_000 } });
   for (let sent = 0; sent < backlog; sent += 10_000)
-    await Promise.all(Array.from({ length: 10_000 }, (_, index) => topic.publishMessage({ json: { index: sent + index } })));
+    await Promise.all(
+      Array.from({ length: 10_000 }, (_, index) =>
+        topic.publishMessage({ json: { index: sent + index } }),
+      ),
+    );
   let handled = 0;
   const subscriber = await startSubscriber(name, 0, () => (handled += 1));
   const heaps: number[] = [];
@@ -116,6 +137,15 @@ async function heapsWithBacklog(backlog: number, counts: readonly number[]): Pro
 
 export async function backlog(): Promise<Figures> {
   const [small = Number.NaN] = await heapsWithBacklog(10_000, [5_000]);
-  const [early = Number.NaN, later = Number.NaN, last = Number.NaN] = await heapsWithBacklog(1_000_000, [5_000, 50_000, 100_000]);
-  return { heapSmallBacklogMb: small, heapMillionMb: early, heapMillionRatio: early / small, heapAfter50kMb: later, heapAfter100kMb: last };
+  const [early = Number.NaN, later = Number.NaN, last = Number.NaN] = await heapsWithBacklog(
+    1_000_000,
+    [5_000, 50_000, 100_000],
+  );
+  return {
+    heapSmallBacklogMb: small,
+    heapMillionMb: early,
+    heapMillionRatio: early / small,
+    heapAfter50kMb: later,
+    heapAfter100kMb: last,
+  };
 }

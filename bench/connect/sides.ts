@@ -11,7 +11,10 @@ export const projectId = 'bench';
 /** Runs a message's handler unless its key is known. */
 export type Guard = { once(key: string, run: () => void): unknown; close(): unknown };
 
-/** Google's client with a guard. The client's default batch waits for 10 ms, which would cap 64 publishers at 6,400 messages a second. */
+/**
+ * Google's client with a guard. The client's default batch waits for 10 ms, which would cap 64
+ * publishers at 6,400 messages a second.
+ */
 export const guardedClient = (openGuard: () => Promise<Guard>): Side => ({
   isOrdered: false,
   async open(name, handle) {
@@ -42,21 +45,43 @@ export const guardedClient = (openGuard: () => Promise<Guard>): Side => ({
 
 export const bareClient = guardedClient(async () => ({ once: (_key, run) => run(), close() {} }));
 
-type Mode = { readonly isOrdered?: boolean; readonly transaction?: boolean; readonly redisUrl?: string; readonly postgresUrl?: string };
+type Mode = {
+  readonly isOrdered?: boolean;
+  readonly transaction?: boolean;
+  readonly redisUrl?: string;
+  readonly postgresUrl?: string;
+};
 
 /** `connect` with default settings, and with clients as their packages create them. */
-export const toolkit = ({ isOrdered = false, transaction = false, redisUrl, postgresUrl }: Mode): Side => ({
+export const toolkit = ({
+  isOrdered = false,
+  transaction = false,
+  redisUrl,
+  postgresUrl,
+}: Mode): Side => ({
   isOrdered,
   async open(name, handle) {
-    const redis = redisUrl === undefined ? undefined : await createClient({ url: redisUrl }).connect();
-    const pool = postgresUrl === undefined ? undefined : new pg.Pool({ connectionString: postgresUrl });
+    const redis =
+      redisUrl === undefined ? undefined : await createClient({ url: redisUrl }).connect();
+    const pool =
+      postgresUrl === undefined ? undefined : new pg.Pool({ connectionString: postgresUrl });
     const start = async <Transaction>(ptk: Toolkit<Transaction>) => {
-      await ptk.subscribe(name, (message) => handle(message.json() as Job), { topic: name, transaction });
+      await ptk.subscribe(name, (message) => handle(message.json() as Job), {
+        topic: name,
+        transaction,
+      });
       return {
-        send: (job: Job) => ptk.publish(name, { key: `${name}-${job.index}`, json: job, ...(isOrdered && { stream: job.stream }) }),
+        send: (job: Job) =>
+          ptk.publish(name, {
+            key: `${name}-${job.index}`,
+            json: job,
+            ...(isOrdered && { stream: job.stream }),
+          }),
         close: () => ptk.close().then(() => Promise.all([redis?.close(), pool?.end()])),
       };
     };
-    return pool ? start(await connect({ projectId, database: postgres(pool) })) : start(await connect({ projectId, redis }));
+    return pool
+      ? start(await connect({ projectId, database: postgres(pool) }))
+      : start(await connect({ projectId, redis }));
   },
 });

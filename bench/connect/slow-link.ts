@@ -2,7 +2,10 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 
-/** @returns an address on which the server at `address` answers `roundTripMs` later; `address` itself for 0 */
+/**
+ * @returns an address on which the server at `address` answers `roundTripMs` later; `address`
+ * itself for 0
+ */
 export async function slowLink(address: string, roundTripMs: number): Promise<string> {
   if (roundTripMs === 0) return address;
   const worker = new Worker(new URL(import.meta.url), { workerData: { address, roundTripMs } });
@@ -31,5 +34,7 @@ if (!isMainThread) {
     forward(client, onward, workerData.roundTripMs / 2);
     forward(onward, client, workerData.roundTripMs / 2);
   });
-  server.listen(0, '127.0.0.1', () => parentPort?.postMessage((server.address() as AddressInfo).port));
+  server.listen(0, '127.0.0.1', () =>
+    parentPort?.postMessage((server.address() as AddressInfo).port),
+  );
 }

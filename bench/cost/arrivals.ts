@@ -13,7 +13,8 @@ export const bursts: readonly Arrival[] = ['oneByOne', 'together'];
 
 export function arrivalsOf({ via, store, order, delay, waits }: Way): Arrival[] {
   const ofAll: Arrival[] = ['single', 'redelivered', 'republished'];
-  if (delay) return order && store === 'firestore' ? [...ofAll, 'large', 'together'] : [...ofAll, 'large'];
+  if (delay)
+    return order && store === 'firestore' ? [...ofAll, 'large', 'together'] : [...ofAll, 'large'];
   if (!order) return ofAll;
   // The others park an early message at once.
   const early: Arrival[] = via === 'connect' || waits ? ['early', 'parked'] : ['early'];
@@ -22,7 +23,9 @@ export function arrivalsOf({ via, store, order, delay, waits }: Way): Arrival[] 
 
 /** Two decimals, whole bytes, and nothing of what is 0. */
 function tidy(counts: Counts): Counts {
-  const rounded = Object.entries(counts).map(([name, count]) => [name, Number(count.toFixed(name.includes('Bytes') ? 0 : 2))] as const);
+  const rounded = Object.entries(counts).map(
+    ([name, count]) => [name, Number(count.toFixed(name.includes('Bytes') ? 0 : 2))] as const,
+  );
   return Object.fromEntries(rounded.filter(([, count]) => count > 0).sort());
 }
 
@@ -30,7 +33,10 @@ function tidy(counts: Counts): Counts {
  * Sends a first message, which opens connections and the stream.
  * @returns what counts a message for each way in which it may arrive
  */
-export async function warmedUp(rig: Rig, repeats: number): Promise<(arrival: Arrival) => Promise<Counts>> {
+export async function warmedUp(
+  rig: Rig,
+  repeats: number,
+): Promise<(arrival: Arrival) => Promise<Counts>> {
   const { way, draft } = rig;
   const { publish, flush, handled } = rig.program;
   const { faults, pubsub } = rig.meters.emulator;
@@ -39,9 +45,14 @@ export async function warmedUp(rig: Rig, repeats: number): Promise<(arrival: Arr
   const inSteps = async (step: (index: number) => Promise<unknown>): Promise<Counts> => {
     const steps: Counts[] = [];
     for (let index = 0; index < repeats; index++) steps.push(await rig.count(() => step(index)));
-    const means = Object.entries(weighted(...steps.map((counts) => [1 / repeats, counts] as const)));
+    const means = Object.entries(
+      weighted(...steps.map((counts) => [1 / repeats, counts] as const)),
+    );
     return Object.fromEntries(
-      means.map(([name, mean]) => [name, name.startsWith('reads') ? median(steps.map((counts) => counts[name] ?? 0)) : mean]),
+      means.map(([name, mean]) => [
+        name,
+        name.startsWith('reads') ? median(steps.map((counts) => counts[name] ?? 0)) : mean,
+      ]),
     );
   };
 
@@ -56,14 +67,17 @@ export async function warmedUp(rig: Rig, repeats: number): Promise<(arrival: Arr
         await rig.rest(() => pubsub.usage().deliveries >= deliveries + early);
       }
       if (handled().length > handledBefore)
-        throw new Error(`${nameOf(way)}: the late message came before the early ones; the machine is too busy`);
+        throw new Error(
+          `${nameOf(way)}: the late message came before the early ones; the machine is too busy`,
+        );
     });
     return weighted([1 / (earlyMessages + 1), counts]);
   };
 
   await rig.count(() => publish(draft(stream)));
   const single = await inSteps(() => publish(draft(stream)));
-  const addedBy = async (step: () => Promise<unknown>) => weighted([1, await inSteps(step)], [-1, single]);
+  const addedBy = async (step: () => Promise<unknown>) =>
+    weighted([1, await inSteps(step)], [-1, single]);
 
   const rounds: Readonly<Record<Arrival, () => Promise<Counts>>> = {
     single: async () => single,
@@ -96,7 +110,9 @@ export async function warmedUp(rig: Rig, repeats: number): Promise<(arrival: Arr
     async together() {
       // A publisher that was made anew to flush it does not know the stream yet.
       await rig.count(() => publish(draft(stream)));
-      const drafts = Array.from({ length: togetherMessages }, () => draft(stream, { delayMs: 3_000 }));
+      const drafts = Array.from({ length: togetherMessages }, () =>
+        draft(stream, { delayMs: 3_000 }),
+      );
       return weighted([1 / drafts.length, await rig.count(() => publish(...drafts).then(flush))]);
     },
   };

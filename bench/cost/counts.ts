@@ -1,4 +1,13 @@
-import { type Arrival, type CountedWay, type Counts, headings, measures, nameOf, total, type Way } from '../../src/cli/plan/ways.ts';
+import {
+  type Arrival,
+  type CountedWay,
+  type Counts,
+  headings,
+  measures,
+  nameOf,
+  total,
+  type Way,
+} from '../../src/cli/plan/ways.ts';
 import { printTable } from '../measure/figures.ts';
 import { arrivalsOf, bursts, warmedUp } from './arrivals.ts';
 import { startProgram } from './programs.ts';
@@ -11,12 +20,15 @@ const waysAtOnce = 8;
 export async function countWays(ways: readonly Way[], repeats: number): Promise<CountedWay[]> {
   const counted: CountedWay[] = [];
   for (let from = 0; from < ways.length; from += waysAtOnce) {
-    const rigs = await Promise.all(ways.slice(from, from + waysAtOnce).map((way) => openRig(way, startProgram)));
+    const rigs = await Promise.all(
+      ways.slice(from, from + waysAtOnce).map((way) => openRig(way, startProgram)),
+    );
     const begun = await Promise.all(
       rigs.map(async (rig) => {
         const count = await warmedUp(rig, repeats);
         const arrivals: Partial<Record<Arrival, Counts>> = {};
-        for (const arrival of arrivalsOf(rig.way)) if (!bursts.includes(arrival)) arrivals[arrival] = await count(arrival);
+        for (const arrival of arrivalsOf(rig.way))
+          if (!bursts.includes(arrival)) arrivals[arrival] = await count(arrival);
         return { ...rig, count, arrivals };
       }),
     );
@@ -31,7 +43,9 @@ export async function countWays(ways: readonly Way[], repeats: number): Promise<
 }
 
 function print({ way, arrivals }: CountedWay): void {
-  const used = measures.filter((measure) => Object.values(arrivals).some((counts) => total(counts, measure) > 0));
+  const used = measures.filter((measure) =>
+    Object.values(arrivals).some((counts) => total(counts, measure) > 0),
+  );
   console.log(nameOf(way));
   printTable([
     ['', ...used.map((measure) => headings[measure]), 'reads/writes/deletes by collection'],
@@ -50,7 +64,10 @@ function byCollection(counts: Counts): string {
       .filter((name) => !name.includes('Bytes'))
       .flatMap((name) => name.split(' ').slice(1)),
   );
-  const of = (collection: string) => ['reads', 'writes', 'deletes'].map((measure) => counts[`${measure} ${collection}`] ?? 0).join('/');
+  const of = (collection: string) =>
+    ['reads', 'writes', 'deletes']
+      .map((measure) => counts[`${measure} ${collection}`] ?? 0)
+      .join('/');
   return [...collections]
     .sort()
     .map((collection) => `${collection.replace('ptk-', '')} ${of(collection)}`)

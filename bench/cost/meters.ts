@@ -20,7 +20,9 @@ export type Meters = {
 /** Statistics and the registry, which a process writes by the clock and not by the message. */
 const statistics = /ptk[-:](duplicates|lateness|services)/;
 
-const withTtl = indexes.fieldOverrides.filter(({ ttl, collectionGroup }) => ttl && !statistics.test(collectionGroup));
+const withTtl = indexes.fieldOverrides.filter(
+  ({ ttl, collectionGroup }) => ttl && !statistics.test(collectionGroup),
+);
 
 export async function startMeters({ store }: Way, time?: Time): Promise<Meters> {
   const emulator = await startEmulator({ firestore: { indexes }, ...(time && { time }) });
@@ -29,9 +31,17 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
   const operations = (): Counts => {
     const documents = Object.entries(firestore.usage())
       .filter(([collection]) => !statistics.test(collection))
-      .flatMap(([collection, usage]) => Object.entries(usage).map(([measure, count]) => [`${measure} ${collection}`, count]));
+      .flatMap(([collection, usage]) =>
+        Object.entries(usage).map(([measure, count]) => [`${measure} ${collection}`, count]),
+      );
     const { calls: taskCalls, dispatches } = tasks.usage();
-    return { ...Object.fromEntries(documents), ...pubsub.usage(), taskCalls, dispatches, redisCalls: redis?.calls() ?? 0 };
+    return {
+      ...Object.fromEntries(documents),
+      ...pubsub.usage(),
+      taskCalls,
+      dispatches,
+      redisCalls: redis?.calls() ?? 0,
+    };
   };
   return {
     emulator,
@@ -44,7 +54,8 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
         .map(([collection, bytes]) => [`storedBytes ${collection}`, bytes]);
       const expiring = withTtl.map(({ collectionGroup, fieldPath }) => [
         `ttlDeletes ${collectionGroup}`,
-        Object.values(firestore.collection(collectionGroup)).filter((fields) => fields[fieldPath]).length,
+        Object.values(firestore.collection(collectionGroup)).filter((fields) => fields[fieldPath])
+          .length,
       ]);
       return {
         ...operations(),
@@ -57,14 +68,20 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
   };
 }
 
-/** In a line of MONITOR: what a script calls inside the server, what keeps a connection alive, and what `caughtUp` and `bytes` ask. */
+/**
+ * In a line of MONITOR: what a script calls inside the server, what keeps a connection alive, and
+ * what `caughtUp` and `bytes` ask.
+ */
 const noCallForMessage = /^\S+ \[\d+ lua\]|^\S+ \[[^\]]+\] "(ping|echo|keys|memory)"/i;
 
 const marker = 'end-of-round';
 
 async function startMonitoredRedis() {
   const { url, kill } = await startRedisServer();
-  const [monitor, client] = await Promise.all([createClient({ url }).connect(), createClient({ url }).connect()]);
+  const [monitor, client] = await Promise.all([
+    createClient({ url }).connect(),
+    createClient({ url }).connect(),
+  ]);
   let calls = 0;
   let onMarker = () => {};
   await monitor.monitor((line) => {
@@ -74,7 +91,10 @@ async function startMonitoredRedis() {
   return {
     url,
     calls: () => calls,
-    /** MONITOR reports commands in order, so every earlier call is counted once the marker has come back. */
+    /**
+     * MONITOR reports commands in order, so every earlier call is counted once the marker has come
+     * back.
+     */
     async caughtUp() {
       const { promise, resolve } = Promise.withResolvers<void>();
       onMarker = resolve;

@@ -3,7 +3,14 @@ import { fileURLToPath } from 'node:url';
 import type { Way } from '../../src/cli/plan/ways.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient, firestoreRecordStore } from '../../src/entry/firestore.ts';
-import { createDedup, createFifo, createPublisher, createSequencer, type DedupRecord, system } from '../../src/entry/index.ts';
+import {
+  createDedup,
+  createFifo,
+  createPublisher,
+  createSequencer,
+  type DedupRecord,
+  system,
+} from '../../src/entry/index.ts';
 import { pubsubPublisher } from '../../src/entry/pubsub.ts';
 import { startPull } from '../../src/entry/pull.ts';
 import { firestoreFifoStore, firestoreStreamStore } from '../../src/entry/streams.ts';
@@ -17,7 +24,12 @@ import { connectedRedis } from '../../test/support/redis-client.ts';
 import { createQueues, queues } from '../delay/stack.ts';
 import { projectId, pubsubAt } from '../fifo/clients.ts';
 
-export type Draft = { readonly key: string; readonly stream: string; readonly data: Buffer; readonly deliverAtMs?: number };
+export type Draft = {
+  readonly key: string;
+  readonly stream: string;
+  readonly data: Buffer;
+  readonly deliverAtMs?: number;
+};
 
 /** A publisher and a subscriber, as a user of one way writes or deploys them. */
 export type Program = {
@@ -29,13 +41,17 @@ export type Program = {
   close(): Promise<void>;
 };
 
-/** The variables of an emulator, `REDIS_URL` where the way needs one, and any settings that differ from the defaults. */
+/**
+ * The variables of an emulator, `REDIS_URL` where the way needs one, and any settings that differ
+ * from the defaults.
+ */
 export type Servers = Readonly<Record<string, string>>;
 
 /** Each is a topic and its subscription: the handler's, and that of the delay function. */
 export const names = { final: 'final', delayed: 'delayed' } as const;
 
-export const firstTopicOf = ({ via, delay }: Way): string => (via === 'functions' && delay ? names.delayed : names.final);
+export const firstTopicOf = ({ via, delay }: Way): string =>
+  via === 'functions' && delay ? names.delayed : names.final;
 
 export const startProgram = (way: Way, servers: Servers): Promise<Program> =>
   ({ connect: connected, library: byHand, functions: deployed })[way.via](way, servers);
@@ -68,20 +84,30 @@ export async function connected(
 ): Promise<Program> {
   const redis = servers.REDIS_URL ? await connectedRedis(servers.REDIS_URL) : undefined;
   const firestore = firestoreOf(servers);
-  const ptk = await openToolkit({ projectId, log, firestore, redis, store: store === 'inbox' ? 'firestore' : store }, servers);
+  const ptk = await openToolkit(
+    { projectId, log, firestore, redis, store: store === 'inbox' ? 'firestore' : store },
+    servers,
+  );
   // Only `close` flushes a connection, so the compact publisher has one of its own.
-  const openCompact = () => openToolkit({ projectId, log, firestore, numbering: 'compact', relay: false }, servers);
+  const openCompact = () =>
+    openToolkit({ projectId, log, firestore, numbering: 'compact', relay: false }, servers);
   let compact = order === 'compact' ? await openCompact() : undefined;
   const { handle, handled } = notingHandler(work);
   const options = { fifo: { ...fifo, ...(commitEvery && { commitEvery }) } };
-  if (store === 'inbox') await ptk.subscribe(names.final, handle, { ...options, transaction: true });
+  if (store === 'inbox')
+    await ptk.subscribe(names.final, handle, { ...options, transaction: true });
   else await ptk.subscribe(names.final, handle, options);
   return {
     handled,
     publish: (...drafts) =>
       (compact ?? ptk).publish(
         names.final,
-        drafts.map(({ key, data, stream, deliverAtMs }) => ({ key, data, stream: order && stream, deliverAt: deliverAtMs })),
+        drafts.map(({ key, data, stream, deliverAtMs }) => ({
+          key,
+          data,
+          stream: order && stream,
+          deliverAt: deliverAtMs,
+        })),
       ),
     async flush() {
       compact = await compact?.close().then(openCompact);
@@ -105,13 +131,25 @@ async function openPublisher(way: Way, servers: Servers) {
   const topic = firstTopicOf(way);
   const options = readOptions(outboxOptions, {}, servers);
   const sequencer =
-    way.order && createSequencer({ streams: firestoreStreamStore(db, system.clock), publisher, system, log, mode: way.order, options });
+    way.order &&
+    createSequencer({
+      streams: firestoreStreamStore(db, system.clock),
+      publisher,
+      system,
+      log,
+      mode: way.order,
+      options,
+    });
   const unnumbered = createPublisher({ publisher, topic, system });
   return {
     db,
     pubsub,
     publish: (...drafts: readonly Draft[]) =>
-      Promise.all(drafts.map(({ stream, ...draft }) => (sequencer ? sequencer.publish({ ...draft, stream, topic }) : unnumbered(draft)))),
+      Promise.all(
+        drafts.map(({ stream, ...draft }) =>
+          sequencer ? sequencer.publish({ ...draft, stream, topic }) : unnumbered(draft),
+        ),
+      ),
     flush: async () => sequencer?.flush(),
     async closeAfter(...subscribers: readonly unknown[]) {
       await Promise.all([...subscribers, sequencer?.close()]);
@@ -125,7 +163,10 @@ async function byHand(way: Way, servers: Servers): Promise<Program> {
   const { db, pubsub, publish, flush, closeAfter } = await openPublisher(way, servers);
   const [subscription] = await pubsub.createSubscription(names.final, names.final);
   const parts = { consumer: names.final, deadLetters: keptDeadLetters(), system, log };
-  const dedup = createDedup({ ...parts, store: firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup') });
+  const dedup = createDedup({
+    ...parts,
+    store: firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup'),
+  });
   const waiting = way.waits && ({ bursts: 'wait', options: { holdMs: 5_000 } } as const);
   const fifo = createFifo({ ...parts, ...waiting, store: firestoreFifoStore(db, system.clock) });
   const { handle, handled } = notingHandler();
@@ -143,7 +184,10 @@ const settingsOf = ({ store, delay, waits }: Way) => ({
   ...(store === 'inbox' ? { DEDUP_MODE: 'inbox' } : store && { STORE: store }),
   ...(waits && { FIFO_HOLD_MS: '5000', FIFO_HOLD_MESSAGES: '750' }),
   ...(delay === 'no-ledger' && { DELAY_LEDGER: 'ids' }),
-  ...(delay === 'handler-less' && { DELAY_MODE: 'handler-less', RELEASE_ACCOUNT: `release@${projectId}.iam.gserviceaccount.com` }),
+  ...(delay === 'handler-less' && {
+    DELAY_MODE: 'handler-less',
+    RELEASE_ACCOUNT: `release@${projectId}.iam.gserviceaccount.com`,
+  }),
 });
 
 /** The built functions and the release, each a process. */
@@ -164,13 +208,19 @@ async function deployed(way: Way, servers: Servers): Promise<Program> {
     await tasks.close();
   }
   if (release)
-    await fetch(`http://${servers.CLOUD_TASKS_EMULATOR_HOST}/app-engine`, { method: 'PUT', body: JSON.stringify({ url: release.url }) });
+    await fetch(`http://${servers.CLOUD_TASKS_EMULATOR_HOST}/app-engine`, {
+      method: 'PUT',
+      body: JSON.stringify({ url: release.url }),
+    });
   const bare = notingHandler();
-  if (!consumer) final.on('message', (message) => void bare.handle(message).then(() => message.ack()));
+  if (!consumer)
+    final.on('message', (message) => void bare.handle(message).then(() => message.ack()));
   return {
     publish,
     flush,
-    handled: consumer ? () => consumer.log.flatMap(({ handled }) => (typeof handled === 'string' ? [handled] : [])) : bare.handled,
+    handled: consumer
+      ? () => consumer.log.flatMap(({ handled }) => (typeof handled === 'string' ? [handled] : []))
+      : bare.handled,
     close: () => closeAfter(final.close(), consumer?.kill(), delay?.kill(), release?.kill()),
   };
 }

@@ -13,9 +13,15 @@ export type Rig<Started extends Program = Program> = {
   readonly meters: Meters;
   /** The next message of a stream; from now on the handler is expected to get it. */
   draft(stream: string, how?: { readonly bytes?: number; readonly delayMs?: number }): Draft;
-  /** Resolves once the condition holds and nothing more is asked of a server, at so many looks in a row. */
+  /**
+   * Resolves once the condition holds and nothing more is asked of a server, at so many looks in a
+   * row.
+   */
   rest(condition: () => boolean, quietLooks?: number): Promise<void>;
-  /** What `work` costs, until every message is handled and acked. @throws unless each ran once, and those of a stream in order */
+  /**
+   * What `work` costs, until every message is handled and acked.
+   * @throws unless each ran once, and those of a stream in order
+   */
   count(work: () => Promise<unknown>): Promise<Counts>;
   /** @throws where documents were changed that no count has */
   close(): Promise<void>;
@@ -24,11 +30,14 @@ export type Rig<Started extends Program = Program> = {
 const lookEveryMs = 10;
 const patienceMs = 60_000;
 
-export const changesOf = (counts: Counts): number => total(counts, 'writes') + total(counts, 'deletes');
+export const changesOf = (counts: Counts): number =>
+  total(counts, 'writes') + total(counts, 'deletes');
 
 /**
- * @param time makes the counts of single messages independent of the machine's speed: a round then ends when the servers hold no unfinished work,
- * and the emulator's clock stands still while a message is without an ack. Without it, a round also waits until the servers have been quiet for a moment.
+ * @param time makes the counts of single messages independent of the machine's speed: a round then
+ * ends when the servers hold no unfinished work, and the emulator's clock stands still while a
+ * message is without an ack. Without it, a round also waits until the servers have been quiet for a
+ * moment.
  */
 export async function openRig<Started extends Program>(
   way: Way,
@@ -47,15 +56,23 @@ export async function openRig<Started extends Program>(
     const untilMs = performance.now() + patienceMs;
     for (let looks = 0; looks < quietLooks; ) {
       if (performance.now() > untilMs)
-        throw failure(`no rest; ${handled().length} of ${expected.length} handled, ${pubsub.backlog()} without an ack`);
+        throw failure(
+          `no rest; ${handled().length} of ${expected.length} handled, ${pubsub.backlog()} without an ack`,
+        );
       const before = condition() && meters.operations();
       await pause(lookEveryMs);
       looks = before && isDeepStrictEqual(before, meters.operations()) ? looks + 1 : 0;
     }
   };
-  const isDone = () => pubsub.backlog() === 0 && tasks.queues().every((queue) => queue.tasks === 0) && handled().length >= expected.length;
+  const isDone = () =>
+    pubsub.backlog() === 0 &&
+    tasks.queues().every((queue) => queue.tasks === 0) &&
+    handled().length >= expected.length;
   const documentsIn = (collection: string) => Object.values(firestore.collection(collection));
-  /** A publisher marks its outbox entries, and a consumer frees its cursor, independently of the ack. */
+  /**
+   * A publisher marks its outbox entries, and a consumer frees its cursor, independently of the
+   * ack.
+   */
   const isIdle = () =>
     isDone() &&
     !documentsIn('ptk-outbox').some(({ state }) => state === 'pending') &&
@@ -66,7 +83,8 @@ export async function openRig<Started extends Program>(
       await manual.advance(isWaitingForTask ? Math.max(Date.now() - manual.nowMs(), 0) : 0);
       return isIdle();
     });
-  const comparable = (keys: readonly string[]) => (way.order ? Map.groupBy(keys, (key) => key.split('/')[0]) : keys.toSorted());
+  const comparable = (keys: readonly string[]) =>
+    way.order ? Map.groupBy(keys, (key) => key.split('/')[0]) : keys.toSorted();
 
   return {
     way,
@@ -78,14 +96,21 @@ export async function openRig<Started extends Program>(
       // As long as a UUID.
       const key = `${stream}/${String(expected.length).padStart(35 - stream.length, '0')}`;
       expected.push(key);
-      return { key, stream, data: Buffer.alloc(bytes, key), ...(way.delay && { deliverAtMs: Date.now() + delayMs }) };
+      return {
+        key,
+        stream,
+        data: Buffer.alloc(bytes, key),
+        ...(way.delay && { deliverAtMs: Date.now() + delayMs }),
+      };
     },
     async count(work) {
       const before = await meters.read();
       await work();
       await (time ? untilIdle(time) : rest(isDone));
       if (!isDeepStrictEqual(comparable(handled()), comparable(expected)))
-        throw failure(`the handler ran ${handled().length} times for ${expected.length} messages, or out of order`);
+        throw failure(
+          `the handler ran ${handled().length} times for ${expected.length} messages, or out of order`,
+        );
       const counts = weighted([1, await meters.read()], [-1, before]);
       countedChanges += changesOf(counts);
       return counts;
@@ -94,7 +119,8 @@ export async function openRig<Started extends Program>(
       await close();
       const missed = changesOf(meters.operations()) - countedChanges;
       await meters.close();
-      if (missed > 0) throw failure(`${missed} documents were written or deleted outside of the rounds`);
+      if (missed > 0)
+        throw failure(`${missed} documents were written or deleted outside of the rounds`);
     },
   };
 }

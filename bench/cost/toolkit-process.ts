@@ -1,7 +1,10 @@
 import { heldMb } from './held.ts';
 import { connected, type Draft } from './programs.ts';
 
-/** `connect` in a process of its own, so that its memory is apart from the emulator's. Arguments: way and servers, as JSON. */
+/**
+ * `connect` in a process of its own, so that its memory is apart from the emulator's. Arguments:
+ * way and servers, as JSON.
+ */
 const [way = '', servers = ''] = process.argv.slice(2);
 
 let stall: PromiseWithResolvers<void> | undefined;
@@ -9,7 +12,8 @@ const work = async (key: string) => {
   await stall?.promise;
   process.send?.({ handled: key });
 };
-// Every message of a backlog is parked, as those of a long one are: else the small load would wait in the process, and the large one not.
+// Every message of a backlog is parked, as those of a long one are: else the small load would wait
+// in the process, and the large one not.
 const program = await connected(JSON.parse(way), JSON.parse(servers), work, { holdMs: 0 });
 
 const commands = {

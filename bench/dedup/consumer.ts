@@ -12,7 +12,8 @@ export const payload = Buffer.alloc(100, 'x');
 
 let serial = 0;
 /** One that no store has seen. */
-export const nextMessage = (): Message => testMessage({ messageId: `${10_000_000 + ++serial}`, data: payload });
+export const nextMessage = (): Message =>
+  testMessage({ messageId: `${10_000_000 + ++serial}`, data: payload });
 
 /** Its handler does nothing: what is measured is all that is done around it. */
 export const consumerOn = (store: RecordStore<DedupRecord>): VerdictHandler =>
@@ -20,9 +21,17 @@ export const consumerOn = (store: RecordStore<DedupRecord>): VerdictHandler =>
 
 const { signal } = new AbortController();
 
-/** Hands over a delivery; anything but an ack for the reason that the round is about makes its figure worthless. */
-export function deliver(consumer: VerdictHandler, message: Message, expected: 'processed' | 'duplicate'): Promise<void> {
+/**
+ * Hands over a delivery; anything but an ack for the reason that the round is about makes its
+ * figure worthless.
+ */
+export function deliver(
+  consumer: VerdictHandler,
+  message: Message,
+  expected: 'processed' | 'duplicate',
+): Promise<void> {
   return consumer(message, { signal }).then(({ kind, reason }) => {
-    if (reason !== expected) throw new Error(`a message that should be ${expected} ended as ${kind} (${reason})`);
+    if (reason !== expected)
+      throw new Error(`a message that should be ${expected} ended as ${kind} (${reason})`);
   });
 }

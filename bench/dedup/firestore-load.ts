@@ -15,7 +15,10 @@ export type FirestoreLoad = {
 const measuredMs = 4_000;
 const collection = 'dedup';
 
-/** For each side a client of its own; the bare one creates and updates documents with the fields of ours. */
+/**
+ * For each side a client of its own; the bare one creates and updates documents with the fields of
+ * ours.
+ */
 export async function openFirestoreLoad(address: string): Promise<FirestoreLoad> {
   const [db, bareDb] = [clientOf(address), clientOf(address)];
   const consumer = consumerOn(firestoreRecordStore(db, system.clock, collection));
@@ -34,7 +37,8 @@ export async function openFirestoreLoad(address: string): Promise<FirestoreLoad>
           const { writeTime } = await document.create(running);
           await document.update(done, { lastUpdateTime: writeTime });
         }),
-      ours: () => ratePerSecond(lanes, measuredMs, () => deliver(consumer, nextMessage(), 'processed')),
+      ours: () =>
+        ratePerSecond(lanes, measuredMs, () => deliver(consumer, nextMessage(), 'processed')),
     },
     async close() {
       await Promise.all([db.terminate(), bareDb.terminate()]);
@@ -43,7 +47,10 @@ export async function openFirestoreLoad(address: string): Promise<FirestoreLoad>
 }
 
 /** How many calls an emulator got for a new message, and how many for its duplicate. */
-export async function firestoreRoundTrips(): Promise<{ readonly first: number; readonly duplicate: number }> {
+export async function firestoreRoundTrips(): Promise<{
+  readonly first: number;
+  readonly duplicate: number;
+}> {
   const emulator = await startEmulator();
   const db = clientOf(emulator.firestore.address);
   // The only fault that lets a call through as it is; each one is counted.
@@ -63,7 +70,10 @@ export async function firestoreRoundTrips(): Promise<{ readonly first: number; r
   }
 }
 
-/** The client reads the address in its constructor, and asks the metadata server for credentials unless told that there is none. */
+/**
+ * The client reads the address in its constructor, and asks the metadata server for credentials
+ * unless told that there is none.
+ */
 function clientOf(address: string): Firestore {
   process.env.METADATA_SERVER_DETECTION = 'none';
   process.env.FIRESTORE_EMULATOR_HOST = address;

@@ -51,8 +51,12 @@ let rounds = 0;
 
 async function drained(pubsub: PubSub, pull: Puller): Promise<number> {
   const [topic] = await pubsub.createTopic(`dedup-${++rounds}`);
-  const [subscription] = await topic.createSubscription(`dedup-${rounds}`, { ackDeadlineSeconds: 60 });
-  await Promise.all(Array.from({ length: messageCount }, () => topic.publishMessage({ data: payload })));
+  const [subscription] = await topic.createSubscription(`dedup-${rounds}`, {
+    ackDeadlineSeconds: 60,
+  });
+  await Promise.all(
+    Array.from({ length: messageCount }, () => topic.publishMessage({ data: payload })),
+  );
   let acks = 0;
   let firstMs = 0;
   const { promise: allAcked, resolve } = Promise.withResolvers<void>();

@@ -1,10 +1,13 @@
 export type Call = { readonly method: string; readonly args: readonly unknown[] };
 
 /**
- * A client as the library gets it, whose calls are kept: what was sent since they were last taken, and with which arguments. Copies of
- * them: V8 would see that what the library makes for a call lives on, and make it where only a full collection looks.
+ * A client as the library gets it, whose calls are kept: what was sent since they were last taken,
+ * and with which arguments. Copies of them: V8 would see that what the library makes for a call
+ * lives on, and make it where only a full collection looks.
  */
-export function recorded<Client extends object>(client: Client): { readonly client: Client; taken(): readonly Call[] } {
+export function recorded<Client extends object>(
+  client: Client,
+): { readonly client: Client; taken(): readonly Call[] } {
   let calls: Call[] = [];
   const seen = <Seen extends object>(target: Seen): Seen =>
     new Proxy(target, {
@@ -14,7 +17,8 @@ export function recorded<Client extends object>(client: Client): { readonly clie
         return (...args: unknown[]) => {
           const returned: unknown = value.apply(target, args);
           // The same client with other options: what is sent through it counts too.
-          if (!(returned instanceof Promise)) return typeof returned === 'object' && returned !== null ? seen(returned) : returned;
+          if (!(returned instanceof Promise))
+            return typeof returned === 'object' && returned !== null ? seen(returned) : returned;
           calls.push({ method: String(name), args: structuredClone(args) });
           return returned;
         };
@@ -31,4 +35,5 @@ export function recorded<Client extends object>(client: Client): { readonly clie
 }
 
 /** Sends a call bare: nothing is decided, encoded or kept. */
-export const sent = (client: object, { method, args }: Call): Promise<unknown> => Reflect.get(client, method).apply(client, args);
+export const sent = (client: object, { method, args }: Call): Promise<unknown> =>
+  Reflect.get(client, method).apply(client, args);

@@ -24,12 +24,16 @@ type Handled = (item: Item) => Promise<unknown>;
 
 const prefix = 'ptk:dedup:';
 const messageCount = 10_000;
-/** The `redis` package sets a timer for every command, which fires 5 s later: so each side pays for its own and for no other's. */
+/**
+ * The `redis` package sets a timer for every command, which fires 5 s later: so each side pays for
+ * its own and for no other's.
+ */
 const steady = { settleMs: 5_500, measuredMs: 2_500 };
 const onePass = { settleMs: 0, measuredMs: 1 };
 
 /**
- * A Redis of its own, and for each side a client of its own. The bare side's is without that timer, as our adapter sends without it.
+ * A Redis of its own, and for each side a client of its own. The bare side's is without that timer,
+ * as our adapter sends without it.
  *
  * @param timed whether our side gets a client as it comes, or one without the timer too
  */
@@ -41,7 +45,8 @@ export async function openRedisLoad({
   readonly times?: typeof steady;
 }): Promise<RedisLoad> {
   const server = await startRedisServer();
-  const open = (timer: boolean) => createClient({ url: server.url, ...(!timer && { commandOptions: { timeout: 0 } }) }).connect();
+  const open = (timer: boolean) =>
+    createClient({ url: server.url, ...(!timer && { commandOptions: { timeout: 0 } }) }).connect();
   const [client, bareClient] = await Promise.all([open(timed), open(false)]);
   const flush = () => bareClient.flushAll();
 
@@ -60,7 +65,10 @@ export async function openRedisLoad({
     items.push({ message, calls: await callsOf(message, 'processed') });
   }
   const [item = { message: nextMessage(), calls: [] }] = items;
-  const roundTrips = { first: item.calls.length, duplicate: (await callsOf(item.message, 'duplicate')).length };
+  const roundTrips = {
+    first: item.calls.length,
+    duplicate: (await callsOf(item.message, 'duplicate')).length,
+  };
 
   const sides: Readonly<Record<Side, { readonly first: Handled; readonly again: Handled }>> = {
     floor: {
@@ -74,7 +82,8 @@ export async function openRedisLoad({
       again: ({ message }) => deliver(consumer, message, 'duplicate'),
     },
   };
-  const first = (side: Side) => () => passesPerSecond({ lanes, items, before: flush, once: sides[side].first, ...times });
+  const first = (side: Side) => () =>
+    passesPerSecond({ lanes, items, before: flush, once: sides[side].first, ...times });
   const duplicate = (side: Side) => async () => {
     await passesPerSecond({ lanes, items, before: flush, once: sides[side].first, ...onePass });
     return passesPerSecond({ lanes, items, once: sides[side].again, ...times });

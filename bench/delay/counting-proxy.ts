@@ -3,7 +3,10 @@ import type { AddressInfo } from 'node:net';
 
 export type CountingProxy = {
   readonly address: string;
-  /** The methods that were called since they were last taken, such as `/google.firestore.v1.Firestore/Commit`. */
+  /**
+   * The methods that were called since they were last taken, such as
+   * `/google.firestore.v1.Firestore/Commit`.
+   */
   taken(): readonly string[];
   close(): void;
 };

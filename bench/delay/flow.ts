@@ -9,11 +9,17 @@ import { queues, type Side, type Stack } from './stack.ts';
 export type Flow = {
   /** Messages a second from their publish to the last task; the queues are paused meanwhile. */
   readonly enqueue: Readonly<Record<Side, Measure>>;
-  /** Of the tasks of the enqueue before it, all of them due: how many a second, from the start of the queues, came to the final topic. */
+  /**
+   * Of the tasks of the enqueue before it, all of them due: how many a second, from the start of
+   * the queues, came to the final topic.
+   */
   readonly release: Measure;
   /** How late the 99th of 100 messages was published that come and fall due at an even pace. */
   readonly latenessP99: Readonly<Record<Side, Measure>>;
-  /** Of each such round: how busy the machine's cores were while messages both came and fell due. Near 1 they wait for a core. */
+  /**
+   * Of each such round: how busy the machine's cores were while messages both came and fell due.
+   * Near 1 they wait for a core.
+   */
   readonly busyShares: Readonly<Record<Side, readonly number[]>>;
   /** The smallest publish time − due time of all messages up to now. */
   earliestMs(): number;
@@ -28,14 +34,20 @@ const pacePerSecond = 200;
 /** What a publisher's client sends at once of 200 a second, which gathers them for 10 ms. */
 const perPace = 2;
 
-/** A function's server takes 511 new connections at once; beyond them a push waits for TCP to ask again, for seconds. */
+/**
+ * A function's server takes 511 new connections at once; beyond them a push waits for TCP to ask
+ * again, for seconds.
+ */
 const mostPushed = 400;
 
 /** Each look costs what two messages cost. */
 const pollMs = 20;
 const mostMs = 120_000;
 
-/** Each message goes the whole way, and every round is checked: each is released once, and none before it is due. */
+/**
+ * Each message goes the whole way, and every round is checked: each is released once, and none
+ * before it is due.
+ */
 export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
   const delayed = new Set<string>();
   let earliestMs = Number.POSITIVE_INFINITY;
@@ -45,13 +57,17 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
   const nextMessage = (): OutgoingMessage => {
     const key = `key-${++messages}`;
     delayed.add(key);
-    return { data: Buffer.alloc(100, 'x'), attributes: { 'ptk-key': key, 'ptk-delay-ms': String(delayMs) } };
+    return {
+      data: Buffer.alloc(100, 'x'),
+      attributes: { 'ptk-key': key, 'ptk-delay-ms': String(delayMs) },
+    };
   };
 
   const untilBacklog = async (isReached: (messages: number) => boolean) => {
     const startMs = performance.now();
     for (let found = await backlog(); !isReached(found); found = await backlog()) {
-      if (performance.now() - startMs > mostMs) throw new Error(`${found} messages are not acked after ${mostMs} ms`);
+      if (performance.now() - startMs > mostMs)
+        throw new Error(`${found} messages are not acked after ${mostMs} ms`);
       await passed(pollMs);
     }
   };
@@ -78,7 +94,9 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
 
   const enqueue = (side: Side) => async () => {
     await Promise.all(queues.map((name) => tasks.pauseQueue({ name })));
-    const requests = Array.from({ length: burst / perRequest }, () => Array.from({ length: perRequest }, nextMessage));
+    const requests = Array.from({ length: burst / perRequest }, () =>
+      Array.from({ length: perRequest }, nextMessage),
+    );
     const startMs = performance.now();
     for (const request of requests) {
       await untilBacklog((left) => left + perRequest <= mostPushed);

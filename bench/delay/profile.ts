@@ -1,5 +1,11 @@
 import { freePort } from '../../demo/processes.ts';
-import { busyShare, type CallFrame, type CpuProfile, functionOf, selfTimes } from '../measure/cpu-profile.ts';
+import {
+  busyShare,
+  type CallFrame,
+  type CpuProfile,
+  functionOf,
+  selfTimes,
+} from '../measure/cpu-profile.ts';
 import { printTable } from '../measure/figures.ts';
 import { inspected } from '../measure/inspected.ts';
 import type { Measure } from '../measure/rounds.ts';
@@ -9,9 +15,16 @@ import { type Process, sides, startStack } from './stack.ts';
 const longestTable = 30;
 const warmUps = 2;
 
-/** Where each process spends its time while messages become tasks, and while tasks become messages. */
+/**
+ * Where each process spends its time while messages become tasks, and while tasks become messages.
+ */
 export async function printProfiles(): Promise<void> {
-  const ports = { plain: await freePort(), ledger: await freePort(), appEngine: await freePort(), emulator: await freePort() };
+  const ports = {
+    plain: await freePort(),
+    ledger: await freePort(),
+    appEngine: await freePort(),
+    emulator: await freePort(),
+  };
   const stack = await startStack(ports);
   const flow = openFlow(stack);
   const profiled = async (name: string, load: Measure, processes: readonly Process[]) => {
@@ -35,12 +48,16 @@ export async function printProfiles(): Promise<void> {
 export function printProfile(name: string, profile: CpuProfile): void {
   console.log(`\n${name}: busy for ${Math.round(100 * busyShare(profile))} % of the time`);
   printTable([['self', 'part'], ...selfTimes(profile, partOf)]);
-  printTable([['self', 'function', 'where'], ...selfTimes(profile, functionOf).slice(0, longestTable)]);
+  printTable([
+    ['self', 'function', 'where'],
+    ...selfTimes(profile, functionOf).slice(0, longestTable),
+  ]);
 }
 
 function partOf({ functionName, url }: CallFrame): readonly string[] {
   if (functionName === '(garbage collector)') return ['garbage collection'];
-  if (/^node:(domain|internal\/(async|promise)_hooks)/.test(url)) return ['Node: domain and its hooks'];
+  if (/^node:(domain|internal\/(async|promise)_hooks)/.test(url))
+    return ['Node: domain and its hooks'];
   if (url.startsWith('node:internal/modules/')) return ['Node: finding and compiling modules'];
   if (/\/dist\/deploy\/\w+\/ptk-clients\//.test(url)) return ['bundled clients'];
   if (url.startsWith('node:')) return ['Node'];

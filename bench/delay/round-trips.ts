@@ -10,26 +10,38 @@ const messages = 20;
 /** Connections are made, and the client's class of instants is known. */
 const warmUp = 3;
 
-/** Calls to Firestore and Cloud Tasks from a push to its 204, for each message, and which they are. */
+/**
+ * Calls to Firestore and Cloud Tasks from a push to its 204, for each message, and which they are.
+ */
 export async function enqueueRoundTrips(): Promise<Readonly<Record<Side, number>>> {
   const ours = await startOurs();
   const tasks = cloudTasksClient(projectId, ours.addresses.tasks);
   await createQueues(tasks);
   await tasks.close();
-  const counted = { plain: await countedCalls(ours, 'ids'), ledger: await countedCalls(ours, 'all') };
+  const counted = {
+    plain: await countedCalls(ours, 'ids'),
+    ledger: await countedCalls(ours, 'all'),
+  };
   await ours.stop();
   return counted;
 }
 
 async function countedCalls(ours: Ours, ledger: 'ids' | 'all'): Promise<number> {
-  const [firestore, tasks] = await Promise.all([startCountingProxy(ours.addresses.firestore), startCountingProxy(ours.addresses.tasks)]);
+  const [firestore, tasks] = await Promise.all([
+    startCountingProxy(ours.addresses.firestore),
+    startCountingProxy(ours.addresses.tasks),
+  ]);
   const delay = await startFunction('delay', {
-    ...environmentOf({ ...ours, addresses: { ...ours.addresses, firestore: firestore.address, tasks: tasks.address } }),
+    ...environmentOf({
+      ...ours,
+      addresses: { ...ours.addresses, firestore: firestore.address, tasks: tasks.address },
+    }),
     FINAL_TOPIC: 'final',
     TASK_QUEUES: queues.join(','),
     DELAY_LEDGER: ledger,
   });
-  for (let message = 0; message < warmUp; message++) await pushed(delay, `warm-${ledger}-${message}`);
+  for (let message = 0; message < warmUp; message++)
+    await pushed(delay, `warm-${ledger}-${message}`);
   const calls: string[] = [];
   const taken = () => [...firestore.taken(), ...tasks.taken()];
   taken();
@@ -45,7 +57,11 @@ async function countedCalls(ours: Ours, ledger: 'ids' | 'all'): Promise<number> 
 }
 
 async function pushed(delay: Deployed, messageId: string): Promise<void> {
-  const message = testMessage({ messageId, attributes: { 'ptk-delay-ms': '3600000' }, publishTimeMs: Date.now() });
+  const message = testMessage({
+    messageId,
+    attributes: { 'ptk-delay-ms': '3600000' },
+    publishTimeMs: Date.now(),
+  });
   const status = await post(delay.url, envelopeOf(message));
   if (status !== 204) throw new Error(`the push of ${messageId} was answered ${status}`);
 }

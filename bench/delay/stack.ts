@@ -24,7 +24,10 @@ export type Process = Side | 'appEngine' | 'emulator';
 export type Stack = {
   readonly pubsub: PubSub;
   readonly tasks: CloudTasksClient;
-  /** Straight on HTTP/2: Google's client would take a tenth of the cores that the measured processes share. */
+  /**
+   * Straight on HTTP/2: Google's client would take a tenth of the cores that the measured processes
+   * share.
+   */
   publish(side: Side, messages: readonly OutgoingMessage[]): Promise<unknown>;
   /** Every message that a subscription has not had acked. */
   backlog(): Promise<number>;
@@ -32,15 +35,21 @@ export type Stack = {
 };
 
 /**
- * The emulator, a function for each side and the App Engine app, each a process of its own; the topics named as the sides push to the
- * functions, and what is released waits in the subscription `final`.
+ * The emulator, a function for each side and the App Engine app, each a process of its own; the
+ * topics named as the sides push to the functions, and what is released waits in the subscription
+ * `final`.
  *
  * @param inspectPorts where a process takes a debugger
  */
-export async function startStack(inspectPorts: Partial<Readonly<Record<Process, number>>> = {}): Promise<Stack> {
+export async function startStack(
+  inspectPorts: Partial<Readonly<Record<Process, number>>> = {},
+): Promise<Stack> {
   const port = String(await freePort());
-  const debuggable = (name: Process) => (inspectPorts[name] ? [`--inspect=${inspectPorts[name]}`, '--inspect-publish-uid=http'] : []);
-  const emulator = await startOurs(debuggable('emulator'), [`--app-engine-url=http://127.0.0.1:${port}`]);
+  const debuggable = (name: Process) =>
+    inspectPorts[name] ? [`--inspect=${inspectPorts[name]}`, '--inspect-publish-uid=http'] : [];
+  const emulator = await startOurs(debuggable('emulator'), [
+    `--app-engine-url=http://127.0.0.1:${port}`,
+  ]);
   const env = { ...environmentOf(emulator), FINAL_TOPIC: 'final', TASK_QUEUES: queues.join(',') };
   const envOf = (name: Process) => ({ ...env, NODE_OPTIONS: debuggable(name).join(' ') });
   const [plain, ledger, appEngine] = await Promise.all([
@@ -49,13 +58,20 @@ export async function startStack(inspectPorts: Partial<Readonly<Record<Process, 
     startAppEngine({ ...envOf('appEngine'), PORT: port }),
   ]);
   const functions: Readonly<Record<Side, Deployed>> = { plain, ledger };
-  const pubsub = new PubSub({ projectId, apiEndpoint: emulator.addresses.pubsub, emulatorMode: true });
+  const pubsub = new PubSub({
+    projectId,
+    apiEndpoint: emulator.addresses.pubsub,
+    emulatorMode: true,
+  });
   const tasks = cloudTasksClient(projectId, emulator.addresses.tasks);
   const [final] = await pubsub.createTopic('final');
   await final.createSubscription('final', { ackDeadlineSeconds: 600 });
   for (const side of sides) {
     const [source] = await pubsub.createTopic(side);
-    await source.createSubscription(side, { ackDeadlineSeconds: 600, pushConfig: { pushEndpoint: functions[side].url } });
+    await source.createSubscription(side, {
+      ackDeadlineSeconds: 600,
+      pushConfig: { pushEndpoint: functions[side].url },
+    });
   }
   await createQueues(tasks);
   const publisher = leanClient(emulator.addresses.pubsub);
@@ -66,7 +82,10 @@ export async function startStack(inspectPorts: Partial<Readonly<Record<Process, 
     publish: (side, messages) =>
       publisher.unary(
         '/google.pubsub.v1.Publisher/Publish',
-        encode('google.pubsub.v1.PublishRequest', { topic: `projects/${projectId}/topics/${side}`, messages }),
+        encode('google.pubsub.v1.PublishRequest', {
+          topic: `projects/${projectId}/topics/${side}`,
+          messages,
+        }),
       ),
     async backlog() {
       const answer = await fetch(`http://${emulator.addresses.pubsub}/backlog`);
@@ -74,7 +93,11 @@ export async function startStack(inspectPorts: Partial<Readonly<Record<Process, 
     },
     async stop() {
       publisher.close();
-      await Promise.all([tasks.close(), pubsub.close(), ...[plain, ledger, appEngine].map((running) => running.kill())]);
+      await Promise.all([
+        tasks.close(),
+        pubsub.close(),
+        ...[plain, ledger, appEngine].map((running) => running.kill()),
+      ]);
       await emulator.stop();
     },
   };
@@ -91,5 +114,7 @@ export const environmentOf = ({ addresses }: Ours) => ({
 
 export async function createQueues(tasks: CloudTasksClient): Promise<void> {
   const rateLimits = { maxDispatchesPerSecond: 500, maxConcurrentDispatches: concurrentDispatches };
-  await Promise.all(queues.map((name) => tasks.createQueue({ parent: location, queue: { name, rateLimits } })));
+  await Promise.all(
+    queues.map((name) => tasks.createQueue({ parent: location, queue: { name, rateLimits } })),
+  );
 }

@@ -15,15 +15,23 @@ const database = 'projects/bench/databases/(default)';
 const service = '/google.firestore.v1.Firestore';
 const placeholder = '0000000000';
 const lanes = 20;
-const fields = { name: { stringValue: 'x'.repeat(60) }, count: { integerValue: 1 }, at: { timestampValue: { seconds: 1_700_000_000 } } };
+const fields = {
+  name: { stringValue: 'x'.repeat(60) },
+  count: { integerValue: 1 },
+  at: { timestampValue: { seconds: 1_700_000_000 } },
+};
 
 /** Commit and BatchGetDocuments as the Node client sends them, over one connection. */
 export function openFirestoreLoad(address: string): FirestoreLoad {
   const client = leanClient(address);
   const encode = encoderOf('@google-cloud/firestore');
   const name = (collection: string) => `${database}/documents/${collection}/${placeholder}`;
-  const commit = (writes: object[]) => encode('google.firestore.v1.CommitRequest', { database, writes });
-  const nextCreate = numbered(commit([{ update: { name: name('created'), fields }, currentDocument: { exists: false } }]), placeholder);
+  const commit = (writes: object[]) =>
+    encode('google.firestore.v1.CommitRequest', { database, writes });
+  const nextCreate = numbered(
+    commit([{ update: { name: name('created'), fields }, currentDocument: { exists: false } }]),
+    placeholder,
+  );
   const nextRead = numbered(
     encode('google.firestore.v1.BatchGetDocumentsRequest', {
       database,
@@ -55,14 +63,17 @@ const writers = 20;
 export type ContendedCounter = {
   /** Increments a second while 20 of them always compete; each is tried until it is in. */
   increments(durationMs: number): Promise<number>;
-  /** How many of 50 increments that start at once fail after the client's default of five attempts. */
+  /**
+   * How many of 50 increments that start at once fail after the client's default of five attempts.
+   */
   burstFailures(): Promise<number>;
   close(): Promise<void>;
 };
 
 /** The real client's runTransaction, get and set, on one document. */
 export async function openContendedCounter(address: string): Promise<ContendedCounter> {
-  // The client reads the address in its constructor, and asks the metadata server for credentials unless told that there is none.
+  // The client reads the address in its constructor, and asks the metadata server for credentials
+  // unless told that there is none.
   process.env.METADATA_SERVER_DETECTION = 'none';
   process.env.FIRESTORE_EMULATOR_HOST = address;
   const firestore = new Firestore({ projectId: 'bench' });
@@ -84,7 +95,8 @@ export async function openContendedCounter(address: string): Promise<ContendedCo
     async increments(durationMs) {
       const rate = await ratePerSecond(writers, durationMs, () => increment(1_000));
       const count = (await counter.get()).get('count');
-      if (count !== expected) throw new Error(`the counter is at ${count} after ${expected} increments`);
+      if (count !== expected)
+        throw new Error(`the counter is at ${count} after ${expected} increments`);
       return rate;
     },
     async burstFailures() {

@@ -1,6 +1,9 @@
 import { connect, type IncomingHttpHeaders } from 'node:http2';
 
-/** Unary calls straight on HTTP/2: a gRPC client library would need more time for a call than the emulators do. */
+/**
+ * Unary calls straight on HTTP/2: a gRPC client library would need more time for a call than the
+ * emulators do.
+ */
 export type LeanClient = {
   unary(method: string, request: Buffer): Promise<Buffer>;
   /** All answers of a call that streams them. */
@@ -13,13 +16,19 @@ const prefixBytes = 5;
 export function leanClient(address: string): LeanClient {
   const session = connect(`http://${address}`);
   // Google's Firestore emulator lets the owner past its security rules.
-  const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers', authorization: 'Bearer owner' };
+  const headers = {
+    ':method': 'POST',
+    'content-type': 'application/grpc',
+    te: 'trailers',
+    authorization: 'Bearer owner',
+  };
 
   const serverStream = (method: string, request: Buffer): Promise<Buffer[]> =>
     new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       const check = ({ 'grpc-status': status, 'grpc-message': message }: IncomingHttpHeaders) => {
-        if (status !== undefined && status !== '0') reject(new Error(`${method} answered ${status}: ${message}`));
+        if (status !== undefined && status !== '0')
+          reject(new Error(`${method} answered ${status}: ${message}`));
       };
       session
         .request({ ...headers, ':path': method })

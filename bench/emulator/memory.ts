@@ -13,11 +13,17 @@ export async function rssMb100k(): Promise<number> {
 
 const restMs = 20_000;
 const warmUp = 10_000;
-/** A longer one, printed beside the figure: by then every buffer that a full load needs has been there once. */
+/**
+ * A longer one, printed beside the figure: by then every buffer that a full load needs has been
+ * there once.
+ */
 const longWarmUp = 100_000;
 const million = 1_000_000;
 
-/** Resident memory at rest after one million messages went through one subscription, over that after the first 10,000. */
+/**
+ * Resident memory at rest after one million messages went through one subscription, over that after
+ * the first 10,000.
+ */
 export async function millionRssRatio(): Promise<number> {
   const ours = await startOurs();
   const load = await openPubsubLoad(ours.addresses.pubsub, 100);
@@ -28,7 +34,9 @@ export async function millionRssRatio(): Promise<number> {
     passed = messages;
     const busyMb = ours.rssMb();
     restedMb.push(await rssAtRest(ours));
-    console.log(`after ${messages} messages: ${busyMb.toFixed(0)} MiB, at rest ${restedMb.at(-1)?.toFixed(0)}`);
+    console.log(
+      `after ${messages} messages: ${busyMb.toFixed(0)} MiB, at rest ${restedMb.at(-1)?.toFixed(0)}`,
+    );
   }
   load.close();
   await ours.stop();

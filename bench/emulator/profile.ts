@@ -12,7 +12,8 @@ const loads: Readonly<Record<string, (addresses: Addresses) => Promise<number>>>
   'Pub/Sub, publish to ack': async ({ pubsub }) => (await openPubsubLoad(pubsub, 100)).run(8_000),
   'Firestore, creates': ({ firestore }) => openFirestoreLoad(firestore).creates(8_000),
   'Firestore, transactions': ({ firestore }) => openFirestoreLoad(firestore).transactions(8_000),
-  'Firestore, contended counter': async ({ firestore }) => (await openContendedCounter(firestore)).increments(8_000),
+  'Firestore, contended counter': async ({ firestore }) =>
+    (await openContendedCounter(firestore)).increments(8_000),
   'Cloud Tasks, create to 200': async ({ tasks }) => (await openTasksLoad(tasks)).pass(10_000),
 };
 
@@ -30,7 +31,10 @@ export async function printProfiles(): Promise<void> {
     rmSync(folder, { recursive: true });
     console.log(`\n${name}: ${perSecond.toFixed(0)} a second while profiled`);
     printTable([['self', 'part'], ...selfTimes(profile, partOf)]);
-    printTable([['self', 'function', 'where'], ...selfTimes(profile, functionOf).slice(0, longestTable)]);
+    printTable([
+      ['self', 'function', 'where'],
+      ...selfTimes(profile, functionOf).slice(0, longestTable),
+    ]);
   }
 }
 
@@ -41,5 +45,7 @@ function partOf({ functionName, url }: CallFrame): readonly string[] {
   if (/\/dist\/src\//.test(url)) return ['the emulator'];
   const name = /^.*\/node_modules\/((@[^/]+\/)?[^/]+)/.exec(url)?.[1];
   if (name) return [/^(protobufjs|long|@protobufjs\/.*)$/.test(name) ? 'protobufjs' : name];
-  return [/\$(encode|decode|fromObject|toObject)$/.test(functionName) ? 'protobufjs' : 'native code'];
+  return [
+    /\$(encode|decode|fromObject|toObject)$/.test(functionName) ? 'protobufjs' : 'native code',
+  ];
 }

@@ -1,4 +1,11 @@
-import { type Encoder, encodedFields, encoderOf, fieldBytes, type RawClient, rawClient } from './raw-client.ts';
+import {
+  type Encoder,
+  encodedFields,
+  encoderOf,
+  fieldBytes,
+  type RawClient,
+  rawClient,
+} from './raw-client.ts';
 
 export type PubsubLoad = {
   /** Publishes, receives and acks for a while; how many messages a second came to their ack. */
@@ -10,7 +17,10 @@ export type PubsubLoad = {
 
 const batch = 100;
 const mostOutstanding = 5_000;
-/** As many as the Node client opens; Google's emulator gives each some 2,000 messages a second at most. */
+/**
+ * As many as the Node client opens; Google's emulator gives each some 2,000 messages a second at
+ * most.
+ */
 const streams = 5;
 const ackDelayMs = 5;
 const publisher = '/google.pubsub.v1.Publisher';
@@ -45,7 +55,10 @@ export async function openPubsubLoad(address: string, payloadBytes: number): Pro
     ackTimer = undefined;
     const ids = ackIds;
     ackIds = [];
-    const request = Buffer.concat([encodedFields(1, [Buffer.from(subscription)]), encodedFields(2, ids)]);
+    const request = Buffer.concat([
+      encodedFields(1, [Buffer.from(subscription)]),
+      encodedFields(2, ids),
+    ]);
     client.unary(`${subscriber}/Acknowledge`, request).then(() => {
       acked += ids.length;
       publish();
@@ -59,7 +72,10 @@ export async function openPubsubLoad(address: string, payloadBytes: number): Pro
     }
     if (ackIds.length > 0) ackTimer ??= setTimeout(ack, ackDelayMs);
   };
-  const opening = encode('google.pubsub.v1.StreamingPullRequest', { subscription, streamAckDeadlineSeconds: 60 });
+  const opening = encode('google.pubsub.v1.StreamingPullRequest', {
+    subscription,
+    streamAckDeadlineSeconds: 60,
+  });
   const opened = Array.from({ length: streams }, () => {
     const stream = client.bidiStream(`${subscriber}/StreamingPull`);
     stream.on('data', receive).on('error', (error) => failed(error));
@@ -98,9 +114,17 @@ export async function openPubsubLoad(address: string, payloadBytes: number): Pro
 }
 
 /** Leaves so many messages without an ack. */
-export async function fillBacklog(address: string, messages: number, payloadBytes: number): Promise<void> {
+export async function fillBacklog(
+  address: string,
+  messages: number,
+  payloadBytes: number,
+): Promise<void> {
   const client = rawClient(address);
-  const { publishBatch } = await createTopic(client, encoderOf('@google-cloud/pubsub'), payloadBytes);
+  const { publishBatch } = await createTopic(
+    client,
+    encoderOf('@google-cloud/pubsub'),
+    payloadBytes,
+  );
   for (let left = messages; left > 0; left -= batch) await publishBatch();
   client.close();
 }

@@ -2,7 +2,10 @@ import grpc from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 import { readProtos } from '../../src/emulator/core/grpc.ts';
 
-/** A client that sends bytes as they are and hands out bytes: what is measured is the emulator, not an encoder. */
+/**
+ * A client that sends bytes as they are and hands out bytes: what is measured is the emulator, not
+ * an encoder.
+ */
 export type RawClient = {
   unary(method: string, request: Buffer): Promise<Buffer>;
   /** All answers of a call that streams them. */

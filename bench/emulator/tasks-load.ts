@@ -14,7 +14,10 @@ const lanes = 50;
 const service = '/google.cloud.tasks.v2.CloudTasks';
 const parent = 'projects/bench/locations/europe-west1';
 
-/** HTTP tasks without a name, on queues at their highest rates, to a server of this process that answers 200. */
+/**
+ * HTTP tasks without a name, on queues at their highest rates, to a server of this process that
+ * answers 200.
+ */
 export async function openTasksLoad(address: string): Promise<TasksLoad> {
   const client = rawClient(address);
   const encode = encoderOf('@google-cloud/tasks');
@@ -51,7 +54,11 @@ export async function openTasksLoad(address: string): Promise<TasksLoad> {
       });
       let created = 0;
       const lane = async () => {
-        while (created < tasks) await client.unary(`${service}/CreateTask`, requests[created++ % queues] ?? Buffer.alloc(0));
+        while (created < tasks)
+          await client.unary(
+            `${service}/CreateTask`,
+            requests[created++ % queues] ?? Buffer.alloc(0),
+          );
       };
       await Promise.all([allAnswered, ...Array.from({ length: lanes }, lane)]);
       return (tasks * 1_000) / (performance.now() - startMs);

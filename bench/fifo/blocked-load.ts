@@ -6,7 +6,10 @@ import { type Addresses, firestoreAt, payload, pubsubAt } from './clients.ts';
 import { startConsumer } from './consumer.ts';
 
 export type BlockedLoad = {
-  /** Ms from publishing to the handler that 99 of 100 messages of the other streams stay below, in a steady flow over all streams. */
+  /**
+   * Ms from publishing to the handler that 99 of 100 messages of the other streams stay below, in a
+   * steady flow over all streams.
+   */
   readonly latencyP99: Readonly<Record<'none' | 'blocked', Measure>>;
   close(): Promise<void>;
 };
@@ -29,7 +32,11 @@ export function openBlockedLoad(addresses: Addresses): BlockedLoad {
     const latencies: number[] = [];
     let left = others.length;
     const { promise: allHandled, resolve } = Promise.withResolvers<void>();
-    const handle = async ({ attributes }: { readonly attributes: Readonly<Record<string, string>> }) => {
+    const handle = async ({
+      attributes,
+    }: {
+      readonly attributes: Readonly<Record<string, string>>;
+    }) => {
       if (attributes.stream === watched) {
         if (blocks) throw new Error('poison');
         return;

@@ -19,9 +19,14 @@ const early: NonNullable<FifoParts['early']> = 'park';
 /** As many as the Pub/Sub client has outstanding at most. */
 const outstanding = 1_000;
 
-const optionsFor = ({ commitEvery = 1, maxAttempts = fifoOptions.maxAttempts.default }: Consuming): NonNullable<FifoParts['options']> => {
+const optionsFor = ({
+  commitEvery = 1,
+  maxAttempts = fifoOptions.maxAttempts.default,
+}: Consuming): NonNullable<FifoParts['options']> => {
   const asked = { holdMs: 30_000, holdMessages: outstanding, commitEvery, maxAttempts };
-  return Object.fromEntries(Object.entries(asked).filter(([name]) => Object.hasOwn(fifoOptions, name)));
+  return Object.fromEntries(
+    Object.entries(asked).filter(([name]) => Object.hasOwn(fifoOptions, name)),
+  );
 };
 
 /** Our consumer as a user composes it. */
@@ -41,5 +46,12 @@ export function startConsumer(
     early,
     options: optionsFor(consuming),
   });
-  return startPull({ subscription, handle: fifo(handle), deadLetters, system, log: silentLog, options: { concurrency: outstanding } });
+  return startPull({
+    subscription,
+    handle: fifo(handle),
+    deadLetters,
+    system,
+    log: silentLog,
+    options: { concurrency: outstanding },
+  });
 }

@@ -12,7 +12,10 @@ export type Contention = {
 
 const publishers = 8;
 const script = fileURLToPath(new URL('publisher-process.ts', import.meta.url));
-/** A publisher of the pattern has one message under way, as more of them make its counter slower still; one of ours has a group. */
+/**
+ * A publisher of the pattern has one message under way, as more of them make its counter slower
+ * still; one of ours has a group.
+ */
 const lanes: Readonly<Record<Task['side'], number>> = { ours: 400, published: 1 };
 
 const running = new Set<ChildProcess>();
@@ -20,9 +23,14 @@ process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-export async function openContention(addresses: Addresses, durationMs: Readonly<Record<Task['side'], number>>): Promise<Contention> {
+export async function openContention(
+  addresses: Addresses,
+  durationMs: Readonly<Record<Task['side'], number>>,
+): Promise<Contention> {
   const [db, pubsub] = [firestoreAt(addresses.firestore), pubsubAt(addresses.pubsub)];
-  const [topic] = await pubsub.createTopic(`contended-${addresses.firestore.replaceAll(/\W/g, '-')}`);
+  const [topic] = await pubsub.createTopic(
+    `contended-${addresses.firestore.replaceAll(/\W/g, '-')}`,
+  );
   const children = Array.from({ length: publishers }, () => {
     const child = fork(script, [JSON.stringify(addresses)]);
     running.add(child);
@@ -32,17 +40,29 @@ export async function openContention(addresses: Addresses, durationMs: Readonly<
   let rounds = 0;
   const round = (side: Task['side']) => async () => {
     const stream = `${side}-${++rounds}`;
-    const task: Task = { side, stream, topic: topic.name, lanes: lanes[side], durationMs: durationMs[side] };
+    const task: Task = {
+      side,
+      stream,
+      topic: topic.name,
+      lanes: lanes[side],
+      durationMs: durationMs[side],
+    };
     const startMs = performance.now();
-    const published = (await Promise.all(children.map((child) => reported(child, task)))).reduce((sum, count) => sum + count, 0);
+    const published = (await Promise.all(children.map((child) => reported(child, task)))).reduce(
+      (sum, count) => sum + count,
+      0,
+    );
     const lastedMs = performance.now() - startMs;
     const counted = await lastNumber[side](stream);
-    if (counted !== published) throw new Error(`${side}: the counter is at ${counted} after ${published} messages`);
+    if (counted !== published)
+      throw new Error(`${side}: the counter is at ${counted} after ${published} messages`);
     return (published * 1_000) / lastedMs;
   };
   const lastNumber = {
-    ours: async (stream: string) => Number((await db.collection('ptk-streams').doc(stream).get()).get('next')) - 1,
-    published: async (stream: string) => Number((await db.collection('counters').doc(stream).get()).get('last')),
+    ours: async (stream: string) =>
+      Number((await db.collection('ptk-streams').doc(stream).get()).get('next')) - 1,
+    published: async (stream: string) =>
+      Number((await db.collection('counters').doc(stream).get()).get('last')),
   } satisfies Record<Task['side'], (stream: string) => Promise<number>>;
   return {
     publish: { published: round('published'), ours: round('ours') },

@@ -1,18 +1,25 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Message, Subscription, Topic } from '@google-cloud/pubsub';
 
-/** gRPC codes: a transaction that lost against others; a document that is there already, or was changed since. */
+/**
+ * gRPC codes: a transaction that lost against others; a document that is there already, or was
+ * changed since.
+ */
 const aborted = 10;
 const conflicts: readonly unknown[] = [6, 9, aborted];
 const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | null)?.code;
 
 /**
- * The publisher of the published pattern, with the clients' defaults: a transaction counts the stream's counter up, and then the message is
- * published with its number. A transaction that has lost all its tries is begun anew, as nothing is published yet.
+ * The publisher of the published pattern, with the clients' defaults: a transaction counts the
+ * stream's counter up, and then the message is published with its number. A transaction that has
+ * lost all its tries is begun anew, as nothing is published yet.
  *
  * @returns publishes one message and gives its number
  */
-export function patternPublisher(db: Firestore, topic: Topic): (stream: string, data: Buffer) => Promise<number> {
+export function patternPublisher(
+  db: Firestore,
+  topic: Topic,
+): (stream: string, data: Buffer) => Promise<number> {
   const next = async (stream: string): Promise<number> => {
     const counter = db.collection('counters').doc(stream);
     for (;;) {
@@ -35,12 +42,17 @@ export function patternPublisher(db: Firestore, topic: Topic): (stream: string, 
 }
 
 /**
- * Its subscriber: each delivery is compared with the consumer's counter of the stream. One ahead of it is handled, and the counter moves if
- * nobody has moved it since; further ahead is early and nacked, the rest is old and acked. One plain read and, for the next in order, one
- * conditional write are the fewest calls that the pattern allows: a transaction around them sends a commit for early messages too, and its
- * locks make the one in order wait for theirs.
+ * Its subscriber: each delivery is compared with the consumer's counter of the stream. One ahead of
+ * it is handled, and the counter moves if nobody has moved it since; further ahead is early and
+ * nacked, the rest is old and acked. One plain read and, for the next in order, one conditional
+ * write are the fewest calls that the pattern allows: a transaction around them sends a commit for
+ * early messages too, and its locks make the one in order wait for theirs.
  */
-export function patternSubscriber(db: Firestore, subscription: Subscription, handle: (message: Message) => Promise<void>) {
+export function patternSubscriber(
+  db: Firestore,
+  subscription: Subscription,
+  handle: (message: Message) => Promise<void>,
+) {
   const deliver = async (message: Message): Promise<void> => {
     const cursor = db.collection('cursors').doc(message.attributes.stream ?? '');
     const seen = await cursor.get();
@@ -49,7 +61,9 @@ export function patternSubscriber(db: Firestore, subscription: Subscription, han
     if (delta > 1) return message.nack();
     await handle(message);
     const moved = { last: Number(message.attributes.sequence) };
-    await (seen.updateTime ? cursor.update(moved, { lastUpdateTime: seen.updateTime }) : cursor.create(moved));
+    await (seen.updateTime
+      ? cursor.update(moved, { lastUpdateTime: seen.updateTime })
+      : cursor.create(moved));
     message.ack();
   };
   subscription.on('message', (message: Message) => {

@@ -14,7 +14,10 @@ export type Task = {
 };
 export type Report = { readonly published: number } | { readonly error: string };
 
-/** One of several publishers that contend for a stream: `publisher-process.ts ADDRESSES`, then tasks over IPC, each answered by a report. */
+/**
+ * One of several publishers that contend for a stream: `publisher-process.ts ADDRESSES`, then tasks
+ * over IPC, each answered by a report.
+ */
 const addresses: Addresses = JSON.parse(process.argv[2] ?? '');
 const [db, pubsub] = [firestoreAt(addresses.firestore), pubsubAt(addresses.pubsub)];
 const sequencer = openSequencer(db, pubsub);
@@ -24,7 +27,8 @@ const publishers = {
     const publish = async (key: string): Promise<unknown> =>
       sequencer.publish({ topic, stream, data: payload, key }).catch((error: unknown) => {
         // As a caller does: the same key, and so the same number if it has one.
-        if (['STREAM_CONTENDED', 'STORE_UNAVAILABLE'].includes(errorCodeOf(error) ?? '')) return publish(key);
+        if (['STREAM_CONTENDED', 'STORE_UNAVAILABLE'].includes(errorCodeOf(error) ?? ''))
+          return publish(key);
         throw error;
       });
     return () => publish(system.randomId());

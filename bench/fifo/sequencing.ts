@@ -9,10 +9,18 @@ import { ratePerSecond } from '../measure/rounds.ts';
 import { type Addresses, firestoreAt, payload, pubsubAt } from './clients.ts';
 
 export const openSequencer = (db: Firestore, pubsub: PubSub): Sequencer =>
-  createSequencer({ streams: firestoreStreamStore(db, system.clock), publisher: pubsubPublisher(pubsub), system, log: silentLog });
+  createSequencer({
+    streams: firestoreStreamStore(db, system.clock),
+    publisher: pubsubPublisher(pubsub),
+    system,
+    log: silentLog,
+  });
 
 export type SequenceLoad = {
-  /** Messages of one stream a second that are numbered, entered in the outbox, published and marked, by one process. */
+  /**
+   * Messages of one stream a second that are numbered, entered in the outbox, published and marked,
+   * by one process.
+   */
   perSecond(durationMs: number): Promise<number>;
   close(): Promise<void>;
 };
@@ -28,12 +36,17 @@ export async function openSequenceLoad(addresses: Addresses): Promise<SequenceLo
   return {
     async perSecond(durationMs) {
       const perSecond = await ratePerSecond(lanes, durationMs, async () => {
-        const { sequence } = await sequencer.publish({ topic: topic.name, stream: 'sequence', data: payload });
+        const { sequence } = await sequencer.publish({
+          topic: topic.name,
+          stream: 'sequence',
+          data: payload,
+        });
         published += 1;
         highest = Math.max(highest, sequence);
       });
       await sequencer.flush();
-      if (highest !== published) throw new Error(`number ${highest} was given, and ${published} messages were published`);
+      if (highest !== published)
+        throw new Error(`number ${highest} was given, and ${published} messages were published`);
       return perSecond;
     },
     async close() {

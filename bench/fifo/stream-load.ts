@@ -13,7 +13,10 @@ export type StreamLoad = {
   close(): Promise<void>;
 };
 
-/** The pattern gets fewer: each one that is early is read and nacked over and over, so it is slower the more there are. */
+/**
+ * The pattern gets fewer: each one that is early is read and nacked over and over, so it is slower
+ * the more there are.
+ */
 const messageCounts = { published: 80, perMessage: 500, coalesced: 1_000 };
 const coalesced = { commitEvery: 50 };
 const handlerMs = 5;
@@ -40,8 +43,10 @@ export function openStreamLoad(addresses: Addresses): StreamLoad {
         },
         { commitEvery },
       );
-  const drained = (count: number, consume: Consume) => () => drainedPerSecond(pubsub, shuffled(numbersOf(1, count)), consume);
-  const inOrder = (streams: number, each: number) => () => drainedPerSecond(pubsub, numbersOf(streams, each), ours(1, handlerMs));
+  const drained = (count: number, consume: Consume) => () =>
+    drainedPerSecond(pubsub, shuffled(numbersOf(1, count)), consume);
+  const inOrder = (streams: number, each: number) => () =>
+    drainedPerSecond(pubsub, numbersOf(streams, each), ours(1, handlerMs));
   return {
     shuffled: {
       published: drained(messageCounts.published, pattern),

@@ -8,19 +8,28 @@ const lanes = 64;
 export type Load = { readonly perSecond: number; readonly cpuMs: number };
 
 /**
- * Keeps 64 new messages under way for so long, each lane on a connection of its own; `cpuMs` is the server's, for one message.
+ * Keeps 64 new messages under way for so long, each lane on a connection of its own; `cpuMs` is the
+ * server's, for one message.
  * @throws where a message is not taken, or the server has warned of one
  */
 export async function load(server: Server, { lane }: Side, durationMs: number): Promise<Load> {
   const before = await server.taken();
   const untilMs = performance.now() + durationMs;
-  const counts = await Promise.all(Array.from({ length: lanes }, () => sendUntil(server.port, lane(), untilMs)));
+  const counts = await Promise.all(
+    Array.from({ length: lanes }, () => sendUntil(server.port, lane(), untilMs)),
+  );
   const after = await server.taken();
   const messages = counts.reduce((sum, count) => sum + count);
-  return { perSecond: (messages * 1_000) / (after.ms - before.ms), cpuMs: (after.cpuMs - before.cpuMs) / messages };
+  return {
+    perSecond: (messages * 1_000) / (after.ms - before.ms),
+    cpuMs: (after.cpuMs - before.cpuMs) / messages,
+  };
 }
 
-/** On a bare socket: Node's HTTP client costs as much as the bare function, and would be what is measured. */
+/**
+ * On a bare socket: Node's HTTP client costs as much as the bare function, and would be what is
+ * measured.
+ */
 async function sendUntil(port: number, next: () => Call, untilMs: number): Promise<number> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');
   let [call, answer, count] = [next(), '', 0];
@@ -29,7 +38,8 @@ async function sendUntil(port: number, next: () => Call, untilMs: number): Promi
   socket.on('data', (chunk: string) => {
     answer += chunk;
     if (!isWhole(answer)) return;
-    if (!answer.startsWith(`HTTP/1.1 ${call.status} `)) return void socket.destroy(new Error(`a message was answered: ${answer}`));
+    if (!answer.startsWith(`HTTP/1.1 ${call.status} `))
+      return void socket.destroy(new Error(`a message was answered: ${answer}`));
     count += 1;
     if (performance.now() >= untilMs) return void socket.destroy();
     [call, answer] = [next(), ''];
@@ -47,5 +57,8 @@ function textOf({ path, headers, body }: Call): string {
 
 function isWhole(answer: string): boolean {
   const headEnd = answer.indexOf('\r\n\r\n');
-  return headEnd !== -1 && answer.length >= headEnd + 4 + Number(/content-length: (\d+)/i.exec(answer)?.[1] ?? 0);
+  return (
+    headEnd !== -1 &&
+    answer.length >= headEnd + 4 + Number(/content-length: (\d+)/i.exec(answer)?.[1] ?? 0)
+  );
 }

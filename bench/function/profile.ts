@@ -10,15 +10,27 @@ import type { Side } from './sides.ts';
 
 const loadMs = 3_000;
 
-const startWith = (flags: readonly string[], side: Side) => startServer({ ...side, args: [...flags, ...side.args] }, side.lane()());
+const startWith = (flags: readonly string[], side: Side) =>
+  startServer({ ...side, args: [...flags, ...side.args] }, side.lane()());
 
 /** Where a process spends its time until its first answer. */
 export async function printStartProfile(name: string, side: Side): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-profile-'));
   try {
-    const server = await startWith(['--cpu-prof', '--cpu-prof-interval=250', `--cpu-prof-dir=${folder}`, '--cpu-prof-name=start'], side);
+    const server = await startWith(
+      [
+        '--cpu-prof',
+        '--cpu-prof-interval=250',
+        `--cpu-prof-dir=${folder}`,
+        '--cpu-prof-name=start',
+      ],
+      side,
+    );
     const { ms } = await server.taken().finally(() => server.stop('SIGTERM'));
-    printProfile(`Start of ${name}, ${ms.toFixed(0)} ms`, JSON.parse(readFileSync(join(folder, 'start'), 'utf8')));
+    printProfile(
+      `Start of ${name}, ${ms.toFixed(0)} ms`,
+      JSON.parse(readFileSync(join(folder, 'start'), 'utf8')),
+    );
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -1,17 +1,28 @@
 import { join } from 'node:path';
 import { pushBody } from '../../test/support/deployables.ts';
 import { queues } from '../delay/stack.ts';
-import { type Call, type Environment, inFramework, pushOf, type ServerPlan } from '../start/processes.ts';
+import {
+  type Call,
+  type Environment,
+  inFramework,
+  pushOf,
+  type ServerPlan,
+} from '../start/processes.ts';
 
-/** A deployable on a store. `lane` begins a series of new messages, which are sent one after the other. */
+/**
+ * A deployable on a store. `lane` begins a series of new messages, which are sent one after the
+ * other.
+ */
 export type Side = ServerPlan & { lane(): () => Call };
 
 const data = 'x'.repeat(100);
 let ids = 0;
 
-const pushed = (attributes: Environment = {}): Call => pushOf(pushBody({ 'ptk-key': `key-${++ids}`, ...attributes }, data, String(ids)));
+const pushed = (attributes: Environment = {}): Call =>
+  pushOf(pushBody({ 'ptk-key': `key-${++ids}`, ...attributes }, data, String(ids)));
 const keyed = () => () => pushed();
-const delayed = () => () => pushed({ 'ptk-deliver-at': new Date(Date.now() + 3_600_000).toISOString() });
+const delayed = () => () =>
+  pushed({ 'ptk-deliver-at': new Date(Date.now() + 3_600_000).toISOString() });
 
 function numbered(): () => Call {
   const stream = `stream-${++ids}`;
@@ -25,8 +36,20 @@ const due = () => (): Call => {
   const message = { data: btoa(data), attributes: { 'ptk-key': key } };
   return {
     path: '/tasks/release',
-    headers: { 'x-appengine-queuename': queues[0]?.split('/').at(-1) ?? '', 'x-appengine-taskname': key },
-    body: { v: 1, source: 'bench', key, instruction: 'after 1', hop: 1, dueAtMs, scheduledForMs: dueAtMs, message },
+    headers: {
+      'x-appengine-queuename': queues[0]?.split('/').at(-1) ?? '',
+      'x-appengine-taskname': key,
+    },
+    body: {
+      v: 1,
+      source: 'bench',
+      key,
+      instruction: 'after 1',
+      hop: 1,
+      dueAtMs,
+      scheduledForMs: dueAtMs,
+      message,
+    },
     status: 200,
   };
 };
@@ -49,8 +72,16 @@ export function sidesOf(built: string, services: Environment): Readonly<Record<s
     ...inFramework(target, join(built, 'functions'), { ...common, ...env }),
     lane,
   });
-  const [dedup, fifo, delay] = [functionOf('dedup', keyed), functionOf('fifo', numbered), functionOf('delay', delayed)];
-  const release = (env: Environment) => ({ args: [join(built, 'appengine/app.mjs')], env: { ...common, ...env }, lane: due });
+  const [dedup, fifo, delay] = [
+    functionOf('dedup', keyed),
+    functionOf('fifo', numbered),
+    functionOf('delay', delayed),
+  ];
+  const release = (env: Environment) => ({
+    args: [join(built, 'appengine/app.mjs')],
+    env: { ...common, ...env },
+    lane: due,
+  });
   const onEachStore = (name: string, side: (env: Environment) => Side) => ({
     [`${name}Redis`]: side({ STORE: 'redis' }),
     [`${name}Firestore`]: side({ STORE: 'firestore' }),

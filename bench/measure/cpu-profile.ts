@@ -3,9 +3,16 @@ export type CpuProfile = {
   readonly samples?: readonly number[] | undefined;
   readonly timeDeltas?: readonly number[] | undefined;
 };
-export type CallFrame = { readonly functionName: string; readonly url: string; readonly lineNumber: number };
+export type CallFrame = {
+  readonly functionName: string;
+  readonly url: string;
+  readonly lineNumber: number;
+};
 
-/** Rows of a share and its key, the largest first; a share is of the time in which the process was not idle. */
+/**
+ * Rows of a share and its key, the largest first; a share is of the time in which the process was
+ * not idle.
+ */
 export function selfTimes(
   { nodes, samples = [], timeDeltas = [] }: CpuProfile,
   keyOf: (frame: CallFrame) => readonly string[],
@@ -21,12 +28,16 @@ export function selfTimes(
     totals.set(key, (totals.get(key) ?? 0) + spent);
     busy += spent;
   }
-  return [...totals].sort(([, a], [, b]) => b - a).map(([key, spent]) => [`${((100 * spent) / busy).toFixed(1)} %`, ...key.split('\t')]);
+  return [...totals]
+    .sort(([, a], [, b]) => b - a)
+    .map(([key, spent]) => [`${((100 * spent) / busy).toFixed(1)} %`, ...key.split('\t')]);
 }
 
 /** Of the time that was sampled. */
 export function busyShare({ nodes, samples = [], timeDeltas = [] }: CpuProfile): number {
-  const idle = new Set(nodes.flatMap(({ id, callFrame }) => (callFrame.functionName === '(idle)' ? [id] : [])));
+  const idle = new Set(
+    nodes.flatMap(({ id, callFrame }) => (callFrame.functionName === '(idle)' ? [id] : [])),
+  );
   const spent = (counts: (id: number) => boolean) =>
     samples.reduce((sum, id, index) => (counts(id) ? sum + (timeDeltas[index] ?? 0) : sum), 0);
   return spent((id) => !idle.has(id)) / spent(() => true);
@@ -35,5 +46,7 @@ export function busyShare({ nodes, samples = [], timeDeltas = [] }: CpuProfile):
 /** A function's name and its place, from the root of its package or of ours. */
 export const functionOf = ({ functionName, url, lineNumber }: CallFrame): readonly string[] => [
   functionName || '(anonymous)',
-  url === '' ? '' : `${url.replace(/^.*\/(?:node_modules|dist\/src|(?=(?:src|bench)\/))\/?/, '')}:${lineNumber + 1}`,
+  url === ''
+    ? ''
+    : `${url.replace(/^.*\/(?:node_modules|dist\/src|(?=(?:src|bench)\/))\/?/, '')}:${lineNumber + 1}`,
 ];

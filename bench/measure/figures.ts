@@ -3,7 +3,10 @@ import { parseArgs } from 'node:util';
 /** What a run measured; null where a figure's other side is not installed. */
 export type Figures = Readonly<Record<string, number | null>>;
 
-/** A benchmark prints what it measures while it runs; no figures where it was asked for something else, as a profile. */
+/**
+ * A benchmark prints what it measures while it runs; no figures where it was asked for something
+ * else, as a profile.
+ */
 export type Benchmark = (args: readonly string[]) => Promise<Figures | undefined>;
 
 export type Target = { readonly atMost: number } | { readonly atLeast: number };
@@ -28,7 +31,8 @@ function rounded(value: number): number {
 }
 
 /**
- * Runs the parts of these names, one after the other, and prints what they measured beside the targets.
+ * Runs the parts of these names, one after the other, and prints what they measured beside the
+ * targets.
  * @throws for a name that no part has
  */
 export async function measureParts<Asked>(
@@ -40,10 +44,13 @@ export async function measureParts<Asked>(
   const figures: Record<string, number | null> = {};
   for (const name of names) {
     const part = parts[name];
-    if (!part) throw new Error(`there is no part "${name}"; there are: ${Object.keys(parts).join(', ')}`);
+    if (!part)
+      throw new Error(`there is no part "${name}"; there are: ${Object.keys(parts).join(', ')}`);
     Object.assign(figures, await part(asked));
   }
-  const measured = Object.fromEntries(Object.entries(figures).map(([name, value]) => [name, value === null ? null : rounded(value)]));
+  const measured = Object.fromEntries(
+    Object.entries(figures).map(([name, value]) => [name, value === null ? null : rounded(value)]),
+  );
   printFigures(measured, targets);
   return measured;
 }
@@ -74,12 +81,18 @@ export function benchmarkOf(
 function printFigures(figures: Figures, targets: Readonly<Record<string, Target>>): void {
   const rows = Object.entries(figures).map(([name, value]) => {
     const target = targets[name];
-    return [name, value === null ? 'not run' : String(value), target ? wanted(target) : '', target ? verdict(value, target) : ''];
+    return [
+      name,
+      value === null ? 'not run' : String(value),
+      target ? wanted(target) : '',
+      target ? verdict(value, target) : '',
+    ];
   });
   printTable([['figure', 'measured', 'target', ''], ...rows]);
 }
 
-const wanted = (target: Target) => ('atMost' in target ? `at most ${target.atMost}` : `at least ${target.atLeast}`);
+const wanted = (target: Target) =>
+  'atMost' in target ? `at most ${target.atMost}` : `at least ${target.atLeast}`;
 
 function verdict(value: number | null, target: Target): string {
   if (value === null) return '';
@@ -87,7 +100,9 @@ function verdict(value: number | null, target: Target): string {
 }
 
 export function printTable(rows: readonly (readonly string[])[]): void {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
+  const widths = (rows[0] ?? []).map((_, column) =>
+    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
+  );
   for (const row of rows)
     console.log(
       row

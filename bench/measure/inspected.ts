@@ -9,9 +9,16 @@ export type Inspected = {
   close(): void;
 };
 
-type Answer = { readonly id?: number; readonly result?: unknown; readonly error?: { readonly message: string } };
+type Answer = {
+  readonly id?: number;
+  readonly result?: unknown;
+  readonly error?: { readonly message: string };
+};
 
-/** The profiler of another process, which was started with `--inspect=PORT`: what it did before is no part of the profile. */
+/**
+ * The profiler of another process, which was started with `--inspect=PORT`: what it did before is
+ * no part of the profile.
+ */
 export async function inspected(port: number): Promise<Inspected> {
   const answer = await fetch(`http://127.0.0.1:${port}/json/list`);
   const [target] = (await answer.json()) as { readonly webSocketDebuggerUrl: string }[];
@@ -41,7 +48,10 @@ export async function inspected(port: number): Promise<Inspected> {
     stop: async () => ((await call('Profiler.stop')) as { readonly profile: CpuProfile }).profile,
     async heldMb() {
       await call('HeapProfiler.collectGarbage');
-      const { usedSize, backingStorageSize } = (await call('Runtime.getHeapUsage')) as Record<'usedSize' | 'backingStorageSize', number>;
+      const { usedSize, backingStorageSize } = (await call('Runtime.getHeapUsage')) as Record<
+        'usedSize' | 'backingStorageSize',
+        number
+      >;
       return (usedSize + backingStorageSize) / 2 ** 20;
     },
     close: () => socket.close(),

@@ -1,7 +1,13 @@
 import { type Figures, median } from './figures.ts';
 
-/** Runs `once` in so many lanes side by side until the time is over; how many a second were done. */
-export async function ratePerSecond(lanes: number, durationMs: number, once: () => Promise<void>): Promise<number> {
+/**
+ * Runs `once` in so many lanes side by side until the time is over; how many a second were done.
+ */
+export async function ratePerSecond(
+  lanes: number,
+  durationMs: number,
+  once: () => Promise<void>,
+): Promise<number> {
   const startMs = performance.now();
   let done = 0;
   const lane = async () => {
@@ -20,13 +26,23 @@ export type Passes<Item> = {
   /** Before each pass, off the clock. */
   readonly before?: () => Promise<unknown>;
   readonly once: (item: Item) => Promise<unknown>;
-  /** Passes that begin earlier do not count: what the load leaves behind for later is felt only after a while. */
+  /**
+   * Passes that begin earlier do not count: what the load leaves behind for later is felt only
+   * after a while.
+   */
   readonly settleMs: number;
   readonly measuredMs: number;
 };
 
 /** Runs `once` on every item, again and again; how many a second were done. */
-export async function passesPerSecond<Item>({ lanes, items, before, once, settleMs, measuredMs }: Passes<Item>): Promise<number> {
+export async function passesPerSecond<Item>({
+  lanes,
+  items,
+  before,
+  once,
+  settleMs,
+  measuredMs,
+}: Passes<Item>): Promise<number> {
   const startMs = performance.now();
   let counted = 0;
   let countedMs = 0;
@@ -48,7 +64,8 @@ export async function passesPerSecond<Item>({ lanes, items, before, once, settle
 export type Measure = () => Promise<number>;
 
 /**
- * Measures all sides in turn, so that a noisy moment hits all: one round to warm up, which counts for nothing, then the repeats.
+ * Measures all sides in turn, so that a noisy moment hits all: one round to warm up, which counts
+ * for nothing, then the repeats.
  *
  * @returns what each side measured, repeat by repeat
  */
@@ -76,17 +93,32 @@ export async function inTurn<Side extends string>(
 export const medianRatio = (values: readonly number[], others: readonly number[]): number =>
   median(values.map((value, repeat) => value / (others[repeat] ?? Number.NaN)));
 
-/** The median, the lowest and the highest of the repeats' ratios, as the figures `name`, `nameMin` and `nameMax`. */
-export function ratioWithSpread(name: string, values: readonly number[], others: readonly number[]): Figures {
+/**
+ * The median, the lowest and the highest of the repeats' ratios, as the figures `name`, `nameMin`
+ * and `nameMax`.
+ */
+export function ratioWithSpread(
+  name: string,
+  values: readonly number[],
+  others: readonly number[],
+): Figures {
   const ratios = values.map((value, repeat) => value / (others[repeat] ?? Number.NaN));
-  return { [name]: median(ratios), [`${name}Min`]: Math.min(...ratios), [`${name}Max`]: Math.max(...ratios) };
+  return {
+    [name]: median(ratios),
+    [`${name}Min`]: Math.min(...ratios),
+    [`${name}Max`]: Math.max(...ratios),
+  };
 }
 
 export type Sides = { readonly ours: Measure; readonly official?: Measure | undefined };
 export type Compared = { readonly ours: number; readonly ratio: number | null };
 
 /** @returns our median, and the median of the repeats' ratios */
-export async function sideBySide(name: string, repeats: number, { ours, official }: Sides): Promise<Compared> {
+export async function sideBySide(
+  name: string,
+  repeats: number,
+  { ours, official }: Sides,
+): Promise<Compared> {
   if (!official) return { ours: median((await inTurn(name, repeats, { ours })).ours), ratio: null };
   const measured = await inTurn(name, repeats, { ours, official });
   return { ours: median(measured.ours), ratio: medianRatio(measured.ours, measured.official) };

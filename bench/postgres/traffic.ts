@@ -10,15 +10,24 @@ const transactionsAtOnce = 4;
 
 /**
  * Subscribes with and without a transaction.
- * @returns publishes messages in transactions, and resolves once both handlers have handled each of them
+ * @returns publishes messages in transactions, and resolves once both handlers have handled each of
+ * them
  */
-export async function startTraffic(ptk: Toolkit<pg.PoolClient>): Promise<(count: number) => Promise<void>> {
+export async function startTraffic(
+  ptk: Toolkit<pg.PoolClient>,
+): Promise<(count: number) => Promise<void>> {
   const retried = new Set<string>();
   let left = new Set<string>();
   let onDone = () => {};
   let sent = 0;
   for (const name of consumers) {
-    const handle = ({ key, attributes }: { key: string; attributes: Readonly<Record<string, string>> }) => {
+    const handle = ({
+      key,
+      attributes,
+    }: {
+      key: string;
+      attributes: Readonly<Record<string, string>>;
+    }) => {
       const id = `${name} ${key}`;
       if (attributes.retry && retried.size < retried.add(id).size) return retry({ delayMs: 1 });
       if (left.delete(id) && left.size === 0) onDone();
@@ -29,7 +38,8 @@ export async function startTraffic(ptk: Toolkit<pg.PoolClient>): Promise<(count:
 
   const messagesOf = (transaction: number) =>
     Array.from({ length: perTransaction }, (_, index) => ({
-      ...{ key: `${transaction}-${index}`, text: 'x'.repeat(100) },
+      key: `${transaction}-${index}`,
+      text: 'x'.repeat(100),
       ...(index < 6 && { stream: `stream-${transaction % streams}` }),
       ...(index === 8 && { attributes: { retry: 'once' } }),
       ...(index === 9 && { delayMs: 1 }),
@@ -38,10 +48,14 @@ export async function startTraffic(ptk: Toolkit<pg.PoolClient>): Promise<(count:
   return async (count) => {
     const groups = Array.from({ length: count / perTransaction }, () => messagesOf(sent++));
     const { promise, resolve } = Promise.withResolvers<void>();
-    [left, onDone] = [new Set(groups.flat().flatMap(({ key }) => consumers.map((name) => `${name} ${key}`))), resolve];
+    [left, onDone] = [
+      new Set(groups.flat().flatMap(({ key }) => consumers.map((name) => `${name} ${key}`))),
+      resolve,
+    ];
     const next = groups.values();
     const lane = async () => {
-      for (const group of next) await ptk.transaction((transaction) => ptk.publish('orders', group, { transaction }));
+      for (const group of next)
+        await ptk.transaction((transaction) => ptk.publish('orders', group, { transaction }));
     };
     await Promise.all([promise, ...Array.from({ length: transactionsAtOnce }, lane)]);
   };

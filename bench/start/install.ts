@@ -13,11 +13,19 @@ export function install(...wanted: readonly string[]): Install {
   try {
     writeFileSync(join(folder, 'package.json'), '{}');
     const quiet = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-    execFileSync('npm', ['install', '--omit=dev', ...quiet, ...wanted], { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
+    execFileSync('npm', ['install', '--omit=dev', ...quiet, ...wanted], {
+      cwd: folder,
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
     const modules = join(folder, 'node_modules');
     const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8'));
-    const files = readdirSync(modules, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-    const bytes = files.reduce((sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size, 0);
+    const files = readdirSync(modules, { recursive: true, withFileTypes: true }).filter((entry) =>
+      entry.isFile(),
+    );
+    const bytes = files.reduce(
+      (sum, { parentPath, name }) => sum + statSync(join(parentPath, name)).size,
+      0,
+    );
     return { packages: Object.keys(packages).length, mb: bytes / 1_000_000 };
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -28,7 +36,10 @@ export function install(...wanted: readonly string[]): Install {
 export function installArchive(): Install {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-pack-'));
   try {
-    execFileSync('npm', ['pack', '--ignore-scripts', '--silent', `--pack-destination=${folder}`], { cwd: root, stdio: 'ignore' });
+    execFileSync('npm', ['pack', '--ignore-scripts', '--silent', `--pack-destination=${folder}`], {
+      cwd: root,
+      stdio: 'ignore',
+    });
     return install(...readdirSync(folder).map((file) => join(folder, file)));
   } finally {
     rmSync(folder, { recursive: true, force: true });

@@ -12,15 +12,24 @@ import { median } from '../measure/figures.ts';
 
 const root = dirname(dirname(import.meta.dirname));
 /** The copy that the function itself imports: no other knows of it. */
-const frameworkOf = (source: string) => join(dirname(createRequire(source).resolve('@google-cloud/functions-framework')), 'main.js');
+const frameworkOf = (source: string) =>
+  join(dirname(createRequire(source).resolve('@google-cloud/functions-framework')), 'main.js');
 
 /** What a process took from its start until it was ready. */
 export type Start = { readonly ms: number; readonly cpuMs: number };
 
 export type Environment = Readonly<Record<string, string>>;
 
-/** No compile cache and no settings of this process: as on a machine that runs the program for the first time since it booted. */
-const environment = (own: Environment) => ({ PATH: process.env.PATH, HOME: process.env.HOME, METADATA_SERVER_DETECTION: 'none', ...own });
+/**
+ * No compile cache and no settings of this process: as on a machine that runs the program for the
+ * first time since it booted.
+ */
+const environment = (own: Environment) => ({
+  PATH: process.env.PATH,
+  HOME: process.env.HOME,
+  METADATA_SERVER_DETECTION: 'none',
+  ...own,
+});
 
 /** Prints what the process has taken so far, without loading what a console needs. */
 const tell = `const { user, system } = process.cpuUsage();
@@ -29,18 +38,30 @@ process.getBuiltinModule('node:fs').writeSync(1, JSON.stringify({ ms: performanc
 /** Runs an ES module in the repository until it calls `ready()`. */
 export async function startProgram(code: string, env: Environment = {}): Promise<Start> {
   const text = `${code}\nfunction ready() {${tell} process.exit(0); }`;
-  const child = spawn(process.execPath, ['--input-type=module', '-e', text], { cwd: root, env: environment(env), stdio: outputOnly });
+  const child = spawn(process.execPath, ['--input-type=module', '-e', text], {
+    cwd: root,
+    env: environment(env),
+    stdio: outputOnly,
+  });
   return tellings(child)();
 }
 
 /** Node's arguments and the variables of a server that listens at `PORT`. */
 export type ServerPlan = { readonly args: readonly string[]; readonly env: Environment };
 /** A POST, and the status that says it is taken. */
-export type Call = { readonly path: string; readonly headers: Environment; readonly body: object; readonly status: number };
+export type Call = {
+  readonly path: string;
+  readonly headers: Environment;
+  readonly body: object;
+  readonly status: number;
+};
 
 export type Server = {
   readonly port: number;
-  /** What the process has taken since its start. @throws where it has logged a warning: a dead letter is acked too */
+  /**
+   * What the process has taken since its start.
+   * @throws where it has logged a warning: a dead letter is acked too
+   */
   taken(): Promise<Start>;
   stop(signal?: NodeJS.Signals): Promise<void>;
 };
@@ -53,10 +74,17 @@ export const inFramework = (target: string, source: string, env: Environment): S
 export const pushOf = (body: object): Call => ({ path: '/', headers: {}, body, status: 204 });
 
 /** Starts a server, and resolves once it has taken a first call. */
-export async function startServer({ args, env }: ServerPlan, { path, headers, body, status }: Call): Promise<Server> {
+export async function startServer(
+  { args, env }: ServerPlan,
+  { path, headers, body, status }: Call,
+): Promise<Server> {
   const port = await freePort();
   const onSignal = `data:text/javascript,${encodeURIComponent(`process.on('SIGUSR2', () => {${tell}});`)}`;
-  const options = { cwd: root, env: environment({ PORT: String(port), ...env }), stdio: outputOnly };
+  const options = {
+    cwd: root,
+    env: environment({ PORT: String(port), ...env }),
+    stdio: outputOnly,
+  };
   const child = spawn(process.execPath, ['--import', onSignal, ...args], options);
   const [told, ended] = [tellings(child), once(child, 'close')];
   const stop = async (signal: NodeJS.Signals = 'SIGKILL') => {
@@ -64,9 +92,13 @@ export async function startServer({ args, env }: ServerPlan, { path, headers, bo
     await ended;
   };
   try {
-    while (child.exitCode === null && child.signalCode === null && !(await isListening(port))) await passed(askAgainMs);
-    const answered = await post(`http://127.0.0.1:${port}${path}`, body, { headers }).catch(() => 'nothing');
-    if (answered !== status) throw new Error(`${args.join(' ')} answered ${answered} to its first call`);
+    while (child.exitCode === null && child.signalCode === null && !(await isListening(port)))
+      await passed(askAgainMs);
+    const answered = await post(`http://127.0.0.1:${port}${path}`, body, { headers }).catch(
+      () => 'nothing',
+    );
+    if (answered !== status)
+      throw new Error(`${args.join(' ')} answered ${answered} to its first call`);
   } catch (error) {
     await stop();
     throw error;
@@ -84,7 +116,12 @@ export async function startOnce(plan: ServerPlan, call: Call): Promise<Start> {
   return taken().finally(stop);
 }
 
-export type FunctionPlan = { readonly target: string; readonly source: string; readonly env: Environment; readonly push: object };
+export type FunctionPlan = {
+  readonly target: string;
+  readonly source: string;
+  readonly env: Environment;
+  readonly push: object;
+};
 
 /** What a function in the functions framework takes until it has acked a message. */
 export const startFunction = ({ target, source, env, push }: FunctionPlan): Promise<Start> =>
@@ -110,18 +147,24 @@ function tellings(child: ChildProcessByStdio<null, Readable, null>): () => Promi
   failure.promise.catch(() => {});
   let next = Promise.withResolvers<Start>();
   createInterface({ input: child.stdout }).on('line', (line) => {
-    if (/^\{"severity":"(WARNING|ERROR)"/.test(line)) failure.reject(new Error(`a process logged ${line}`));
+    if (/^\{"severity":"(WARNING|ERROR)"/.test(line))
+      failure.reject(new Error(`a process logged ${line}`));
     if (line.startsWith('{"ms":')) next.resolve(JSON.parse(line));
   });
   child.once('error', failure.reject);
-  child.once('close', (code) => failure.reject(new Error(`a process ended with ${code} before it was measured`)));
+  child.once('close', (code) =>
+    failure.reject(new Error(`a process ended with ${code} before it was measured`)),
+  );
   return () => {
     next = Promise.withResolvers();
     return Promise.race([failure.promise, next.promise]);
   };
 }
 
-/** Starts all sides in turn, so that a noisy moment hits all, after one round that does not count; the medians. */
+/**
+ * Starts all sides in turn, so that a noisy moment hits all, after one round that does not count;
+ * the medians.
+ */
 export async function startInTurn<Side extends string>(
   name: string,
   repeats: number,
@@ -138,6 +181,12 @@ export async function startInTurn<Side extends string>(
     }
     if (repeat > 0) console.log(`${name} ${repeat}/${repeats}: ${shown.join('; ')}`);
   }
-  const middle = (all: readonly Start[]): Start => ({ ms: median(all.map(({ ms }) => ms)), cpuMs: median(all.map(({ cpuMs }) => cpuMs)) });
-  return Object.fromEntries([...starts].map(([side, all]) => [side, middle(all)])) as Record<Side, Start>;
+  const middle = (all: readonly Start[]): Start => ({
+    ms: median(all.map(({ ms }) => ms)),
+    cpuMs: median(all.map(({ cpuMs }) => cpuMs)),
+  });
+  return Object.fromEntries([...starts].map(([side, all]) => [side, middle(all)])) as Record<
+    Side,
+    Start
+  >;
 }

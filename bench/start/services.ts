@@ -4,7 +4,9 @@ import { createQueues, environmentOf, projectId } from '../delay/stack.ts';
 import { type Ours, startOurs } from '../emulator/servers.ts';
 
 /** Measures with the variables of an emulator that has the topic `final` and the queues. */
-export async function onEmulator<T>(measure: (env: Readonly<Record<string, string>>) => Promise<T>): Promise<T> {
+export async function onEmulator<T>(
+  measure: (env: Readonly<Record<string, string>>) => Promise<T>,
+): Promise<T> {
   const emulator = await startOurs();
   try {
     await makeTargets(emulator);

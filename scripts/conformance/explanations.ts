@@ -1,8 +1,13 @@
 const streamLimits = 'every stream stops at its own limits (A.4: proto, seen)';
-const retryPolicy = 'a nacked message is held back by the retry policy of its subscription (A.5: proto)';
-const contention = 'read locks are shared, and of commits that contend one gets through at once (B.6: googleapis/nodejs-firestore)';
+const retryPolicy =
+  'a nacked message is held back by the retry policy of its subscription (A.5: proto)';
+const contention =
+  'read locks are shared, and of commits that contend one gets through at once (B.6: googleapis/nodejs-firestore)';
 
-/** What production does where Google's emulator differs, with its source as marked in `docs/internals/facts.md`. */
+/**
+ * What production does where Google's emulator differs, with its source as marked in
+ * `docs/internals/facts.md`.
+ */
 export const production: Readonly<Record<number, string>> = {
   3: 'INVALID_ARGUMENT (A.3: googleapis/google-cloud-java#4757, apache/beam#23022)',
   4: 'a permanent code, since clients try UNKNOWN and INTERNAL again (A.2: client)',

@@ -9,7 +9,11 @@ export type NumberedTests = {
   readonly notApplicable: readonly string[];
 };
 
-type Call = { readonly numbers: readonly number[]; readonly differs: readonly string[]; readonly notApplicable: readonly string[] };
+type Call = {
+  readonly numbers: readonly number[];
+  readonly differs: readonly string[];
+  readonly notApplicable: readonly string[];
+};
 
 /** The tests whose titles begin with `G<number>: `, by the number. */
 export function readNumberedTests(): ReadonlyMap<number, NumberedTests> {
@@ -29,9 +33,13 @@ export function readNumberedTests(): ReadonlyMap<number, NumberedTests> {
   return found;
 }
 
-const distinct = (before: readonly string[] = [], more: readonly string[]) => [...new Set([...before, ...more])];
+const distinct = (before: readonly string[] = [], more: readonly string[]) => [
+  ...new Set([...before, ...more]),
+];
 
-/** Every test of a statement in a file: `statement(target, 7, …)`, or a plain test titled `G92: …`. */
+/**
+ * Every test of a statement in a file: `statement(target, 7, …)`, or a plain test titled `G92: …`.
+ */
 export function callsIn(text: string): readonly Call[] {
   const nodes = nodesOf(text);
   return nodes.flatMap((node): Call[] => {
@@ -39,12 +47,16 @@ export function callsIn(text: string): readonly Call[] {
     const [first, ...others] = node.arguments as SyntaxNode[];
     if (/^statement/.test(nameOf(node.callee))) {
       // A file may give its own `statement` the target.
-      const [number, , , exception] = typeof first?.value === 'number' ? [first, ...others] : others;
-      const literals = (expression: SyntaxNode | undefined) => meantBy(expression, nodes).filter(({ type }) => type === 'Literal');
+      const [number, , , exception] =
+        typeof first?.value === 'number' ? [first, ...others] : others;
+      const literals = (expression: SyntaxNode | undefined) =>
+        meantBy(expression, nodes).filter(({ type }) => type === 'Literal');
       const reasons = (key: string) =>
         meantBy(exception, nodes)
           .filter((property) => property.type === 'Property' && nameOf(property.key) === key)
-          .flatMap((property) => literals(property.value as SyntaxNode).map(({ value }) => String(value)));
+          .flatMap((property) =>
+            literals(property.value as SyntaxNode).map(({ value }) => String(value)),
+          );
       return [
         {
           numbers: literals(number).map(({ value }) => Number(value)),
@@ -58,12 +70,24 @@ export function callsIn(text: string): readonly Call[] {
   });
 }
 
-/** The nodes of an expression, and of what its names are bound to in the file: by a `const`, or by the rows of a table of cases. */
-function meantBy(expression: SyntaxNode | undefined, nodes: readonly SyntaxNode[], seen = new Set<string>()): readonly SyntaxNode[] {
+/**
+ * The nodes of an expression, and of what its names are bound to in the file: by a `const`, or by
+ * the rows of a table of cases.
+ */
+function meantBy(
+  expression: SyntaxNode | undefined,
+  nodes: readonly SyntaxNode[],
+  seen = new Set<string>(),
+): readonly SyntaxNode[] {
   if (!expression) return [];
-  const inside = nodes.filter(({ start, end }) => Number(start) >= Number(expression.start) && Number(end) <= Number(expression.end));
+  const inside = nodes.filter(
+    ({ start, end }) =>
+      Number(start) >= Number(expression.start) && Number(end) <= Number(expression.end),
+  );
   const labels = new Set(inside.map(({ key }) => key));
-  const names = inside.filter((node) => node.type === 'Identifier' && !labels.has(node)).map(nameOf);
+  const names = inside
+    .filter((node) => node.type === 'Identifier' && !labels.has(node))
+    .map(nameOf);
   const bound = names.flatMap((name) => {
     if (seen.has(name)) return [];
     seen.add(name);

@@ -14,7 +14,13 @@ export function outcomeOf(test: TestCase): Outcome | undefined {
   const number = /^G(\d+): /.exec(test.name)?.[1];
   if (number === undefined) return undefined;
   const { target = 'embedded', differs } = test.meta();
-  return { number: Number(number), title: test.fullName, target, differs, passed: test.result().state === 'passed' };
+  return {
+    number: Number(number),
+    title: test.fullName,
+    target,
+    differs,
+    passed: test.result().state === 'passed',
+  };
 }
 
 /** The embedded emulator's result for one statement, from the outcomes of its tests. */
@@ -25,10 +31,13 @@ export function embeddedResult(outcomes: readonly Outcome[]): 'pass' | 'fail' | 
 }
 
 /** Google's emulator's result: the worst counts. */
-export function googleResult(outcomes: readonly Outcome[]): 'pass' | 'differs' | 'no longer differs' | 'fail' | 'not applicable' {
+export function googleResult(
+  outcomes: readonly Outcome[],
+): 'pass' | 'differs' | 'no longer differs' | 'fail' | 'not applicable' {
   const own = outcomes.filter(({ target }) => target === 'google');
   if (own.some(({ differs, passed }) => differs === undefined && !passed)) return 'fail';
-  if (own.some(({ differs, passed }) => differs !== undefined && !passed)) return 'no longer differs';
+  if (own.some(({ differs, passed }) => differs !== undefined && !passed))
+    return 'no longer differs';
   if (own.some(({ differs }) => differs !== undefined)) return 'differs';
   return own.length > 0 ? 'pass' : 'not applicable';
 }

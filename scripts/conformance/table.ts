@@ -24,12 +24,19 @@ carry their numbers. Written by \`npm run conformance\`.
 `;
 
 /** What the table says about a statement beside the results: a function of the sources alone. */
-export function noteOf(number: number, { differs = [], notApplicable = [] }: Partial<NumberedTests> = {}): string {
+export function noteOf(
+  number: number,
+  { differs = [], notApplicable = [] }: Partial<NumberedTests> = {},
+): string {
   const { [number]: rewriting } = rewritten;
-  const unasked = [...notApplicable, ...(embeddedOnly[number] === undefined ? [] : [embeddedOnly[number]])];
+  const unasked = [
+    ...notApplicable,
+    ...(embeddedOnly[number] === undefined ? [] : [embeddedOnly[number]]),
+  ];
   return [
     rewriting && `Rewritten: ${rewriting.reason}.`,
-    differs.length > 0 && `Google's emulator ${differs.join('; ')}. Production: ${production[number] ?? '?'}.`,
+    differs.length > 0 &&
+      `Google's emulator ${differs.join('; ')}. Production: ${production[number] ?? '?'}.`,
     unasked.length > 0 && `Not put to Google's: ${unasked.join('; ')}.`,
   ]
     .filter(Boolean)
@@ -42,7 +49,8 @@ export const renderTable = (rows: readonly Row[]): string =>
   heading +
   rows
     .map(
-      ({ number, statement, embedded, google, note }) => `| ${number} | ${cell(statement)} | ${embedded} | ${google} | ${cell(note)} |\n`,
+      ({ number, statement, embedded, google, note }) =>
+        `| ${number} | ${cell(statement)} | ${embedded} | ${google} | ${cell(note)} |\n`,
     )
     .join('');
 

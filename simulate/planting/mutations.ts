@@ -1,9 +1,27 @@
-import { type Captures, childrenOf, isNode, match, outermost, parseFragment, type SyntaxNode } from './syntax.ts';
+import {
+  type Captures,
+  childrenOf,
+  isNode,
+  match,
+  outermost,
+  parseFragment,
+  type SyntaxNode,
+} from './syntax.ts';
 
-/** A node and the code that replaces it. In the template, `$0` stands for the node and `$name` for a capture. */
-export type Edit = { readonly node: SyntaxNode; readonly template: string; readonly captures?: Captures | undefined };
+/**
+ * A node and the code that replaces it. In the template, `$0` stands for the node and `$name` for a
+ * capture.
+ */
+export type Edit = {
+  readonly node: SyntaxNode;
+  readonly template: string;
+  readonly captures?: Captures | undefined;
+};
 
-/** Chooses an edit within a marked node. @throws Error if the node does not have the expected structure */
+/**
+ * Chooses an edit within a marked node.
+ * @throws Error if the node does not have the expected structure
+ */
 export type Mutation = (marked: SyntaxNode) => Edit;
 
 function only(candidates: readonly unknown[], what: string): SyntaxNode {
@@ -13,7 +31,10 @@ function only(candidates: readonly unknown[], what: string): SyntaxNode {
 }
 
 /** Removes a statement. */
-export const remove: Mutation = (marked) => ({ node: only([marked.type.endsWith('Statement') && marked], 'statement'), template: ';' });
+export const remove: Mutation = (marked) => ({
+  node: only([marked.type.endsWith('Statement') && marked], 'statement'),
+  template: ';',
+});
 
 /** Makes a function or method do nothing. */
 export const emptyBody: Mutation = (marked) => {
@@ -25,12 +46,16 @@ export const emptyBody: Mutation = (marked) => {
 export const force =
   (result: boolean): Mutation =>
   (marked) => {
-    const conditions = outermost(marked, ({ type }) => type === 'IfStatement' || type === 'ConditionalExpression').map(({ test }) => test);
+    const conditions = outermost(
+      marked,
+      ({ type }) => type === 'IfStatement' || type === 'ConditionalExpression',
+    ).map(({ test }) => test);
     return { node: only(conditions, 'condition'), template: String(result) };
   };
 
 function valuesOf(node: SyntaxNode): readonly unknown[] {
-  if (node.type === 'ExportNamedDeclaration' || node.type === 'VariableDeclaration') return childrenOf(node).flatMap(valuesOf);
+  if (node.type === 'ExportNamedDeclaration' || node.type === 'VariableDeclaration')
+    return childrenOf(node).flatMap(valuesOf);
   if (node.type === 'VariableDeclarator') return [node.init];
   if (node.type === 'ReturnStatement' || node.type === 'SpreadElement') return [node.argument];
   if (node.type === 'Property') return [node.value];
@@ -42,7 +67,10 @@ export const setValue =
   (template: string): Mutation =>
   (marked) => ({ node: only(valuesOf(marked), 'value'), template });
 
-/** Replaces the outermost node with the structure of `pattern`, in which `$name` captures any expression. By convention, `$_` is unused. */
+/**
+ * Replaces the outermost node with the structure of `pattern`, in which `$name` captures any
+ * expression. By convention, `$_` is unused.
+ */
 export const rewrite =
   (pattern: string, template: string): Mutation =>
   (marked) => {

@@ -3,12 +3,24 @@ import { join } from 'node:path';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { type Protection, type Site, sitesOf } from '../protection.ts';
 import type { Edit } from './mutations.ts';
-import { childrenOf, outermost, parse, parseFragment, type SyntaxNode, variablesIn } from './syntax.ts';
+import {
+  childrenOf,
+  outermost,
+  parse,
+  parseFragment,
+  type SyntaxNode,
+  variablesIn,
+} from './syntax.ts';
 
 /** Source texts by absolute path. */
 export type Sources = ReadonlyMap<string, string>;
 
-export type Marker = { readonly name: string; readonly path: string; readonly source: string; readonly offset: number };
+export type Marker = {
+  readonly name: string;
+  readonly path: string;
+  readonly source: string;
+  readonly offset: number;
+};
 
 const prefix = '// Protection:';
 
@@ -24,12 +36,14 @@ export function readMarkedSources(folder = join(import.meta.dirname, '../../src'
 
 export const markersIn = (sources: Sources): readonly Marker[] =>
   [...sources].flatMap(([path, source]) =>
-    [...source.matchAll(new RegExp(`${prefix} *(.*?)\\.?$`, 'gm'))].map(({ 1: name = '', index }) => ({
-      name,
-      path,
-      source,
-      offset: index,
-    })),
+    [...source.matchAll(new RegExp(`${prefix} *(.*?)\\.?$`, 'gm'))].map(
+      ({ 1: name = '', index }) => ({
+        name,
+        path,
+        source,
+        offset: index,
+      }),
+    ),
   );
 
 /** The node that follows a comment within the same parent. */
@@ -39,14 +53,24 @@ function nodeAfter(siblings: readonly SyntaxNode[], offset: number): SyntaxNode 
   return next.start > offset ? next : nodeAfter(childrenOf(next), offset);
 }
 
-/** A template with an outdated variable name would throw at run time, and that failure would be mistaken for the planted bug. */
+/**
+ * A template with an outdated variable name would throw at run time, and that failure would be
+ * mistaken for the planted bug.
+ */
 function checkVariables(template: string, statements: readonly SyntaxNode[], offset: number): void {
   const fragment = parseFragment(template);
-  const parameters = outermost(fragment, ({ type }) => type.includes('Function')).flatMap(({ params }) => childrenOf({ params }));
-  const surrounding = statements.filter(({ type, start, end }) => type === 'ImportDeclaration' || (start <= offset && offset < end));
-  const known = new Set([...parameters, ...surrounding].flatMap(variablesIn).map(({ name }) => name));
+  const parameters = outermost(fragment, ({ type }) => type.includes('Function')).flatMap(
+    ({ params }) => childrenOf({ params }),
+  );
+  const surrounding = statements.filter(
+    ({ type, start, end }) => type === 'ImportDeclaration' || (start <= offset && offset < end),
+  );
+  const known = new Set(
+    [...parameters, ...surrounding].flatMap(variablesIn).map(({ name }) => name),
+  );
   for (const name of variablesIn(fragment).map((variable) => String(variable.name)))
-    if (!name.startsWith('$') && !known.has(name) && !(name in globalThis)) throw new Error(`the surrounding code has no \`${name}\``);
+    if (!name.startsWith('$') && !known.has(name) && !(name in globalThis))
+      throw new Error(`the surrounding code has no \`${name}\``);
 }
 
 function applyEdit(source: string, { node, template, captures }: Edit): string {
@@ -55,12 +79,17 @@ function applyEdit(source: string, { node, template, captures }: Edit): string {
     if (!captured) throw new Error(`the pattern does not capture ${name}`);
     return `(${source.slice(captured.start, captured.end)})`;
   });
-  return source.slice(0, node.start) + (node.type.endsWith('Statement') ? code : `(${code})`) + source.slice(node.end);
+  return (
+    source.slice(0, node.start) +
+    (node.type.endsWith('Statement') ? code : `(${code})`) +
+    source.slice(node.end)
+  );
 }
 
 function mutate({ name, bug }: Site, sources: Sources): readonly [path: string, source: string] {
   const markers = markersIn(sources).filter((marker) => marker.name === name);
-  if (!markers[0] || markers.length > 1) throw new Error(`expected one comment "${prefix} ${name}.", found ${markers.length}`);
+  if (!markers[0] || markers.length > 1)
+    throw new Error(`expected one comment "${prefix} ${name}.", found ${markers.length}`);
   const { path, source, offset } = markers[0];
   try {
     const statements = parse(source);
@@ -70,13 +99,17 @@ function mutate({ name, bug }: Site, sources: Sources): readonly [path: string, 
     parse(mutated);
     return [path, mutated];
   } catch (cause) {
-    throw new Error(`cannot remove "${name}" from ${path}: ${textOf(cause)}. Move the marker, or update its bug in simulate/`, { cause });
+    throw new Error(
+      `cannot remove "${name}" from ${path}: ${textOf(cause)}. Move the marker, or update its bug in simulate/`,
+      { cause },
+    );
   }
 }
 
 /** Removes a protection in memory. @returns the files that change */
 export function plant(protection: Protection, sources: Sources): Sources {
   const changed = new Map<string, string>();
-  for (const site of sitesOf(protection)) changed.set(...mutate(site, new Map([...sources, ...changed])));
+  for (const site of sitesOf(protection))
+    changed.set(...mutate(site, new Map([...sources, ...changed])));
   return changed;
 }

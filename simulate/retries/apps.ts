@@ -19,7 +19,11 @@ export type App = Placed & {
 };
 
 /** The options that `subscribe` and `receive` share. */
-export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscriber, machine: Machine) {
+export function optionsOf(
+  { leaseMs, storeTimeoutMs }: Setup,
+  subscriber: Subscriber,
+  machine: Machine,
+) {
   const { transaction, retry, batch, concurrency, perSecond } = subscriber;
   const timeout = timeoutOf(subscriber, machine);
   return {
@@ -30,7 +34,11 @@ export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscr
     batch,
     ...(perSecond && { rate: { perSecond } }),
     ...(timeout?.option === 'timeoutMs' && { timeoutMs: timeout.ms }),
-    dedup: { leaseMs, storeTimeoutMs, ...(timeout?.option === 'maxRunMs' && { maxRunMs: timeout.ms }) },
+    dedup: {
+      leaseMs,
+      storeTimeoutMs,
+      ...(timeout?.option === 'maxRunMs' && { maxRunMs: timeout.ms }),
+    },
     fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison: 'deadLetter' },
   };
 }
@@ -45,10 +53,19 @@ export function startApp(world: World, place: number): App {
   const { clock } = machine.system;
   seen.machines.push(machine);
   tell(() => `${name} begins${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
-  const noted = (fields: object, text: string) => tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
+  const noted = (fields: object, text: string) =>
+    tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
-  const host = hostOf(machine, { documents, redis, broker, publisher: broker.publisher, queue }, log);
-  const toolkit = connectOn(host, { store, relay: true, numbering: isCompact ? 'compact' : 'outbox', deadLetterTopic: 'dead' }, {});
+  const host = hostOf(
+    machine,
+    { documents, redis, broker, publisher: broker.publisher, queue },
+    log,
+  );
+  const toolkit = connectOn(
+    host,
+    { store, relay: true, numbering: isCompact ? 'compact' : 'outbox', deadLetterTopic: 'dead' },
+    {},
+  );
 
   let isClosing = false;
   let isPaused = false;
@@ -56,14 +73,22 @@ export function startApp(world: World, place: number): App {
   for (const subscriber of subscribers) {
     const handle = handlerOf(world, host, place, subscriber);
     // One handler serves every overload, so no single one fits these options.
-    const options = { ...optionsOf(plan.setup, subscriber, machine), pull: { maxExtensionMs } } as never;
+    const options = {
+      ...optionsOf(plan.setup, subscriber, machine),
+      pull: { maxExtensionMs },
+    } as never;
     void untilStarted(host, 'subscribe', async () => {
-      if (!isClosing) subscriptions.push(await toolkit.subscribe(subscriptionPath(subscriber.name), handle, options));
+      if (!isClosing)
+        subscriptions.push(
+          await toolkit.subscribe(subscriptionPath(subscriber.name), handle, options),
+        );
     });
   }
 
   return {
-    ...{ machine, place, toolkit },
+    machine,
+    place,
+    toolkit,
     isOpen: () => machine.isAlive() && !isClosing,
     async pauseFor(ms) {
       await pause(clock, 0);

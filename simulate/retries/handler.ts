@@ -14,21 +14,43 @@ import { isOf, type Run } from './outcome.ts';
 import type { Step, Subscriber } from './plan.ts';
 import type { Handling } from './world.ts';
 
-export type Given = { readonly signal: AbortSignal; readonly attempt: number; readonly transaction?: Transaction };
+export type Given = {
+  readonly signal: AbortSignal;
+  readonly attempt: number;
+  readonly transaction?: Transaction;
+};
 /** What a handler publishes before its effect. */
 type Reply = (messages: readonly Delivered[], given: Given) => Promise<unknown>;
-type End = { readonly end: NonNullable<Run['end']>; readonly verdict?: Verdict; readonly untilMs?: number; readonly error?: unknown };
+type End = {
+  readonly end: NonNullable<Run['end']>;
+  readonly verdict?: Verdict;
+  readonly untilMs?: number;
+  readonly error?: unknown;
+};
 
-/** A message stops crashing processes after so many, so that a run ends even if the message is never given up. */
+/**
+ * A message stops crashing processes after so many, so that a run ends even if the message is never
+ * given up.
+ */
 export const mostCrashes = 16;
 
 /** Version 0.3.0 has no timeout, so its handlers fail instead of hanging. */
-export const timeoutOf = ({ timeout }: Subscriber, machine: Machine) => (isCurrent(machine) ? timeout : undefined);
+export const timeoutOf = ({ timeout }: Subscriber, machine: Machine) =>
+  isCurrent(machine) ? timeout : undefined;
 
 const never = () => new Promise<never>(() => {});
 
-/** The user's handler of one subscription in one process, for single messages and for batches. It follows the steps of each message. */
-export function handlerOf(world: Handling, { machine, firestore }: Host, place: number, subscriber: Subscriber, reply?: Reply) {
+/**
+ * The user's handler of one subscription in one process, for single messages and for batches. It
+ * follows the steps of each message.
+ */
+export function handlerOf(
+  world: Handling,
+  { machine, firestore }: Host,
+  place: number,
+  subscriber: Subscriber,
+  reply?: Reply,
+) {
   const { plan, seen, stepsDone, sinceMs, isTroubled, tell } = world;
   const { clock } = machine.system;
   const timeoutMs = timeoutOf(subscriber, machine)?.ms;
@@ -38,25 +60,38 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
   const mayStop = handlerStops(world, { machine, place }, dice);
 
   const stepOf = (run: Run): Step | undefined =>
-    plan.items.find(({ id }) => id === run.id)?.steps[subscriber.name]?.[stepsDone.filter(isOf(run)).length];
+    plan.items.find(({ id }) => id === run.id)?.steps[subscriber.name]?.[
+      stepsDone.filter(isOf(run)).length
+    ];
 
   const say = (call: readonly Run[], what: string) =>
-    tell(() => `${machine.name}: ${subscriber.name}, ${call.map(({ id }) => id).join(' and ')}: ${what}`);
+    tell(
+      () =>
+        `${machine.name}: ${subscriber.name}, ${call.map(({ id }) => id).join(' and ')}: ${what}`,
+    );
   const failureOf = (call: readonly Run[]) => (call.length > 1 ? 'split' : 'failed');
 
   /** Only the first end of a call counts. */
   const finish = (call: readonly Run[], end: Pick<Run, 'end' | 'untilMs' | 'timedOut'>) => {
     if (call[0]?.end) return;
     for (const run of call) Object.assign(run, end, { endedAtMs: sinceMs() });
-    say(call, end.untilMs === undefined ? `${end.end}${end.timedOut ? ' by its timeout' : ''}` : `waits until ${end.untilMs / 1_000} s`);
+    say(
+      call,
+      end.untilMs === undefined
+        ? `${end.end}${end.timedOut ? ' by its timeout' : ''}`
+        : `waits until ${end.untilMs / 1_000} s`,
+    );
   };
 
-  const isOverdue = ([run]: readonly Run[]) => run !== undefined && timeoutMs !== undefined && sinceMs() >= run.beganAtMs + timeoutMs;
+  const isOverdue = ([run]: readonly Run[]) =>
+    run !== undefined && timeoutMs !== undefined && sinceMs() >= run.beganAtMs + timeoutMs;
 
   /** Ends a call at its timeout, even if the toolkit misses it. @returns stops the timer */
   const watchTimeout = (call: readonly Run[], { signal }: Given) => {
     if (timeoutMs === undefined) return undefined;
-    const check = () => isOverdue(call) && finish(call, { end: failureOf(call), timedOut: { isAborted: signal.aborted } });
+    const check = () =>
+      isOverdue(call) &&
+      finish(call, { end: failureOf(call), timedOut: { isAborted: signal.aborted } });
     if (graceMs === 0) signal.addEventListener('abort', check);
     let cancel = clock.after(timeoutMs, () => {
       cancel = clock.after(graceMs, check);
@@ -80,8 +115,15 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     return never();
   };
 
-  /** If the late result were accepted, a transaction would commit its effect, and any other message would be lost. */
-  const hang = async (call: readonly Run[], given: Given, { afterwards }: Step & { readonly kind: 'hang' }): Promise<End> => {
+  /**
+   * If the late result were accepted, a transaction would commit its effect, and any other message
+   * would be lost.
+   */
+  const hang = async (
+    call: readonly Run[],
+    given: Given,
+    { afterwards }: Step & { readonly kind: 'hang' },
+  ): Promise<End> => {
     say(call, 'hangs');
     if (given.transaction) writeEffects(call, given);
     await new Promise((resolve) => given.signal.addEventListener('abort', resolve));
@@ -92,7 +134,10 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     return { end: 'returned' };
   };
 
-  /** Consecutive messages of a stream share a transaction. If its commit is rejected, they run again one by one, like a batch that is split. */
+  /**
+   * Consecutive messages of a stream share a transaction. If its commit is rejected, they run again
+   * one by one, like a batch that is split.
+   */
   const groupOf = ({ stream, transactionAtMs }: Run) =>
     seen.runs.filter(
       (run) =>
@@ -105,15 +150,26 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
 
   /** One bad message fails its whole batch. */
   const followSteps = (call: readonly Run[], given: Given): End | Promise<End> | undefined => {
-    const steps = call.flatMap((run) => [stepOf(run)].flatMap((step) => (step ? [{ run, step }] : [])));
+    const steps = call.flatMap((run) =>
+      [stepOf(run)].flatMap((step) => (step ? [{ run, step }] : [])),
+    );
     const { run, step } = steps.find((one) => one.step.kind !== 'wait') ?? steps[0] ?? {};
     if (!run || !step) return undefined;
     if (step.kind === 'deadLetter')
-      return { end: call.length > 1 ? 'split' : 'deadLetter', verdict: machine.library.deadLetter('refused', 'by the plan') };
+      return {
+        end: call.length > 1 ? 'split' : 'deadLetter',
+        verdict: machine.library.deadLetter('refused', 'by the plan'),
+      };
     if (step.kind === 'wait') {
       stepsDone.push(run);
       const untilMs = sinceMs() + step.ms;
-      return { end: 'waits', untilMs, verdict: machine.library.retry(step.by === 'at' ? { at: startMs + untilMs } : { delayMs: step.ms }) };
+      return {
+        end: 'waits',
+        untilMs,
+        verdict: machine.library.retry(
+          step.by === 'at' ? { at: startMs + untilMs } : { delayMs: step.ms },
+        ),
+      };
     }
     if (step.kind === 'crash') {
       seen.crashes.push(run);
@@ -128,10 +184,16 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
       finish(call, { end: groupOf(run).length > 1 ? 'split' : failureOf(call) });
       return { end: 'returned' };
     }
-    return step.kind === 'hang' && timeoutMs !== undefined ? hang(call, given, step) : { end: failureOf(call) };
+    return step.kind === 'hang' && timeoutMs !== undefined
+      ? hang(call, given, step)
+      : { end: failureOf(call) };
   };
 
-  const handle = async (call: readonly Run[], messages: readonly Delivered[], given: Given): Promise<End> => {
+  const handle = async (
+    call: readonly Run[],
+    messages: readonly Delivered[],
+    given: Given,
+  ): Promise<End> => {
     const { signal } = given;
     const isSlow = isTroubled() && dice.strikes('slow handler', plan.handler.slow / 2);
     await pause(clock, dice.below(isSlow ? plan.handler.slowMs : 500));
@@ -152,13 +214,31 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     return { end: 'returned' };
   };
 
-  return async (messages: Delivered | readonly Delivered[], given: Given): Promise<Verdict | undefined> => {
+  return async (
+    messages: Delivered | readonly Delivered[],
+    given: Given,
+  ): Promise<Verdict | undefined> => {
     const call: Run[] = [];
-    const transactionAtMs = given.transaction && Reflect.get(given.transaction, 'beganAtMs') - startMs;
+    const transactionAtMs =
+      given.transaction && Reflect.get(given.transaction, 'beganAtMs') - startMs;
     for (const message of [messages].flat()) {
       const { [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = message.attributes;
-      const about = { subscriber, id: message.text(), source: basename(message.subscription), stream, seq: Number(seq) };
-      call.push({ ...about, attempt: given.attempt, signal: given.signal, machine, beganAtMs: sinceMs(), transactionAtMs, call });
+      const about = {
+        subscriber,
+        id: message.text(),
+        source: basename(message.subscription),
+        stream,
+        seq: Number(seq),
+      };
+      call.push({
+        ...about,
+        attempt: given.attempt,
+        signal: given.signal,
+        machine,
+        beganAtMs: sinceMs(),
+        transactionAtMs,
+        call,
+      });
     }
     for (const earlier of call.flatMap(groupOf)) if (earlier.hasBadWrite) earlier.end = 'split';
     seen.runs.push(...call);
@@ -169,6 +249,8 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     stopWatching?.();
     finish(call, end);
     if (verdict || end.end === 'returned') return verdict;
-    throw end.end === 'interrupted' ? (error ?? given.signal.reason) : new Error('the handler failed');
+    throw end.end === 'interrupted'
+      ? (error ?? given.signal.reason)
+      : new Error('the handler failed');
   };
 }

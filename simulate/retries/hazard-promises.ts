@@ -4,7 +4,15 @@ import { byDelivery, nameOf } from '../once.ts';
 import { startMs } from '../plan.ts';
 import { isCalm } from '../troubles.ts';
 import { mostCrashes } from './handler.ts';
-import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run } from './outcome.ts';
+import {
+  type Delivery,
+  deliveriesIn,
+  finishedAtMs,
+  isOf,
+  letterOf,
+  type Outcome,
+  type Run,
+} from './outcome.ts';
 
 /** A crash outside an isolated run may count no attempt. */
 const uncountedCrashes = 1;
@@ -13,14 +21,18 @@ const uncountedCrashes = 1;
 const isAllCurrent = ({ machines }: Outcome): boolean => machines.every(isCurrent);
 
 /** Nothing stops a process or fails a call, except the message that crashes. */
-const hasOnlyCrashes = (outcome: Outcome): boolean => isAllCurrent(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
+const hasOnlyCrashes = (outcome: Outcome): boolean =>
+  isAllCurrent(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
 
 /** A handler starts within this time of the call that records its start. */
 const startsMs = 40;
 
 const wasCutOff = ({ end = 'crashed' }: Run): boolean => end === 'crashed';
 
-/** The runs that follow a crash of their message. Streams are left out, because only the first message of a group becomes a suspect. */
+/**
+ * The runs that follow a crash of their message. Streams are left out, because only the first
+ * message of a group becomes a suspect.
+ */
 const suspectsIn = ({ runs, crashes, closing }: Outcome): Run[] =>
   byDelivery(runs.filter(({ stream }) => stream === undefined))
     .flatMap(pairsOf)
@@ -46,14 +58,24 @@ function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
   const last = runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
   if (last?.end === 'failed' || last?.end === 'interrupted') return false;
   if (delivery.subscriber.retry?.attempts === 1) {
-    const wasStarting = crashes.some(({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs);
-    return !last && !wasStarting && `${nameOf(delivery)} was given up, and its handler never started`;
+    const wasStarting = crashes.some(
+      ({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs,
+    );
+    return (
+      !last && !wasStarting && `${nameOf(delivery)} was given up, and its handler never started`
+    );
   }
-  if (!last || !crashes.includes(last)) return `${nameOf(delivery)} was given up for the crash of another message`;
-  return runs.find(wasCutOff) === last && `${nameOf(delivery)} was given up without an isolated run`;
+  if (!last || !crashes.includes(last))
+    return `${nameOf(delivery)} was given up for the crash of another message`;
+  return (
+    runs.find(wasCutOff) === last && `${nameOf(delivery)} was given up without an isolated run`
+  );
 }
 
-/** What must hold of handlers that hang or crash. A timeout is a failure, so the checks of attempts and back-offs cover it too. */
+/**
+ * What must hold of handlers that hang or crash. A timeout is a failure, so the checks of attempts
+ * and back-offs cover it too.
+ */
 export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A handler that exceeds `timeoutMs` fails its attempt',
@@ -61,10 +83,14 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
       each(
         outcome.runs.filter(({ timedOut }) => timedOut),
         (run) => {
-          if (!run.timedOut?.isAborted) return `the signal of ${nameOf(run)} did not abort at its timeout`;
+          if (!run.timedOut?.isAborted)
+            return `the signal of ${nameOf(run)} did not abort at its timeout`;
           if (run.subscriber.transaction && outcome.effects.some(({ call }) => call === run.call))
             return `${nameOf(run)} committed after its timeout`;
-          return finishedAtMs(outcome, run) === Number.POSITIVE_INFINITY && `${nameOf(run)} was never finished after its timeout`;
+          return (
+            finishedAtMs(outcome, run) === Number.POSITIVE_INFINITY &&
+            `${nameOf(run)} was never finished after its timeout`
+          );
         },
       ),
   },
@@ -72,7 +98,9 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
     row: 'A message that crashes its process is no longer retried',
     check: (outcome) =>
       each(isAllCurrent(outcome) ? byDelivery(outcome.crashes) : [], ({ 0: run, length }) => {
-        const most = hasOnlyCrashes(outcome) ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes : mostCrashes - 1;
+        const most = hasOnlyCrashes(outcome)
+          ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes
+          : mostCrashes - 1;
         return run !== undefined && length > most && `${nameOf(run)} crashed ${length} processes`;
       }),
   },
@@ -92,9 +120,12 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(
         outcome.runs.filter(
-          ({ subscriber, end = 'crashed' }) => subscriber.retry?.attempts === 1 && end === 'crashed' && isAllCurrent(outcome),
+          ({ subscriber, end = 'crashed' }) =>
+            subscriber.retry?.attempts === 1 && end === 'crashed' && isAllCurrent(outcome),
         ),
-        (run) => outcome.runs.findLast(isOf(run)) !== run && `${nameOf(run)} ran again after ${run.machine.name} had crashed`,
+        (run) =>
+          outcome.runs.findLast(isOf(run)) !== run &&
+          `${nameOf(run)} ran again after ${run.machine.name} had crashed`,
       ),
   },
 ];

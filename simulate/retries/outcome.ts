@@ -15,13 +15,19 @@ export type Run = Delivery & {
   readonly signal: AbortSignal;
   readonly machine: Machine;
   readonly beganAtMs: number;
-  /** When its transaction began, if it has one. The handler may be called much later, for example under a rate. */
+  /**
+   * When its transaction began, if it has one. The handler may be called much later, for example
+   * under a rate.
+   */
   readonly transactionAtMs: number | undefined;
   /** All runs of its call, in the order of the batch. */
   readonly call: readonly Run[];
   /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */
   end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted' | 'crashed';
-  /** Set if the run reached its timeout. It then ends as `failed` or `split`, whatever the handler does later. */
+  /**
+   * Set if the run reached its timeout. It then ends as `failed` or `split`, whatever the handler
+   * does later.
+   */
   timedOut?: { readonly isAborted: boolean };
   /** The handler returned, but made a write that fails its commit. */
   hasBadWrite?: true;
@@ -32,7 +38,12 @@ export type Run = Delivery & {
 /** A run that had its effect: outside the database, or in a transaction that committed. */
 export type Effect = Run & { readonly atMs: number };
 
-export type Letter = { readonly subscription: string; readonly id: string; readonly reason: string; readonly atMs: number };
+export type Letter = {
+  readonly subscription: string;
+  readonly id: string;
+  readonly reason: string;
+  readonly atMs: number;
+};
 
 export type Seen = {
   /** By id, the messages whose publisher was told that they are published. */
@@ -40,7 +51,9 @@ export type Seen = {
   readonly runs: Run[];
   /** In the order in which they happened. */
   readonly effects: Effect[];
-  /** The runs that killed their process. The other messages of their batches also end as `crashed`. */
+  /**
+   * The runs that killed their process. The other messages of their batches also end as `crashed`.
+   */
   readonly crashes: Run[];
   readonly machines: Machine[];
   readonly paused: { readonly machine: Machine; readonly fromMs: number; untilMs: number }[];
@@ -79,7 +92,9 @@ export const isOf =
     other.id === id && other.subscriber === subscriber;
 
 export const deliveriesIn = ({ plan }: Outcome): (Delivery & { readonly item: Item })[] =>
-  plan.setup.subscribers.flatMap((subscriber) => plan.items.map((item) => ({ id: item.id, subscriber, item })));
+  plan.setup.subscribers.flatMap((subscriber) =>
+    plan.items.map((item) => ({ id: item.id, subscriber, item })),
+  );
 
 export const letterOf = ({ letters }: Outcome, { id, subscriber }: Delivery): Letter | undefined =>
   letters.find((letter) => letter.id === id && letter.subscription === subscriber.name);
@@ -92,5 +107,11 @@ export const finishedAtMs = (outcome: Outcome, delivery: Delivery): number =>
   );
 
 /** Whether a machine was stopped in a span of time, or one of its calls failed or was slow. */
-export const wasTroubled = ({ stops, badCalls }: Machine, fromMs: number, untilMs: number): boolean =>
-  [...stops, ...badCalls.map(({ atMs }) => atMs)].some((atMs) => atMs - startMs >= fromMs && atMs - startMs <= untilMs);
+export const wasTroubled = (
+  { stops, badCalls }: Machine,
+  fromMs: number,
+  untilMs: number,
+): boolean =>
+  [...stops, ...badCalls.map(({ atMs }) => atMs)].some(
+    (atMs) => atMs - startMs >= fromMs && atMs - startMs <= untilMs,
+  );

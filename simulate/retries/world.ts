@@ -12,7 +12,14 @@ import { createStage, type Stage } from '../stage.ts';
 import { createQueue, type Queue } from '../tasks.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { type App, startApp } from './apps.ts';
-import { type Delivery, type Letter, nothingSeen, type Outcome, type Run, type Seen } from './outcome.ts';
+import {
+  type Delivery,
+  type Letter,
+  nothingSeen,
+  type Outcome,
+  type Run,
+  type Seen,
+} from './outcome.ts';
 import type { Item, Plan } from './plan.ts';
 
 /** What the handlers of a run need, whether they get their messages by pull or by push. */
@@ -33,7 +40,10 @@ export type World = Handling & {
 
 /** A run in which no handler was called for so long, and nothing is due later, stands still. */
 const stuckMs = 45 * minute;
-/** What is repeated is repeated once a lease is over, so a run goes on for some minutes in which nothing is left. */
+/**
+ * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
+ * nothing is left.
+ */
 const quietMinutes = 3;
 /** After a long wait the processes start so long before its end. */
 const wakeMs = minute / 2;
@@ -56,12 +66,22 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   watchBatches(world);
   for (const { name, isOrdered, hasNoPolicy } of subscribers) {
     const names = { name: subscriptionPath(name), topic: topicPath('orders') };
-    broker.subscribe({ ...names, isPush: false, ackDeadlineMs, hidesAttempts, isOrdered, hasNoPolicy });
+    broker.subscribe({
+      ...names,
+      isPush: false,
+      ackDeadlineMs,
+      hidesAttempts,
+      isOrdered,
+      hasNoPolicy,
+    });
   }
   for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
   for (const { atMs, place, forMs } of plan.pauses)
-    time.at(startMs + atMs, () => void apps.findLast((app) => app.place === place && app.isOpen())?.pauseFor(forMs));
+    time.at(
+      startMs + atMs,
+      () => void apps.findLast((app) => app.place === place && app.isOpen())?.pauseFor(forMs),
+    );
   for (const item of plan.items) time.at(startMs + item.atMs, () => void publish(world, item));
 
   await time.runUntil(startMs + plan.troubledMs);
@@ -74,25 +94,37 @@ export function outcomeOf(world: Handling): Outcome {
   const inTopic = (name: string) => broker.log.filter(({ topic }) => basename(topic) === name);
   const textOf = (data: Uint8Array) => Buffer.from(data).toString();
   return {
-    ...{ ...seen, plan, story, misfortunes, left: leftIn(world) },
+    ...seen,
+    plan,
+    story,
+    misfortunes,
+    left: leftIn(world),
     published: inTopic('orders').map(({ outgoing }) => textOf(outgoing.data)),
     letters: inTopic('dead').map(
       ({ outgoing: { data, attributes }, publishTimeMs }): Letter => ({
-        ...{ id: textOf(data), subscription: basename(attributes[attribute.deadSource] ?? '') },
-        ...{ reason: attributes[attribute.deadReason] ?? '', atMs: publishTimeMs - startMs },
+        id: textOf(data),
+        subscription: basename(attributes[attribute.deadSource] ?? ''),
+        reason: attributes[attribute.deadReason] ?? '',
+        atMs: publishTimeMs - startMs,
       }),
     ),
   };
 }
 
-/** Looks, at the commit of a batch's effects, whether its dedup records and stream positions have committed with them. */
+/**
+ * Looks, at the commit of a batch's effects, whether its dedup records and stream positions have
+ * committed with them.
+ */
 export function watchBatches({ documents, seen }: Handling): void {
   const isRecorded = ({ subscriber: { name }, id, stream, seq }: Run) =>
     documents.get('ptk-dedup', recordIdOf(name, hash(id)))?.fields.state === 'done' &&
-    (stream === undefined || Number(documents.get('ptk-cursors', cursorKeyOf(name, stream))?.fields.last) >= seq);
+    (stream === undefined ||
+      Number(documents.get('ptk-cursors', cursorKeyOf(name, stream))?.fields.last) >= seq);
   let known = 0;
   documents.onCommit(effectsCollection, () => {
-    const committed = seen.effects.slice(known).filter(({ subscriber, call }) => subscriber.transaction && call.length > 1);
+    const committed = seen.effects
+      .slice(known)
+      .filter(({ subscriber, call }) => subscriber.transaction && call.length > 1);
     known = seen.effects.length;
     seen.unrecorded.push(...committed.filter((effect) => !isRecorded(effect)));
   });
@@ -114,18 +146,28 @@ async function publish(world: World, item: Item): Promise<void> {
       },
     );
   await send(`publisher of ${id}`);
-  if (againAfterMs !== undefined) await world.time.pause(againAfterMs).then(() => send(`second publisher of ${id}`));
+  if (againAfterMs !== undefined)
+    await world.time.pause(againAfterMs).then(() => send(`second publisher of ${id}`));
   world.seen.accepted.set(id, item);
 }
 
-/** When the stored retries and the streams with parked messages are due. A stream without a wait is due at once. */
+/**
+ * When the stored retries and the streams with parked messages are due. A stream without a wait is
+ * due at once.
+ */
 function dueTimesIn({ all, documents }: World): number[] {
-  const streams = all<{ readonly consumer: string; readonly stream: string }>('ptk-parked').map(({ consumer, stream }) => {
-    const cursor = documents.get('ptk-cursors', cursorKeyOf(consumer, stream));
-    const { wait, last } = (cursor?.fields ?? {}) as Partial<Cursor>;
-    return cursor && wait && wait.seq - 1 === last ? endOfWait(wait, cursor.updatedAt.toMillis()) : 0;
-  });
-  const stored = all<{ readonly dueAt: { toMillis(): number } }>('ptk-retries').map(({ dueAt }) => dueAt.toMillis());
+  const streams = all<{ readonly consumer: string; readonly stream: string }>('ptk-parked').map(
+    ({ consumer, stream }) => {
+      const cursor = documents.get('ptk-cursors', cursorKeyOf(consumer, stream));
+      const { wait, last } = (cursor?.fields ?? {}) as Partial<Cursor>;
+      return cursor && wait && wait.seq - 1 === last
+        ? endOfWait(wait, cursor.updatedAt.toMillis())
+        : 0;
+    },
+  );
+  const stored = all<{ readonly dueAt: { toMillis(): number } }>('ptk-retries').map(({ dueAt }) =>
+    dueAt.toMillis(),
+  );
   return [...streams, ...stored].map((atMs) => atMs - startMs);
 }
 
@@ -133,13 +175,18 @@ async function runToEnd(world: World): Promise<void> {
   const { plan, seen, time, sinceMs, isTroubled, strike, tell } = world;
   const dice = world.diceOf('long waits');
   let sleeps = 0;
-  for (let quiet = 0, idleSinceMs = sinceMs(); quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs; ) {
+  for (
+    let quiet = 0, idleSinceMs = sinceMs();
+    quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs;
+  ) {
     const runs = seen.runs.length;
     await time.runUntil(time.nowMs() + minute);
     const { 'stored retries': stored, 'parked messages': parked, ...active } = leftIn(world);
     const isIdle = seen.runs.length === runs && Object.values(active).every((count) => count === 0);
     quiet = isIdle ? quiet + 1 : 0;
-    const waitsUntilMs = seen.runs.flatMap(({ untilMs = 0 }) => (untilMs > sinceMs() ? [untilMs] : []));
+    const waitsUntilMs = seen.runs.flatMap(({ untilMs = 0 }) =>
+      untilMs > sinceMs() ? [untilMs] : [],
+    );
     if (seen.runs.length > runs || waitsUntilMs.length > 0) idleSinceMs = sinceMs();
     if (stored + parked === 0) continue;
     const restMs = Math.min(...waitsUntilMs, ...dueTimesIn(world)) - sinceMs();
@@ -157,8 +204,12 @@ async function runToEnd(world: World): Promise<void> {
 
 export const leftIn = ({ plan, seen, broker, all }: Handling) => ({
   'messages to publish': plan.items.length - seen.accepted.size,
-  'messages in the outbox': all<{ readonly state: string }>('ptk-outbox').filter(({ state }) => state === 'pending').length,
-  'groups in counters': all<{ readonly carried?: unknown }>('ptk-streams').filter(({ carried }) => carried).length,
+  'messages in the outbox': all<{ readonly state: string }>('ptk-outbox').filter(
+    ({ state }) => state === 'pending',
+  ).length,
+  'groups in counters': all<{ readonly carried?: unknown }>('ptk-streams').filter(
+    ({ carried }) => carried,
+  ).length,
   deliveries: broker.waiting(),
   'handlers at work': seen.runs.filter(({ end, machine }) => !end && machine.isAlive()).length,
   'parked messages': all('ptk-parked').length,

@@ -10,27 +10,42 @@ import type { Program } from './instance.ts';
 import type { Purpose } from './outcome.ts';
 import type { World } from './world.ts';
 
-// Pub/Sub, Cloud Tasks and Cloud Scheduler as callers of the service. A `Request` goes straight to a handler; nothing is sent.
+// Pub/Sub, Cloud Tasks and Cloud Scheduler as callers of the service. A `Request` goes straight to
+// a handler; nothing is sent.
 
 export const endpointOf = (subscription: string): string => `https://shop.invalid/${subscription}`;
 
 const post = (path: string, body: string, headers: object = {}) =>
-  new Request(endpointOf(path), { method: 'POST', body, headers: { 'content-type': 'application/json', ...headers } });
+  new Request(endpointOf(path), {
+    method: 'POST',
+    body,
+    headers: { 'content-type': 'application/json', ...headers },
+  });
 
 /** The front end answers 503 for an instance that does not. */
-const statusOf = (front: Front, purpose: Purpose, call: (program: Program) => Promise<{ readonly status: number }> | undefined) =>
+const statusOf = (
+  front: Front,
+  purpose: Purpose,
+  call: (program: Program) => Promise<{ readonly status: number }> | undefined,
+) =>
   front.request(purpose, async (program) => (await call(program))?.status ?? 404).catch(() => 503);
 
 export function pushTo({ plan }: World, front: Front, subscription: string): Receiver {
   const push = (message: Message) =>
     statusOf(front, { kind: 'push', subscription }, ({ receivers }) => {
       const receiver = receivers.get(subscription);
-      if (plan.setup.form === 'fetch') return receiver?.fetch(post(subscription, JSON.stringify(envelopeOf(message))));
-      return receiver?.event({ id: message.messageId, specversion: '1.0', data: envelopeOf(message) }).then(() => ({ status: 204 }));
+      if (plan.setup.form === 'fetch')
+        return receiver?.fetch(post(subscription, JSON.stringify(envelopeOf(message))));
+      return receiver
+        ?.event({ id: message.messageId, specversion: '1.0', data: envelopeOf(message) })
+        .then(() => ({ status: 204 }));
     });
   return {
     machine: front.machine,
-    receive: (message, answer) => void push(message).then((status) => answer(acks.has(status) ? 'ack' : 'nack', String(status))),
+    receive: (message, answer) =>
+      void push(message).then((status) =>
+        answer(acks.has(status) ? 'ack' : 'nack', String(status)),
+      ),
   };
 }
 
@@ -39,9 +54,13 @@ export const taskTo = ({ tell }: World, front: Front, url: string | undefined): 
   machine: front.machine,
   async answer({ headers, body }) {
     const subscription = url === undefined ? undefined : basename(url);
-    const purpose: Purpose = subscription === undefined ? { kind: 'release' } : { kind: 'wake-up', subscription };
+    const purpose: Purpose =
+      subscription === undefined ? { kind: 'release' } : { kind: 'wake-up', subscription };
     const status = await statusOf(front, purpose, ({ machine, toolkit, receivers }) => {
-      tell(() => `${machine.name}: a ${purpose.kind}${subscription ? ` of ${subscription}` : ''} begins`);
+      tell(
+        () =>
+          `${machine.name}: a ${purpose.kind}${subscription ? ` of ${subscription}` : ''} begins`,
+      );
       const handler = subscription === undefined ? toolkit.release : receivers.get(subscription);
       return handler?.fetch(post(subscription ?? 'release', String(body), headers));
     });
@@ -58,5 +77,6 @@ export const tick = async ({ tell }: World, front: Front): Promise<boolean> =>
 
 /** The schedule ignores the answers. */
 export async function tickEachMinute(world: World, front: Front): Promise<never> {
-  for (await world.time.pause(minute / 2); ; await world.time.pause(minute)) void tick(world, front);
+  for (await world.time.pause(minute / 2); ; await world.time.pause(minute))
+    void tick(world, front);
 }

@@ -6,7 +6,10 @@ import { type Instance, type Program, startInstance } from './instance.ts';
 import type { Purpose, Seen } from './outcome.ts';
 import type { World } from './world.ts';
 
-/** Cloud Run's front end: it starts instances on demand, gives them CPU during requests, and ends them. */
+/**
+ * Cloud Run's front end: it starts instances on demand, gives them CPU during requests, and ends
+ * them.
+ */
 export type Front = {
   /** Never fails. Pub/Sub, Cloud Tasks and users call it. */
   readonly machine: Machine;
@@ -35,8 +38,11 @@ export function createFront(world: World): Front {
   };
 
   const route = (open: readonly Instance[]): readonly [Instance, Load] => {
-    const free = [...plan.skewsMs.keys()].filter((place) => !open.some((one) => one.place === place));
-    const chosen = free.length > 0 && dice.isBelow(scaleOut) ? undefined : open[dice.below(open.length)];
+    const free = [...plan.skewsMs.keys()].filter(
+      (place) => !open.some((one) => one.place === place),
+    );
+    const chosen =
+      free.length > 0 && dice.isBelow(scaleOut) ? undefined : open[dice.below(open.length)];
     const instance = chosen ?? startInstance(world, free[dice.below(free.length)] ?? 0);
     const load = loads.get(instance) ?? { requests: new Set(), abandoned: 0 };
     if (!chosen) {
@@ -48,7 +54,9 @@ export function createFront(world: World): Front {
   };
 
   const strike: Strike = ({ kind, place, forMs }, machine) => {
-    const instance = machine ? instances.findLast((one) => one.machine === machine) : running().find((one) => one.place === place);
+    const instance = machine
+      ? instances.findLast((one) => one.machine === machine)
+      : running().find((one) => one.place === place);
     if (kind === 'outage') return world.beginOutage(forMs);
     if (!instance?.machine.isAlive()) return;
     if (kind === 'freeze') instance.machine.freeze(time.nowMs() + forMs);
@@ -60,14 +68,26 @@ export function createFront(world: World): Front {
 
   const mayStrike = ({ machine }: Instance) => {
     const disaster = plan.disasters[dice.below(plan.disasters.length)];
-    if (disaster && disaster.kind !== 'outage' && isTroubled() && dice.strikes('request struck', plan.struckRequests))
-      time.at(time.nowMs() + dice.below(dice.isBelow(0.5) ? 150 : 700), () => strike(disaster, machine));
+    if (
+      disaster &&
+      disaster.kind !== 'outage' &&
+      isTroubled() &&
+      dice.strikes('request struck', plan.struckRequests)
+    )
+      time.at(time.nowMs() + dice.below(dice.isBelow(0.5) ? 150 : 700), () =>
+        strike(disaster, machine),
+      );
   };
 
   for (const collection of plan.crashes.collections)
     world.documents.onCommit(collection, () => {
-      if (!isTroubled() || !dice.strikes(`crash after a commit to ${collection}`, plan.crashes.chance)) return;
-      for (const [{ machine, place }, { requests }] of loads) if (requests.size > 0) strike({ kind: 'kill', place, forMs: 0 }, machine);
+      if (
+        !isTroubled() ||
+        !dice.strikes(`crash after a commit to ${collection}`, plan.crashes.chance)
+      )
+        return;
+      for (const [{ machine, place }, { requests }] of loads)
+        if (requests.size > 0) strike({ kind: 'kill', place, forMs: 0 }, machine);
     });
 
   const rest = (instance: Instance, load: Load) => {
@@ -89,7 +109,11 @@ export function createFront(world: World): Front {
       new Promise((resolve, reject) => {
         const open = running();
         const [instance, load] = route(open);
-        const request: Seen['requests'][number] = { ...purpose, atMs: sinceMs(), isFromZero: open.length === 0 };
+        const request: Seen['requests'][number] = {
+          ...purpose,
+          atMs: sinceMs(),
+          isFromZero: open.length === 0,
+        };
         seen.requests.push(request);
         const end = () => {
           cancelTimeout();
@@ -101,12 +125,16 @@ export function createFront(world: World): Front {
           end();
           reject(new Error(`${instance.machine.name} gave no answer`));
         };
-        const cancelTimeout = time.at(time.nowMs() + (endsAtDeadline && purpose.kind === 'push' ? ackDeadlineMs : requestTimeoutMs), () => {
-          tell(() => `the platform gives up a ${purpose.kind} on ${instance.machine.name}`);
-          request.isAbandoned = true;
-          load.abandoned += 1;
-          fail();
-        });
+        const cancelTimeout = time.at(
+          time.nowMs() +
+            (endsAtDeadline && purpose.kind === 'push' ? ackDeadlineMs : requestTimeoutMs),
+          () => {
+            tell(() => `the platform gives up a ${purpose.kind} on ${instance.machine.name}`);
+            request.isAbandoned = true;
+            load.abandoned += 1;
+            fail();
+          },
+        );
         load.requests.add(fail);
         load.cancelIdle?.();
         instance.machine.resume();

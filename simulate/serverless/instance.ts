@@ -15,7 +15,10 @@ import { servicesOf } from './services.ts';
 import type { World } from './world.ts';
 
 /** The user's program, as a request finds it. */
-export type Program = Host & { readonly toolkit: Toolkit; readonly receivers: ReadonlyMap<string, Receiver> };
+export type Program = Host & {
+  readonly toolkit: Toolkit;
+  readonly receivers: ReadonlyMap<string, Receiver>;
+};
 
 export type Instance = Pick<Host, 'machine'> & {
   readonly place: number;
@@ -29,9 +32,13 @@ export type Instance = Pick<Host, 'machine'> & {
 
 export const graceMs = 10_000;
 
-const mayStart = ({ kind, subscription }: Purpose, { subscriber }: Run): boolean => kind === 'tick' || subscription === subscriber.name;
+const mayStart = ({ kind, subscription }: Purpose, { subscriber }: Run): boolean =>
+  kind === 'tick' || subscription === subscriber.name;
 
-/** One instance of the service: it connects, receives every subscription, and calls `close` on SIGTERM. */
+/**
+ * One instance of the service: it connects, receives every subscription, and calls `close` on
+ * SIGTERM.
+ */
 export function startInstance(world: World, place: number): Instance {
   const { plan, seen, instances, time, sinceMs, tell } = world;
   const { store, isCompact, subscribers, hasQueue, hasWakeUps, form } = plan.setup;
@@ -46,8 +53,16 @@ export function startInstance(world: World, place: number): Instance {
   };
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
   const host = hostOf(machine, servicesOf(world, name), log);
-  const options = { store, relay: true, numbering: isCompact ? 'compact' : 'outbox', deadLetterTopic: 'dead' } as const;
-  const toolkit = connectOn(host, options, { K_SERVICE: 'shop', ...(hasQueue && { TASK_QUEUES: queueName }) });
+  const options = {
+    store,
+    relay: true,
+    numbering: isCompact ? 'compact' : 'outbox',
+    deadLetterTopic: 'dead',
+  } as const;
+  const toolkit = connectOn(host, options, {
+    K_SERVICE: 'shop',
+    ...(hasQueue && { TASK_QUEUES: queueName }),
+  });
 
   const unanswered = new Set<Purpose>();
   let state: 'open' | 'closing' | 'closed' = 'open';
@@ -61,22 +76,34 @@ export function startInstance(world: World, place: number): Instance {
       const run = seen.runs.at(-1);
       if (run && (state === 'closed' || !isCovered(run))) seen.strays.push({ run, what: 'began' });
       // A retried dead letter has left the order of its stream.
-      for (const one of run?.call ?? []) if (seen.repaired.some(isOf(one))) Object.assign(one, { stream: undefined });
+      for (const one of run?.call ?? [])
+        if (seen.repaired.some(isOf(one))) Object.assign(one, { stream: undefined });
       return handling;
     };
     const endpoint = form === 'event' && hasWakeUps && { endpoint: endpointOf(subscriber.name) };
     // One handler serves every overload, so no single one fits these options.
-    const given = { ...optionsOf(plan.setup, subscriber, machine), token: 'platform', ...endpoint } as never;
+    const given = {
+      ...optionsOf(plan.setup, subscriber, machine),
+      token: 'platform',
+      ...endpoint,
+    } as never;
     return untilStarted(host, 'receive', async () => {
-      if (state === 'open') receivers.set(subscriber.name, await toolkit.receive(subscriptionPath(subscriber.name), watched, given));
+      if (state === 'open')
+        receivers.set(
+          subscriber.name,
+          await toolkit.receive(subscriptionPath(subscriber.name), watched, given),
+        );
     });
   });
   const started = Promise.all(starts);
 
   let knownEffects = seen.effects.length;
   const afterAnswer = () => {
-    for (const run of seen.runs.filter((one) => one.machine === machine && !one.end && !isCovered(one))) {
-      // `close` rolls back the transaction of a handler that ignores its signal, and answers the request.
+    for (const run of seen.runs.filter(
+      (one) => one.machine === machine && !one.end && !isCovered(one),
+    )) {
+      // `close` rolls back the transaction of a handler that ignores its signal, and answers the
+      // request.
       if (state !== 'open' && run.subscriber.transaction && run.signal.aborted)
         Object.assign(run, { end: 'interrupted', endedAtMs: sinceMs() });
       else seen.strays.push({ run, what: 'went on' });
@@ -91,14 +118,16 @@ export function startInstance(world: World, place: number): Instance {
   };
 
   return {
-    ...{ machine, place },
+    machine,
+    place,
     isOpen: () => machine.isAlive() && state === 'open',
     async serve(purpose, work) {
       unanswered.add(purpose);
       try {
         await new Promise<void>((resolve) => machine.here(resolve));
         await started;
-        if (receivers.size < subscribers.length) throw new Error(`${name} was ended before it had started`);
+        if (receivers.size < subscribers.length)
+          throw new Error(`${name} was ended before it had started`);
         return await work({ ...host, toolkit, receivers });
       } finally {
         unanswered.delete(purpose);
@@ -107,7 +136,11 @@ export function startInstance(world: World, place: number): Instance {
     },
     terminate() {
       state = 'closing';
-      const close: World['seen']['closes'][number] = { machine, atMs: sinceMs(), wasBusy: unanswered.size > 0 };
+      const close: World['seen']['closes'][number] = {
+        machine,
+        atMs: sinceMs(),
+        wasBusy: unanswered.size > 0,
+      };
       seen.closes.push(close);
       tell(() => `${name} gets SIGTERM`);
       machine.resume();

@@ -8,7 +8,10 @@ import type { World } from './world.ts';
 
 const collection = 'ptk-dead-letters';
 
-/** An operator removes the cause of each stored dead letter, and asks the service to retry it until a call succeeds. */
+/**
+ * An operator removes the cause of each stored dead letter, and asks the service to retry it until
+ * a call succeeds.
+ */
 export function retryDeadLetters(world: World, front: Front): void {
   const { plan, seen, documents, items, stepsDone, time, sinceMs, tell } = world;
   const dice = world.diceOf('operator');
@@ -24,7 +27,8 @@ export function retryDeadLetters(world: World, front: Front): void {
       stepsDone.push(...(items.get(id)?.steps[subscription] ?? []).map(() => ({ id, subscriber })));
     }
     tell(() => `an operator retries the dead letter of ${id} in ${subscription}`);
-    const retry = () => front.request({ kind: 'user' }, ({ toolkit }) => toolkit.deadLetters.retry(letterId));
+    const retry = () =>
+      front.request({ kind: 'user' }, ({ toolkit }) => toolkit.deadLetters.retry(letterId));
     await untilDone(world, `operator of ${id} in ${subscription}`, () => [front], retry);
     asking.delete(letterId);
     look();
@@ -40,7 +44,10 @@ export function retryDeadLetters(world: World, front: Front): void {
 /** Longer than any freeze or late call that may follow the warning. */
 const answersLogAfterMs = 5 * minute;
 
-/** Where no schedule ticks, an operator does so once for each warning that a wake-up could not be created. */
+/**
+ * Where no schedule ticks, an operator does so once for each warning that a wake-up could not be
+ * created.
+ */
 export async function tickForWarning(world: World, front: Front): Promise<void> {
   do await world.time.pause(answersLogAfterMs);
   while (!(await tick(world, front)));

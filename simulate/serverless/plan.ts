@@ -34,13 +34,23 @@ export type Plan = Omit<retries.Plan, 'setup' | 'items'> & {
   readonly items: readonly Item[];
   /** Of a request: that one of the disasters strikes its instance too. */
   readonly struckRequests: number;
-  /** Of a commit to one of these collections: that the instances at work are killed directly after it. */
+  /**
+   * Of a commit to one of these collections: that the instances at work are killed directly after
+   * it.
+   */
   readonly crashes: { readonly collections: readonly string[]; readonly chance: number };
   /** Of a call to Cloud Tasks or Pub/Sub: that it fails while the database works. */
   readonly failures: { readonly tasks: number; readonly pubsub: number };
 };
 
-const storedWork = ['ptk-outbox', 'ptk-streams', 'ptk-untasked', 'ptk-retries', 'ptk-parked', 'ptk-dead-letters'];
+const storedWork = [
+  'ptk-outbox',
+  'ptk-streams',
+  'ptk-untasked',
+  'ptk-retries',
+  'ptk-parked',
+  'ptk-dead-letters',
+];
 
 /** Each tick of a longer wait would take real time. */
 const longestWaitWithTicksMs = 4 * minute;
@@ -62,41 +72,66 @@ export function planOf(seed: number): Plan {
     subscribers: plan.setup.subscribers
       .slice(0, isSparse ? 1 : undefined)
       .map((one) => ({ ...one, hasNoPolicy: one.hasNoPolicy && hasQueue })),
-    ...{ hasWakeUps: woken !== 'ticks', hasTicks: woken !== 'wake-ups', hasQueue, form },
+    hasWakeUps: woken !== 'ticks',
+    hasTicks: woken !== 'wake-ups',
+    hasQueue,
+    form,
     idleMs: pick(2_000, 20_000, 15 * minute),
     keepsCpu: isBelow(0.15),
     endsAtDeadline: isBelow(0.3) && !isCalm(plan),
   };
-  const chosen = plan.items.slice(0, isSparse ? 1 + below(3) : undefined).map((item) => itemOf(choices, setup, item));
-  // A counter carries a message past a wake-up only if it is the last one of the run, and publishing it fails.
+  const chosen = plan.items
+    .slice(0, isSparse ? 1 + below(3) : undefined)
+    .map((item) => itemOf(choices, setup, item));
+  // A counter carries a message past a wake-up only if it is the last one of the run, and
+  // publishing it fails.
   const isCarried = isSparse && setup.isCompact && choicesOf(seed, 'carried').isBelow(0.4);
   const items = isCarried ? chosen.slice(0, 1).map(inStream) : chosen;
   const chance = (...all: [number, ...number[]]) => (isCalm(plan) ? 0 : pick(...all));
   return {
-    ...{ ...plan, setup, items, pauses: [] },
+    ...plan,
+    setup,
+    items,
+    pauses: [],
     struckRequests: pick(0, 0.05, isSparse ? 0.6 : 0.25),
-    crashes: { collections: storedWork.filter(() => isBelow(0.5)), chance: chance(0, 0.1, isSparse ? 0.6 : 0.2) },
-    failures: { tasks: isSparse ? chance(0, 0.5, 0.9) : chance(0, 0, 0.5), pubsub: isCarried ? chance(0.9) : chance(0, 0, 0.5, 0.9) },
+    crashes: {
+      collections: storedWork.filter(() => isBelow(0.5)),
+      chance: chance(0, 0.1, isSparse ? 0.6 : 0.2),
+    },
+    failures: {
+      tasks: isSparse ? chance(0, 0.5, 0.9) : chance(0, 0, 0.5),
+      pubsub: isCarried ? chance(0.9) : chance(0, 0, 0.5, 0.9),
+    },
   };
 }
 
 const inStream = ({ id, atMs, steps, way }: Item): Item => ({ id, atMs, steps, way, stream: 's' });
 
-function itemOf({ pick, isBelow, below }: Choices, { hasQueue, hasTicks, subscribers }: Setup, given: retries.Item): Item {
+function itemOf(
+  { pick, isBelow, below }: Choices,
+  { hasQueue, hasTicks, subscribers }: Setup,
+  given: retries.Item,
+): Item {
   const limited = (ms: number) => (hasTicks ? Math.min(ms, longestWaitWithTicksMs) : ms);
   const delayMs = () => limited(1 + below(pick(10_000, 3 * minute, retries.day)));
   const steps = Object.entries(given.steps).map(([name, all]) => [
     name,
     all.map((step) => (step.kind === 'wait' ? { ...step, ms: limited(step.ms) } : step)),
   ]);
-  // A handler without a transaction publishes again in each run, and a delayed message would replace the one before.
+  // A handler without a transaction publishes again in each run, and a delayed message would
+  // replace the one before.
   const mayDelayReply = hasQueue && subscribers[0]?.transaction;
-  const reply: Reply = { ...(isBelow(0.5) && { stream: 'replies' }), ...(mayDelayReply && isBelow(0.3) && { delayMs: delayMs() }) };
+  const reply: Reply = {
+    ...(isBelow(0.5) && { stream: 'replies' }),
+    ...(mayDelayReply && isBelow(0.3) && { delayMs: delayMs() }),
+  };
   return {
     ...given,
     steps: Object.fromEntries(steps),
     way: pick('publish', 'transaction', 'transaction', 'runTransaction'),
-    ...(hasQueue && given.againAfterMs === undefined && isBelow(0.2) && { dueMs: given.atMs + delayMs() }),
+    ...(hasQueue &&
+      given.againAfterMs === undefined &&
+      isBelow(0.2) && { dueMs: given.atMs + delayMs() }),
     ...(isBelow(0.4) && { reply }),
   };
 }

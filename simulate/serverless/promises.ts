@@ -15,27 +15,43 @@ const lateTaskMs = minute;
 /** From the broker to the front end. */
 const wayMs = 10;
 
-/** The run as the promises of `retries` see it: a dead letter's story ends where an operator repairs it. */
+/**
+ * The run as the promises of `retries` see it: a dead letter's story ends where an operator repairs
+ * it.
+ */
 function beforeRepairs(outcome: Outcome): retries.Outcome {
   const { plan, repaired } = outcome;
-  const repairedAtMs = (run: retries.Run) => repaired.find(isOf(run))?.atMs ?? Number.POSITIVE_INFINITY;
+  const repairedAtMs = (run: retries.Run) =>
+    repaired.find(isOf(run))?.atMs ?? Number.POSITIVE_INFINITY;
   // A run that is still open at the repair has already used an attempt.
   const runs = outcome.runs.filter((run) => run.beganAtMs < repairedAtMs(run));
-  const effects = outcome.effects.filter((run) => (run.endedAtMs ?? run.beganAtMs) < repairedAtMs(run));
+  const effects = outcome.effects.filter(
+    (run) => (run.endedAtMs ?? run.beganAtMs) < repairedAtMs(run),
+  );
   const wakeDelayMs = ({ beganAtMs }: retries.Run) =>
-    !plan.setup.hasWakeUps ? minute : plan.broker.detour > 0 && beganAtMs < plan.troubledMs ? lateTaskMs : 0;
+    !plan.setup.hasWakeUps
+      ? minute
+      : plan.broker.detour > 0 && beganAtMs < plan.troubledMs
+        ? lateTaskMs
+        : 0;
   // A dead letter is stored before it is published to its topic.
   const letters = [...repaired.map(({ letter }) => letter), ...outcome.letters];
   // A push is not extended, so a slow one causes a copy.
-  const hasCopies = outcome.requests.some(({ kind, tookMs = 0 }) => kind === 'push' && tookMs + wayMs >= plan.setup.leaseMs);
+  const hasCopies = outcome.requests.some(
+    ({ kind, tookMs = 0 }) => kind === 'push' && tookMs + wayMs >= plan.setup.leaseMs,
+  );
   const broker = { ...plan.broker, ...(hasCopies && { duplicate: 1 }) };
   return { ...outcome, plan: { ...plan, broker }, letters, runs, effects, wakeDelayMs };
 }
 
-/** The replies that must be published: those of messages that the first subscription has handled. */
+/**
+ * The replies that must be published: those of messages that the first subscription has handled.
+ */
 const repliesIn = ({ plan, effects }: Outcome) =>
   plan.items.flatMap(({ id, reply }) => {
-    const effect = effects.find((one) => one.id === id && one.subscriber === plan.setup.subscribers[0]);
+    const effect = effects.find(
+      (one) => one.id === id && one.subscriber === plan.setup.subscribers[0],
+    );
     return reply ? [{ ...reply, id: replyIdOf(id), effect }] : [];
   });
 
@@ -45,11 +61,19 @@ const isPublished = ({ publications, lastTickAtMs }: Outcome, id: string): boole
 /** Nothing fails, and no instance is ended while it works. */
 const isUndisturbed = ({ plan }: Outcome): boolean => isCalm(plan) && plan.disasters.length === 0;
 
-/** Leases, gaps and the faults of the first minutes cause wake-ups for so long after a handler or a publisher has worked. */
+/**
+ * Leases, gaps and the faults of the first minutes cause wake-ups for so long after a handler or a
+ * publisher has worked.
+ */
 const settlesMs = 10 * minute;
 
 /** The spans of time in which the service had nothing to do but wait. The last one has no end. */
-function restsIn({ plan, runs, publications, lastTickAtMs }: Outcome): (readonly [number, number])[] {
+function restsIn({
+  plan,
+  runs,
+  publications,
+  lastTickAtMs,
+}: Outcome): (readonly [number, number])[] {
   const busyMs = [
     plan.troubledMs,
     ...runs.flatMap(({ beganAtMs, endedAtMs = 0 }) => [beganAtMs, endedAtMs || beganAtMs]),
@@ -74,15 +98,20 @@ const publishingPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'What a handler sends is published before its request is answered',
     check: (outcome) =>
-      each(isUndisturbed(outcome) ? outcome.sends : [], ({ id, isOut }) => !isOut && `the reply to ${id} was left behind`),
+      each(
+        isUndisturbed(outcome) ? outcome.sends : [],
+        ({ id, isOut }) => !isOut && `the reply to ${id} was left behind`,
+      ),
   },
   {
     row: 'A message that you publish in a Firestore transaction goes out if the transaction commits, and only then',
     check: (outcome) =>
-      each(outcome.plan.setup.subscribers[0]?.transaction ? repliesIn(outcome) : [], ({ id, effect }) =>
-        effect
-          ? !isPublished(outcome, id) && `${id} was committed, and never came`
-          : isPublished(outcome, id) && `${id} came, and was not committed`,
+      each(
+        outcome.plan.setup.subscribers[0]?.transaction ? repliesIn(outcome) : [],
+        ({ id, effect }) =>
+          effect
+            ? !isPublished(outcome, id) && `${id} was committed, and never came`
+            : isPublished(outcome, id) && `${id} came, and was not committed`,
       ),
   },
   {
@@ -93,12 +122,18 @@ const publishingPromises: readonly SimulatedPromise<Outcome>[] = [
         // A handler's delay counts from its call, by the clock of its instance.
         ...repliesIn(outcome).map(
           ({ id, delayMs, effect }) =>
-            [id, delayMs && effect && effect.beganAtMs + delayMs + Math.min(0, ...outcome.plan.skewsMs)] as const,
+            [
+              id,
+              delayMs &&
+                effect &&
+                effect.beganAtMs + delayMs + Math.min(0, ...outcome.plan.skewsMs),
+            ] as const,
         ),
       ]);
       return each(
         outcome.publications.filter(({ id }) => dueMs.get(id) !== undefined),
-        ({ id, atMs }) => atMs < (dueMs.get(id) ?? 0) && `${id} came ${(dueMs.get(id) ?? 0) - atMs} ms early`,
+        ({ id, atMs }) =>
+          atMs < (dueMs.get(id) ?? 0) && `${id} came ${(dueMs.get(id) ?? 0) - atMs} ms early`,
       );
     },
   },
@@ -110,7 +145,10 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
     check: ({ runs, strays }) =>
       each(runs, (run) => {
         const stray = strays.find((one) => one.run === run);
-        return stray !== undefined && `${nameOf(run)} ${stray.what} outside a request on ${run.machine.name}`;
+        return (
+          stray !== undefined &&
+          `${nameOf(run)} ${stray.what} outside a request on ${run.machine.name}`
+        );
       }),
   },
   {
@@ -118,10 +156,13 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
     check: ({ closes }) =>
       each(
         closes.filter(({ machine: { stops, thaws }, atMs }) => {
-          const isStopped = stops.some((stopMs) => stopMs - startMs >= atMs && stopMs - startMs < atMs + graceMs);
+          const isStopped = stops.some(
+            (stopMs) => stopMs - startMs >= atMs && stopMs - startMs < atMs + graceMs,
+          );
           return !isStopped && !thaws.some((thawMs) => thawMs - startMs > atMs);
         }),
-        ({ machine, tookMs }) => tookMs === undefined && `close of ${machine.name} had not resolved when it was killed`,
+        ({ machine, tookMs }) =>
+          tookMs === undefined && `close of ${machine.name} had not resolved when it was killed`,
       ),
   },
   {
@@ -131,9 +172,14 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
       return each(plan.setup.hasWakeUps ? restsIn(outcome) : [], ([fromMs, untilMs]) => {
         const count = wakeUpsAtMs.filter((atMs) => atMs > fromMs && atMs < untilMs).length;
         const most = Number.isFinite(untilMs)
-          ? plan.items.length * plan.setup.subscribers.length * (2 + (untilMs - fromMs) / (15 * minute))
+          ? plan.items.length *
+            plan.setup.subscribers.length *
+            (2 + (untilMs - fromMs) / (15 * minute))
           : 0;
-        return count > most && `${count} wake-ups were created between ${fromMs / 1_000} s and ${untilMs / 1_000} s, with nothing to do`;
+        return (
+          count > most &&
+          `${count} wake-ups were created between ${fromMs / 1_000} s and ${untilMs / 1_000} s, with nothing to do`
+        );
       });
     },
   },
@@ -156,20 +202,32 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       together(
         each(
           deliveriesIn(outcome),
-          (one) => finishedAtMs(outcome, one) >= outcome.lastTickAtMs && `${nameOf(one)} is neither handled nor a dead letter`,
+          (one) =>
+            finishedAtMs(outcome, one) >= outcome.lastTickAtMs &&
+            `${nameOf(one)} is neither handled nor a dead letter`,
         ),
-        each(repliesIn(outcome), ({ id, effect }) => effect !== undefined && !isPublished(outcome, id) && `${id} never reached its topic`),
-        each(Object.entries(outcome.left), ([what, count]) => count > 0 && `${what} at the end: ${count}`),
+        each(
+          repliesIn(outcome),
+          ({ id, effect }) =>
+            effect !== undefined && !isPublished(outcome, id) && `${id} never reached its topic`,
+        ),
+        each(
+          Object.entries(outcome.left),
+          ([what, count]) => count > 0 && `${what} at the end: ${count}`,
+        ),
       ),
   },
   ...oncePromises,
-  // That one counts copies in the topic, and a transaction also publishes what is pending before it in its stream.
-  ...[...waitingPromises.filter(({ row }) => row !== 'No other subscription sees a retry'), ...orderPromises, ...hazardPromises].map(
-    ({ row, check }) => ({
-      row,
-      check: (outcome: Outcome) => check(beforeRepairs(outcome)),
-    }),
-  ),
+  // That one counts copies in the topic, and a transaction also publishes what is pending before it
+  // in its stream.
+  ...[
+    ...waitingPromises.filter(({ row }) => row !== 'No other subscription sees a retry'),
+    ...orderPromises,
+    ...hazardPromises,
+  ].map(({ row, check }) => ({
+    row,
+    check: (outcome: Outcome) => check(beforeRepairs(outcome)),
+  })),
   ...batchPromises,
   closePromise,
   ...publishingPromises,

@@ -16,7 +16,9 @@ import type { World } from './world.ts';
 /** Whether a message is in its topic, or has its task. */
 export const isOut = ({ broker, queue }: World, key: string): boolean =>
   broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key) ||
-  queue.created.some(({ body }) => (JSON.parse(Buffer.from(body).toString()) as TaskBody).key === key);
+  queue.created.some(
+    ({ body }) => (JSON.parse(Buffer.from(body).toString()) as TaskBody).key === key,
+  );
 
 /** A user calls the service until it has taken an order. */
 export async function publish(world: World, front: Front, item: Item): Promise<void> {
@@ -28,17 +30,33 @@ export async function publish(world: World, front: Front, item: Item): Promise<v
       () => front.request({ kind: 'user' }, (program) => takeOrder(world, program, item, name)),
     );
   await order(item.id);
-  if (item.againAfterMs !== undefined) await world.time.pause(item.againAfterMs).then(() => order(`${item.id}-again`));
+  if (item.againAfterMs !== undefined)
+    await world.time.pause(item.againAfterMs).then(() => order(`${item.id}-again`));
   world.seen.accepted.set(item.id, item);
 }
 
-async function takeOrder(world: World, { machine, toolkit }: Program, item: Item, name: string): Promise<unknown> {
+async function takeOrder(
+  world: World,
+  { machine, toolkit }: Program,
+  item: Item,
+  name: string,
+): Promise<unknown> {
   const { id, stream, orderingKey, dueMs, way } = item;
-  const message = { key: id, text: id, stream, orderingKey, deliverAt: dueMs === undefined ? undefined : new Date(startMs + dueMs) };
-  world.tell(() => `${machine.name}: publishes ${JSON.stringify({ id, stream, orderingKey, dueMs })} with ${way}`);
+  const message = {
+    key: id,
+    text: id,
+    stream,
+    orderingKey,
+    deliverAt: dueMs === undefined ? undefined : new Date(startMs + dueMs),
+  };
+  world.tell(
+    () =>
+      `${machine.name}: publishes ${JSON.stringify({ id, stream, orderingKey, dueMs })} with ${way}`,
+  );
   if (way === 'publish') return toolkit.publish('orders', message);
   const order = toolkit.firestore.doc(`orders/${name}`);
-  // Only `ptk.transaction` has a wake-up follow a crash. Without ticks, another transaction must publish its key again.
+  // Only `ptk.transaction` has a wake-up follow a crash. Without ticks, another transaction must
+  // publish its key again.
   const publishesOnce = way === 'transaction' || world.plan.setup.hasTicks;
   const work = async (transaction: Transaction) => {
     if ((await transaction.get(order)).exists && publishesOnce) return false;
@@ -46,7 +64,8 @@ async function takeOrder(world: World, { machine, toolkit }: Program, item: Item
     transaction.set(order, {});
     return true;
   };
-  const unlessCommitted = (error: unknown) => (Object(error).committed === true ? false : Promise.reject(error));
+  const unlessCommitted = (error: unknown) =>
+    Object(error).committed === true ? false : Promise.reject(error);
   const hasWritten = await (way === 'transaction'
     ? toolkit.transaction(work).catch(unlessCommitted)
     : toolkit.firestore.runTransaction(work));
@@ -54,19 +73,31 @@ async function takeOrder(world: World, { machine, toolkit }: Program, item: Item
 }
 
 /** In a batch it takes the message that causes the reply. */
-type Send = (message: Outgoing & { readonly topic: string }, ...cause: Delivered[]) => Promise<{ readonly key: string }>;
+type Send = (
+  message: Outgoing & { readonly topic: string },
+  ...cause: Delivered[]
+) => Promise<{ readonly key: string }>;
 
-/** The handler of the first subscription replies: with `send` in its transaction, and else with `publish`. */
+/**
+ * The handler of the first subscription replies: with `send` in its transaction, and else with
+ * `publish`.
+ */
 export const repliesOf =
   ({ plan, items, sentKeys }: World, toolkit: Toolkit, subscriber: Subscriber) =>
-  async (messages: readonly Delivered[], { send }: Given & { readonly send?: Send }): Promise<void> => {
+  async (
+    messages: readonly Delivered[],
+    { send }: Given & { readonly send?: Send },
+  ): Promise<void> => {
     for (const cause of subscriber === plan.setup.subscribers[0] ? messages : []) {
       const id = cause.text();
       const reply = items.get(id)?.reply;
       if (!reply) continue;
       const message = { text: replyIdOf(id), ...reply };
       if (send && subscriber.transaction)
-        sentKeys.set(id, (await send({ ...message, topic: 'parcels' }, ...(subscriber.batch ? [cause] : []))).key);
+        sentKeys.set(
+          id,
+          (await send({ ...message, topic: 'parcels' }, ...(subscriber.batch ? [cause] : []))).key,
+        );
       else await toolkit.publish('parcels', { ...message, key: replyIdOf(id) });
     }
   };

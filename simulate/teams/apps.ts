@@ -20,11 +20,16 @@ export type App = Process & {
 /** A closed process lives on for so long, to show what it has left running. */
 const lingerMs = 20_000;
 
-function optionsOf({ leaseMs, storeTimeoutMs, maxAttempts, stores }: Setup, { service, topic, consumer, onPoison }: Subscriber) {
-  // Version 0.3.0 stores no dead letter with Redis, so a message that dedup has given up would stay on its subscription for good.
+function optionsOf(
+  { leaseMs, storeTimeoutMs, maxAttempts, stores }: Setup,
+  { service, topic, consumer, onPoison }: Subscriber,
+) {
+  // Version 0.3.0 stores no dead letter with Redis, so a message that dedup has given up would stay
+  // on its subscription for good.
   const dedupAttempts = stores[service] === 'redis' ? 0 : maxAttempts;
   return {
-    ...{ topic, consumer },
+    topic,
+    consumer,
     dedup: { leaseMs, storeTimeoutMs, maxAttempts: dedupAttempts },
     fifo: { leaseMs, storeTimeoutMs, maxAttempts, gapTimeoutMs, onPoison },
     pull: { maxExtensionMs },
@@ -35,7 +40,12 @@ export function startApp(world: World, place: number): App {
   const { plan, seen, time, broker, apps, sinceMs } = world;
   const service = plan.setup.places[place] ?? 'sales';
   const name = `${'ABC'[place]}${apps.filter((app) => app.place === place).length + 1}`;
-  const process = startProcess(world, { name, service, skewMs: plan.skewsMs[place] ?? 0, relay: true });
+  const process = startProcess(world, {
+    name,
+    service,
+    skewMs: plan.skewsMs[place] ?? 0,
+    relay: true,
+  });
   const { machine, toolkit } = process;
   let isClosing = false;
   let subscribing = 0;
@@ -51,7 +61,8 @@ export function startApp(world: World, place: number): App {
       ? toolkit.subscribe(path, handle, { ...options, transaction: true })
       : toolkit.subscribe(path, handle, options)
     ).finally(() => subscribing--);
-    if (!isClosing && (mayCreate || !seen.subscribedAtMs.has(subscriber.name))) seen.subscribedAtMs.set(subscriber.name, sinceMs());
+    if (!isClosing && (mayCreate || !seen.subscribedAtMs.has(subscriber.name)))
+      seen.subscribedAtMs.set(subscriber.name, sinceMs());
   };
   for (const subscriber of plan.setup.subscribers.filter((one) => one.service === service)) {
     const { atMs = 0, aheadMs = 0 } = subscriber.late ?? {};
@@ -62,13 +73,17 @@ export function startApp(world: World, place: number): App {
 
   const runs = () => seen.runs.filter((run) => run.machine === machine);
   return {
-    ...{ ...process, place },
+    ...process,
+    place,
     isOpen: () => machine.isAlive() && !isClosing,
     async shutDown() {
       isClosing = true;
       // A frozen process gets its signal when it thaws.
       await pause(machine.system.clock, 0);
-      const before = { wasSubscribing: subscribing > 0, wasHandling: runs().some(({ end }) => !end) };
+      const before = {
+        wasSubscribing: subscribing > 0,
+        wasHandling: runs().some(({ end }) => !end),
+      };
       await process.finish('close');
       const begun = runs().length;
       const unstopped = runs().filter(({ end, signal }) => !end && !signal.aborted);

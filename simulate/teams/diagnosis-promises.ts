@@ -10,31 +10,46 @@ const nameOf = ({ id, stream, subscriber, atMs, diagnosis }: Look) =>
 
 /** Every publish, at any time of the run, of the message that a diagnosis is about. */
 const copiesOf = ({ publications }: Outcome, { id, stream, diagnosis }: Look): Publication[] =>
-  publications.filter((one) => (id ? one.id === id : one.stream === stream && one.seq === diagnosis.sequence));
+  publications.filter((one) =>
+    id ? one.id === id : one.stream === stream && one.seq === diagnosis.sequence,
+  );
 
-const runsOf = ({ runs, id, diagnosis }: Look) => runs.filter(({ seq }) => id || seq === diagnosis.sequence);
+const runsOf = ({ runs, id, diagnosis }: Look) =>
+  runs.filter(({ seq }) => id || seq === diagnosis.sequence);
 
 const hadTrouble = ({ stops, badCalls }: Machine, { atMs }: Look): boolean =>
   [...stops, ...badCalls.map((call) => call.atMs)].some((troubleMs) => troubleMs - startMs <= atMs);
 
-const hasBeenTroubled = (outcome: Outcome, look: Look) => outcome.machines.some((machine) => hadTrouble(machine, look));
-const hasFailed = (outcome: Outcome, look: Look) => runsOf(look).some(({ end }) => end !== undefined) || hasBeenTroubled(outcome, look);
+const hasBeenTroubled = (outcome: Outcome, look: Look) =>
+  outcome.machines.some((machine) => hadTrouble(machine, look));
+const hasFailed = (outcome: Outcome, look: Look) =>
+  runsOf(look).some(({ end }) => end !== undefined) || hasBeenTroubled(outcome, look);
 const isNeverTaken = (outcome: Outcome, look: Look) =>
   !copiesOf(outcome, look).some(({ takenBy }) => takenBy.includes(look.subscriber.name));
 
-const isDue = ({ diagnosis: { dueAtMs }, atMs }: Look) => dueAtMs !== undefined && dueAtMs - startMs <= atMs;
+const isDue = ({ diagnosis: { dueAtMs }, atMs }: Look) =>
+  dueAtMs !== undefined && dueAtMs - startMs <= atMs;
 
-const isStraggler = (outcome: Outcome, look: Look) => copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
+const isStraggler = (outcome: Outcome, look: Look) =>
+  copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
 
-/** Whether every message that the subscription has got of the stream has had its effect, or has become a dead letter. */
+/**
+ * Whether every message that the subscription has got of the stream has had its effect, or has
+ * become a dead letter.
+ */
 function isFinished(outcome: Outcome, look: Look): boolean {
   const { id, stream, subscriber, atMs } = look;
   const taken = outcome.publications.filter(
-    (one) => (id ? one.id === id : one.stream === stream) && one.atMs <= atMs && one.takenBy.includes(subscriber.name),
+    (one) =>
+      (id ? one.id === id : one.stream === stream) &&
+      one.atMs <= atMs &&
+      one.takenBy.includes(subscriber.name),
   );
   return taken.every(
     (one) =>
-      outcome.effects.some((effect) => effect.id === one.id && effect.subscriber === subscriber && effect.atMs <= atMs) ||
+      outcome.effects.some(
+        (effect) => effect.id === one.id && effect.subscriber === subscriber && effect.atMs <= atMs,
+      ) ||
       lettersOf(outcome, { id: one.id, subscriber }).length > 0 ||
       // It has yet to arrive, and will be a dead letter or a duplicate of one.
       subscriber.late !== undefined,
@@ -47,13 +62,19 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   'handler-failed': hasFailed,
   'attempts-exhausted': hasFailed,
   // A process that is closing stops renewing the note of a long transaction.
-  'process-died': (outcome, look) => hasBeenTroubled(outcome, look) || look.runs.some(({ isStopped }) => isStopped),
-  'handler-hung': (outcome, look) => look.runs.some(({ end }) => !end) || hasBeenTroubled(outcome, look),
-  'not-due': (outcome, look) => copiesOf(outcome, look).every(({ atMs }) => atMs >= look.atMs) || hasBeenTroubled(outcome, look),
+  'process-died': (outcome, look) =>
+    hasBeenTroubled(outcome, look) || look.runs.some(({ isStopped }) => isStopped),
+  'handler-hung': (outcome, look) =>
+    look.runs.some(({ end }) => !end) || hasBeenTroubled(outcome, look),
+  'not-due': (outcome, look) =>
+    copiesOf(outcome, look).every(({ atMs }) => atMs >= look.atMs) ||
+    hasBeenTroubled(outcome, look),
   // No operator releases a message early.
   releasing: (outcome, look) => isDue(look) || hasBeenTroubled(outcome, look),
   'not-delivered': (outcome, look) =>
-    (runsOf(look).length === 0 && isStraggler(outcome, look)) || isNeverTaken(outcome, look) || !isCalm(outcome.plan),
+    (runsOf(look).length === 0 && isStraggler(outcome, look)) ||
+    isNeverTaken(outcome, look) ||
+    !isCalm(outcome.plan),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,
   // No plan has a topic that refuses a message, a paused queue or a new counter.
   'refused-by-topic': () => false,
@@ -62,7 +83,10 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   diverted: () => false,
 };
 
-/** Whether a handler is at work on it, in a process that has had no trouble and so still has its lease. */
+/**
+ * Whether a handler is at work on it, in a process that has had no trouble and so still has its
+ * lease.
+ */
 const isRunning = (look: Look): boolean =>
   look.runs.some(({ end, isStopped, machine, retry, subscriber }) => {
     // Without a stream a transaction takes no lease, and leaves no trace until it commits.
@@ -76,7 +100,8 @@ export const diagnosisPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(outcome.looks, (look) => {
         const { cause, state } = look.diagnosis;
-        if (isRunning(look) && state !== 'running' && state !== 'hung') return `${nameOf(look)} while its handler ran`;
+        if (isRunning(look) && state !== 'running' && state !== 'hung')
+          return `${nameOf(look)} while its handler ran`;
         return truths[cause]?.(outcome, look) === false && `${nameOf(look)}, which was not true`;
       }),
   },
@@ -84,9 +109,12 @@ export const diagnosisPromises: readonly SimulatedPromise<Outcome>[] = [
     row: 'Skip is not offered for a message that is late, running or retrying',
     check: (outcome) =>
       each(
-        outcome.looks.filter(({ diagnosis }) => [diagnosis.action, ...diagnosis.otherActions].includes('skip')),
+        outcome.looks.filter(({ diagnosis }) =>
+          [diagnosis.action, ...diagnosis.otherActions].includes('skip'),
+        ),
         (look) => {
-          const isSafe = look.diagnosis.state === 'blocked' ? !isRunning(look) : isNeverTaken(outcome, look);
+          const isSafe =
+            look.diagnosis.state === 'blocked' ? !isRunning(look) : isNeverTaken(outcome, look);
           return !isSafe && `${nameOf(look)} with the advice to skip it`;
         },
       ),

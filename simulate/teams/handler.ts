@@ -13,8 +13,16 @@ import type { World } from './world.ts';
 
 type Given = Context & Partial<Pick<Parameters<TransactionHandler>[1], 'transaction' | 'send'>>;
 
-/** The user's handler of one subscription in one process. It takes its time, fails, publishes replies, and its process is stopped around its effect. */
-export function handlerOf(world: World, { machine, toolkit, firestore }: Process, place: number, subscriber: Subscriber) {
+/**
+ * The user's handler of one subscription in one process. It takes its time, fails, publishes
+ * replies, and its process is stopped around its effect.
+ */
+export function handlerOf(
+  world: World,
+  { machine, toolkit, firestore }: Process,
+  place: number,
+  subscriber: Subscriber,
+) {
   const { plan, seen, items, sinceMs, isTroubled, tell } = world;
   const { clock } = machine.system;
   const dice = world.diceOf(`handler of ${subscriber.name} in ${machine.name}`);
@@ -25,25 +33,40 @@ export function handlerOf(world: World, { machine, toolkit, firestore }: Process
   const retryOf = (key: string | undefined): number =>
     world
       .all<DeadLetterRecord>('ptk-dead-letters')
-      .find((one) => one.key === key && one.subscription === subscriber.name && one.runId.startsWith(`${machine.name}-`))?.retries ?? 0;
+      .find(
+        (one) =>
+          one.key === key &&
+          one.subscription === subscriber.name &&
+          one.runId.startsWith(`${machine.name}-`),
+      )?.retries ?? 0;
 
   const failIfFlawed = async (run: Run): Promise<void> => {
     const { flaw, topic } = items.get(run.id) ?? {};
-    const failures = seen.runs.filter((one) => one.id === run.id && one.subscriber === subscriber && one.end === 'failed').length;
+    const failures = seen.runs.filter(
+      (one) => one.id === run.id && one.subscriber === subscriber && one.end === 'failed',
+    ).length;
     const isFlawed = flaw?.subscription === subscriber.name && failures < flaw.runs;
     if (!isFlawed && !strikes('handler fails', plan.handler.fails)) return;
     try {
       // The name of a stream belongs to one topic.
-      const refused = run.seq % 2 === 0 ? { attributes: { tooLong: 'x'.repeat(2_000) } } : { stream: run.stream };
+      const refused =
+        run.seq % 2 === 0 ? { attributes: { tooLong: 'x'.repeat(2_000) } } : { stream: run.stream };
       if (isFlawed && flaw.how === 'publishes')
-        await toolkit.publish(topic === 'parcels' ? 'orders' : 'parcels', { text: 'refused', ...refused });
+        await toolkit.publish(topic === 'parcels' ? 'orders' : 'parcels', {
+          text: 'refused',
+          ...refused,
+        });
       throw new Error(`the handler of ${run.id} failed`);
     } finally {
       run.end = 'failed';
     }
   };
 
-  const reply = async ({ attributes }: Delivered, { transaction, send }: Given, replies: readonly Item[]) => {
+  const reply = async (
+    { attributes }: Delivered,
+    { transaction, send }: Given,
+    replies: readonly Item[],
+  ) => {
     const messages = replies.map(
       ({ id, stream, isStreamDerived, delayMs }): Outgoing => ({
         text: id,
@@ -53,28 +76,52 @@ export function handlerOf(world: World, { machine, toolkit, firestore }: Process
         delayMs,
       }),
     );
-    if (send && subscriber.replies === 'send') return Promise.all(messages.map((message) => send({ ...message, topic: 'parcels' })));
+    if (send && subscriber.replies === 'send')
+      return Promise.all(messages.map((message) => send({ ...message, topic: 'parcels' })));
     return toolkit.publish('parcels', messages, { transaction });
   };
 
-  const handle = async (run: Run, index: number, message: Delivered, given: Given): Promise<void> => {
-    await pause(clock, dice.below(strikes('slow handler', plan.handler.slow) ? plan.handler.slowMs : 500));
+  const handle = async (
+    run: Run,
+    index: number,
+    message: Delivered,
+    given: Given,
+  ): Promise<void> => {
+    await pause(
+      clock,
+      dice.below(strikes('slow handler', plan.handler.slow) ? plan.handler.slowMs : 500),
+    );
     await failIfFlawed(run);
     const replies = (subscriber.replies && items.get(run.id)?.replies) || [];
-    if (replies.length > 0) run.replyKeys.push(...(await reply(message, given, replies)).map(({ key }) => key));
+    if (replies.length > 0)
+      run.replyKeys.push(...(await reply(message, given, replies)).map(({ key }) => key));
     await mayStop('before its effect');
     given.signal.throwIfAborted();
-    if (given.transaction) given.transaction.set(firestore.doc(`${effectsCollection}/${index}`), { index });
+    if (given.transaction)
+      given.transaction.set(firestore.doc(`${effectsCollection}/${index}`), { index });
     else seen.effects.push({ ...run, atMs: sinceMs() });
     await mayStop('after its effect');
   };
 
   return async (message: Delivered, given: Given): Promise<void> => {
-    const { [attribute.key]: key, [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = message.attributes;
+    const {
+      [attribute.key]: key,
+      [attribute.stream]: stream,
+      [attribute.sequence]: seq = '0',
+    } = message.attributes;
     const about = { subscriber, id: message.text(), stream, seq: Number(seq), retry: retryOf(key) };
-    const run: Run = { ...about, machine, signal: given.signal, beganAtMs: sinceMs(), replyKeys: [] };
+    const run: Run = {
+      ...about,
+      machine,
+      signal: given.signal,
+      beganAtMs: sinceMs(),
+      replyKeys: [],
+    };
     const say = (what: string) =>
-      tell(() => `${machine.name}: ${subscriber.name} ${what} ${run.id}${stream ? `, number ${seq} of ${stream}` : ''}`);
+      tell(
+        () =>
+          `${machine.name}: ${subscriber.name} ${what} ${run.id}${stream ? `, number ${seq} of ${stream}` : ''}`,
+      );
     say(run.retry > 0 ? 'retries' : 'begins');
     try {
       await handle(run, seen.runs.push(run) - 1, message, given);

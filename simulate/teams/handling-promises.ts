@@ -2,7 +2,14 @@ import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
 import { byDelivery, nameOf, oncePromises } from '../once.ts';
 import { startMs } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
-import { firstPublicationOf, type Letter, lettersOf, type Outcome, type Run, type Unblocking } from './outcome.ts';
+import {
+  firstPublicationOf,
+  type Letter,
+  lettersOf,
+  type Outcome,
+  type Run,
+  type Unblocking,
+} from './outcome.ts';
 import { repliesIn } from './publishing-promises.ts';
 
 type Delivery = Pick<Run, 'id' | 'subscriber'>;
@@ -10,7 +17,11 @@ type Delivery = Pick<Run, 'id' | 'subscriber'>;
 /** Each message that a subscription got, once. */
 export const deliveriesIn = ({ plan, publications }: Outcome): Delivery[] =>
   plan.setup.subscribers.flatMap((subscriber) =>
-    [...new Set(publications.flatMap(({ id, takenBy }) => (takenBy.includes(subscriber.name) ? [id] : [])))].map((id) => ({
+    [
+      ...new Set(
+        publications.flatMap(({ id, takenBy }) => (takenBy.includes(subscriber.name) ? [id] : [])),
+      ),
+    ].map((id) => ({
       id,
       subscriber,
     })),
@@ -22,9 +33,13 @@ const isOf =
     run.id === id && run.subscriber === subscriber;
 
 const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
-  outcome.effects.some(isOf(delivery)) || lettersOf(outcome, delivery).some(({ action }) => action === 'discard');
+  outcome.effects.some(isOf(delivery)) ||
+  lettersOf(outcome, delivery).some(({ action }) => action === 'discard');
 
-/** An earlier message that leaves the outbox so soon after `subscribe` has created a subscription counts as published before that (protocol 4.13). */
+/**
+ * An earlier message that leaves the outbox so soon after `subscribe` has created a subscription
+ * counts as published before that (protocol 4.13).
+ */
 const creationLagMs = 10_000;
 
 /** Whether a message could be handled, and must not have become a dead letter for this reason. */
@@ -34,41 +49,76 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
   if (reason === 'attempts') return false;
   const copies = publications.filter((one) => one.id === id);
   const isSkipped = unblockings.some(
-    (one) => one.kind === 'skip' && one.consumer === consumer && copies.some(({ stream, seq }) => stream === one.stream && seq === one.seq),
+    (one) =>
+      one.kind === 'skip' &&
+      one.consumer === consumer &&
+      copies.some(({ stream, seq }) => stream === one.stream && seq === one.seq),
   );
   if (reason === 'skipped' && isSkipped) return false;
   if (reason !== 'skipped' && reason !== 'beforeStart') return true;
   const wasUnderWayAt = (ms: number) =>
-    plan.publishings.some(({ atMs, items }) => items.some((item) => item.id === id && (item.dueMs ?? atMs) <= ms));
-  // A subscription that could not be recorded at its start waits only one gap timeout for a message from before its record.
-  if (id === plan.straggler?.id && !isCalm(plan) && wasUnderWayAt(outcome.recordedAtMs.get(subscription) ?? 0)) return false;
+    plan.publishings.some(({ atMs, items }) =>
+      items.some((item) => item.id === id && (item.dueMs ?? atMs) <= ms),
+    );
+  // A subscription that could not be recorded at its start waits only one gap timeout for a message
+  // from before its record.
+  if (
+    id === plan.straggler?.id &&
+    !isCalm(plan) &&
+    wasUnderWayAt(outcome.recordedAtMs.get(subscription) ?? 0)
+  )
+    return false;
   const sinceMs = subscribedAtMs.get(subscription) ?? 0;
   const lagMs = late?.by === 'subscribe' && wasUnderWayAt(sinceMs) ? creationLagMs : 0;
   return late === undefined || (copies[0]?.atMs ?? 0) > sinceMs + lagMs;
 }
 
-/** Whether a call went wrong with which a process writes a failure to the cursor. A failure that the store does not take is no attempt. */
+/**
+ * Whether a call went wrong with which a process writes a failure to the cursor. A failure that the
+ * store does not take is no attempt.
+ */
 function mayBeUnrecorded({ machine, beganAtMs }: Run, next: Run): boolean {
   // A frozen process may have lost its lease.
-  if (machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs)) return true;
+  if (machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs))
+    return true;
   return machine.badCalls.some(
     ({ what, atMs, arrivesAtMs }) =>
-      /ptk-cursors\/|in a transaction/.test(what) && arrivesAtMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs,
+      /ptk-cursors\/|in a transaction/.test(what) &&
+      arrivesAtMs - startMs >= beganAtMs &&
+      atMs - startMs <= next.beganAtMs,
   );
 }
 
-/** `resume` names no sequence number, so it affects whichever message is next by then. @param first the first run of a message */
-const mayAffect = ({ kind, consumer, seq, answeredAtMs = Number.POSITIVE_INFINITY }: Unblocking, first: Run): boolean =>
-  consumer === first.subscriber.consumer && (seq === first.seq || (kind === 'resume' && answeredAtMs >= first.beganAtMs));
+/**
+ * `resume` names no sequence number, so it affects whichever message is next by then.
+ * @param first the first run of a message
+ */
+const mayAffect = (
+  { kind, consumer, seq, answeredAtMs = Number.POSITIVE_INFINITY }: Unblocking,
+  first: Run,
+): boolean =>
+  consumer === first.subscriber.consumer &&
+  (seq === first.seq || (kind === 'resume' && answeredAtMs >= first.beganAtMs));
 
-/** The failed runs of a stream's message, each with the next run and with how many have failed since the stream was last resumed. */
-export function attemptsIn({ runs, unblockings }: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
-  return byDelivery(runs.filter(({ stream, retry }) => stream !== undefined && retry === 0)).flatMap((same) => {
+/**
+ * The failed runs of a stream's message, each with the next run and with how many have failed since
+ * the stream was last resumed.
+ */
+export function attemptsIn({
+  runs,
+  unblockings,
+}: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
+  return byDelivery(
+    runs.filter(({ stream, retry }) => stream !== undefined && retry === 0),
+  ).flatMap((same) => {
     let failures = 0;
     return pairsOf(same).flatMap(([failed, next]) => {
       // A command takes effect some time after it is given.
       const isCommanded = unblockings.some(
-        (one) => one.stream === next.stream && one.atMs <= next.beganAtMs && mayAffect(one, same[0] ?? failed),
+        (one) =>
+          one.stream === next.stream &&
+          one.atMs <= next.beganAtMs &&
+          mayAffect(one, same[0] ?? failed),
       );
       if (failed.end !== 'failed' || failed.seq !== next.seq || isCommanded) return [];
       if (mayBeUnrecorded(failed, next)) return [];
@@ -88,7 +138,11 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
           [...outcome.accepted.values(), ...repliesIn(outcome)],
           ({ id }) => !firstPublicationOf(outcome, id) && `${id} never reached its topic`,
         ),
-        each(deliveriesIn(outcome), (delivery) => !hasEnded(outcome, delivery) && `${nameOf(delivery)} was neither handled nor discarded`),
+        each(
+          deliveriesIn(outcome),
+          (delivery) =>
+            !hasEnded(outcome, delivery) && `${nameOf(delivery)} was neither handled nor discarded`,
+        ),
       ),
   },
   ...oncePromises,
@@ -99,11 +153,15 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
       const inOrder = byDelivery(outcome.effects).flatMap(([first]) =>
         first?.stream !== undefined && lettersOf(outcome, first).length === 0 ? [first] : [],
       );
-      const streams = Map.groupBy(inOrder, ({ subscriber, stream }) => `${subscriber.name} ${stream}`);
+      const streams = Map.groupBy(
+        inOrder,
+        ({ subscriber, stream }) => `${subscriber.name} ${stream}`,
+      );
       return each(
         [...streams.values()].flatMap(pairsOf),
         ([before, run]) =>
-          run.seq <= before.seq && `${nameOf(run)}, number ${run.seq} of ${run.stream}, was handled after number ${before.seq}`,
+          run.seq <= before.seq &&
+          `${nameOf(run)}, number ${run.seq} of ${run.stream}, was handled after number ${before.seq}`,
       );
     },
   },
@@ -111,7 +169,12 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
     row: 'A handler gets only the messages of its own subscription',
     check(outcome) {
       const delivered = new Set(deliveriesIn(outcome).map(nameOf));
-      return each(outcome.runs, (run) => !delivered.has(nameOf(run)) && `${nameOf(run)} ran, and is no message of that subscription`);
+      return each(
+        outcome.runs,
+        (run) =>
+          !delivered.has(nameOf(run)) &&
+          `${nameOf(run)} ran, and is no message of that subscription`,
+      );
     },
   },
   {
@@ -119,7 +182,8 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
     check: ({ plan, parked }) =>
       each(
         plan.setup.subscribers.filter(({ late, region }) => late || region),
-        ({ name, consumer }) => parked.some((one) => one.consumer === consumer) && `a stream of ${name} stands still`,
+        ({ name, consumer }) =>
+          parked.some((one) => one.consumer === consumer) && `a stream of ${name} stands still`,
       ),
   },
   {
@@ -129,7 +193,10 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
         // Where things go wrong, earlier failures may not have been counted.
         const leastMs = 1_000 * 2 ** (isCalm(outcome.plan) ? failures - 1 : 0);
         const afterMs = next.beganAtMs - failed.beganAtMs;
-        return afterMs < leastMs && `${nameOf(next)} ran again ${afterMs} ms after its failure ${failures}`;
+        return (
+          afterMs < leastMs &&
+          `${nameOf(next)} ran again ${afterMs} ms after its failure ${failures}`
+        );
       }),
   },
   {
@@ -137,23 +204,33 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(
         outcome.letters,
-        (one) => isUnfounded(outcome, one) && `${one.id} could be handled in ${one.subscription}, and is a dead letter (${one.reason})`,
+        (one) =>
+          isUnfounded(outcome, one) &&
+          `${one.id} could be handled in ${one.subscription}, and is a dead letter (${one.reason})`,
       ),
   },
   {
     row: '`connect` stores a dead letter before it acks the message',
     check(outcome) {
-      const buried = deliveriesIn(outcome).filter((delivery) => lettersOf(outcome, delivery).length > 0);
+      const buried = deliveriesIn(outcome).filter(
+        (delivery) => lettersOf(outcome, delivery).length > 0,
+      );
       return each(buried, (delivery) => {
         const name = nameOf(delivery);
-        if (!hasEnded(outcome, delivery)) return `${name} was a dead letter, and no retry had it handled`;
+        if (!hasEnded(outcome, delivery))
+          return `${name} was a dead letter, and no retry had it handled`;
         if (!hasNoCopies(outcome.plan)) return false;
         const letters = lettersOf(outcome, delivery);
         const sinceMs = letters[0]?.atMs ?? 0;
-        const asked = letters.filter(({ action, isConfirmed }) => action === 'retry' && isConfirmed).length;
-        // A transaction that loses against another one runs its handler again, and `close` interrupts a run.
+        const asked = letters.filter(
+          ({ action, isConfirmed }) => action === 'retry' && isConfirmed,
+        ).length;
+        // A transaction that loses against another one runs its handler again, and `close`
+        // interrupts a run.
         const failed = outcome.runs.filter((run) => isOf(delivery)(run) && run.end === 'failed');
-        const ran = [...failed, ...outcome.effects.filter(isOf(delivery))].filter(({ beganAtMs }) => beganAtMs >= sinceMs).length;
+        const ran = [...failed, ...outcome.effects.filter(isOf(delivery))].filter(
+          ({ beganAtMs }) => beganAtMs >= sinceMs,
+        ).length;
         if (ran > asked) return `${name} ran ${ran} times for ${asked} retries`;
         const isOwnReply = !outcome.accepted.has(delivery.id);
         return (

@@ -40,7 +40,10 @@ export type Publication = {
 export type Finish = {
   readonly call: 'flush' | 'close';
   readonly machine: Machine;
-  /** The keys that its process had committed before the call, and those of them that were neither in a topic nor in a task afterwards. */
+  /**
+   * The keys that its process had committed before the call, and those of them that were neither in
+   * a topic nor in a task afterwards.
+   */
   readonly owed: readonly string[];
   readonly unfinished: readonly string[];
   /** It has warned that it leaves messages to others. */
@@ -78,7 +81,9 @@ export type Unblocking = {
   answeredAtMs?: number;
 };
 
-/** A diagnosis of a stream, or with `id` of a message, and their runs as they were at that instant. */
+/**
+ * A diagnosis of a stream, or with `id` of a message, and their runs as they were at that instant.
+ */
 export type Look = {
   readonly subscriber: Subscriber;
   readonly stream?: string | undefined;
@@ -106,11 +111,17 @@ export type Seen = {
   readonly looks: Look[];
   /** The messages for which `retryNow` was accepted. */
   readonly retriesNow: string[];
-  /** By subscription, when the last `subscribe` resolved that may have created it; else the first one. */
+  /**
+   * By subscription, when the last `subscribe` resolved that may have created it; else the first
+   * one.
+   */
   readonly subscribedAtMs: Map<string, number>;
   /** Calls that an account was not allowed to make. */
   readonly denials: ('topic' | 'queue')[];
-  /** Keys whose outbox entry in a stream has counted a failed attempt, while no publish had failed except by a denial. */
+  /**
+   * Keys whose outbox entry in a stream has counted a failed attempt, while no publish had failed
+   * except by a denial.
+   */
   readonly backedOff: Set<string>;
   /** Every process that there was, and its service by its name. */
   readonly machines: Machine[];
@@ -118,8 +129,22 @@ export type Seen = {
 };
 
 export const nothingSeen = (): Seen => ({
-  ...{ accepted: new Map(), done: [], reuses: [], runs: [], effects: [], finishes: [], closed: [], letters: [], unblockings: [] },
-  ...{ subscribedAtMs: new Map(), denials: [], backedOff: new Set(), machines: [], serviceOf: new Map(), looks: [], retriesNow: [] },
+  accepted: new Map(),
+  done: [],
+  reuses: [],
+  runs: [],
+  effects: [],
+  finishes: [],
+  closed: [],
+  letters: [],
+  unblockings: [],
+  subscribedAtMs: new Map(),
+  denials: [],
+  backedOff: new Set(),
+  machines: [],
+  serviceOf: new Map(),
+  looks: [],
+  retriesNow: [],
 });
 
 /** What is left of a run once nothing was wrong any more, and everything had time to end. */
@@ -137,8 +162,13 @@ export type Outcome = Seen & {
   readonly story: readonly string[];
 };
 
-export const firstPublicationOf = ({ publications }: Outcome, id: string): Publication | undefined =>
-  publications.find((one) => one.id === id);
+export const firstPublicationOf = (
+  { publications }: Outcome,
+  id: string,
+): Publication | undefined => publications.find((one) => one.id === id);
 
-export const lettersOf = ({ letters }: Outcome, { id, subscriber }: Pick<Run, 'id' | 'subscriber'>): Letter[] =>
+export const lettersOf = (
+  { letters }: Outcome,
+  { id, subscriber }: Pick<Run, 'id' | 'subscriber'>,
+): Letter[] =>
   letters.filter((letter) => letter.id === id && letter.subscription === subscriber.name);

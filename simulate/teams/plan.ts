@@ -36,7 +36,10 @@ export type Publishing = {
   readonly id: string;
   readonly atMs: number;
   readonly items: readonly Item[];
-  /** `list`: one call for each topic. `in turn`, `at once`: one call for each message, awaited one after the other or together. */
+  /**
+   * `list`: one call for each topic. `in turn`, `at once`: one call for each message, awaited one
+   * after the other or together.
+   */
   readonly calls: 'list' | 'in turn' | 'at once';
   readonly transaction: 'none' | 'committed' | 'rolled back';
   /** A job is a process of its own, which exits after its `flush` or `close`. */
@@ -53,9 +56,16 @@ export type Subscriber = {
   /** It receives only messages of this region. */
   readonly region?: Region;
   /** It is created while streams run: by `subscribe`, or so long before its first `subscribe`. */
-  readonly late?: { readonly atMs: number; readonly by: 'subscribe' | 'terraform'; readonly aheadMs: number };
+  readonly late?: {
+    readonly atMs: number;
+    readonly by: 'subscribe' | 'terraform';
+    readonly aheadMs: number;
+  };
   readonly transaction: boolean;
-  /** How its handler publishes replies: with the attributes that came and no key, or by `context.send`. */
+  /**
+   * How its handler publishes replies: with the attributes that came and no key, or by
+   * `context.send`.
+   */
   readonly replies?: 'publish' | 'send';
   readonly onPoison: 'block' | 'deadLetter';
 };
@@ -66,7 +76,10 @@ export type Setup = {
   /** The service of each process that runs at a time. */
   readonly places: readonly ServiceName[];
   readonly subscribers: readonly Subscriber[];
-  /** Whether a service may create tasks in the other's queue. It may never publish to the other's topics. */
+  /**
+   * Whether a service may create tasks in the other's queue. It may never publish to the other's
+   * topics.
+   */
   readonly sharesQueues: boolean;
   readonly hidesAttempts: boolean;
   readonly isCompact: boolean;
@@ -75,7 +88,10 @@ export type Setup = {
   readonly maxAttempts: number;
 };
 
-/** The first delivery of a message to `packing` takes so long; if that is for ever, something outside the toolkit has acked it. */
+/**
+ * The first delivery of a message to `packing` takes so long; if that is for ever, something
+ * outside the toolkit has acked it.
+ */
 export type Straggler = { readonly id: string; readonly lateMs: number };
 
 export type Plan = TroubledPlan & {
@@ -87,7 +103,11 @@ export type Plan = TroubledPlan & {
 const withDerivedStream = (source: string | undefined, reply: Item): Item =>
   source === undefined || reply.stream !== undefined || reply.delayMs !== undefined
     ? reply
-    : { ...reply, stream: `${source}@${reply.topic}~${hash(subscriptionPath('packing')).slice(0, 12)}`, isStreamDerived: true };
+    : {
+        ...reply,
+        stream: `${source}@${reply.topic}~${hash(subscriptionPath('packing')).slice(0, 12)}`,
+        isStreamDerived: true,
+      };
 
 /** The messages of publishers and of handlers. */
 export const itemsOf = ({ publishings }: Plan): Item[] =>
@@ -99,7 +119,10 @@ export function planOf(seed: number): Plan {
   const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
   const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
   // A straggler may become a dead letter, which needs a place.
-  const straggler = setup.stores.shipping === 'redis' ? undefined : stragglerOf(choicesOf(seed, 'straggler'), publishings);
+  const straggler =
+    setup.stores.shipping === 'redis'
+      ? undefined
+      : stragglerOf(choicesOf(seed, 'straggler'), publishings);
   return {
     seed,
     troubledMs,
@@ -111,20 +134,34 @@ export function planOf(seed: number): Plan {
   };
 }
 
-function stragglerOf({ pick, isBelow, below }: Choices, publishings: readonly Publishing[]): Straggler | undefined {
-  const candidates = publishings.flatMap(({ items }) => items).filter(({ stream, topic }) => stream && topic === 'orders');
+function stragglerOf(
+  { pick, isBelow, below }: Choices,
+  publishings: readonly Publishing[],
+): Straggler | undefined {
+  const candidates = publishings
+    .flatMap(({ items }) => items)
+    .filter(({ stream, topic }) => stream && topic === 'orders');
   const { id } = candidates[below(candidates.length - 1)] ?? {};
-  return id !== undefined && isBelow(0.3) ? { id, lateMs: pick(2 * gapTimeoutMs, Number.POSITIVE_INFINITY) } : undefined;
+  return id !== undefined && isBelow(0.3)
+    ? { id, lateMs: pick(2 * gapTimeoutMs, Number.POSITIVE_INFINITY) }
+    : undefined;
 }
 
 function setupOf({ pick, isBelow, below }: Choices, troubledMs: number): Setup {
   const subscriber = (name: string, service: ServiceName, topic: TopicName): Subscriber => ({
-    ...{ name, service, topic, consumer: name },
+    name,
+    service,
+    topic,
+    consumer: name,
     transaction: isBelow(0.5),
     onPoison: pick('block', 'deadLetter'),
   });
   const packing = subscriber('packing', 'shipping', 'orders');
-  const late = { atMs: below(troubledMs), by: pick('subscribe', 'terraform'), aheadMs: below(minute) } as const;
+  const late = {
+    atMs: below(troubledMs),
+    by: pick('subscribe', 'terraform'),
+    aheadMs: below(minute),
+  } as const;
   const isLate = isBelow(0.6);
   const isFiltered = !isLate || (late.by === 'terraform' && isBelow(0.4));
   const audit: Subscriber = {
@@ -134,7 +171,12 @@ function setupOf({ pick, isBelow, below }: Choices, troubledMs: number): Setup {
   };
   // A message from before a late subscription may become a dead letter, which needs a place.
   const storeOf = (service: ServiceName) =>
-    pick('firestore', 'firestore', 'two-tier', isLate && audit.service === service ? 'firestore' : 'redis');
+    pick(
+      'firestore',
+      'firestore',
+      'two-tier',
+      isLate && audit.service === service ? 'firestore' : 'redis',
+    );
   const leaseMs = pick(10_000, 60_000);
   return {
     stores: { sales: storeOf('sales'), shipping: storeOf('shipping') },
@@ -163,10 +205,13 @@ function publishingsOf(
     const candidates = subscribers.filter((one) => one.topic === topic);
     const subscriber = candidates[below(candidates.length)];
     if (!subscriber || !isBelow(0.2)) return {};
-    // An operator discards a message that never stops failing, and version 0.3.0 stores no dead letter with Redis.
+    // An operator discards a message that never stops failing, and version 0.3.0 stores no dead
+    // letter with Redis.
     const most = stores[subscriber.service] === 'redis' ? maxAttempts : Number.POSITIVE_INFINITY;
     const runs = pick(1, maxAttempts - 1, maxAttempts, maxAttempts + 1, most);
-    return { flaw: { subscription: subscriber.name, runs, how: pick('throws', 'throws', 'publishes') } };
+    return {
+      flaw: { subscription: subscriber.name, runs, how: pick('throws', 'throws', 'publishes') },
+    };
   };
   const itemOf = (id: string, atMs: number): Item => {
     const topic = pick<TopicName>('orders', 'orders', 'orders', 'refunds');
@@ -174,12 +219,19 @@ function publishingsOf(
     const stream = isBelow(0.75) ? `${topic}-${pick(0, 0, 0, 1)}` : undefined;
     const replyOf = (index: number): Item =>
       withDerivedStream(stream, {
-        ...{ id: `${id}/${index + 1}`, topic: 'parcels', region, replies: [], ...flawIn('parcels') },
+        id: `${id}/${index + 1}`,
+        topic: 'parcels',
+        region,
+        replies: [],
+        ...flawIn('parcels'),
         ...(isBelow(0.6) && { stream: `parcels-of-${stream ?? 'all'}` }),
         ...(isBelow(0.2) && { delayMs: below(2 * minute) }),
       });
     return {
-      ...{ id, topic, region, ...flawIn(topic) },
+      id,
+      topic,
+      region,
+      ...flawIn(topic),
       ...(stream !== undefined && { stream }),
       ...(isBelow(0.2) && { dueMs: atMs + below(2 * minute) }),
       replies: topic === 'orders' && isBelow(0.35) ? some(1, 2, replyOf) : [],
@@ -189,9 +241,19 @@ function publishingsOf(
     const id = 'abcd'.charAt(index);
     const atMs = below(troubledMs);
     return {
-      ...{ id, atMs, items: some(1, 3, (place) => itemOf(`${id}${place + 1}`, atMs)) },
+      id,
+      atMs,
+      items: some(1, 3, (place) => itemOf(`${id}${place + 1}`, atMs)),
       calls: pick('list', 'in turn', 'at once'),
-      transaction: pick('none', 'none', 'none', 'committed', 'committed', 'committed', 'rolled back'),
+      transaction: pick(
+        'none',
+        'none',
+        'none',
+        'committed',
+        'committed',
+        'committed',
+        'rolled back',
+      ),
       by: pick('app', 'app', 'app', 'app that flushes', 'job that flushes', 'job that closes'),
       reusesKey: isBelow(0.15),
     };

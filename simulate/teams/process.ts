@@ -18,10 +18,18 @@ export type Process = Host & {
   finish(call: 'flush' | 'close'): Promise<void>;
 };
 
-export type ProcessParts = { readonly name: string; readonly service: ServiceName; readonly skewMs: number; readonly relay: boolean };
+export type ProcessParts = {
+  readonly name: string;
+  readonly service: ServiceName;
+  readonly skewMs: number;
+  readonly relay: boolean;
+};
 
 /** Connects with the service's own queue and release, and without a dead-letter topic. */
-export function startProcess(world: World, { name, service, skewMs, relay }: ProcessParts): Process {
+export function startProcess(
+  world: World,
+  { name, service, skewMs, relay }: ProcessParts,
+): Process {
   const { plan, seen, broker, queue, tell } = world;
   const { stores, isCompact, subscribers } = plan.setup;
   const machine = world.startMachine(name, skewMs);
@@ -43,21 +51,35 @@ export function startProcess(world: World, { name, service, skewMs, relay }: Pro
   const numbering = isCompact ? 'compact' : 'outbox';
   const toolkit = connectOn(
     host,
-    { store: stores[service], queues: [queueOf(service)], release: { service }, relay, create, numbering },
+    {
+      store: stores[service],
+      queues: [queueOf(service)],
+      release: { service },
+      relay,
+      create,
+      numbering,
+    },
     {},
   );
 
   const committed: string[] = [];
   const isFinished = (key: string) =>
     broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key) ||
-    queue.created.some(({ body }) => (JSON.parse(Buffer.from(body).toString()) as TaskBody).key === key);
+    queue.created.some(
+      ({ body }) => (JSON.parse(Buffer.from(body).toString()) as TaskBody).key === key,
+    );
   const committedKeys = () => [
     ...committed,
-    ...seen.effects.flatMap((effect) => (effect.machine === machine && effect.subscriber.transaction ? effect.replyKeys : [])),
+    ...seen.effects.flatMap((effect) =>
+      effect.machine === machine && effect.subscriber.transaction ? effect.replyKeys : [],
+    ),
   ];
 
   return {
-    ...{ ...host, service, toolkit, committed },
+    ...host,
+    service,
+    toolkit,
+    committed,
     async finish(call) {
       const owed = committedKeys();
       tell(() => `${name}: calls ${call}`);

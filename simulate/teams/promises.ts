@@ -4,4 +4,8 @@ import { handlingPromises } from './handling-promises.ts';
 import type { Outcome } from './outcome.ts';
 import { publishingPromises } from './publishing-promises.ts';
 
-export const promises: readonly SimulatedPromise<Outcome>[] = [...publishingPromises, ...handlingPromises, ...diagnosisPromises];
+export const promises: readonly SimulatedPromise<Outcome>[] = [
+  ...publishingPromises,
+  ...handlingPromises,
+  ...diagnosisPromises,
+];

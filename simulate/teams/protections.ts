@@ -26,8 +26,14 @@ export const teamsProtections: readonly Protection[] = [
     name: 'the entry of a delayed message keeps its attributes',
     bug: rewrite('{ ...$entry, message: null, attributes: $_ }', '{ ...$entry, message: null }'),
   },
-  { name: 'a delayed message keeps its place in a list', bug: rewrite('$_ === $isDelayed ? $_ : $_', '$isDelayed ? 1 : 0') },
-  { name: 'a delayed message that is published again keeps its sequence number', bug: setValue('{ ...$0, kept: undefined }') },
+  {
+    name: 'a delayed message keeps its place in a list',
+    bug: rewrite('$_ === $isDelayed ? $_ : $_', '$isDelayed ? 1 : 0'),
+  },
+  {
+    name: 'a delayed message that is published again keeps its sequence number',
+    bug: setValue('{ ...$0, kept: undefined }'),
+  },
   { name: 'an attempt waits for its back-off', bug: remove },
   { name: 'a task calls the release service of its publisher', bug: rewrite('$_ ?? $own', '$own') },
   { name: 'a relay that is denied a topic leaves the entry to others', bug: force(false) },
@@ -36,10 +42,19 @@ export const teamsProtections: readonly Protection[] = [
     bug: force(false),
     also: { name: 'close ends subscriptions that started meanwhile', bug: remove },
   },
-  { name: 'a dead letter is retried only by its own consumer', bug: rewrite('JSON.stringify($_)', "''") },
+  {
+    name: 'a dead letter is retried only by its own consumer',
+    bug: rewrite('JSON.stringify($_)', "''"),
+  },
   { name: 'a dead letter whose retry fails is stored again', bug: force(false) },
-  { name: 'a retried dead letter gets a new attempt', bug: rewrite('(await $_) ?? $handling', '$handling') },
-  { name: 'a discarded dead letter does not run', bug: rewrite('$change($parts, $seen, $_)', '$change($parts, $seen, retryRequested)') },
+  {
+    name: 'a retried dead letter gets a new attempt',
+    bug: rewrite('(await $_) ?? $handling', '$handling'),
+  },
+  {
+    name: 'a discarded dead letter does not run',
+    bug: rewrite('$change($parts, $seen, $_)', '$change($parts, $seen, retryRequested)'),
+  },
   { name: 'skip is not offered for a late message', bug: rewrite('$_ >= $_', 'true') },
   { name: 'a diagnosis detects a run that holds its stream', bug: force(false) },
 ];

@@ -38,10 +38,16 @@ export type World = Stage & {
 
 /** What is not over by then stands still. */
 const longestMs = 120 * minute;
-/** What is repeated is repeated once a lease is over, so a run goes on for some minutes in which nothing is left. */
+/**
+ * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
+ * nothing is left.
+ */
 const quietMinutes = 3;
 
-/** Two services on one database, each with its own permissions, queue and release, through a plan of disasters and restarts. */
+/**
+ * Two services on one database, each with its own permissions, queue and release, through a plan of
+ * disasters and restarts.
+ */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const stage = createStage(plan, isTold);
   const { time, sinceMs, diceOf, tell, isDown, all, deliveryTrouble: trouble } = stage;
@@ -50,19 +56,34 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const items = new Map(itemsOf(plan).map((item) => [item.id, item]));
   const releasers = (release: ReleaseTarget) =>
     apps.flatMap(({ service, machine, toolkit }) =>
-      'service' in release && release.service === service ? [{ machine, answer: releaseRouteOf(toolkit) }] : [],
+      'service' in release && release.service === service
+        ? [{ machine, answer: releaseRouteOf(toolkit) }]
+        : [],
     );
   const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
   const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers });
-  const openApps = (service?: ServiceName) => apps.filter((app) => app.isOpen() && (service === undefined || app.service === service));
+  const openApps = (service?: ServiceName) =>
+    apps.filter((app) => app.isOpen() && (service === undefined || app.service === service));
   const strike = strikesOn(stage, apps, (place) => startApp(world, place));
-  const world: World = { ...stage, plan, items, seen, broker, queue, created: new Set(), apps, openApps, strike };
+  const world: World = {
+    ...stage,
+    plan,
+    items,
+    seen,
+    broker,
+    queue,
+    created: new Set(),
+    apps,
+    openApps,
+    strike,
+  };
 
   watchCommits(world);
   for (const subscriber of plan.setup.subscribers) {
     const { late } = subscriber;
     if (!late) createSubscription(world, subscriber);
-    else if (late.by === 'terraform') time.at(startMs + late.atMs, () => createSubscription(world, subscriber));
+    else if (late.by === 'terraform')
+      time.at(startMs + late.atMs, () => createSubscription(world, subscriber));
   }
   for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
@@ -75,9 +96,16 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }
-  const recorded = all<ConsumerRecord>('ptk-consumers').flatMap(({ subscriptions }) => subscriptions);
+  const recorded = all<ConsumerRecord>('ptk-consumers').flatMap(
+    ({ subscriptions }) => subscriptions,
+  );
   return {
-    ...{ ...seen, plan, items, story: stage.story, misfortunes: stage.misfortunes, left: leftIn(world) },
+    ...seen,
+    plan,
+    items,
+    story: stage.story,
+    misfortunes: stage.misfortunes,
+    left: leftIn(world),
     publications: broker.log.flatMap(publicationOf),
     tasks: queue.created,
     parked: all('ptk-parked'),
@@ -85,20 +113,26 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   };
 }
 
-/** Writes down the effects of transactions as they commit, and the outbox entries that a relay has put off for no other reason than a denial. */
+/**
+ * Writes down the effects of transactions as they commit, and the outbox entries that a relay has
+ * put off for no other reason than a denial.
+ */
 function watchCommits(world: World): void {
   const { documents, broker, all, seen } = world;
   watchEffects(world, seen);
   documents.onCommit('ptk-outbox', () => {
     if (seen.machines.some(mayHaveFailedToPublish)) return;
     // A relay also puts off an entry that it has published and could not mark.
-    const isPublished = (key: string) => broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key);
+    const isPublished = (key: string) =>
+      broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key);
     for (const { key, stream, attempts } of all<Entry>('ptk-outbox'))
       if (stream !== '' && attempts > 0 && !isPublished(key)) seen.backedOff.add(key);
   });
 }
 
-/** Whether a publish of this machine went wrong, or it was frozen, so that one may have timed out. */
+/**
+ * Whether a publish of this machine went wrong, or it was frozen, so that one may have timed out.
+ */
 const mayHaveFailedToPublish = ({ badCalls, stops, isAlive }: Machine): boolean =>
   badCalls.some(({ what }) => what === 'a call of publish') || stops.length > (isAlive() ? 0 : 1);
 
@@ -110,14 +144,34 @@ const leftIn = ({ plan, seen, apps, broker, queue, all }: World) => ({
   tasks: queue.waiting(),
   'parked messages': all('ptk-parked').length,
   'marks of tasks': all('ptk-untasked').length,
-  'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending').length,
+  'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
+    .length,
   'groups in counters': all<Counter>('ptk-streams').filter(({ carried }) => carried).length,
-  'dead letters and retries': all<DeadLetterRecord>('ptk-dead-letters').filter(({ state }) => state !== 'closed').length,
+  'dead letters and retries': all<DeadLetterRecord>('ptk-dead-letters').filter(
+    ({ state }) => state !== 'closed',
+  ).length,
 });
 
-function publicationOf({ topic, outgoing: { data, attributes }, publishTimeMs, takenBy }: Published): Publication[] {
+function publicationOf({
+  topic,
+  outgoing: { data, attributes },
+  publishTimeMs,
+  takenBy,
+}: Published): Publication[] {
   if (attribute.tombstone in attributes || attribute.deadReason in attributes) return [];
   const { [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = attributes;
-  const about = { id: Buffer.from(data).toString(), topic: basename(topic), attributes, stream, seq: Number(seq) };
-  return [{ ...about, atMs: publishTimeMs - startMs, takenBy: [...takenBy].map((name) => basename(name)) }];
+  const about = {
+    id: Buffer.from(data).toString(),
+    topic: basename(topic),
+    attributes,
+    stream,
+    seq: Number(seq),
+  };
+  return [
+    {
+      ...about,
+      atMs: publishTimeMs - startMs,
+      takenBy: [...takenBy].map((name) => basename(name)),
+    },
+  ];
 }

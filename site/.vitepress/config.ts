@@ -4,15 +4,21 @@ import { slug } from 'github-slugger';
 import { type DefaultTheme, defineConfig, type MarkdownRenderer } from 'vitepress';
 import { sections } from './sidebar.ts';
 
-const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
-const { name, description, version } = JSON.parse(readFileSync(inRepository('package.json'), 'utf8'));
+const inRepository = (path: string): string =>
+  fileURLToPath(new URL(`../../${path}`, import.meta.url));
+const { name, description, version } = JSON.parse(
+  readFileSync(inRepository('package.json'), 'utf8'),
+);
 
 /** As on GitHub, a README is the index of its folder. */
 const routeOf = (path: string): string => path.replace(/(^|\/)README\.md/, '$1index.md');
 
 function itemOf(page: string): DefaultTheme.SidebarItem {
   const [, title = page] = /^# (.+)/m.exec(readFileSync(inRepository(`${page}.md`), 'utf8')) ?? [];
-  return { text: page === 'README' ? 'Quickstart' : title.replaceAll('`', ''), link: `/${routeOf(`${page}.md`)}` };
+  return {
+    text: page === 'README' ? 'Quickstart' : title.replaceAll('`', ''),
+    link: `/${routeOf(`${page}.md`)}`,
+  };
 }
 
 function linkReadmes(markdown: MarkdownRenderer): void {
@@ -29,28 +35,56 @@ export default defineConfig({
   description,
   head: [
     ['style', {}, '.vp-doc table :is(th, td) { padding: 6px 8px; vertical-align: top }'],
-    ['style', {}, '@media (min-width: 960px) { .vp-doc td:last-child code { overflow-wrap: anywhere } }'],
-    ['link', { rel: 'icon', href: `data:image/svg+xml,${encodeURIComponent(readFileSync(inRepository('src/console/icon.svg'), 'utf8'))}` }],
+    [
+      'style',
+      {},
+      '@media (min-width: 960px) { .vp-doc td:last-child code { overflow-wrap: anywhere } }',
+    ],
+    [
+      'link',
+      {
+        rel: 'icon',
+        href: `data:image/svg+xml,${encodeURIComponent(readFileSync(inRepository('src/console/icon.svg'), 'utf8'))}`,
+      },
+    ],
   ],
   srcDir: '..',
   srcExclude: ['test/**', 'site/**'],
   rewrites: routeOf,
   transformPageData({ filePath, frontmatter }) {
     // Wide tables need the space of the outline.
-    if (/^(docs\/reference\/(options|settings|errors)|docs\/internals\/(cost-model|facts)|terraform|bench)/.test(filePath))
+    if (
+      /^(docs\/reference\/(options|settings|errors)|docs\/internals\/(cost-model|facts)|terraform|bench)/.test(
+        filePath,
+      )
+    )
       frontmatter.aside = false;
   },
   // Anchors and braces mean what they mean on GitHub.
-  markdown: { anchor: { slugify: (heading) => slug(heading) }, attrs: { disable: true }, config: linkReadmes },
+  markdown: {
+    anchor: { slugify: (heading) => slug(heading) },
+    attrs: { disable: true },
+    config: linkReadmes,
+  },
   themeConfig: {
-    search: { provider: 'local', options: { detailedView: true, miniSearch: { searchOptions: { combineWith: 'AND', fuzzy: 0.1 } } } },
+    search: {
+      provider: 'local',
+      options: {
+        detailedView: true,
+        miniSearch: { searchOptions: { combineWith: 'AND', fuzzy: 0.1 } },
+      },
+    },
     outline: [2, 3],
     nav: [
       { text: 'Guides', link: '/docs/concepts' },
       { text: 'Reference', link: '/docs/reference/api' },
       { text: version, link: '/CHANGELOG' },
     ],
-    sidebar: Object.entries(sections).map(([text, pages]) => ({ text, collapsed: text === 'Internals', items: pages.map(itemOf) })),
+    sidebar: Object.entries(sections).map(([text, pages]) => ({
+      text,
+      collapsed: text === 'Internals',
+      items: pages.map(itemOf),
+    })),
   },
   vite: {
     // This version of Vite does not know the target in the repository's tsconfig.json.
@@ -58,10 +92,15 @@ export default defineConfig({
     // The pages are outside this package, so their imports of Vue would not be resolved.
     resolve: {
       alias: [
-        { find: /^vue$/, replacement: inRepository('site/node_modules/vue/dist/vue.runtime.esm-bundler.js') },
+        {
+          find: /^vue$/,
+          replacement: inRepository('site/node_modules/vue/dist/vue.runtime.esm-bundler.js'),
+        },
         {
           find: 'vue/server-renderer',
-          replacement: inRepository('site/node_modules/@vue/server-renderer/dist/server-renderer.esm-bundler.js'),
+          replacement: inRepository(
+            'site/node_modules/@vue/server-renderer/dist/server-renderer.esm-bundler.js',
+          ),
         },
       ],
     },

@@ -1,4 +1,7 @@
-/** The pages of each sidebar section, by their paths in the repository. Each page is listed under its first heading. */
+/**
+ * The pages of each sidebar section, by their paths in the repository. Each page is listed under
+ * its first heading.
+ */
 export const sections: Readonly<Record<string, readonly string[]>> = {
   Introduction: ['README', 'docs/why', 'docs/concepts', 'docs/guarantees'],
   Messaging: [
@@ -12,17 +15,47 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/batches',
     'docs/types',
   ],
-  Integrations: ['docs/postgres', 'docs/serverless', 'docs/existing-topics', 'docs/other-languages', 'docs/tracing', 'docs/low-level'],
+  Integrations: [
+    'docs/postgres',
+    'docs/serverless',
+    'docs/existing-topics',
+    'docs/other-languages',
+    'docs/tracing',
+    'docs/low-level',
+  ],
   Development: ['docs/testing', 'docs/emulator'],
-  Production: ['docs/production', 'docs/deploy', 'docs/operate', 'docs/dead-letters', 'docs/console', 'docs/cost', 'docs/upgrading'],
+  Production: [
+    'docs/production',
+    'docs/deploy',
+    'docs/operate',
+    'docs/dead-letters',
+    'docs/console',
+    'docs/cost',
+    'docs/upgrading',
+  ],
   Reference: [
-    ...['api', 'options', 'settings', 'cli', 'errors', 'metrics', 'low-level-api'].map((name) => `docs/reference/${name}`),
-    ...['terraform/README', 'terraform/modules/library/README', 'bench/README', 'CHANGELOG'],
+    ...['api', 'options', 'settings', 'cli', 'errors', 'metrics', 'low-level-api'].map(
+      (name) => `docs/reference/${name}`,
+    ),
+    'terraform/README',
+    'terraform/modules/library/README',
+    'bench/README',
+    'CHANGELOG',
   ],
   Internals: [
-    ...['delivery', 'protocol', 'postgres', 'deployables', 'emulator', 'tools', 'cost-model', 'verification', 'facts'].map(
-      (name) => `docs/internals/${name}`,
-    ),
-    ...['DECISIONS', 'CONTRIBUTING', 'SECURITY'],
+    ...[
+      'delivery',
+      'protocol',
+      'postgres',
+      'deployables',
+      'emulator',
+      'tools',
+      'cost-model',
+      'verification',
+      'facts',
+    ].map((name) => `docs/internals/${name}`),
+    'DECISIONS',
+    'CONTRIBUTING',
+    'SECURITY',
   ],
 };

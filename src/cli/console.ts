@@ -12,16 +12,27 @@ import { stderrLog } from './command-line/log.ts';
 
 type Values = Invocation<'console'>['flags'];
 
-/** Serves the console until SIGTERM or SIGINT. Its address is printed at once; Google's clients are loaded with the first page. */
-export async function runConsole({ flags }: Invocation<'console'>, environment: Environment, print: (line: string) => void): Promise<void> {
+/**
+ * Serves the console until SIGTERM or SIGINT. Its address is printed at once; Google's clients are
+ * loaded with the first page.
+ */
+export async function runConsole(
+  { flags }: Invocation<'console'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<void> {
   const port = /^\d{1,5}$/.test(flags.port) ? Number(flags.port) : Number.NaN;
-  if (!(port <= 65_535)) throw new UsageError(`--port is "${flags.port}"; it must be a number from 0 to 65535`);
+  if (!(port <= 65_535))
+    throw new UsageError(`--port is "${flags.port}"; it must be a number from 0 to 65535`);
   checkReach(flags);
   const databaseFlags = databaseFlagsOf(flags);
   const access = accessOf(flags, environment, decideDatabase(environment, databaseFlags).database);
   const log = stderrLog('info');
-  // Google's clients can reject outside any caller. The page reports its own failure, and the next request may succeed.
-  process.on('unhandledRejection', (error) => log.warn({ reason: textOf(error) }, 'console: a client failed'));
+  // Google's clients can reject outside any caller. The page reports its own failure, and the next
+  // request may succeed.
+  process.on('unhandledRejection', (error) =>
+    log.warn({ reason: textOf(error) }, 'console: a client failed'),
+  );
   const audience = flags['iap-audience'];
   const server = createServer(
     listenerOf({
@@ -35,14 +46,22 @@ export async function runConsole({ flags }: Invocation<'console'>, environment: 
   );
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) =>
-      reject(error.code === 'EADDRINUSE' ? new Error(`port ${port} is in use; --port 0 picks a free port`) : error),
+      reject(
+        error.code === 'EADDRINUSE'
+          ? new Error(`port ${port} is in use; --port 0 picks a free port`)
+          : error,
+      ),
     );
     server.listen(port, flags.host, resolve);
   });
   const address = server.address();
   const host = flags.host.includes(':') ? `[${flags.host}]` : flags.host;
   const url = `http://${host}:${typeof address === 'object' && address ? address.port : port}/`;
-  print(flags.json ? JSON.stringify({ console: { url, access } }) : `${url}  ${access === 'act' ? 'with actions' : 'read-only'}`);
+  print(
+    flags.json
+      ? JSON.stringify({ console: { url, access } })
+      : `${url}  ${access === 'act' ? 'with actions' : 'read-only'}`,
+  );
   await new Promise<void>((resolve) => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve());
   });
@@ -52,23 +71,36 @@ export async function runConsole({ flags }: Invocation<'console'>, environment: 
 const loopback = ['127.0.0.1', 'localhost', '::1'];
 
 /** A console beyond loopback needs its host names, and either authentication or read-only mode. */
-function checkReach({ host, 'allow-host': names, 'read-only': isReadOnly, 'iap-audience': audience }: Values): void {
+function checkReach({
+  host,
+  'allow-host': names,
+  'read-only': isReadOnly,
+  'iap-audience': audience,
+}: Values): void {
   if (loopback.includes(host)) return;
   if (names.length === 0)
-    throw new UsageError(`--host ${host} allows remote access; set --allow-host to the host name that clients will use`);
+    throw new UsageError(
+      `--host ${host} allows remote access; set --allow-host to the host name that clients will use`,
+    );
   if (!isReadOnly && audience === undefined)
     throw new UsageError(
       `--host ${host} allows remote access; pass --iap-audience to authenticate users, or --read-only to disable actions`,
     );
 }
 
-/** A project is read-only unless actions are allowed; an emulator holds nothing that could be lost. */
+/**
+ * A project is read-only unless actions are allowed; an emulator holds nothing that could be lost.
+ */
 function accessOf(
   { 'read-only': isReadOnly, 'allow-actions': isAllowed }: Values,
   environment: Environment,
   database: string,
 ): Access & string {
-  if (isReadOnly && isAllowed) throw new UsageError('--read-only and --allow-actions conflict; pass only one of them');
-  const isEmulated = Boolean(environment.PUBSUB_EMULATOR_HOST && (database === 'postgres' || environment.FIRESTORE_EMULATOR_HOST));
+  if (isReadOnly && isAllowed)
+    throw new UsageError('--read-only and --allow-actions conflict; pass only one of them');
+  const isEmulated = Boolean(
+    environment.PUBSUB_EMULATOR_HOST &&
+      (database === 'postgres' || environment.FIRESTORE_EMULATOR_HOST),
+  );
   return !isReadOnly && (isAllowed || isEmulated) ? 'act' : 'read';
 }

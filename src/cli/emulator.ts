@@ -18,21 +18,32 @@ type Variables = Readonly<Record<string, string>>;
 /** A file in the data folder with the addresses of the emulator that uses the folder. */
 const addressFile = 'env.json';
 
-/** Runs the emulator until SIGTERM, SIGINT or `POST /shutdown`; prints how to reach it once it is ready. */
+/**
+ * Runs the emulator until SIGTERM, SIGINT or `POST /shutdown`; prints how to reach it once it is
+ * ready.
+ */
 export async function runEmulator(
   { verb, operands, flags }: Invocation<'emulator'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
-  if (operands.length > 0) throw new UsageError(`Unexpected argument '${operands[0]}'. This command does not take positional arguments`);
+  if (operands.length > 0)
+    throw new UsageError(
+      `Unexpected argument '${operands[0]}'. This command does not take positional arguments`,
+    );
   if (verb === 'env') return print(exportsOf(variablesOf(flags), environment));
-  const seed = flags.seed === undefined ? Math.floor(Math.random() * 2 ** 32) : whole('--seed', flags.seed, 2 ** 32 - 1);
+  const seed =
+    flags.seed === undefined
+      ? Math.floor(Math.random() * 2 ** 32)
+      : whole('--seed', flags.seed, 2 ** 32 - 1);
   const dataDir = flags['data-dir'];
   const appEngineUrl = flags['app-engine-url'];
   for (const flag of ['accounts', 'print-permissions'] as const)
     if (flags[flag] && !flags.strict) throw new UsageError(`--${flag} needs --strict`);
   // `startEmulator` validates them.
-  const definitions = (flags.accounts === undefined ? [] : readJson('--accounts', flags.accounts)) as readonly AccountDefinition[];
+  const definitions = (
+    flags.accounts === undefined ? [] : readJson('--accounts', flags.accounts)
+  ) as readonly AccountDefinition[];
   const options: EmulatorOptions = {
     strict: flags.strict === true,
     accounts: definitions,
@@ -44,9 +55,13 @@ export async function runEmulator(
     },
     faults: { seed, rules: flags.faults === undefined ? [] : readRules(flags.faults) },
     pubsub: { ordering: oneOf('--ordering', flags.ordering, ['batch', 'strict']) },
-    ...(oneOf('--time', flags.time, ['real', 'manual']) === 'manual' && { time: manualTime(Date.now()) }),
+    ...(oneOf('--time', flags.time, ['real', 'manual']) === 'manual' && {
+      time: manualTime(Date.now()),
+    }),
     ...(flags['firestore-indexes'] !== undefined && {
-      firestore: { indexes: checkIndexes(readJson('--firestore-indexes', flags['firestore-indexes'])) },
+      firestore: {
+        indexes: checkIndexes(readJson('--firestore-indexes', flags['firestore-indexes'])),
+      },
     }),
     ...(appEngineUrl !== undefined && { appEngineUrl }),
     ...(dataDir !== undefined && { dataDir }),
@@ -57,19 +72,31 @@ export async function runEmulator(
   const stop = () => void emulator.close().catch(() => {});
   process.once('SIGTERM', stop);
   process.once('SIGINT', stop);
-  if (dataDir !== undefined) writeFileSync(join(dataDir, addressFile), JSON.stringify(emulator.env));
+  if (dataDir !== undefined)
+    writeFileSync(join(dataDir, addressFile), JSON.stringify(emulator.env));
   const accounts = await Promise.all(definitions.map(({ email }) => emulator.account(email)));
   if (flags.json) {
     const { pubsub, firestore, tasks, appEngine } = emulator;
-    const addresses = { pubsub: pubsub.address, firestore: firestore.address, tasks: tasks.address };
+    const addresses = {
+      pubsub: pubsub.address,
+      firestore: firestore.address,
+      tasks: tasks.address,
+    };
     console.error(`faults: seed ${seed}`);
-    print(JSON.stringify({ ...addresses, ...(appEngine && { appEngine: appEngine.url }), ...(accounts.length > 0 && { accounts }) }));
+    print(
+      JSON.stringify({
+        ...addresses,
+        ...(appEngine && { appEngine: appEngine.url }),
+        ...(accounts.length > 0 && { accounts }),
+      }),
+    );
   } else {
     print(exportsOf(emulator.env, environment));
     print(`# web console: http://${emulator.pubsub.address}/console/`);
     print(`# faults: seed ${seed}; http://${emulator.tasks.address}/faults`);
     for (const { email, env } of accounts) print(`# as ${email}: ${assignmentsOf(env).join(' ')}`);
-    if (emulator.appEngine) print(`# the App Engine app, as outsiders reach it: ${emulator.appEngine.url}`);
+    if (emulator.appEngine)
+      print(`# the App Engine app, as outsiders reach it: ${emulator.appEngine.url}`);
   }
   returnMemoryWhenIdle();
   await emulator.closed;
@@ -85,12 +112,17 @@ function permissionsOf(emulator: Emulator, asJson: boolean): string {
   const lists = { used: emulator.permissionsUsed(), denied: emulator.permissionsDenied() };
   if (asJson) return JSON.stringify(lists);
   const lines = Object.entries(lists).flatMap(([outcome, uses]) =>
-    uses.map(({ account, permission, resource }) => `# ${outcome}: ${account} ${permission} ${resource}`),
+    uses.map(
+      ({ account, permission, resource }) => `# ${outcome}: ${account} ${permission} ${resource}`,
+    ),
   );
   return lines.join('\n') || '# no permission was used';
 }
 
-/** The variables of the emulator on the given ports, or of the one that uses the data folder; as `gcloud beta emulators … env-init`. */
+/**
+ * The variables of the emulator on the given ports, or of the one that uses the data folder; as
+ * `gcloud beta emulators … env-init`.
+ */
 function variablesOf(flags: Invocation<'emulator'>['flags']): Variables {
   const folder = flags['data-dir'];
   if (folder === undefined) {
@@ -116,7 +148,8 @@ function exportsOf(variables: Variables, environment: Environment): string {
     .join('\n');
 }
 
-const assignmentsOf = (variables: Variables) => Object.entries(variables).map(([name, value]) => `${name}=${quoted(value)}`);
+const assignmentsOf = (variables: Variables) =>
+  Object.entries(variables).map(([name, value]) => `${name}=${quoted(value)}`);
 
 function readRules(file: string): readonly FaultRule[] {
   return checkRules(readJson('--faults', file));
@@ -126,7 +159,9 @@ function readJson(flag: string, file: string): unknown {
   try {
     return savedJson(readFileSync(file));
   } catch (error) {
-    throw new UsageError(`${flag}: ${file} cannot be read as JSON: ${error instanceof Error ? error.message : String(error)}`);
+    throw new UsageError(
+      `${flag}: ${file} cannot be read as JSON: ${error instanceof Error ? error.message : String(error)}`,
+    );
   }
 }
 
@@ -137,8 +172,13 @@ function whole(flag: string, text: string, most: number): number {
   return number;
 }
 
-function oneOf<const Choice extends string>(flag: string, text: string, choices: readonly Choice[]): Choice {
+function oneOf<const Choice extends string>(
+  flag: string,
+  text: string,
+  choices: readonly Choice[],
+): Choice {
   const found = choices.find((choice) => choice === trimAndUnquote(text).toLowerCase());
-  if (found === undefined) throw new UsageError(`${flag} is "${text}"; it must be ${choices.join(' or ')}`);
+  if (found === undefined)
+    throw new UsageError(`${flag} is "${text}"; it must be ${choices.join(' or ')}`);
   return found;
 }

@@ -11,43 +11,66 @@ import { commandsOf, type Shell } from './doctor/action-commands.ts';
 import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
-/** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
-export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {
+/**
+ * Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the
+ * command was refused.
+ */
+export async function runFifo(
+  invocation: Invocation<'fifo'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
   const { flags, verb, operands } = invocation;
   const [stream = '', extra] = operands;
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; a command takes one stream`);
+  if (extra !== undefined)
+    throw new UsageError(`unexpected argument "${extra}"; a command takes one stream`);
   const act = verb === 'blocked' ? undefined : checkedVerb(invocation, stream);
   const topic = flags['dead-letter-topic'] ?? trimAndUnquote(environment.DEAD_LETTER_TOPIC ?? '');
-  if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is not a valid topic name`);
+  if (topic !== '' && !topicName.test(topic))
+    throw new UsageError(`--dead-letter-topic is "${topic}", which is not a valid topic name`);
   const report = (answer: object, lines: readonly string[]) => {
     for (const line of flags.json ? [JSON.stringify({ fifo: answer })] : lines) print(line);
   };
   const shown = (status: StreamStatus) => (flags.details ? status : statusWithoutDetails(status));
-  return withShell('fifoCommand', flags, { ...environment, DEAD_LETTER_TOPIC: topic }, async (runtime, shell) => {
-    const commandsFor = (consumer: string) => runtime.streamCommands(consumer, { bring: runtime.redeliver });
-    if (!act) {
-      const consumers = await findConsumers(runtime);
-      const streams: StreamStatus[] = [];
-      for (const consumer of consumers) streams.push(...(await (await commandsFor(consumer)).blocked()).map(shown));
-      const none = `no stream is blocked${consumers.length > 0 ? '' : `: project ${shell.projectId} has no consumer with streams`}`;
-      report({ streams, consumers }, streams.length > 0 ? streams.map(listLineOf) : [none]);
+  return withShell(
+    'fifoCommand',
+    flags,
+    { ...environment, DEAD_LETTER_TOPIC: topic },
+    async (runtime, shell) => {
+      const commandsFor = (consumer: string) =>
+        runtime.streamCommands(consumer, { bring: runtime.redeliver });
+      if (!act) {
+        const consumers = await findConsumers(runtime);
+        const streams: StreamStatus[] = [];
+        for (const consumer of consumers)
+          streams.push(...(await (await commandsFor(consumer)).blocked()).map(shown));
+        const none = `no stream is blocked${consumers.length > 0 ? '' : `: project ${shell.projectId} has no consumer with streams`}`;
+        report({ streams, consumers }, streams.length > 0 ? streams.map(listLineOf) : [none]);
+        return 0;
+      }
+      const answer = await act(
+        await commandsFor(await findConsumer(runtime, stream)),
+        runtime.config.settings.CONSUMER !== '',
+      );
+      if (answer.kind === 'refused') {
+        report({ refused: answer.reason }, [`refused: ${answer.reason}`]);
+        return 1;
+      }
+      const { inLane, warning } = answer;
+      const status = shown(answer.status);
+      if (warning && flags.json) runtime.log.warn({}, warning);
+      report({ streams: [status], ...(inLane && { inLane }), ...(warning && { warning }) }, [
+        ...(warning ? [`warning: ${warning}`] : []),
+        ...statusLinesOf(status, verb === 'status' ? shell : undefined),
+        ...(inLane
+          ? [
+              `sequence numbers ${inLane.from} to ${inLane.to} were diverted to ${inLane.topic}, and are not handled here`,
+            ]
+          : []),
+      ]);
       return 0;
-    }
-    const answer = await act(await commandsFor(await findConsumer(runtime, stream)), runtime.config.settings.CONSUMER !== '');
-    if (answer.kind === 'refused') {
-      report({ refused: answer.reason }, [`refused: ${answer.reason}`]);
-      return 1;
-    }
-    const { inLane, warning } = answer;
-    const status = shown(answer.status);
-    if (warning && flags.json) runtime.log.warn({}, warning);
-    report({ streams: [status], ...(inLane && { inLane }), ...(warning && { warning }) }, [
-      ...(warning ? [`warning: ${warning}`] : []),
-      ...statusLinesOf(status, verb === 'status' ? shell : undefined),
-      ...(inLane ? [`sequence numbers ${inLane.from} to ${inLane.to} were diverted to ${inLane.topic}, and are not handled here`] : []),
-    ]);
-    return 0;
-  });
+    },
+  );
 }
 
 type Act = (commands: FifoCommands, isConsumerNamed: boolean) => Promise<CommandOutcome>;
@@ -68,7 +91,8 @@ function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
     if (value === undefined) throw new UsageError(`${verb} needs --${flag}`);
     return value;
   };
-  if (verb === 'status') return async (commands) => ({ kind: 'done', status: await commands.status(stream) });
+  if (verb === 'status')
+    return async (commands) => ({ kind: 'done', status: await commands.status(stream) });
   if (verb === 'resume') return (commands) => commands.resume(stream, how);
   if (verb === 'skip') return skipping(stream, needed('number'), flags.force);
   if (verb === 'replay') {
@@ -76,21 +100,33 @@ function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
     return (commands) => commands.replay(stream, from, how);
   }
   const [epoch, to] = [number('epoch', 1), number('to', 0)];
-  return (commands) => commands.reset(stream, { ...how, ...(epoch !== undefined && { epoch }), ...(to !== undefined && { to }) });
+  return (commands) =>
+    commands.reset(stream, {
+      ...how,
+      ...(epoch !== undefined && { epoch }),
+      ...(to !== undefined && { to }),
+    });
 }
 
-/** Scripts of earlier versions always name their consumer, so there an unsafe skip is a warning and not a refusal. */
+/**
+ * Scripts of earlier versions always name their consumer, so there an unsafe skip is a warning and
+ * not a refusal.
+ */
 const skipping =
   (stream: string, seq: number, force: boolean): Act =>
   async (commands, isConsumerNamed) => {
     const { diagnosis } = await commands.status(stream);
     const risk = diagnosis && riskOfSkipping(diagnosis, seq);
-    if (risk && !force && !isConsumerNamed) return { kind: 'refused', reason: `${risk} Pass --force to skip it anyway.` };
+    if (risk && !force && !isConsumerNamed)
+      return { kind: 'refused', reason: `${risk} Pass --force to skip it anyway.` };
     const outcome = await commands.skip(stream, seq, { force });
     return risk && outcome.kind === 'done' ? { ...outcome, warning: risk } : outcome;
   };
 
-function riskOfSkipping({ sequence, summary, action, otherActions }: Diagnosis, seq: number): string | undefined {
+function riskOfSkipping(
+  { sequence, summary, action, otherActions }: Diagnosis,
+  seq: number,
+): string | undefined {
   const isOffered = action === 'skip' || otherActions.includes('skip');
   return sequence !== seq || isOffered
     ? undefined
@@ -112,12 +148,17 @@ function listLineOf(status: StreamStatus): string {
   return `${headOf(status)} ${status.parked} parked.${failure ? ` Last error: ${failureLine(failure)}` : ''}`;
 }
 
-/** @param shell absent after a change, when the stream has not had time to move and advice would be premature */
+/**
+ * @param shell absent after a change, when the stream has not had time to move and advice would be
+ * premature
+ */
 function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[] {
-  const { consumer, stream, last, epoch, heldMs, parked, lowestParked, skipped, round, diagnosis } = status;
+  const { consumer, stream, last, epoch, heldMs, parked, lowestParked, skipped, round, diagnosis } =
+    status;
   const position = [
     `Position: ${last > 0 ? `sequence number ${last}` : 'before the first message'}${epoch > 0 ? ` of epoch ${epoch}` : ''}`,
-    parked > 0 && `${parked} parked from ${lowestParked?.seq}${lowestParked?.epoch === epoch ? '' : ` of epoch ${lowestParked?.epoch}`}`,
+    parked > 0 &&
+      `${parked} parked from ${lowestParked?.seq}${lowestParked?.epoch === epoch ? '' : ` of epoch ${lowestParked?.epoch}`}`,
     heldMs > 0 && `lease ends in ${Math.ceil(heldMs / 1_000)} s`,
     skipped > 0 && `${skipped} skipped`,
     round > 0 && `replay ${round}`,
@@ -125,5 +166,8 @@ function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[]
   const details = [position.filter(Boolean).join(', ')];
   if (!shell || !diagnosis) return [headOf(status), ...fixLines({ details })];
   const commands = commandsOf({ consumer, stream, diagnosis }, shell);
-  return [headOf(status), ...fixLines({ details: [...details, ...detailsOf({ diagnosis })], ...commands })];
+  return [
+    headOf(status),
+    ...fixLines({ details: [...details, ...detailsOf({ diagnosis })], ...commands }),
+  ];
 }

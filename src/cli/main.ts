@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// Imports nothing, and is written so that old versions of Node can read it: they are told so, in place of an error from somewhere within.
+// Imports nothing, and is written so that old versions of Node can read it: they are told so, in
+// place of an error from somewhere within.
 const least = '22.13';
 
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);

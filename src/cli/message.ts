@@ -14,25 +14,36 @@ import { withShell } from './doctor/session.ts';
  * Says why the message with a key is waiting, or runs its next attempt now.
  * @returns the exit code: 1 if nothing is stored under the key, or the retry was refused
  */
-export async function runMessage({ flags, operands }: Invocation<'message'>, environment: Environment, print: (line: string) => void) {
+export async function runMessage(
+  { flags, operands }: Invocation<'message'>,
+  environment: Environment,
+  print: (line: string) => void,
+) {
   const [key = ''] = operands;
   if (key === '') throw new UsageError('message needs the key of a message, or a delay id');
   if (flags.retry && flags.stream !== undefined)
-    throw new UsageError('--retry is for a message without a stream; for one in a stream use fifo resume');
+    throw new UsageError(
+      '--retry is for a message without a stream; for one in a stream use fifo resume',
+    );
   const report = (answer: object, lines: readonly string[]) => {
-    for (const line of flags.json ? [JSON.stringify({ message: { key, ...answer } })] : lines) print(line);
+    for (const line of flags.json ? [JSON.stringify({ message: { key, ...answer } })] : lines)
+      print(line);
   };
   return withShell('statusCommand', flags, environment, async (runtime, shell) => {
     const { CONSUMER } = runtime.config.settings;
     const found = await readMessage(await sourcesOf(runtime), key, flags.stream);
-    const lives = found.lives.filter(({ consumer = CONSUMER }) => CONSUMER === '' || consumer === CONSUMER);
+    const lives = found.lives.filter(
+      ({ consumer = CONSUMER }) => CONSUMER === '' || consumer === CONSUMER,
+    );
     if (flags.retry) {
       const result = await retry(runtime, key, lives);
       report({ retry: result }, [`${result.outcome}: ${result.text}`]);
       return result.outcome === 'requested' ? 0 : 1;
     }
     const told = lives.map((life) => explained(key, life, shell));
-    const missing = found.lacksIndex ? ['An index is missing, so this may be incomplete; doctor names it.'] : [];
+    const missing = found.lacksIndex
+      ? ['An index is missing, so this may be incomplete; doctor names it.']
+      : [];
     const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, or was never published.`;
     report({ lives: told.map(({ json }) => json), lacksIndex: found.lacksIndex }, [
       ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
@@ -43,31 +54,65 @@ export async function runMessage({ flags, operands }: Invocation<'message'>, env
 }
 
 /** @throws UsageError if the message is retrying at several consumers */
-async function retry({ config, retryNow }: OpenRuntime, key: string, lives: readonly MessageHistory[]) {
-  const consumersOf = (some: readonly MessageHistory[]) => [...new Set(some.flatMap(({ consumer }) => consumer ?? []))];
+async function retry(
+  { config, retryNow }: OpenRuntime,
+  key: string,
+  lives: readonly MessageHistory[],
+) {
+  const consumersOf = (some: readonly MessageHistory[]) => [
+    ...new Set(some.flatMap(({ consumer }) => consumer ?? [])),
+  ];
   const retrying = consumersOf(lives.filter(({ diagnosis }) => diagnosis.state === 'retrying'));
   if (retrying.length > 1)
-    throw new UsageError(`the message is retrying at several consumers (${retrying.map(quoted).join(', ')}): pass --consumer`);
+    throw new UsageError(
+      `the message is retrying at several consumers (${retrying.map(quoted).join(', ')}): pass --consumer`,
+    );
   const consumer = config.settings.CONSUMER || retrying[0] || consumersOf(lives)[0];
-  if (!consumer) return { outcome: 'refused', reason: 'unknown', text: 'No consumer has a record of this key.' };
+  if (!consumer)
+    return { outcome: 'refused', reason: 'unknown', text: 'No consumer has a record of this key.' };
   return { consumer, ...(await retryNow({ consumer, key })) };
 }
 
-function explained(key: string, { consumer, place, topic, messageId, delayId, diagnosis, steps }: MessageHistory, shell: Shell) {
-  const subject = { key, ...(consumer && { consumer }), ...(place && { stream: place.stream }), ...(topic && { topic }) };
+function explained(
+  key: string,
+  { consumer, place, topic, messageId, delayId, diagnosis, steps }: MessageHistory,
+  shell: Shell,
+) {
+  const subject = {
+    key,
+    ...(consumer && { consumer }),
+    ...(place && { stream: place.stream }),
+    ...(topic && { topic }),
+  };
   const own: Problem = { ...subject, diagnosis };
   // A parked message moves only once the head of its stream does.
   const head = diagnosis.behind && { ...subject, diagnosis: diagnosis.behind };
   const commands = commandsOf(head ?? own, shell);
-  const where = place ? ` in stream ${quoted(place.stream)}, sequence number ${place.sequence}` : '';
-  const history = steps.map(({ what, atMs }) => (atMs === undefined ? what : `${what} ${instant(atMs)}`)).join(', ');
+  const where = place
+    ? ` in stream ${quoted(place.stream)}, sequence number ${place.sequence}`
+    : '';
+  const history = steps
+    .map(({ what, atMs }) => (atMs === undefined ? what : `${what} ${instant(atMs)}`))
+    .join(', ');
   const details = [
     ...(history ? [`History: ${history}`] : []),
     ...detailsOf(own),
     ...(head ? detailsOf({ diagnosis: head.diagnosis }) : []),
   ];
   return {
-    json: { ...subject, sequence: place?.sequence, epoch: place?.epoch, messageId, delayId, diagnosis, steps, ...commands },
-    lines: [`${stateText(diagnosis)}  ${quoted(key)}${where}: ${diagnosis.summary}`, ...fixLines({ details, ...commands })],
+    json: {
+      ...subject,
+      sequence: place?.sequence,
+      epoch: place?.epoch,
+      messageId,
+      delayId,
+      diagnosis,
+      steps,
+      ...commands,
+    },
+    lines: [
+      `${stateText(diagnosis)}  ${quoted(key)}${where}: ${diagnosis.summary}`,
+      ...fixLines({ details, ...commands }),
+    ],
   };
 }

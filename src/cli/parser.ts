@@ -1,5 +1,11 @@
 import { Command, CommanderError, Option } from 'commander';
-import { type CommandDefinition, type CommandName, commands, definitionOf, type Flag } from './command-line/definitions.ts';
+import {
+  type CommandDefinition,
+  type CommandName,
+  commands,
+  definitionOf,
+  type Flag,
+} from './command-line/definitions.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { ownPackage } from './command-line/package-folder.ts';
@@ -7,16 +13,24 @@ import { ownPackage } from './command-line/package-folder.ts';
 const helpColumns = 80;
 
 /**
- * Parses a command line. Returns undefined if it asked for help, the version or completions, which are then printed.
+ * Parses a command line. Returns undefined if it asked for help, the version or completions, which
+ * are then printed.
  * @param extend adds further commands to the program
  * @throws UsageError
  */
-export function parseCommandLine(argv: readonly string[], print: (text: string) => void, extend?: (program: Command) => unknown) {
+export function parseCommandLine(
+  argv: readonly string[],
+  print: (text: string) => void,
+  extend?: (program: Command) => unknown,
+) {
   const args = verbFirst(argv);
   let invocation: Invocation<CommandName> | undefined;
   const program = createProgram(print, (name, verb, command) => {
     rejectFlagAsValue(args, commands[name]);
-    const flags = Object.entries<Flag>(commands[name].flags).map(([flag, definition]) => [flag, flagValue(command, flag, definition)]);
+    const flags = Object.entries<Flag>(commands[name].flags).map(([flag, definition]) => [
+      flag,
+      flagValue(command, flag, definition),
+    ]);
     invocation = { name, verb, operands: command.args, flags: Object.fromEntries(flags) };
   });
   extend?.(program);
@@ -30,13 +44,20 @@ export function parseCommandLine(argv: readonly string[], print: (text: string) 
   return invocation;
 }
 
-/** Moves the verb to where Commander expects it: users may write it after flags (`fifo --json status s`) or after `help`. */
+/**
+ * Moves the verb to where Commander expects it: users may write it after flags
+ * (`fifo --json status s`) or after `help`.
+ */
 export function verbFirst([name = '', ...args]: readonly string[]): string[] {
   if (name === '') return args;
   if (name === 'help' && args.length > 0) return verbFirst([...args, '--help']);
   const definition = definitionOf(name);
-  const index = definition?.verbs ? args.findIndex((arg, at) => !/^-./.test(arg) && !needsValue(args[at - 1], definition)) : -1;
-  return index === -1 ? [name, ...args] : [name, ...args.slice(index, index + 1), ...args.toSpliced(index, 1)];
+  const index = definition?.verbs
+    ? args.findIndex((arg, at) => !/^-./.test(arg) && !needsValue(args[at - 1], definition))
+    : -1;
+  return index === -1
+    ? [name, ...args]
+    : [name, ...args.slice(index, index + 1), ...args.toSpliced(index, 1)];
 }
 
 function needsValue(arg: string | undefined, { flags }: CommandDefinition): boolean {
@@ -44,18 +65,26 @@ function needsValue(arg: string | undefined, { flags }: CommandDefinition): bool
   return flag?.type === 'string' && flag.bare === undefined;
 }
 
-/** Commander takes any argument as a flag's value, so `redrive --consumer --dry-run` would run for real. */
+/**
+ * Commander takes any argument as a flag's value, so `redrive --consumer --dry-run` would run for
+ * real.
+ */
 function rejectFlagAsValue(args: readonly string[], definition: CommandDefinition): void {
   const flagLike = definition.allowsDashValues ? /^--/ : /^-./s;
   const options = args.slice(0, args.includes('--') ? args.indexOf('--') : undefined);
-  const flag = options.find((arg, at) => needsValue(arg, definition) && flagLike.test(args[at + 1] ?? ''));
+  const flag = options.find(
+    (arg, at) => needsValue(arg, definition) && flagLike.test(args[at + 1] ?? ''),
+  );
   if (flag === undefined) return;
   throw new UsageError(`Option '${flag}' argument is ambiguous.
 Did you forget to specify the option argument for '${flag}'?
 To specify an option argument starting with a dash use '${flag}=-XYZ'.`);
 }
 
-/** Commander's value for a flag. An absent flag is false if boolean, and an empty list if repeatable. */
+/**
+ * Commander's value for a flag. An absent flag is false if boolean, and an empty list if
+ * repeatable.
+ */
 function flagValue(command: Command, name: string, flag: Flag): unknown {
   const value = command.getOptionValue(optionOf(name, flag).attributeName()) ?? flag.default;
   if (flag.type === 'boolean') return value === true;
@@ -63,7 +92,10 @@ function flagValue(command: Command, name: string, flag: Flag): unknown {
   return value === true ? flag.bare : value;
 }
 
-function createProgram(print: (text: string) => void, onParsed: (name: CommandName, verb: string | undefined, command: Command) => void) {
+function createProgram(
+  print: (text: string) => void,
+  onParsed: (name: CommandName, verb: string | undefined, command: Command) => void,
+) {
   const program = new Command('pubsub-toolkit')
     .description('Google Cloud Pub/Sub delivered once, later and in order')
     .version(ownPackage().manifest.version, '-v, --version', 'print the package version')
@@ -74,12 +106,16 @@ function createProgram(print: (text: string) => void, onParsed: (name: CommandNa
     .configureOutput({ writeOut: (text) => print(text.replace(/\n$/, '')), writeErr: () => {} });
   addExamples(program, [
     ['pubsub-toolkit emulator', 'run the emulator; then, in another shell:'],
-    ['eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor', 'find problems and their fixes'],
+    [
+      'eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor',
+      'find problems and their fixes',
+    ],
   ]);
   for (const [name, definition] of Object.entries(commands) as [CommandName, CommandDefinition][]) {
     const command = define(program.command(name), definition);
     for (const [verb, verbDefinition] of Object.entries(definition.verbs ?? {})) {
-      // Verbs check their own operands: `fifo blocked` ignores one, and the others name the extra one.
+      // Verbs check their own operands: `fifo blocked` ignores one, and the others name the extra
+      // one.
       const subcommand = define(command.command(verb), verbDefinition).allowExcessArguments();
       subcommand.action(() => onParsed(name, verb, subcommand));
     }
@@ -89,10 +125,14 @@ function createProgram(print: (text: string) => void, onParsed: (name: CommandNa
   return program;
 }
 
-function define(command: Command, { about, operands, flags, hidden = [], notes, examples, needsVerb }: CommandDefinition): Command {
+function define(
+  command: Command,
+  { about, operands, flags, hidden = [], notes, examples, needsVerb }: CommandDefinition,
+): Command {
   command.description(about);
   if (operands) command.arguments(operands);
-  for (const [name, flag] of Object.entries(flags)) command.addOption(optionOf(name, flag).hideHelp(needsVerb || hidden.includes(name)));
+  for (const [name, flag] of Object.entries(flags))
+    command.addOption(optionOf(name, flag).hideHelp(needsVerb || hidden.includes(name)));
   if (notes) command.addHelpText('after', `\n${command.createHelp().boxWrap(notes, helpColumns)}`);
   return addExamples(command, examples);
 }
@@ -102,21 +142,30 @@ function addExamples(command: Command, examples: CommandDefinition['examples']):
   return command.addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
 }
 
-function optionOf(name: string, { type, value, bare, about, choices, multiple, default: fallback }: Flag): Option {
+function optionOf(
+  name: string,
+  { type, value, bare, about, choices, multiple, default: fallback }: Flag,
+): Option {
   const placeholder = bare === undefined ? `<${value}>` : `[${value}]`;
-  const option = new Option(type === 'boolean' ? `--${name}` : `--${name} ${placeholder}`, about).default(fallback);
+  const option = new Option(
+    type === 'boolean' ? `--${name}` : `--${name} ${placeholder}`,
+    about,
+  ).default(fallback);
   // `--no-payloads` is a flag of its own, not the negation of `--payloads`.
   option.negate = false;
   // `choices()` would reject spellings that the command accepts, such as upper case.
   if (choices) option.argChoices = [...choices];
-  return multiple ? option.argParser((next, previous: string[] = []) => [...previous, next]) : option;
+  return multiple
+    ? option.argParser((next, previous: string[] = []) => [...previous, next])
+    : option;
 }
 
 /** Commander's error as one sentence. It quotes arguments, and a URL may hold a password. */
 function usageMessage({ code, message }: CommanderError, name: string): string {
   const verbs = Object.keys(definitionOf(name)?.verbs ?? {}).join(', ');
   if (code === 'commander.help') return `a subcommand is required: one of ${verbs}; see --help`;
-  if (code === 'commander.excessArguments' && verbs !== '') return `the only subcommand is ${verbs}`;
+  if (code === 'commander.excessArguments' && verbs !== '')
+    return `the only subcommand is ${verbs}`;
   const [problem = '', suggestion] = message
     .replace(/^error: /, '')
     .replace(/(:\/\/).*@/, '$1…@')

@@ -9,21 +9,36 @@ import { createProgress, type Progress } from './progress.ts';
 
 type Context = Progress & { readonly args: readonly string[]; readonly environment: Environment };
 /** A runner resolves to its exit code; anything but a number means 0. */
-type Runners = { readonly [Name in CommandName]: (invocation: Invocation<Name>, context: Context) => Promise<unknown> };
+type Runners = {
+  readonly [Name in CommandName]: (
+    invocation: Invocation<Name>,
+    context: Context,
+  ) => Promise<unknown>;
+};
 
 // Commands load lazily, so that the emulator does not wait for the imports of the others.
 const runners: Runners = {
-  doctor: async (call, { environment, print, say }) => (await import('./doctor/command.ts')).runDoctor(call, environment, print, say),
-  status: async (call, { environment, print }) => (await import('./status.ts')).runStatus(call, environment, print),
-  message: async (call, { environment, print }) => (await import('./message.ts')).runMessage(call, environment, print),
-  migrate: async (call, { environment, print }) => (await import('./migrate.ts')).runMigrate(call, environment, print),
-  emulator: async (call, { environment, print }) => (await import('./emulator.ts')).runEmulator(call, environment, print),
-  console: async (call, { environment, print }) => (await import('./console.ts')).runConsole(call, environment, print),
+  doctor: async (call, { environment, print, say }) =>
+    (await import('./doctor/command.ts')).runDoctor(call, environment, print, say),
+  status: async (call, { environment, print }) =>
+    (await import('./status.ts')).runStatus(call, environment, print),
+  message: async (call, { environment, print }) =>
+    (await import('./message.ts')).runMessage(call, environment, print),
+  migrate: async (call, { environment, print }) =>
+    (await import('./migrate.ts')).runMigrate(call, environment, print),
+  emulator: async (call, { environment, print }) =>
+    (await import('./emulator.ts')).runEmulator(call, environment, print),
+  console: async (call, { environment, print }) =>
+    (await import('./console.ts')).runConsole(call, environment, print),
   demo: async (_, { args }) => (await import('./demo.ts')).startDemo(args),
-  'dead-letters': async (call, context) => (await import('./dead-letters/command.ts')).runDeadLetters(call, context),
-  redrive: async (call, { environment, print }) => (await import('./redrive/command.ts')).runRedrive(call, environment, print),
-  fifo: async (call, { environment, print }) => (await import('./fifo.ts')).runFifo(call, environment, print),
-  delay: async (call, { environment, print }) => (await import('./delay/command.ts')).runDelay(call, environment, print),
+  'dead-letters': async (call, context) =>
+    (await import('./dead-letters/command.ts')).runDeadLetters(call, context),
+  redrive: async (call, { environment, print }) =>
+    (await import('./redrive/command.ts')).runRedrive(call, environment, print),
+  fifo: async (call, { environment, print }) =>
+    (await import('./fifo.ts')).runFifo(call, environment, print),
+  delay: async (call, { environment, print }) =>
+    (await import('./delay/command.ts')).runDelay(call, environment, print),
   plan: async (call, { print }) => (await import('./plan/command.ts')).runPlan(call, print),
   relay: async (call, { environment, print, begin }) => {
     if (call.flags.once) begin('relay: publishing what the outbox holds');
@@ -32,54 +47,100 @@ const runners: Runners = {
   completion: async (call) => (await import('./completion.ts')).runCompletion(call),
 };
 
-/** Their output has colours or line breaks. Every line of another command is escaped, since it may hold keys, stream names or errors. */
-const formatsOwnText: readonly CommandName[] = ['doctor', 'status', 'migrate', 'emulator', 'plan', 'completion', 'demo'];
+/**
+ * Their output has colours or line breaks. Every line of another command is escaped, since it may
+ * hold keys, stream names or errors.
+ */
+const formatsOwnText: readonly CommandName[] = [
+  'doctor',
+  'status',
+  'migrate',
+  'emulator',
+  'plan',
+  'completion',
+  'demo',
+];
 
 /**
- * Parses the arguments and runs the command. Resolves to the exit code, and rejects if the command could not run.
- * @param options `terminal` shows progress; `overrides` replace runners, which is how the demo supplies its own
+ * Parses the arguments and runs the command. Resolves to the exit code, and rejects if the command
+ * could not run.
+ * @param options `terminal` shows progress; `overrides` replace runners, which is how the demo
+ * supplies its own
  */
 export async function runCli(
   args: readonly string[],
   environment: Environment,
   print: (line: string) => void,
-  { terminal, overrides }: { readonly terminal?: ((text: string) => void) | undefined; readonly overrides?: Partial<Runners> } = {},
+  {
+    terminal,
+    overrides,
+  }: {
+    readonly terminal?: ((text: string) => void) | undefined;
+    readonly overrides?: Partial<Runners>;
+  } = {},
 ): Promise<number> {
   // The shell calls `complete` at each press of the tab key.
-  const completion = verbFirst(args)[0] === 'complete' ? (await import('@bomb.sh/tab/commander')).default : undefined;
+  const completion =
+    verbFirst(args)[0] === 'complete'
+      ? (await import('@bomb.sh/tab/commander')).default
+      : undefined;
   const invocation = parseCommandLine(args, print, completion);
   if (!invocation) return 0;
-  const printSafely = formatsOwnText.includes(invocation.name) ? print : (line: string) => print(printable(line));
+  const printSafely = formatsOwnText.includes(invocation.name)
+    ? print
+    : (line: string) => print(printable(line));
   const progress = createProgress({ clock: system.clock, print: printSafely, terminal });
   const activity = definitionOf(invocation.name, invocation.verb)?.activity;
   if (activity !== undefined) progress.begin(`${invocation.name}: ${activity}`);
   const all: Runners = { ...runners, ...overrides };
-  const run = <Name extends CommandName>(call: Invocation<Name>) => all[call.name](call, { ...progress, args, environment });
+  const run = <Name extends CommandName>(call: Invocation<Name>) =>
+    all[call.name](call, { ...progress, args, environment });
   const result = await run(invocation).finally(progress.end);
   return typeof result === 'number' ? result : 0;
 }
 
-/** Existing scripts expect exit code 1 when these commands cannot run. Newer commands use 2, and keep 1 for findings. */
+/**
+ * Existing scripts expect exit code 1 when these commands cannot run. Newer commands use 2, and
+ * keep 1 for findings.
+ */
 const failsWithOne: readonly string[] = ['emulator', 'demo', 'redrive', 'fifo', 'delay', 'relay'];
 
-/** Runs the command and exits the process. A failure is printed as one sentence, or as one line of JSON. */
-export async function main(args: readonly string[], overrides: Partial<Runners> = {}): Promise<void> {
+/**
+ * Runs the command and exits the process. A failure is printed as one sentence, or as one line of
+ * JSON.
+ */
+export async function main(
+  args: readonly string[],
+  overrides: Partial<Runners> = {},
+): Promise<void> {
   for (const output of [process.stdout, process.stderr]) output.on('error', ignoreClosedPipe);
-  const terminal = process.stderr.isTTY ? (text: string) => void process.stderr.write(text) : undefined;
-  const code = await runCli(args, process.env, console.log, { terminal, overrides }).catch((error: unknown) => {
-    const [name = ''] = verbFirst(args);
-    const failure = failureOf(error);
-    // Only a usage error has line breaks of its own.
-    const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
-    if (args.slice(0, args.indexOf('--') >>> 0).includes('--json')) console.log(printable(JSON.stringify({ error: failure })));
-    else console.error(`pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`);
-    return failsWithOne.includes(name) ? 1 : 2;
-  });
-  // A client that cannot reach its service may keep retrying for minutes after the command has given up.
+  const terminal = process.stderr.isTTY
+    ? (text: string) => void process.stderr.write(text)
+    : undefined;
+  const code = await runCli(args, process.env, console.log, { terminal, overrides }).catch(
+    (error: unknown) => {
+      const [name = ''] = verbFirst(args);
+      const failure = failureOf(error);
+      // Only a usage error has line breaks of its own.
+      const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
+      if (args.slice(0, args.indexOf('--') >>> 0).includes('--json'))
+        console.log(printable(JSON.stringify({ error: failure })));
+      else
+        console.error(
+          `pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`,
+        );
+      return failsWithOne.includes(name) ? 1 : 2;
+    },
+  );
+  // A client that cannot reach its service may keep retrying for minutes after the command has
+  // given up.
   process.stdout.write('', () => process.exit(code));
 }
 
-/** A reader such as `head` may close the pipe early. The command still finishes, since it may be halfway through its writes. */
+/**
+ * A reader such as `head` may close the pipe early. The command still finishes, since it may be
+ * halfway through its writes.
+ */
 function ignoreClosedPipe(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EPIPE') throw error;
 }

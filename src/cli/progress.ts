@@ -32,7 +32,9 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
     isShown = false;
   };
   const show = () => {
-    terminal?.(`${clearLine}${what}${step && `, ${step}`} (${Math.round((clock.monotonicMs() - fromMs) / 1_000)} s)`);
+    terminal?.(
+      `${clearLine}${what}${step && `, ${step}`} (${Math.round((clock.monotonicMs() - fromMs) / 1_000)} s)`,
+    );
     isShown = true;
     cancel = clock.after(everyMs, show);
   };

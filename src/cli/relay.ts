@@ -4,19 +4,27 @@ import type { Invocation } from './command-line/invocation.ts';
 import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
 
 /**
- * Publishes what dead publishers and transactions left and creates missing tasks, until SIGTERM or SIGINT; then finishes what is in flight and releases its streams.
- * On Postgres it also releases the delayed messages that wait in the database. Prints each pass that did something.
+ * Publishes what dead publishers and transactions left and creates missing tasks, until SIGTERM or
+ * SIGINT; then finishes what is in flight and releases its streams. On Postgres it also releases
+ * the delayed messages that wait in the database. Prints each pass that did something.
  *
  * @returns the exit code: 1 if `--once` left something that it could not publish
  */
-export async function runRelay({ flags }: Invocation<'relay'>, environment: Environment, print: (line: string) => void): Promise<number> {
+export async function runRelay(
+  { flags }: Invocation<'relay'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
   const { once, json } = flags;
   const config = await commandConfig('relay', flags, environment);
-  const report = (pass: BackgroundPass) => print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
+  const report = (pass: BackgroundPass) =>
+    print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   return withRuntime(config, async ({ relayOnce, runBackground, delays }) => {
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
-      const { done, failed } = config.delays.releasesByTimer ? await (await delays.storedSource()).runDue() : { done: 0, failed: 0 };
+      const { done, failed } = config.delays.releasesByTimer
+        ? await (await delays.storedSource()).runDue()
+        : { done: 0, failed: 0 };
       report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
       return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }

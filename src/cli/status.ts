@@ -6,7 +6,14 @@ import type { Count } from '../shared/store/inspection.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
-import { exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './doctor/lines.ts';
+import {
+  exitCodeOf,
+  locatedOutcome,
+  placeLine,
+  problemLines,
+  summaryLines,
+  whereOf,
+} from './doctor/lines.ts';
 import { readAttention } from './doctor/read-attention.ts';
 import { withShell } from './doctor/session.ts';
 import { ageText } from './redrive/table.ts';
@@ -18,35 +25,73 @@ const reads = 1_000;
  * Prints each subscription with its counts, and then the problems.
  * @returns the exit code: 1 if there is a problem, 2 if the database holds no data of the toolkit
  */
-export function runStatus({ flags }: Invocation<'status'>, environment: Environment, print: (line: string) => void): Promise<number> {
+export function runStatus(
+  { flags }: Invocation<'status'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
   return withShell('statusCommand', flags, environment, async (runtime, { location, ...shell }) => {
     const { config } = runtime;
     const [sources, registry] = await Promise.all([sourcesOf(runtime), runtime.registry()]);
-    const [attention, first] = await Promise.all([readAttention(runtime), readOverview(sources, { registry, reads })]);
+    const [attention, first] = await Promise.all([
+      readAttention(runtime),
+      readOverview(sources, { registry, reads }),
+    ]);
     const all = [...first.rows];
     for (let page: Overview = first; page.next !== undefined; all.push(...page.rows))
       page = await readOverview(sources, { registry, reads, after: page.next });
-    const rows = all.filter(({ consumer }) => (attention.only?.includes(consumer) ?? true) && !attention.unknown.includes(consumer));
+    const rows = all.filter(
+      ({ consumer }) =>
+        (attention.only?.includes(consumer) ?? true) && !attention.unknown.includes(consumer),
+    );
     const outcome = locatedOutcome(decideAttention(attention, shell), location);
     const { totals, nowMs } = first;
     const place = whereOf(config);
-    if (flags.json) print(printable(JSON.stringify({ status: { place, nowMs, subscriptions: rows, totals, ...outcome } })));
+    if (flags.json)
+      print(
+        printable(
+          JSON.stringify({ status: { place, nowMs, subscriptions: rows, totals, ...outcome } }),
+        ),
+      );
     else {
-      const table = attention.isEmpty ? [] : ['', ...tableLines(rows, attention.only ? undefined : totals, nowMs), ''];
-      for (const line of [placeLine(place), ...table, ...problemLines(outcome), ...summaryLines(outcome, true, true)]) print(line);
+      const table = attention.isEmpty
+        ? []
+        : ['', ...tableLines(rows, attention.only ? undefined : totals, nowMs), ''];
+      for (const line of [
+        placeLine(place),
+        ...table,
+        ...problemLines(outcome),
+        ...summaryLines(outcome, true, true),
+      ])
+        print(line);
     }
     return exitCodeOf(outcome);
   });
 }
 
-const header = ['subscription', 'topic', 'running', 'retrying', 'parked', 'delayed', 'dead letters', 'oldest', 'service last seen'];
+const header = [
+  'subscription',
+  'topic',
+  'running',
+  'retrying',
+  'parked',
+  'delayed',
+  'dead letters',
+  'oldest',
+  'service last seen',
+];
 
 /** `?` is a count that cannot be read, and `+` a lower bound. */
-const countText = (counted: Count | undefined): string => (counted ? `${counted.count}${counted.isMore ? '+' : ''}` : '?');
+const countText = (counted: Count | undefined): string =>
+  counted ? `${counted.count}${counted.isMore ? '+' : ''}` : '?';
 const countCells = ({ running, retrying, parked, delayed, deadLetters }: Counts) =>
   [running, retrying, parked, delayed, deadLetters].map(countText);
 
-function tableLines(rows: readonly OverviewRow[], totals: Counts | undefined, nowMs: number): string[] {
+function tableLines(
+  rows: readonly OverviewRow[],
+  totals: Counts | undefined,
+  nowMs: number,
+): string[] {
   const cellsOf = (row: OverviewRow) => {
     const { name, registered, oldestAtMs } = row;
     return [
@@ -54,12 +99,22 @@ function tableLines(rows: readonly OverviewRow[], totals: Counts | undefined, no
       registered?.topic.split('/').at(-1) || '?',
       ...countCells(row),
       oldestAtMs === undefined ? '-' : ageText(nowMs - oldestAtMs),
-      registered ? `${ageText(nowMs - registered.lastSeenAtMs)} ago (${registered.status})` : 'not registered',
+      registered
+        ? `${ageText(nowMs - registered.lastSeenAtMs)} ago (${registered.status})`
+        : 'not registered',
     ];
   };
-  const table = [header, ...rows.map(cellsOf), ...(totals ? [['total', '', ...countCells(totals)]] : [])];
-  const widths = header.map((_, column) => Math.max(...table.map((cells) => cells[column]?.length ?? 0)));
+  const table = [
+    header,
+    ...rows.map(cellsOf),
+    ...(totals ? [['total', '', ...countCells(totals)]] : []),
+  ];
+  const widths = header.map((_, column) =>
+    Math.max(...table.map((cells) => cells[column]?.length ?? 0)),
+  );
   const padded = (cell: string, column: number) =>
-    column < 2 || column === header.length - 1 ? cell.padEnd(widths[column] ?? 0) : cell.padStart(widths[column] ?? 0);
+    column < 2 || column === header.length - 1
+      ? cell.padEnd(widths[column] ?? 0)
+      : cell.padStart(widths[column] ?? 0);
   return table.map((cells) => cells.map(padded).join('  ').trimEnd());
 }

@@ -8,33 +8,40 @@ import type { Reconcile } from '../shared/dedup/run.ts';
 import { defaultFingerprintFor, keyRulesOf } from '../shared/keys/key-rules.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 
-/** The options of `subscribe` for topics whose publishers do not use the toolkit, and for handlers that call other services. */
+/**
+ * The options of `subscribe` for topics whose publishers do not use the toolkit, and for handlers
+ * that call other services.
+ */
 export type AdoptionOptions = {
   /**
-   * Derives the deduplication key. Pass a function from `pubsub-toolkit/keys`, such as `payloadKey('$.id')`, or any synchronous function. If
-   * it throws, the message becomes a dead letter. If it returns `undefined`, the default key is used.
+   * Derives the deduplication key. Pass a function from `pubsub-toolkit/keys`, such as
+   * `payloadKey('$.id')`, or any synchronous function. If it throws, the message becomes a dead
+   * letter. If it returns `undefined`, the default key is used.
    * @default the publisher's key, the CloudEvents ids, or the message id
    */
   readonly key?: ((message: Delivered) => string | undefined) | undefined;
   /**
-   * Derives a value that must be equal for messages with the same key. If it differs, the later message becomes a dead letter.
+   * Derives a value that must be equal for messages with the same key. If it differs, the later
+   * message becomes a dead letter.
    * @default a hash of the body, unless the `key` helper brings its own fingerprint
    */
   readonly fingerprint?: ((message: Delivered) => string) | undefined;
   /**
-   * Shadow mode: handles duplicates and conflicts too, and reports them in logs, metrics and `health()`.
+   * Shadow mode: handles duplicates and conflicts too, and reports them in logs, metrics and
+   * `health()`.
    * @default `false`
    */
   readonly shadow?: boolean | undefined;
   /**
-   * While the deduplication store is down, messages wait (`closed`) or are handled without deduplication (`open`). `open` cannot be combined
-   * with `transaction`.
+   * While the deduplication store is down, messages wait (`closed`) or are handled without
+   * deduplication (`open`). `open` cannot be combined with `transaction`.
    * @default `'closed'`
    */
   readonly onOutage?: 'closed' | 'open' | undefined;
   /**
-   * With `external`, an attempt whose process crashed is repeated only if `reconcile` allows it. If its outcome stays unknown, the message
-   * becomes a dead letter. `external` cannot be combined with `transaction`.
+   * With `external`, an attempt whose process crashed is repeated only if `reconcile` allows it. If
+   * its outcome stays unknown, the message becomes a dead letter. `external` cannot be combined
+   * with `transaction`.
    * @default `'internal'`
    */
   readonly effects?: 'internal' | 'external' | undefined;
@@ -49,9 +56,13 @@ export type AdoptionOptions = {
 
 const ruleOfMessage = is.rule(
   'a function of the message that is not async, such as those of pubsub-toolkit/keys',
-  (value) => typeof value === 'function' && Reflect.get(value, Symbol.toStringTag) !== 'AsyncFunction',
+  (value) =>
+    typeof value === 'function' && Reflect.get(value, Symbol.toStringTag) !== 'AsyncFunction',
 );
-const perSecond = is.rule('a number from 0.01 to 10000', (value) => typeof value === 'number' && value >= 0.01 && value <= 10_000);
+const perSecond = is.rule(
+  'a number from 0.01 to 10000',
+  (value) => typeof value === 'number' && value >= 0.01 && value <= 10_000,
+);
 
 export const adoptionShape: Shape<AdoptionOptions> = {
   key: ruleOfMessage,
@@ -75,20 +86,36 @@ type Given = AdoptionOptions & {
   readonly pull?: { readonly maxExtensionMs?: number } | undefined;
 };
 
-/** @param options already validated individually @throws INVALID_SETTINGS for an unsupported combination */
-export function checkAdoption({ transaction, onOutage, effects, reconcile, rate, fifo, pull }: Given): void {
+/**
+ * @param options already validated individually
+ * @throws INVALID_SETTINGS for an unsupported combination
+ */
+export function checkAdoption({
+  transaction,
+  onOutage,
+  effects,
+  reconcile,
+  rate,
+  fifo,
+  pull,
+}: Given): void {
   if (transaction && onOutage === 'open')
-    throw invalid("subscribe: onOutage: 'open' does not work with transaction: true, whose handler needs the store; remove one of them");
+    throw invalid(
+      "subscribe: onOutage: 'open' does not work with transaction: true, whose handler needs the store; remove one of them",
+    );
   if (transaction && (effects === 'external' || reconcile))
     throw invalid(
       `subscribe: ${reconcile ? 'reconcile' : "effects: 'external'"} does not work with transaction: true, which may run the handler again at any time; remove one of them`,
     );
-  if (reconcile && effects !== 'external') throw invalid("subscribe: reconcile is called only with effects: 'external'; set that too");
+  if (reconcile && effects !== 'external')
+    throw invalid("subscribe: reconcile is called only with effects: 'external'; set that too");
   if (!rate) return;
   checkValue('subscribe', 'rate.perSecond', rate.perSecond, perSecond);
   const most = Math.max(Math.floor(rate.perSecond), 1);
   if (transaction && (fifo?.commitEvery ?? 1) > most)
-    throw invalid(`subscribe: fifo.commitEvery must be from 1 to ${most} at this rate.perSecond, or a transaction would wait for the rate`);
+    throw invalid(
+      `subscribe: fifo.commitEvery must be from 1 to ${most} at this rate.perSecond, or a transaction would wait for the rate`,
+    );
   // The flow-control window holds at least two messages.
   const leastMs = Math.ceil(3_000 / rate.perSecond);
   if ((pull?.maxExtensionMs ?? pullOptions.maxExtensionMs.default) < leastMs)
@@ -104,23 +131,57 @@ const variables = {
   DEDUP_ON_OUTAGE: 'onOutage',
   DEDUP_EFFECTS: 'effects',
 } as const;
-const optionsOfMode: Readonly<Record<string, 'shadow' | 'transaction'>> = { shadow: 'shadow', inbox: 'transaction' };
+const optionsOfMode: Readonly<Record<string, 'shadow' | 'transaction'>> = {
+  shadow: 'shadow',
+  inbox: 'transaction',
+};
 
-/** The functions' variables that are set although `subscribe` does not read them, each with the option to set instead. */
-export function ignoredAdoptionVariables(environment: Environment, options: Given): Record<string, string> {
-  const pairs = [...Object.entries(variables), ['DEDUP_MODE', optionsOfMode[environment.DEDUP_MODE ?? '']] as const];
+/**
+ * The functions' variables that are set although `subscribe` does not read them, each with the
+ * option to set instead.
+ */
+export function ignoredAdoptionVariables(
+  environment: Environment,
+  options: Given,
+): Record<string, string> {
+  const pairs = [
+    ...Object.entries(variables),
+    ['DEDUP_MODE', optionsOfMode[environment.DEDUP_MODE ?? '']] as const,
+  ];
   return Object.fromEntries(
-    pairs.flatMap(([name, option]) => (option && environment[name] && options[option] === undefined ? [[name, option]] : [])),
+    pairs.flatMap(([name, option]) =>
+      option && environment[name] && options[option] === undefined ? [[name, option]] : [],
+    ),
   );
 }
 
-/** Options that take effect only once `shadow` is removed. They are not refused: a trial should run with the final options. */
+/**
+ * Options that take effect only once `shadow` is removed. They are not refused: a trial should run
+ * with the final options.
+ */
 export const idleInShadow = ({ shadow, onOutage, effects, transaction }: Given): string[] =>
-  shadow ? [...(onOutage === 'closed' && !transaction ? ['onOutage'] : []), ...(effects === 'external' ? ['effects'] : [])] : [];
+  shadow
+    ? [
+        ...(onOutage === 'closed' && !transaction ? ['onOutage'] : []),
+        ...(effects === 'external' ? ['effects'] : []),
+      ]
+    : [];
 
 /** The part of a consumer's configuration that these options set. */
-export function adoptionOf({ key, fingerprint, shadow, onOutage, effects, reconcile }: Given): Pick<ConsumerConfig, 'keys' | 'lease'> {
-  const lease = { ...(shadow && { shadow }), ...(onOutage && { onOutage }), ...(effects && { effects }), ...(reconcile && { reconcile }) };
+export function adoptionOf({
+  key,
+  fingerprint,
+  shadow,
+  onOutage,
+  effects,
+  reconcile,
+}: Given): Pick<ConsumerConfig, 'keys' | 'lease'> {
+  const lease = {
+    ...(shadow && { shadow }),
+    ...(onOutage && { onOutage }),
+    ...(effects && { effects }),
+    ...(reconcile && { reconcile }),
+  };
   if (!key && !fingerprint) return { lease };
   const keys = keyRulesOf({
     key: key && ((message: Message) => key(toDelivered(message))),

@@ -31,7 +31,10 @@ import type { BatchContext, BatchTransactionContext } from './batch-api.ts';
 import type { RetryOptions } from './retry-option.ts';
 import type { PublishWithin, TopicOptions, TopicPublish } from './topic-api.ts';
 
-/** The options of `connect`. All are optional, and an option takes precedence over its environment variable. */
+/**
+ * The options of `connect`. All are optional, and an option takes precedence over its environment
+ * variable.
+ */
 export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
   /**
    * The Google Cloud project.
@@ -39,7 +42,8 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly projectId?: string | undefined;
   /**
-   * `true` starts an emulator in this process and stops it on `close`. To share an emulator, pass the result of `startEmulator`.
+   * `true` starts an emulator in this process and stops it on `close`. To share an emulator, pass
+   * the result of `startEmulator`.
    * @default `false`
    */
   readonly emulator?: boolean | Emulator | undefined;
@@ -54,31 +58,47 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly firestore?: Firestore | undefined;
   /**
-   * Pass `postgres(pool)` from `pubsub-toolkit/postgres` to use Postgres instead of Firestore (`docs/postgres.md`).
+   * Pass `postgres(pool)` from `pubsub-toolkit/postgres` to use Postgres instead of Firestore
+   * (`docs/postgres.md`).
    * @default Firestore
    */
   readonly database?: Database<Transaction> | undefined;
-  /** Stores deduplication keys in Redis. Pass a connected client from the `redis` package, or the result of `ioredisClient`. */
+  /**
+   * Stores deduplication keys in Redis. Pass a connected client from the `redis` package, or the
+   * result of `ioredisClient`.
+   */
   readonly redis?: RedisClient | undefined;
   /**
-   * Where deduplication keys are stored. `two-tier` uses Redis as a cache in front of the database. You can also pass a custom store.
+   * Where deduplication keys are stored. `two-tier` uses Redis as a cache in front of the database.
+   * You can also pass a custom store.
    * @default Redis if `redis` is set, otherwise the database
    */
-  readonly store?: 'firestore' | 'postgres' | 'redis' | 'two-tier' | RecordStore<DedupRecord> | undefined;
+  readonly store?:
+    | 'firestore'
+    | 'postgres'
+    | 'redis'
+    | 'two-tier'
+    | RecordStore<DedupRecord>
+    | undefined;
   /**
    * The logger. Its methods are called with `(fields, message)`.
    * @default standard error: text on a terminal, otherwise JSON
    */
   readonly log?: Log | undefined;
-  /** Receives the metrics (`docs/reference/metrics.md`). For OpenTelemetry, pass `otelMeter()` from `pubsub-toolkit/otel`. */
+  /**
+   * Receives the metrics (`docs/reference/metrics.md`). For OpenTelemetry, pass `otelMeter()` from
+   * `pubsub-toolkit/otel`.
+   */
   readonly meter?: Meter | undefined;
   /**
-   * `false` disables spans and trace attributes, even if an OpenTelemetry SDK is registered (`docs/tracing.md`).
+   * `false` disables spans and trace attributes, even if an OpenTelemetry SDK is registered
+   * (`docs/tracing.md`).
    * @default `true`
    */
   readonly trace?: boolean | undefined;
   /**
-   * A topic that receives a copy of each dead letter. With neither a database nor a topic, dead letters stay on their subscription.
+   * A topic that receives a copy of each dead letter. With neither a database nor a topic, dead
+   * letters stay on their subscription.
    * @default `DEAD_LETTER_TOPIC`, or the topic of the subscription's dead-letter policy
    */
   readonly deadLetterTopic?: string | undefined;
@@ -88,8 +108,9 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly deadLetterRetentionDays?: number | undefined;
   /**
-   * Also stores the message and stack trace of a handler's error, for the console and the CLI. They may contain payload data, so by default
-   * only the error's class, codes and source location are stored.
+   * Also stores the message and stack trace of a handler's error, for the console and the CLI. They
+   * may contain payload data, so by default only the error's class, codes and source location are
+   * stored.
    * @default `false`, unless `ERROR_DETAILS` is `on`
    */
   readonly errorDetails?: boolean | undefined;
@@ -99,7 +120,8 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly queues?: readonly string[] | undefined;
   /**
-   * The release service, which Cloud Tasks calls when a delayed message is due. Set either `service`, or both `url` and `account`.
+   * The release service, which Cloud Tasks calls when a delayed message is due. Set either
+   * `service`, or both `url` and `account`.
    * @default the `RELEASE_*` variables, or the default App Engine service
    */
   readonly release?: ReleaseTarget | undefined;
@@ -109,19 +131,22 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly create?: boolean | undefined;
   /**
-   * `false` disables the background relay. Messages left in the outbox by transactions or crashed publishers are then published by other
-   * processes, or by `flush`.
+   * `false` disables the background relay. Messages left in the outbox by transactions or crashed
+   * publishers are then published by other processes, or by `flush`.
    * @default `true`
    */
   readonly relay?: boolean | undefined;
   /**
-   * Whether the process has CPU between requests. With `requests`, no timers run. Use `always` on Cloud Run with instance-based billing, GKE
-   * and VMs: `subscribe` then does not warn, and a transaction that you begin does not wait for its messages to be published (`docs/serverless.md`).
+   * Whether the process has CPU between requests. With `requests`, no timers run. Use `always` on
+   * Cloud Run with instance-based billing, GKE and VMs: `subscribe` then does not warn, and a
+   * transaction that you begin does not wait for its messages to be published
+   * (`docs/serverless.md`).
    * @default inferred from the platform
    */
   readonly cpu?: 'always' | 'requests' | undefined;
   /**
-   * How sequence numbers are assigned. `compact` halves the writes, but requires Firestore, and each key must be used in only one stream.
+   * How sequence numbers are assigned. `compact` halves the writes, but requires Firestore, and
+   * each key must be used in only one stream.
    * @default `'outbox'`
    */
   readonly numbering?: 'outbox' | 'compact' | undefined;
@@ -131,14 +156,19 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
 export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
   Hooks & {
     /**
-     * The topic that the subscription must belong to. It is also used to create a missing subscription.
+     * The topic that the subscription must belong to. It is also used to create a missing
+     * subscription.
      * @default the subscription's name, when creating it
      */
     readonly topic?: string | undefined;
-    /** A Standard Schema that validates each body and produces `message.value`. An invalid message becomes a dead letter. */
+    /**
+     * A Standard Schema that validates each body and produces `message.value`. An invalid message
+     * becomes a dead letter.
+     */
     readonly schema?: StandardSchema<unknown, Value> | undefined;
     /**
-     * Commits the handler's writes atomically with the deduplication record. The handler's context gains `transaction` and `send`.
+     * Commits the handler's writes atomically with the deduplication record. The handler's context
+     * gains `transaction` and `send`.
      * @default `false`
      */
     readonly transaction?: boolean | undefined;
@@ -148,19 +178,21 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
      */
     readonly consumer?: string | undefined;
     /**
-     * How many messages are handled at once. A pulling process fetches about twice as many and leaves the rest to other workers. With `batch`,
-     * this counts batches, and defaults to enough batches for 100 messages, but at least 2.
+     * How many messages are handled at once. A pulling process fetches about twice as many and
+     * leaves the rest to other workers. With `batch`, this counts batches, and defaults to enough
+     * batches for 100 messages, but at least 2.
      * @default `100`
      */
     readonly concurrency?: number | undefined;
     /**
-     * The back-off and attempt limit for failed messages, with or without a stream (`docs/retries.md`).
+     * The back-off and attempt limit for failed messages, with or without a stream
+     * (`docs/retries.md`).
      * @default depends on the stream and the subscription (`docs/retries.md`)
      */
     readonly retry?: RetryOptions | undefined;
     /**
-     * The longest time for one handler call, from 1 ms to 7 days. After it, the signal aborts, a transaction is rolled back, the attempt fails and
-     * its slot is free (`docs/handlers.md`).
+     * The longest time for one handler call, from 1 ms to 7 days. After it, the signal aborts, a
+     * transaction is rolled back, the attempt fails and its slot is free (`docs/handlers.md`).
      * @default no timeout other than `dedup.maxRunMs`
      */
     readonly timeoutMs?: number | undefined;
@@ -170,15 +202,19 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
      */
     readonly errorDetails?: boolean | undefined;
     /**
-     * Delivers messages with `ptk-deliver-at` or `ptk-delay-ms` immediately, for example to audit the delay function's input topic. Otherwise
-     * they wait for up to 10 seconds, or become dead letters.
+     * Delivers messages with `ptk-deliver-at` or `ptk-delay-ms` immediately, for example to audit
+     * the delay function's input topic. Otherwise they wait for up to 10 seconds, or become dead
+     * letters.
      * @default `false`
      */
     readonly deliverEarly?: boolean | undefined;
     /** Tunes deduplication: leases, key retention and timeouts. */
     readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
     /** Tunes ordered delivery, and what happens when a stream cannot continue. */
-    readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
+    readonly fifo?:
+      | (Partial<Options<typeof fifoOptions>> &
+          Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>)
+      | undefined;
     /** Tunes the streaming pull. Not available in `receive`. */
     readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
   };
@@ -188,8 +224,9 @@ export type ReceiveOptions<Value = Parsed> = Omit<SubscribeOptions<Value>, 'pull
 
 type PushOptions = {
   /**
-   * The OIDC token that each push must carry. `platform` declares that the platform already authenticates callers. Except on an emulator,
-   * either this option or the two variables are required.
+   * The OIDC token that each push must carry. `platform` declares that the platform already
+   * authenticates callers. Except on an emulator, either this option or the two variables are
+   * required.
    * @default `PUSH_AUDIENCE` and `PUSH_ACCOUNT`
    */
   readonly token?: { readonly audience: string; readonly account: string } | 'platform' | undefined;
@@ -206,11 +243,15 @@ type PushOptions = {
 };
 
 /** `batch` changes the handler's type, so it is not part of `SubscribeOptions`. */
-export type AnySubscribeOptions = SubscribeOptions & PushOptions & { readonly batch?: BatchOptions | undefined };
+export type AnySubscribeOptions = SubscribeOptions &
+  PushOptions & { readonly batch?: BatchOptions | undefined };
 
 /** A running subscriber. */
 export type Subscribed = {
-  /** Stops starting handlers in this process until `resume`, and leaves the messages to other workers. Running handlers continue. */
+  /**
+   * Stops starting handlers in this process until `resume`, and leaves the messages to other
+   * workers. Running handlers continue.
+   */
   pause(): void;
   /** Continues after `pause`. */
   resume(): void;
@@ -225,28 +266,38 @@ export type Receiver = Subscribed & {
   /** For a web `Request`: `app.post('/pubsub', (c) => receiver.fetch(c.req.raw))`. */
   readonly fetch: (request: Request) => Promise<Response>;
   /**
-   * For a CloudEvent function, whose platform has already verified the caller. The function must be deployed with retries enabled.
-   * @throws SERVICE_UNAVAILABLE if the message must be redelivered; MALFORMED_MESSAGE if the event is not from Pub/Sub
+   * For a CloudEvent function, whose platform has already verified the caller. The function must be
+   * deployed with retries enabled.
+   * @throws SERVICE_UNAVAILABLE if the message must be redelivered; MALFORMED_MESSAGE if the event
+   * is not from Pub/Sub
    */
   readonly event: (event: object, context?: unknown) => Promise<void>;
 };
 
 /** The second argument of a handler. */
-export type HandlerContext = Context & { readonly attempt: number; readonly idempotencyKey: string };
+export type HandlerContext = Context & {
+  readonly attempt: number;
+  readonly idempotencyKey: string;
+};
 
-/** The handler for `transaction: true`. Its writes commit atomically with the deduplication record. */
+/**
+ * The handler for `transaction: true`. Its writes commit atomically with the deduplication record.
+ */
 export type TransactionHandler<Transaction = FirestoreTransaction, Value = Parsed> = (
   message: Delivered<Value>,
   context: Omit<InboxContext<Transaction>, 'send'> &
     HandlerContext & {
-      /** Publishes in this transaction. The default key is derived from the incoming message's key and the call's index, so it is stable across retries. */
+      /**
+       * Publishes in this transaction. The default key is derived from the incoming message's key
+       * and the call's index, so it is stable across retries.
+       */
       send(message: SentMessage): Promise<Published>;
     },
 ) => unknown;
 
 /**
- * The overloads of `subscribe`. `Default` is the type of `message.value` without a schema, and `Preset` names the options that a typed topic
- * sets.
+ * The overloads of `subscribe`. `Default` is the type of `message.value` without a schema, and
+ * `Preset` names the options that a typed topic sets.
  */
 export type Subscribe<
   Transaction = FirestoreTransaction,
@@ -255,42 +306,62 @@ export type Subscribe<
 > = ReplaceableCalls<Transaction, Default, Preset, unknown, Subscribed>;
 
 /** The overloads of `receive`, which match those of `subscribe`. */
-export type Receive<Transaction = FirestoreTransaction, Default = Parsed, Preset extends keyof SubscribeOptions = never> = ReplaceableCalls<
-  Transaction,
-  Default,
-  Preset | 'pull',
-  PushOptions,
-  Receiver
->;
+export type Receive<
+  Transaction = FirestoreTransaction,
+  Default = Parsed,
+  Preset extends keyof SubscribeOptions = never,
+> = ReplaceableCalls<Transaction, Default, Preset | 'pull', PushOptions, Receiver>;
 
 type NoTransaction = { readonly transaction?: false | undefined };
 type InTransaction = { readonly transaction: true };
 type Single = { readonly batch?: undefined };
 type Batched = { readonly batch: BatchOptions };
 type SingleHandler<Value> = (message: Delivered<Value>, context: HandlerContext) => unknown;
-type BatchHandler<Value, Given = BatchContext> = (messages: Delivered<Value>[], context: Given) => unknown;
+type BatchHandler<Value, Given = BatchContext> = (
+  messages: Delivered<Value>[],
+  context: Given,
+) => unknown;
 
 /**
- * Without a schema to infer it from, a generic wrapper around the handler would see `Value` as `never`, so here it is fixed. `None`
- * makes TypeScript match the options before it types the wrapper, and excludes calls with an explicit type argument.
+ * Without a schema to infer it from, a generic wrapper around the handler would see `Value` as
+ * `never`, so here it is fixed. `None` makes TypeScript match the options before it types the
+ * wrapper, and excludes calls with an explicit type argument.
  */
 type WithoutSchema<Transaction, Value, Given, Result> = {
-  <None extends never>(subscription: string, handle: SingleHandler<Value> | None, options?: Given & NoTransaction & Single): Result;
+  <None extends never>(
+    subscription: string,
+    handle: SingleHandler<Value> | None,
+    options?: Given & NoTransaction & Single,
+  ): Result;
   <None extends never>(
     subscription: string,
     handle: TransactionHandler<Transaction, Value> | None,
     options: Given & InTransaction & Single,
   ): Result;
-  <None extends never>(subscription: string, handle: BatchHandler<Value> | None, options: Given & NoTransaction & Batched): Result;
+  <None extends never>(
+    subscription: string,
+    handle: BatchHandler<Value> | None,
+    options: Given & NoTransaction & Batched,
+  ): Result;
   <None extends never>(
     subscription: string,
     handle: BatchHandler<Value, BatchTransactionContext<Transaction>> | None,
     options: Given & InTransaction & Batched,
   ): Result;
-  <None extends never>(subscription: string, handle: SingleHandler<Value> | None, options: Given & Single): Result;
+  <None extends never>(
+    subscription: string,
+    handle: SingleHandler<Value> | None,
+    options: Given & Single,
+  ): Result;
 };
 
-type ReplaceableCalls<Transaction, Default, Preset extends keyof SubscribeOptions, More, Result> = WithoutSchema<
+type ReplaceableCalls<
+  Transaction,
+  Default,
+  Preset extends keyof SubscribeOptions,
+  More,
+  Result,
+> = WithoutSchema<
   Transaction,
   Default,
   Omit<SubscribeOptions, Preset | 'schema'> & More & { readonly schema?: undefined },
@@ -329,7 +400,10 @@ type ReplaceableCalls<Transaction, Default, Preset extends keyof SubscribeOption
 export type Topic<Input = Parsed, Output = Input, Transaction = FirestoreTransaction> = {
   /** The name of the topic. */
   readonly name: string;
-  /** Validates values and publishes them as JSON. An array is always a list of messages, and none is published if any is invalid. */
+  /**
+   * Validates values and publishes them as JSON. An array is always a list of messages, and none is
+   * published if any is invalid.
+   */
   readonly publish: TopicPublish<Input, Transaction>;
   /** `ptk.subscribe` with this topic and its schema. */
   readonly subscribe: Subscribe<Transaction, Output, 'topic' | 'schema'>;
@@ -337,7 +411,12 @@ export type Topic<Input = Parsed, Output = Input, Transaction = FirestoreTransac
   readonly receive: Receive<Transaction, Output, 'topic' | 'schema'>;
 };
 
-type When = Date | string | number | { readonly delayMs: number } | { readonly deliverAt: Date | string | number };
+type When =
+  | Date
+  | string
+  | number
+  | { readonly delayMs: number }
+  | { readonly deliverAt: Date | string | number };
 type DelayedOne = Delayed & { readonly dueAt: Date };
 type NamedStream = StreamStatus & { readonly subscription: string };
 
@@ -350,77 +429,110 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   /** The Firestore client in use. Reading it throws if `connect` was given `database`. */
   readonly firestore: Firestore;
   /**
-   * Publishes one message or an array of messages. Resolves once they are in the topic, or stored in the database, from which they are
-   * published even if this process crashes. After an error, publish again with the same keys.
+   * Publishes one message or an array of messages. Resolves once they are in the topic, or stored
+   * in the database, from which they are published even if this process crashes. After an error,
+   * publish again with the same keys.
    *
-   * With `transaction`, the messages are published if and only if the transaction commits (transactional outbox), and each needs a key. You
-   * can publish any number of times in a transaction, before or after its reads and writes. Sequence numbers follow the order of the calls.
+   * With `transaction`, the messages are published if and only if the transaction commits
+   * (transactional outbox), and each needs a key. You can publish any number of times in a
+   * transaction, before or after its reads and writes. Sequence numbers follow the order of the
+   * calls.
    *
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, KEY_CONFLICT, SERVICE_UNAVAILABLE, STORE_UNAVAILABLE; REFUSED if a message violates the
-   * topic's schema; NOT_FOUND if a topic or queue does not exist
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, KEY_CONFLICT, SERVICE_UNAVAILABLE,
+   * STORE_UNAVAILABLE; REFUSED if a message violates the topic's schema; NOT_FOUND if a topic or
+   * queue does not exist
    */
   publish(topic: string, message: Outgoing, how?: PublishWithin<Transaction>): Promise<Published>;
-  publish(topic: string, messages: readonly Outgoing[], how?: PublishWithin<Transaction>): Promise<Published[]>;
+  publish(
+    topic: string,
+    messages: readonly Outgoing[],
+    how?: PublishWithin<Transaction>,
+  ): Promise<Published[]>;
   /**
-   * Pulls a subscription until it is closed. Duplicates are dropped, and the messages of a stream are handled in order. A message is acked
-   * when the handler returns, and retried if it throws. The handler can also return `retry(…)`, `nack(…)` or `deadLetter(…)`.
+   * Pulls a subscription until it is closed. Duplicates are dropped, and the messages of a stream
+   * are handled in order. A message is acked when the handler returns, and retried if it throws.
+   * The handler can also return `retry(…)`, `nack(…)` or `deadLetter(…)`.
    *
-   * With `transaction: true` the handler is a `TransactionHandler`. With `batch` it receives an array of messages and a `BatchContext`, or a
-   * `BatchTransactionContext` if both are set.
-   * @throws NOT_FOUND if the subscription does not exist; INVALID_SETTINGS if its configuration is incompatible
+   * With `transaction: true` the handler is a `TransactionHandler`. With `batch` it receives an
+   * array of messages and a `BatchContext`, or a `BatchTransactionContext` if both are set.
+   * @throws NOT_FOUND if the subscription does not exist; INVALID_SETTINGS if its configuration is
+   * incompatible
    */
   subscribe: Subscribe<Transaction>;
   /**
-   * Like `subscribe`, but for a push subscription. It also works in a process that has CPU only during requests (`docs/serverless.md`).
-   * @throws INVALID_SETTINGS if push authentication is not configured, or the subscription's configuration is incompatible
+   * Like `subscribe`, but for a push subscription. It also works in a process that has CPU only
+   * during requests (`docs/serverless.md`).
+   * @throws INVALID_SETTINGS if push authentication is not configured, or the subscription's
+   * configuration is incompatible
    */
   receive: Receive<Transaction>;
   /**
-   * Runs `work` in a database transaction, and runs it again after a conflict. Resolves once the messages that it published are in their
-   * topics, or scheduled if they are delayed.
-   * @throws the error from `work` or the database; SERVICE_UNAVAILABLE or REFUSED with `committed: true` and `result` if only publishing
-   * failed; STORE_UNAVAILABLE with `committed: 'unknown'` if the database cannot say whether it committed
+   * Runs `work` in a database transaction, and runs it again after a conflict. Resolves once the
+   * messages that it published are in their topics, or scheduled if they are delayed.
+   * @throws the error from `work` or the database; SERVICE_UNAVAILABLE or REFUSED with
+   * `committed: true` and `result` if only publishing failed; STORE_UNAVAILABLE with
+   * `committed: 'unknown'` if the database cannot say whether it committed
    */
   transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T>;
   /**
-   * Runs one pass of all background work: relays the outbox, creates missing tasks, and handles the due retries and parked messages of this
-   * connection's subscriptions. It stops starting new work after 30 s. Any number of processes may call it at once.
+   * Runs one pass of all background work: relays the outbox, creates missing tasks, and handles the
+   * due retries and parked messages of this connection's subscriptions. It stops starting new work
+   * after 30 s. Any number of processes may call it at once.
    * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
    */
   tick(): Promise<Tick>;
   /**
-   * An HTTP handler that runs `tick`, for a scheduler to call: `app.post('/work', ptk.work)`. It accepts the same callers as `release` or any
-   * receiver.
+   * An HTTP handler that runs `tick`, for a scheduler to call: `app.post('/work', ptk.work)`. It
+   * accepts the same callers as `release` or any receiver.
    */
   readonly work: HttpHandler;
   /**
    * Returns a typed topic, whose messages are JSON values of one type (`docs/types.md`).
    * @throws INVALID_SETTINGS
    */
-  topic<Input = Parsed, Output = Input>(name: string, options?: TopicOptions<Input, Output>): Topic<Input, Output, Transaction>;
+  topic<Input = Parsed, Output = Input>(
+    name: string,
+    options?: TopicOptions<Input, Output>,
+  ): Topic<Input, Output, Transaction>;
   /** Manages delayed and recurring messages (`docs/delay.md`). */
   readonly delays: {
-    /** Cancels a delayed message. `cancelled` means that it was not and will not be published; `tooLate` that it was, or is about to be. */
+    /**
+     * Cancels a delayed message. `cancelled` means that it was not and will not be published;
+     * `tooLate` that it was, or is about to be.
+     */
     cancel(id: string): Promise<'cancelled' | 'tooLate'>;
     /** Changes the due time of a delayed message, to an absolute time or a delay from now. */
-    reschedule(id: string, when: When): Promise<'rescheduled' | 'tooLate' | 'cancelled' | 'unknown'>;
+    reschedule(
+      id: string,
+      when: When,
+    ): Promise<'rescheduled' | 'tooLate' | 'cancelled' | 'unknown'>;
     /** Returns the delayed message with this id, or `undefined`. */
     get(id: string): Promise<DelayedOne | undefined>;
     /** Lists the delayed messages in a state (`pending` by default), earliest first. */
     list(state?: DelayState): AsyncIterable<DelayedOne>;
-    /** Publishes a message on a cron schedule or at a fixed interval, until it is cancelled by its id. */
+    /**
+     * Publishes a message on a cron schedule or at a fixed interval, until it is cancelled by its
+     * id.
+     */
     schedule(
       topic: string,
       message: Outgoing,
-      when: { readonly cron: string; readonly timeZone?: string } | Extract<Recurrence, { everyMs: number }>,
+      when:
+        | { readonly cron: string; readonly timeZone?: string }
+        | Extract<Recurrence, { everyMs: number }>,
     ): Promise<DelayedOne>;
   };
   /**
-   * Triggers the next attempt of a retrying message that has no stream, without waiting for the result. For a stream use `streams.resume`, and
-   * for a dead letter `deadLetters.retry`. If `attempts` is set, the call is refused unless the message has had exactly that many attempts.
+   * Triggers the next attempt of a retrying message that has no stream, without waiting for the
+   * result. For a stream use `streams.resume`, and for a dead letter `deadLetters.retry`. If
+   * `attempts` is set, the call is refused unless the message has had exactly that many attempts.
    * @throws STORE_UNAVAILABLE; the call is safe to repeat
    */
-  retryNow(subscription: string, key: string, how?: { readonly attempts?: number | undefined }): Promise<RetryNowResult>;
+  retryNow(
+    subscription: string,
+    key: string,
+    how?: { readonly attempts?: number | undefined },
+  ): Promise<RetryNowResult>;
   /** Inspects and unblocks ordered streams (`docs/in-order.md`). */
   readonly streams: {
     /** Lists the stalled streams of all subscriptions of this connection. */
@@ -428,7 +540,12 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     /** Returns a stream's position, and why it is waiting. */
     status(subscription: string, stream: string): Promise<NamedStream>;
     /** Skips the next sequence number; its message becomes a dead letter. */
-    skip(subscription: string, stream: string, sequence: number, how?: Forced): Promise<CommandOutcome>;
+    skip(
+      subscription: string,
+      stream: string,
+      sequence: number,
+      how?: Forced,
+    ): Promise<CommandOutcome>;
     /** Resumes a stream at the sequence number where it stopped. */
     resume(subscription: string, stream: string, how?: Forced): Promise<CommandOutcome>;
     /** Moves a stream to the start of a new `epoch`, or past the sequence number `to`. */
@@ -437,13 +554,21 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
       stream: string,
       position: { readonly epoch?: number; readonly to?: number } & Forced,
     ): Promise<CommandOutcome>;
-    /** Rewinds a stream to the sequence number `from`. Afterwards, seek the subscription to have the messages redelivered. */
-    replay(subscription: string, stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
+    /**
+     * Rewinds a stream to the sequence number `from`. Afterwards, seek the subscription to have the
+     * messages redelivered.
+     */
+    replay(
+      subscription: string,
+      stream: string,
+      from: number,
+      how?: Forced,
+    ): Promise<CommandOutcome>;
   };
   /**
    * Manages the dead letters of all consumers that use this database (`docs/dead-letters.md`).
-   * @throws INVALID_SETTINGS if a filter is invalid, or there is no database; STORE_UNAVAILABLE, after which the call is safe to
-   * repeat
+   * @throws INVALID_SETTINGS if a filter is invalid, or there is no database; STORE_UNAVAILABLE,
+   * after which the call is safe to repeat
    */
   readonly deadLetters: {
     /** Lists the matching dead letters in no particular order, reading one page at a time. */
@@ -451,8 +576,9 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     /** Counts the matching dead letters. */
     count(filter?: DeadLetterFilter): Promise<number>;
     /**
-     * Requests one more attempt for each matching dead letter. Any subscribed process may run it, and only the original consumer receives it. If
-     * the attempt fails, the message becomes a dead letter again.
+     * Requests one more attempt for each matching dead letter. Any subscribed process may run it,
+     * and only the original consumer receives it. If the attempt fails, the message becomes a dead
+     * letter again.
      * @returns the number of retries requested, without waiting for them
      */
     retry(idOrFilter: string | DeadLetterFilter): Promise<number>;
@@ -463,28 +589,35 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     discard(idOrFilter: string | DeadLetterFilter): Promise<number>;
   };
   /**
-   * The HTTP handler that Cloud Tasks calls to publish due messages: `app.post('/tasks/release', ptk.release)`, or
-   * `ptk.release.fetch(request)`.
+   * The HTTP handler that Cloud Tasks calls to publish due messages:
+   * `app.post('/tasks/release', ptk.release)`, or `ptk.release.fetch(request)`.
    */
   release: HttpHandler;
   /**
-   * Resolves once every message that this connection has committed is in its topic, or scheduled if it is delayed. Call it after a transaction
-   * if the process may lose its CPU, as on Cloud Run after a response. It also works with `relay: false`.
-   * @throws SERVICE_UNAVAILABLE or STORE_UNAVAILABLE, including after 45 s without progress (the messages stay stored for a relay); REFUSED if
-   * a topic rejects a message
+   * Resolves once every message that this connection has committed is in its topic, or scheduled if
+   * it is delayed. Call it after a transaction if the process may lose its CPU, as on Cloud Run
+   * after a response. It also works with `relay: false`.
+   * @throws SERVICE_UNAVAILABLE or STORE_UNAVAILABLE, including after 45 s without progress (the
+   * messages stay stored for a relay); REFUSED if a topic rejects a message
    */
   flush(): Promise<void>;
-  /** Reports whether each subscription of this connection is receiving. It calls no service and never rejects, so it suits a liveness probe. */
+  /**
+   * Reports whether each subscription of this connection is receiving. It calls no service and
+   * never rejects, so it suits a liveness probe.
+   */
   health(): Promise<Health>;
   /**
-   * For tests on the toolkit's emulator: resolves once everything that is due has been handled by the connections of this process, including what their
-   * handlers publish. It does not wait for messages that are not due, paused subscriptions, blocked streams, or subscriptions that this process does not pull.
-   * @throws INVALID_SETTINGS on Google Cloud and on Google's emulators; SERVICE_UNAVAILABLE after `timeoutMs` (60 s by default), listing the unfinished work
+   * For tests on the toolkit's emulator: resolves once everything that is due has been handled by
+   * the connections of this process, including what their handlers publish. It does not wait for
+   * messages that are not due, paused subscriptions, blocked streams, or subscriptions that this
+   * process does not pull.
+   * @throws INVALID_SETTINGS on Google Cloud and on Google's emulators; SERVICE_UNAVAILABLE after
+   * `timeoutMs` (60 s by default), listing the unfinished work
    */
   settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void>;
   /**
-   * Closes the subscriptions, flushes the outbox (giving up after 8 s without progress), and closes the clients that `connect` created. With
-   * `emulator: true`, the emulator's data is discarded.
+   * Closes the subscriptions, flushes the outbox (giving up after 8 s without progress), and closes
+   * the clients that `connect` created. With `emulator: true`, the emulator's data is discarded.
    */
   close(): Promise<void>;
 };

@@ -6,12 +6,22 @@ import type { AnySubscribeOptions } from './api.ts';
 
 export const batchRule = is.object(batchShape);
 
-/** The longest that a call may wait for the rate limit. Firestore aborts a transaction that is idle for a minute. */
+/**
+ * The longest that a call may wait for the rate limit. Firestore aborts a transaction that is idle
+ * for a minute.
+ */
 const longestWaitSeconds = 100;
 const longestInTransactionSeconds = 20;
 
 /** @throws INVALID_SETTINGS */
-export function batchConfigOf({ batch, concurrency, pull, fifo, rate, transaction }: AnySubscribeOptions): BatchLimits | undefined {
+export function batchConfigOf({
+  batch,
+  concurrency,
+  pull,
+  fifo,
+  rate,
+  transaction,
+}: AnySubscribeOptions): BatchLimits | undefined {
   if (!batch) return undefined;
   if (fifo?.commitEvery !== undefined)
     throw invalid(
@@ -27,13 +37,16 @@ export function batchConfigOf({ batch, concurrency, pull, fifo, rate, transactio
     );
   // A call waits for the rate limit with its keys claimed or its transaction open.
   const mostCalls = Math.floor(
-    (rate?.perSecond ?? Number.POSITIVE_INFINITY) * (transaction ? longestInTransactionSeconds : longestWaitSeconds),
+    (rate?.perSecond ?? Number.POSITIVE_INFINITY) *
+      (transaction ? longestInTransactionSeconds : longestWaitSeconds),
   );
   if (mostCalls === 0)
     throw invalid(
       `subscribe: rate.perSecond is ${rate?.perSecond}; with batch and transaction it must be from ${1 / longestInTransactionSeconds} to 10000`,
     );
   if (asked !== undefined && asked > mostCalls)
-    throw invalid(`subscribe: concurrency is ${asked}; with batch at this rate.perSecond it must be from 1 to ${mostCalls}`);
+    throw invalid(
+      `subscribe: concurrency is ${asked}; with batch at this rate.perSecond it must be from 1 to ${mostCalls}`,
+    );
   return batchLimitsOf(batch, Math.min(limits.concurrency, mostCalls), pullOptions.concurrency);
 }

@@ -1,10 +1,15 @@
 import { toDelivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
-import { type DeadLetterFilter, explicitSelectionOf, selectionOf } from '../shared/dead-letters/filter.ts';
+import {
+  type DeadLetterFilter,
+  explicitSelectionOf,
+  selectionOf,
+} from '../shared/dead-letters/filter.ts';
 import type { Toolkit } from './api.ts';
 
-const unavailable = (error: unknown) => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', textOf(error), error));
+const unavailable = (error: unknown) =>
+  Promise.reject(new ToolkitError('STORE_UNAVAILABLE', textOf(error), error));
 
 /** Each argument is checked and copied before the store opens. */
 export function deadLetterCallsOf<Transaction>({

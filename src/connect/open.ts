@@ -23,7 +23,10 @@ export async function openToolkit<Transaction = FirestoreTransaction>(
   given: Environment = process.env,
 ): Promise<Toolkit<Transaction>> {
   const options = checkedConnect(unchecked);
-  const own = options.emulator === true ? await (await import('../console/emulator.ts')).startEmulator() : undefined;
+  const own =
+    options.emulator === true
+      ? await (await import('../console/emulator.ts')).startEmulator()
+      : undefined;
   const emulator = own ?? (typeof options.emulator === 'object' ? options.emulator : undefined);
   const environment = { ...given, ...emulator?.env };
   let close = own?.close;
@@ -43,7 +46,10 @@ export async function openToolkit<Transaction = FirestoreTransaction>(
   }
 }
 
-/** Rejects missing credentials, and a mix of emulators and Google Cloud that would lose messages. @throws INVALID_SETTINGS */
+/**
+ * Rejects missing credentials, and a mix of emulators and Google Cloud that would lose messages.
+ * @throws INVALID_SETTINGS
+ */
 async function checkServices(
   { pubsub, firestore, database }: ConnectOptions<unknown>,
   { projectId, emulators, isLocal, hasDatabase, delays }: Config,
@@ -57,14 +63,22 @@ async function checkServices(
   // The clients that connect creates use the default credentials.
   const createsFirestore = hasDatabase && !firestore && !database && !emulators.firestore;
   const createsTasks = delays.queues.length > 0 && !emulators.tasks;
-  if (!pubsub || createsFirestore || createsTasks) await checkCredentials(new PubSub({ projectId }));
+  if (!pubsub || createsFirestore || createsTasks)
+    await checkCredentials(new PubSub({ projectId }));
 }
 
 /** The calls of a runtime that `underFaults` replaces. */
 export type ReplaceableCalls = Pick<Runtime, 'subscribe' | 'receive' | 'settled'>;
 
-/** Loads the clients. @returns a function that connects synchronously; its `started` resolves once background work is running */
-export async function loadConnect(replace?: (own: ReplaceableCalls) => ReplaceableCalls, needsFirestore = true) {
+/**
+ * Loads the clients.
+ * @returns a function that connects synchronously; its `started` resolves once background work is
+ * running
+ */
+export async function loadConnect(
+  replace?: (own: ReplaceableCalls) => ReplaceableCalls,
+  needsFirestore = true,
+) {
   const createFirestore = needsFirestore ? await loadFirestore(true) : undefined;
   return <Transaction = FirestoreTransaction>(
     options: ConnectOptions<Transaction>,
@@ -73,19 +87,30 @@ export async function loadConnect(replace?: (own: ReplaceableCalls) => Replaceab
     afterClose?: () => Promise<void>,
   ) => {
     const config = configOfOptions(options, environment);
-    const pubsub = options.pubsub ?? new PubSub(pubsubSettings(config.projectId, config.emulators.pubsub));
+    const pubsub =
+      options.pubsub ?? new PubSub(pubsubSettings(config.projectId, config.emulators.pubsub));
     checkParts('connect', { pubsub }, { pubsub: publishingClient });
     let own: FirestoreClient | undefined;
     const firestore = () => {
       if (options.firestore) return options.firestore;
-      if (options.database || !createFirestore) throw invalid('this connection has no Firestore client: it was given database');
+      if (options.database || !createFirestore)
+        throw invalid('this connection has no Firestore client: it was given database');
       own ??= createFirestore(databaseOf(config));
       return own;
     };
     const { meter, redis, database } = options;
     const log = options.log ?? ownLog(config);
     const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
-    const runtime = openRuntime(config, { log, meter, tracing, emulator, pubsub, firestore, database, redis });
+    const runtime = openRuntime(config, {
+      log,
+      meter,
+      tracing,
+      emulator,
+      pubsub,
+      firestore,
+      database,
+      redis,
+    });
     runtime.joinSettling();
     if (emulator) databasesOf(emulator).set(config.projectId, database);
     // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.

@@ -1,9 +1,22 @@
 import { schemaRule } from '../runtime/consume/validation.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
-import { accountName, queueName, releaseServiceName, releaseUrl, topicName } from '../shared/core/names.ts';
+import {
+  accountName,
+  queueName,
+  releaseServiceName,
+  releaseUrl,
+  topicName,
+} from '../shared/core/names.ts';
 import { nearestName } from '../shared/core/nearest-name.ts';
-import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
+import {
+  checkedOptions,
+  checkValue,
+  type Hints,
+  is,
+  type Shape,
+  shapeOf,
+} from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -12,21 +25,35 @@ import type { DelayState } from '../shared/delay/ledger.ts';
 import type { Forced } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
-import { adoptionHints, adoptionShape, checkAdoption, ignoredAdoptionVariables } from './adoption.ts';
+import {
+  adoptionHints,
+  adoptionShape,
+  checkAdoption,
+  ignoredAdoptionVariables,
+} from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions } from './api.ts';
 import { batchRule } from './batch-option.ts';
 import { retryRule } from './retry-option.ts';
 
-// Validates the arguments of `connect` and of its toolkit. Each function returns a copy without `undefined` and `null`, or throws INVALID_SETTINGS.
-// Calls that take `warn` accepted extra and redundant options in 0.2.0, so they must not reject harmless ones.
+// Validates the arguments of `connect` and of its toolkit. Each function returns a copy without
+// `undefined` and `null`, or throws INVALID_SETTINGS. Calls that take `warn` accepted extra and
+// redundant options in 0.2.0, so they must not reject harmless ones.
 
-const hint = (names: readonly string[], text: string): Hints => Object.fromEntries(names.map((name) => [name, text]));
+const hint = (names: readonly string[], text: string): Hints =>
+  Object.fromEntries(names.map((name) => [name, text]));
 
-const topic = is.matching(topicName, 'a topic name: 3 to 255 letters, digits or -._~+%, the first a letter');
+const topic = is.matching(
+  topicName,
+  'a topic name: 3 to 255 letters, digits or -._~+%, the first a letter',
+);
 const account = is.matching(accountName, 'the email address of a service account');
 const name = is.matching(/./s, 'a string that is not empty');
 
-const hookShape = { middleware: is.listOf(is.function), onError: is.function, onDeadLetter: is.function };
+const hookShape = {
+  middleware: is.listOf(is.function),
+  onError: is.function,
+  onDeadLetter: is.function,
+};
 
 const connectShape: Shape<ConnectOptions> = {
   projectId: is.string,
@@ -38,7 +65,10 @@ const connectShape: Shape<ConnectOptions> = {
     is.having('', 'openStore').accepts,
   ),
   redis: is.having('a connected client of the package redis, or ioredisClient(client)', 'evalSha'),
-  store: is.either(is.oneOf('firestore', 'postgres', 'redis', 'two-tier'), is.having('a record store', 'get', 'put')),
+  store: is.either(
+    is.oneOf('firestore', 'postgres', 'redis', 'two-tier'),
+    is.having('a record store', 'get', 'put'),
+  ),
   log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
   meter: is.having('a meter with record, such as otelMeter returns', 'record'),
   trace: is.boolean,
@@ -74,7 +104,9 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
     ...shapeOf(fifoOptions),
     onPoison: is.either(
       is.oneOf('block', 'deadLetter'),
-      is.rule('{ divert: { publisher, topic } }', (value) => is.having('', 'publisher', 'topic').accepts(Object(value).divert)),
+      is.rule('{ divert: { publisher, topic } }', (value) =>
+        is.having('', 'publisher', 'topic').accepts(Object(value).divert),
+      ),
     ),
     onNewEpoch: is.oneOf('block', 'follow'),
     startAt: is.either(is.integer(1), is.oneOf('firstSeen')),
@@ -92,24 +124,47 @@ const receiveShape = {
     is.oneOf('platform'),
     is.rule('{ audience, account }', (value) => typeof value === 'object'),
   ),
-  endpoint: is.matching(/^https?:\/\/[^\s/?#@]+([/?][^\s#]*)?$/i, 'a URL such as https://shop.example.com/pubsub'),
+  endpoint: is.matching(
+    /^https?:\/\/[^\s/?#@]+([/?][^\s#]*)?$/i,
+    'a URL such as https://shop.example.com/pubsub',
+  ),
 };
 
 export const connectOptionHints = hint(Object.keys(connectShape), 'It is an option of connect');
 const ofSubscribe = hint(
-  Object.entries(subscribeShape).flatMap(([option, { shape = {} }]) => [option, ...Object.keys(shape)]),
+  Object.entries(subscribeShape).flatMap(([option, { shape = {} }]) => [
+    option,
+    ...Object.keys(shape),
+  ]),
   'It is an option of subscribe',
 );
 const ofMessage = hint(
-  ['key', 'stream', 'json', 'text', 'data', 'attributes', 'orderingKey', 'delayMs', 'deliverAt', 'id'],
+  [
+    'key',
+    'stream',
+    'json',
+    'text',
+    'data',
+    'attributes',
+    'orderingKey',
+    'delayMs',
+    'deliverAt',
+    'id',
+  ],
   'It belongs in the message',
 );
 
-export function checkedConnect<Transaction>(given: ConnectOptions<Transaction> | undefined, call = 'connect'): ConnectOptions<Transaction> {
+export function checkedConnect<Transaction>(
+  given: ConnectOptions<Transaction> | undefined,
+  call = 'connect',
+): ConnectOptions<Transaction> {
   const warn: Warn = (text) => warnOnce(given?.log, text);
   const hints = {
     ...ofSubscribe,
-    ...hint(['credentials', 'keyFilename', 'apiEndpoint'], 'Create the clients with it, and pass them as pubsub and firestore'),
+    ...hint(
+      ['credentials', 'keyFilename', 'apiEndpoint'],
+      'Create the clients with it, and pass them as pubsub and firestore',
+    ),
     ...hint(['databaseId'], 'Set FIRESTORE_DATABASE, or pass a client as firestore'),
   };
   const options = checkedOptions(call, given, connectShape, hints, warn, 'release.');
@@ -118,13 +173,16 @@ export function checkedConnect<Transaction>(given: ConnectOptions<Transaction> |
     throw invalid(
       `${call} has both database and ${firestore ? 'firestore' : "store: 'firestore'"}; it uses one database, so remove one of them`,
     );
-  if (!database && store === 'postgres') throw invalid(`${call}: store is "postgres", which needs database: postgres(pool)`);
+  if (!database && store === 'postgres')
+    throw invalid(`${call}: store is "postgres", which needs database: postgres(pool)`);
   if ('service' in release && ('url' in release || 'account' in release)) {
-    const [ignored, used] = 'url' in release ? (['service', 'url'] as const) : (['account', 'service'] as const);
+    const [ignored, used] =
+      'url' in release ? (['service', 'url'] as const) : (['account', 'service'] as const);
     warn(`${call}: release.${ignored} has no effect with release.${used}; remove one of them`);
     Reflect.deleteProperty(release, ignored);
   }
-  if ('url' in release !== 'account' in release) throw invalid(`${call}: release needs both url and account, or neither`);
+  if ('url' in release !== 'account' in release)
+    throw invalid(`${call}: release needs both url and account, or neither`);
   return options;
 }
 
@@ -146,9 +204,15 @@ export function checkedSubscribe(
     pull: 'It is an option of subscribe; receive takes concurrency and closeTimeoutMs',
   };
   const options =
-    call === 'receive' ? checkedOptions(call, given, receiveShape, hints) : checkedOptions(call, given, subscribeShape, hints, warn);
+    call === 'receive'
+      ? checkedOptions(call, given, receiveShape, hints)
+      : checkedOptions(call, given, subscribeShape, hints, warn);
   if (typeof options.token === 'object') {
-    const { token } = checkedOptions(call, { token: options.token }, { token: is.object({ audience: name, account }) });
+    const { token } = checkedOptions(
+      call,
+      { token: options.token },
+      { token: is.object({ audience: name, account }) },
+    );
     checkValue(call, 'token.audience', token.audience, name);
     checkValue(call, 'token.account', token.account, account);
     Object.assign(options, { token });
@@ -157,17 +221,34 @@ export function checkedSubscribe(
   const { concurrency, pull, fifo } = options;
   const lane = is.object({ divert: is.object({ publisher: is.any, topic }) });
   if (typeof fifo?.onPoison === 'object')
-    checkedOptions(call, { fifo: { onPoison: fifo.onPoison } }, { fifo: is.object({ onPoison: lane }) }, {}, warn, 'fifo.onPoison.divert.');
+    checkedOptions(
+      call,
+      { fifo: { onPoison: fifo.onPoison } },
+      { fifo: is.object({ onPoison: lane }) },
+      {},
+      warn,
+      'fifo.onPoison.divert.',
+    );
   const { timeoutMs = 0, dedup: { maxRunMs = timeoutMs } = {} } = options;
   if (timeoutMs > maxRunMs)
-    throw invalid(`${call}: timeoutMs is ${timeoutMs}, but dedup.maxRunMs ends a handler after ${maxRunMs}; remove dedup.maxRunMs`);
+    throw invalid(
+      `${call}: timeoutMs is ${timeoutMs}, but dedup.maxRunMs ends a handler after ${maxRunMs}; remove dedup.maxRunMs`,
+    );
   if (concurrency !== undefined && (pull?.concurrency ?? concurrency) !== concurrency)
-    warn?.(`subscribe: pull.concurrency (${pull?.concurrency}) overrides concurrency (${concurrency}); set only one of them`);
+    warn?.(
+      `subscribe: pull.concurrency (${pull?.concurrency}) overrides concurrency (${concurrency}); set only one of them`,
+    );
   return options;
 }
 
-/** Variables that configure a deployed function but not `subscribe`, each with the option to set instead. */
-export function ignoredVariables(environment: Environment, { concurrency, ...options }: SubscribeOptions): Record<string, string> {
+/**
+ * Variables that configure a deployed function but not `subscribe`, each with the option to set
+ * instead.
+ */
+export function ignoredVariables(
+  environment: Environment,
+  { concurrency, ...options }: SubscribeOptions,
+): Record<string, string> {
   const given = { ...options, pull: { concurrency, ...options.pull } };
   const ignored = ignoredAdoptionVariables(environment, options);
   for (const [group, table] of [
@@ -176,25 +257,41 @@ export function ignoredVariables(environment: Environment, { concurrency, ...opt
     ['pull', pullOptions],
   ] as const)
     for (const [option, { env }] of Object.entries(table))
-      if (environment[env] && Reflect.get(given[group] ?? {}, option) === undefined) ignored[env] = `${group}.${option}`;
+      if (environment[env] && Reflect.get(given[group] ?? {}, option) === undefined)
+        ignored[env] = `${group}.${option}`;
   return ignored;
 }
 
 const isPlain = (value: unknown): value is object =>
-  typeNameOf(value) === 'Object' && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null;
+  typeNameOf(value) === 'Object' &&
+  Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null;
 
 /**
- * Describes an options object passed after a call's last parameter. Other extra values are allowed: `map` passes an index, and an event its
- * name.
+ * Describes an options object passed after a call's last parameter. Other extra values are allowed:
+ * `map` passes an index, and an event its name.
  */
-export function describeExtraOptions(call: string, given: readonly unknown[], count: number): string | undefined {
-  const index = given.findIndex((value, at) => at >= count && isPlain(value) && Object.keys(value).length > 0);
+export function describeExtraOptions(
+  call: string,
+  given: readonly unknown[],
+  count: number,
+): string | undefined {
+  const index = given.findIndex(
+    (value, at) => at >= count && isPlain(value) && Object.keys(value).length > 0,
+  );
   if (index === -1) return undefined;
   const takes = ['no arguments', 'one argument'][count] ?? `${count} arguments`;
   return `${call} has no option ${Object.keys(Object(given[index]))[0]?.slice(0, 60)} in argument ${index + 1}; it takes ${takes}`;
 }
 
-const optionNames = [...Object.keys({ ...ofSubscribe, ...ofMessage }), 'cron', 'timeZone', 'everyMs', 'force', 'epoch', 'to'];
+const optionNames = [
+  ...Object.keys({ ...ofSubscribe, ...ofMessage }),
+  'cron',
+  'timeZone',
+  'everyMs',
+  'force',
+  'epoch',
+  'to',
+];
 const hasOption = (value: unknown): boolean =>
   isPlain(value) && Object.keys(value).some((one) => nearestName(one, optionNames) !== undefined);
 
@@ -212,9 +309,11 @@ export function rejectingExtraOptions<Calls extends object>(
   const refusing = Object.entries<number>(counts).map(([name, count]) => {
     const call = (...given: unknown[]) => {
       const surplus = describeExtraOptions(`${prefix}${name}`, given, count);
-      const isHarmless = surplus !== undefined && warn !== undefined && !given.slice(count).some(hasOption);
+      const isHarmless =
+        surplus !== undefined && warn !== undefined && !given.slice(count).some(hasOption);
       if (isHarmless) warn(surplus);
-      if (surplus === undefined || isHarmless) return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
+      if (surplus === undefined || isHarmless)
+        return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
       // `list` returns an iterable, so there is no promise to reject.
       if (name === 'list') throw invalid(surplus);
       return Promise.reject(invalid(surplus));
@@ -234,37 +333,62 @@ export function transactionIn<Transaction>(
     if ('send' in how && how.transaction) return how.transaction;
     if (
       !('transaction' in how) &&
-      ['get', 'set', 'query', 'execute', '$queryRawUnsafe'].some((method) => typeof Reflect.get(how, method) === 'function')
+      ['get', 'set', 'query', 'execute', '$queryRawUnsafe'].some(
+        (method) => typeof Reflect.get(how, method) === 'function',
+      )
     )
-      throw invalid('publish was given a transaction as its options; write publish(topic, message, { transaction })');
+      throw invalid(
+        'publish was given a transaction as its options; write publish(topic, message, { transaction })',
+      );
   }
-  const isClientOrPromise = (value: object) => 'listCollections' in value || value instanceof Promise;
+  const isClientOrPromise = (value: object) =>
+    'listCollections' in value || value instanceof Promise;
   const transaction = is.rule(
     "the database's transaction object",
     (value) => value === false || (typeof value === 'object' && !isClientOrPromise(Object(value))),
   );
   // Ignoring a transaction under another name would publish despite a rollback.
   const runsStatements = (value: unknown) =>
-    ['getAll', 'query', 'execute', 'executeQuery', '$queryRawUnsafe'].some((method) => typeof Object(value)[method] === 'function');
-  const suspects = Object.entries(how ?? {}).flatMap(([option, value]) => (runsStatements(value) ? [option] : []));
+    ['getAll', 'query', 'execute', 'executeQuery', '$queryRawUnsafe'].some(
+      (method) => typeof Object(value)[method] === 'function',
+    );
+  const suspects = Object.entries(how ?? {}).flatMap(([option, value]) =>
+    runsStatements(value) ? [option] : [],
+  );
   const aliases = how?.transaction ? [] : ['t', 'tx', 'trx', 'txn', 'client', ...suspects];
-  const hints = { ...connectOptionHints, ...ofMessage, ...hint(aliases, 'Did you mean transaction?') };
+  const hints = {
+    ...connectOptionHints,
+    ...ofMessage,
+    ...hint(aliases, 'Did you mean transaction?'),
+  };
   return checkedOptions('publish', how, { transaction }, hints, warn).transaction || undefined;
 }
 
-/** The new due time in the second argument of `delays.reschedule`. An instant is validated where it is parsed. */
+/**
+ * The new due time in the second argument of `delays.reschedule`. An instant is validated where it
+ * is parsed.
+ */
 export function dueTimeIn(when: unknown, nowMs: number, warn: Warn): Date | string | number {
-  if (typeof when !== 'object' || when instanceof Date) return copied(when as Date | string | number);
+  if (typeof when !== 'object' || when instanceof Date)
+    return copied(when as Date | string | number);
   const shape = { delayMs: is.rule('a number of ms', Number.isFinite), deliverAt: is.any };
   const hints = { at: 'Did you mean deliverAt?', inMs: 'Did you mean delayMs?' };
-  const { delayMs, deliverAt } = checkedOptions('delays.reschedule', when as { delayMs?: number; deliverAt?: Date }, shape, hints, warn);
-  if (delayMs !== undefined && deliverAt !== undefined) warn('delays.reschedule: delayMs overrides deliverAt; set only one of them');
+  const { delayMs, deliverAt } = checkedOptions(
+    'delays.reschedule',
+    when as { delayMs?: number; deliverAt?: Date },
+    shape,
+    hints,
+    warn,
+  );
+  if (delayMs !== undefined && deliverAt !== undefined)
+    warn('delays.reschedule: delayMs overrides deliverAt; set only one of them');
   if (delayMs !== undefined) return nowMs + delayMs;
   if (deliverAt !== undefined) return copied(deliverAt);
   throw invalid('delays.reschedule needs either delayMs or deliverAt');
 }
 
-const copied = <Instant>(instant: Instant): Instant | Date => (instant instanceof Date ? new Date(instant) : instant);
+const copied = <Instant>(instant: Instant): Instant | Date =>
+  instant instanceof Date ? new Date(instant) : instant;
 
 /** The third argument of `delays.schedule`. The calendar validates the values. */
 export function checkedRecurrence(given: object, warn: Warn): Schedule {
@@ -274,19 +398,36 @@ export function checkedRecurrence(given: object, warn: Warn): Schedule {
     ...hint(['tz', 'zone'], 'Did you mean timeZone?'),
     ...hint(['pattern', 'schedule', 'expression'], 'Did you mean cron?'),
     ...hint(['interval', 'intervalMs'], 'Did you mean everyMs?'),
-    ...hint(['delayMs', 'deliverAt', 'inMs'], 'To send a message once, publish it with delayMs or deliverAt'),
+    ...hint(
+      ['delayMs', 'deliverAt', 'inMs'],
+      'To send a message once, publish it with delayMs or deliverAt',
+    ),
   };
-  const when = checkedOptions('delays.schedule', given as Record<string, unknown>, shape, hints, warn);
-  if (!('cron' in when || 'everyMs' in when || 'at' in when)) throw invalid('delays.schedule needs cron or everyMs');
+  const when = checkedOptions(
+    'delays.schedule',
+    given as Record<string, unknown>,
+    shape,
+    hints,
+    warn,
+  );
+  if (!('cron' in when || 'everyMs' in when || 'at' in when))
+    throw invalid('delays.schedule needs cron or everyMs');
   const kind = ['everyMs', 'cron'].find((option) => option in when) ?? 'at';
-  for (const ignored of (kind === 'cron' ? ['at'] : ['cron', 'timeZone']).filter((option) => option in when)) {
+  for (const ignored of (kind === 'cron' ? ['at'] : ['cron', 'timeZone']).filter(
+    (option) => option in when,
+  )) {
     warn(`delays.schedule: ${ignored} has no effect with ${kind}; remove one of them`);
     delete when[ignored];
   }
   return { ...when, ...('at' in when && { at: copied(when.at) }) } as Schedule;
 }
 
-const delayStates: Readonly<Record<DelayState, true>> = { pending: true, releasing: true, fired: true, cancelled: true };
+const delayStates: Readonly<Record<DelayState, true>> = {
+  pending: true,
+  releasing: true,
+  fired: true,
+  cancelled: true,
+};
 
 export function checkedState(state: DelayState | undefined): DelayState {
   checkValue('delays.list', 'the state', state ?? 'pending', is.oneOf(...Object.keys(delayStates)));
@@ -294,14 +435,24 @@ export function checkedState(state: DelayState | undefined): DelayState {
 }
 
 /** The arguments of `retryNow`. @returns its options */
-export function checkedRetryNow(subscription: string, key: string, options?: { readonly attempts?: number | undefined }) {
+export function checkedRetryNow(
+  subscription: string,
+  key: string,
+  options?: { readonly attempts?: number | undefined },
+) {
   checkValue('retryNow', 'the subscription', subscription, name);
   checkValue('retryNow', 'the key', key, name);
   return checkedOptions('retryNow', options, { attempts: is.integer(0) });
 }
 
 const forced = { force: is.boolean };
-const streamShapes = { status: {}, skip: forced, resume: forced, replay: forced, reset: { epoch: is.integer(1), to: is.any, ...forced } };
+const streamShapes = {
+  status: {},
+  skip: forced,
+  resume: forced,
+  replay: forced,
+  reset: { epoch: is.integer(1), to: is.any, ...forced },
+};
 
 /** The arguments of a command of `streams`. @returns its options */
 export function checkedCommand<Options extends Forced>(
@@ -313,7 +464,9 @@ export function checkedCommand<Options extends Forced>(
   const call = `streams.${command}`;
   checkValue(call, 'the subscription', names.subscription, name);
   checkValue(call, 'the stream', names.stream, name);
-  // An out-of-range sequence number is not an error: the command returns `refused` and names the stream's next sequence number.
-  if ('sequence' in names) checkValue(call, 'the sequence number', names.sequence, is.rule('a number', Number.isFinite));
+  // An out-of-range sequence number is not an error: the command returns `refused` and names the
+  // stream's next sequence number.
+  if ('sequence' in names)
+    checkValue(call, 'the sequence number', names.sequence, is.rule('a number', Number.isFinite));
   return checkedOptions(call, options, streamShapes[command], {}, warn);
 }

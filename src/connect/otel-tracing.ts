@@ -20,7 +20,12 @@ import type { Context } from '../shared/core/delivery.ts';
 import { keptFailureOf } from '../shared/core/errors.ts';
 import { type Message, positionOf } from '../shared/core/message.ts';
 import { shortName } from '../shared/core/names.ts';
-import { parseTraceparent, type TraceContext, traceContextIn, withoutContextsOf } from '../shared/core/trace-context.ts';
+import {
+  parseTraceparent,
+  type TraceContext,
+  traceContextIn,
+  withoutContextsOf,
+} from '../shared/core/trace-context.ts';
 import type { Jobs } from '../shared/execution/executor.ts';
 import type { Outcome } from '../shared/execution/job.ts';
 
@@ -29,15 +34,18 @@ const scope = 'pubsub-toolkit';
 /** Holds the attributes of the messages whose handler is running. */
 const receivedKey = createContextKey('pubsub-toolkit received messages');
 
-/** `undefined` while no SDK is registered. Checked for each message, because an SDK may start after `connect`. */
+/**
+ * `undefined` while no SDK is registered. Checked for each message, because an SDK may start after
+ * `connect`.
+ */
 function registeredTracer(): Tracer | undefined {
   const provider: Partial<ProxyTracerProvider> = trace.getTracerProvider();
   return provider.getDelegateTracer ? provider.getDelegateTracer(scope) : trace.getTracer(scope);
 }
 
 /**
- * Creates spans that follow OpenTelemetry's messaging conventions. Like Google's clients, it uses W3C Trace Context regardless of the
- * propagator.
+ * Creates spans that follow OpenTelemetry's messaging conventions. Like Google's clients, it uses
+ * W3C Trace Context regardless of the propagator.
  */
 export function otelTracing(projectId: string): Tracing {
   const operation = (name: 'send' | 'process', destination: string): Attributes => ({
@@ -45,7 +53,9 @@ export function otelTracing(projectId: string): Tracing {
     'messaging.operation.name': name,
     'messaging.operation.type': name,
     'messaging.destination.name': shortName(destination),
-    ...(name === 'process' && { 'messaging.destination.subscription.name': shortName(destination) }),
+    ...(name === 'process' && {
+      'messaging.destination.subscription.name': shortName(destination),
+    }),
     'gcp.project_id': /^projects\/([^/]+)\//.exec(destination)?.[1] ?? projectId,
   });
 
@@ -65,11 +75,18 @@ export function otelTracing(projectId: string): Tracing {
         links: messages.flatMap(({ unnumbered }) => linkTo(unnumbered.message)),
       });
       const context = traceContextOf(span.spanContext());
-      // The span is not made active: timers and listeners that this publish happens to start would stay in it.
+      // The span is not made active: timers and listeners that this publish happens to start would
+      // stay in it.
       return ending(span, async () => {
-        const published = await write(context ? messages.map((one) => withTraceContext(one, context)) : messages);
+        const published = await write(
+          context ? messages.map((one) => withTraceContext(one, context)) : messages,
+        );
         const [{ messageId, sequence, dueAt } = {}] = isSingle ? published : [];
-        span.setAttributes({ 'messaging.message.id': messageId, 'ptk.sequence': sequence, 'ptk.deliver_at': dueAt?.toISOString() });
+        span.setAttributes({
+          'messaging.message.id': messageId,
+          'ptk.sequence': sequence,
+          'ptk.deliver_at': dueAt?.toISOString(),
+        });
         return published;
       });
     },
@@ -78,20 +95,33 @@ export function otelTracing(projectId: string): Tracing {
       const tracer = registeredTracer();
       if (!tracer) return run();
       const [{ message, context }] = jobs;
-      const links = isBatched ? jobs.flatMap((job) => linkTo(job.message, aboutReceived(job.message))) : linkTo(message);
-      const about = isBatched ? { 'messaging.batch.message_count': jobs.length } : { ...aboutReceived(message), ...aboutRun(context) };
+      const links = isBatched
+        ? jobs.flatMap((job) => linkTo(job.message, aboutReceived(job.message)))
+        : linkTo(message);
+      const about = isBatched
+        ? { 'messaging.batch.message_count': jobs.length }
+        : { ...aboutReceived(message), ...aboutRun(context) };
       // Never use the active context: it is that of the push request, or of the `subscribe` call.
-      const parent = links[0] && !isBatched ? trace.setSpanContext(ROOT_CONTEXT, links[0].context) : ROOT_CONTEXT;
+      const parent =
+        links[0] && !isBatched
+          ? trace.setSpanContext(ROOT_CONTEXT, links[0].context)
+          : ROOT_CONTEXT;
       const attributes = { ...operation('process', subscription), ...about };
       return handleIn(
-        tracer.startSpan(`process ${shortName(subscription)}`, { kind: SpanKind.CONSUMER, attributes, links }, parent),
+        tracer.startSpan(
+          `process ${shortName(subscription)}`,
+          { kind: SpanKind.CONSUMER, attributes, links },
+          parent,
+        ),
         jobs,
         run,
       );
     },
 
     withoutReceived(attributes) {
-      const received = contexts.active().getValue(receivedKey) as readonly Message['attributes'][] | undefined;
+      const received = contexts.active().getValue(receivedKey) as
+        | readonly Message['attributes'][]
+        | undefined;
       return received ? withoutContextsOf(received, attributes) : attributes;
     },
   };
@@ -101,7 +131,10 @@ export function otelTracing(projectId: string): Tracing {
 function handleIn(span: Span, jobs: Jobs, run: () => Promise<Outcome[]>): Promise<Outcome[]> {
   const received = jobs.map(({ message }) => message.attributes);
   return ending(span, async () => {
-    const outcomes = await contexts.with(trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received), run);
+    const outcomes = await contexts.with(
+      trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received),
+      run,
+    );
     const { verdict, thrown } = outcomes.find(({ kind }) => kind !== 'done') ?? {};
     if (thrown) recordError(span, thrown.error);
     else span.setAttribute('ptk.verdict', verdict?.kind ?? 'ack');
@@ -127,10 +160,14 @@ function recordError(span: Span, error: unknown): void {
   const { name, code, place } = keptFailureOf(error);
   const type = (error instanceof Error && (code || name)) || '_OTHER';
   markFailed(span, type);
-  span.addEvent('exception', { 'exception.type': type, ...(place && { 'exception.stacktrace': `at ${place}` }) });
+  span.addEvent('exception', {
+    'exception.type': type,
+    ...(place && { 'exception.stacktrace': `at ${place}` }),
+  });
 }
 
-const markFailed = (span: Span, type: string) => span.setAttribute('error.type', type).setStatus({ code: SpanStatusCode.ERROR });
+const markFailed = (span: Span, type: string) =>
+  span.setAttribute('error.type', type).setStatus({ code: SpanStatusCode.ERROR });
 
 const aboutSent = ({ unnumbered: { message, stream } }: Prepared): Attributes => ({
   'messaging.message.body.size': message.data.length,
@@ -157,13 +194,23 @@ function linkTo(message: Pick<Message, 'attributes'>, attributes?: Attributes): 
   const { traceparent, tracestate } = traceContextIn(message.attributes) ?? {};
   const ids = parseTraceparent(traceparent);
   if (!ids) return [];
-  const context = { ...ids, isRemote: true, ...(tracestate && { traceState: createTraceState(tracestate) }) };
+  const context = {
+    ...ids,
+    isRemote: true,
+    ...(tracestate && { traceState: createTraceState(tracestate) }),
+  };
   return [{ context, ...(attributes && { attributes }) }];
 }
 
-/** An unsampled span still has a context, which tells subscribers not to sample. A suppressed span has none. */
+/**
+ * An unsampled span still has a context, which tells subscribers not to sample. A suppressed span
+ * has none.
+ */
 function traceContextOf(context: SpanContext): TraceContext | undefined {
   if (!isSpanContextValid(context)) return undefined;
   const flags = (context.traceFlags & 0xff).toString(16).padStart(2, '0');
-  return { traceparent: `00-${context.traceId}-${context.spanId}-${flags}`, tracestate: context.traceState?.serialize() };
+  return {
+    traceparent: `00-${context.traceId}-${context.spanId}-${flags}`,
+    tracestate: context.traceState?.serialize(),
+  };
 }

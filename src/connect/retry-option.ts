@@ -6,12 +6,14 @@ import { longestWaitMs } from '../shared/core/wait.ts';
 /** Exponential back-off with jitter, independent of the subscription's retry policy. */
 export type RetryOptions = {
   /**
-   * The total number of attempts, 1 to 1000. After the last, the message becomes a dead letter, or `fifo.onPoison` applies if it has a stream.
+   * The total number of attempts, 1 to 1000. After the last, the message becomes a dead letter, or
+   * `fifo.onPoison` applies if it has a stream.
    * @default `10`
    */
   readonly attempts?: number | undefined;
   /**
-   * The back-off after the first failure. It doubles with each further failure, and must not exceed `maxMs`.
+   * The back-off after the first failure. It doubles with each further failure, and must not exceed
+   * `maxMs`.
    * @default `1000`, or `maxMs` if lower
    */
   readonly minMs?: number | undefined;
@@ -43,13 +45,17 @@ export function retryPolicyOf({
   if (!retry) return undefined;
   for (const [group, options] of Object.entries({ dedup, fifo }))
     if (options?.maxAttempts !== undefined)
-      throw invalid(`subscribe: retry and ${group}.maxAttempts are both set; use retry.attempts alone`);
+      throw invalid(
+        `subscribe: retry and ${group}.maxAttempts are both set; use retry.attempts alone`,
+      );
   const {
     attempts = 10,
     minMs = Math.min(defaultBackOff.minMs, retry.maxMs ?? longestWaitMs),
     maxMs = Math.max(defaultBackOff.maxMs, minMs),
   } = retry;
   if (minMs > maxMs)
-    throw invalid(`subscribe: retry.minMs is ${minMs}; it must be a whole number from 0 to retry.maxMs, which is ${maxMs}`);
+    throw invalid(
+      `subscribe: retry.minMs is ${minMs}; it must be a whole number from 0 to retry.maxMs, which is ${maxMs}`,
+    );
   return { attempts, minMs, maxMs };
 }

@@ -36,8 +36,15 @@ import { retryPolicyOf } from './retry-option.ts';
 import { topicCallOf } from './topic.ts';
 
 /** @throws INVALID_SETTINGS */
-export const configOfOptions = (options: ConnectOptions<unknown>, environment: Environment): Config =>
-  configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId ?? environment.GOOGLE_CLOUD_PROJECT }, options);
+export const configOfOptions = (
+  options: ConnectOptions<unknown>,
+  environment: Environment,
+): Config =>
+  configOf(
+    'connect',
+    { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId ?? environment.GOOGLE_CLOUD_PROJECT },
+    options,
+  );
 
 /** The clients that a toolkit exposes, and the environment and hooks of its `connect` call. */
 export type Clients = Pick<Toolkit, 'pubsub'> & {
@@ -66,21 +73,40 @@ export function toolkitOf<Transaction>(
       throw invalid(`${call} has its arguments swapped. The handler comes before the options`);
     checkHandler(call, handle);
     const options = checkedSubscribe(name, given, call, warn);
-    for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
-      runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give ${call} the option ${option}`);
+    for (const [variable, option] of Object.entries(
+      ignoredVariables(clients.environment ?? {}, options),
+    ))
+      runtime.log.warn(
+        { subscription: name, variable },
+        `connect ignores ${variable}; give ${call} the option ${option}`,
+      );
     for (const option of idleInShadow(options))
-      runtime.log.warn({ subscription: name }, `${option} has no effect until shadow is removed: shadow mode runs every message`);
+      runtime.log.warn(
+        { subscription: name },
+        `${option} has no effect until shadow is removed: shadow mode runs every message`,
+      );
     const { token, endpoint } = options;
-    return [{ ...subscriptionOf(name, options), hooks: [clients.hooks ?? {}, options], token, endpoint }, handle];
+    return [
+      { ...subscriptionOf(name, options), hooks: [clients.hooks ?? {}, options], token, endpoint },
+      handle,
+    ];
   };
 
   const calls: Pick<
     Toolkit<Transaction>,
     'publish' | 'subscribe' | 'receive' | 'transaction' | 'tick' | 'flush' | 'settled' | 'retryNow'
   > = {
-    publish: (async (topic: string, message: Outgoing | readonly Outgoing[], how?: { transaction?: Transaction }) => {
+    publish: (async (
+      topic: string,
+      message: Outgoing | readonly Outgoing[],
+      how?: { transaction?: Transaction },
+    ) => {
       const transaction = transactionIn(how, warn);
-      const published = await runtime.publish(topic, Array.isArray(message) ? [...message] : [message as Outgoing], transaction);
+      const published = await runtime.publish(
+        topic,
+        Array.isArray(message) ? [...message] : [message as Outgoing],
+        transaction,
+      );
       return Array.isArray(message) ? published : published[0];
     }) as Toolkit<Transaction>['publish'],
     subscribe: async (name: string, handle: UserHandler, given?: AnySubscribeOptions) =>
@@ -93,10 +119,20 @@ export function toolkitOf<Transaction>(
     },
     async retryNow(subscription, key, given) {
       const { attempts } = checkedRetryNow(subscription, key, given);
-      const here = [...runtime.subscriptions].find(({ name }) => shortName(name) === shortName(subscription));
+      const here = [...runtime.subscriptions].find(
+        ({ name }) => shortName(name) === shortName(subscription),
+      );
       return runtime.whileOpen(async () => {
-        const registered = here ?? (await runtime.registry()).subscriptions.find(({ name }) => name === shortName(subscription));
-        return runtime.retryNow({ consumer: registered?.consumer ?? shortName(subscription), key, attempts });
+        const registered =
+          here ??
+          (await runtime.registry()).subscriptions.find(
+            ({ name }) => name === shortName(subscription),
+          );
+        return runtime.retryNow({
+          consumer: registered?.consumer ?? shortName(subscription),
+          key,
+          attempts,
+        });
       });
     },
     tick: runtime.tick,
@@ -111,7 +147,14 @@ export function toolkitOf<Transaction>(
       return clients.firestore();
     },
     ...rejectingExtraOptions('', { publish, subscribe }, { publish: 3, subscribe: 3 }, warn),
-    ...rejectingExtraOptions('', strictCalls, { receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1, retryNow: 3 }),
+    ...rejectingExtraOptions('', strictCalls, {
+      receive: 3,
+      transaction: 1,
+      tick: 0,
+      flush: 0,
+      settled: 1,
+      retryNow: 3,
+    }),
     topic: topicCallOf(runtime, calls),
     delays: rejectingExtraOptions(
       'delays.',
@@ -125,7 +168,12 @@ export function toolkitOf<Transaction>(
       { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 },
       warn,
     ),
-    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),
+    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime), {
+      list: 1,
+      count: 1,
+      retry: 1,
+      discard: 1,
+    }),
     health: async () => runtime.health(),
     release: runtime.delays.release,
     work: runtime.work,
@@ -137,14 +185,27 @@ export function toolkitOf<Transaction>(
     },
   };
   // Copying or logging the toolkit must not throw.
-  if (runtime.config.database !== 'firestore') Object.defineProperty(toolkit, 'firestore', { enumerable: false });
-  // With a database, the relay starts now, to publish what a crashed process left. Otherwise it starts on the first call that needs the database.
-  return { toolkit, started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve() };
+  if (runtime.config.database !== 'firestore')
+    Object.defineProperty(toolkit, 'firestore', { enumerable: false });
+  // With a database, the relay starts now, to publish what a crashed process left. Otherwise it
+  // starts on the first call that needs the database.
+  return {
+    toolkit,
+    started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve(),
+  };
 }
 
 function subscriptionOf(name: string, options: AnySubscribeOptions): SubscriptionConfig {
   const batch = batchConfigOf(options);
-  const { topic, consumer, transaction, concurrency, closeTimeoutMs, errorDetails, dedup = {} } = options;
+  const {
+    topic,
+    consumer,
+    transaction,
+    concurrency,
+    closeTimeoutMs,
+    errorDetails,
+    dedup = {},
+  } = options;
   const pull = { ...options.pull, ...(closeTimeoutMs !== undefined && { closeTimeoutMs }) };
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
   const retry = retryPolicyOf(options);
@@ -166,7 +227,11 @@ function subscriptionOf(name: string, options: AnySubscribeOptions): Subscriptio
       errorDetails,
       ...adoptionOf(options),
     },
-    pull: { ...(concurrency !== undefined && { concurrency }), ...pull, ...(batch && { concurrency: batch.deliveries }) },
+    pull: {
+      ...(concurrency !== undefined && { concurrency }),
+      ...pull,
+      ...(batch && { concurrency: batch.deliveries }),
+    },
     batch,
     deliverEarly: options.deliverEarly,
     schema: options.schema,
@@ -180,7 +245,8 @@ function delaysOf<Transaction>(
   warn: Warn,
 ): Toolkit['delays'] {
   const scheduleByKey = createKeyedSchedules(log);
-  const on = <T>(call: (delays: CheckedDelays) => Promise<T>): Promise<T> => whileOpen(async () => call(await parts.client()));
+  const on = <T>(call: (delays: CheckedDelays) => Promise<T>): Promise<T> =>
+    whileOpen(async () => call(await parts.client()));
   const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
   return {
     cancel: (id) => on(async (delays) => (await delays.cancel(id)).outcome),
@@ -191,33 +257,45 @@ function delaysOf<Transaction>(
     get: (id) => on((delays) => delays.get(id)).then((delayed) => delayed && dated(delayed)),
     async *list(given) {
       const state = checkedState(given);
-      for await (const delayed of await on(async (delays) => delays.list(state))) yield dated(delayed);
+      for await (const delayed of await on(async (delays) => delays.list(state)))
+        yield dated(delayed);
     },
     async schedule(topic, message, when) {
       // Copied before the first await, as in publish.
       const copy = draftOf(message);
       const { id, stream, delayMs, deliverAt } = message;
-      if (stream !== undefined) throw malformed('stream is set, but a recurring message would repeat its sequence number; remove stream');
+      if (stream !== undefined)
+        throw malformed(
+          'stream is set, but a recurring message would repeat its sequence number; remove stream',
+        );
       if (delayMs !== undefined || deliverAt !== undefined)
-        throw malformed('the recurrence sets the due times; remove delayMs and deliverAt from the message');
+        throw malformed(
+          'the recurrence sets the due times; remove delayMs and deliverAt from the message',
+        );
       const draft = forwarding.cleaned(copy, topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
       const schedule = checkedRecurrence(when, warn);
       if (id !== undefined && (schedule.id ?? id) !== id)
-        warn('delays.schedule: the id of the message overrides the id of the recurrence; set only that of the message');
+        warn(
+          'delays.schedule: the id of the message overrides the id of the recurrence; set only that of the message',
+        );
       const recurrence = { ...schedule, ...(id !== undefined && { id }) };
       return on(async (delays) => {
         await parts.checkRelease();
         await resources.topic(topic);
         const targeted = { ...draft, target: fullTopicName(topic, config.projectId) };
-        if (recurrence.id !== undefined || key === undefined) return dated(await delays.schedule(targeted, recurrence));
+        if (recurrence.id !== undefined || key === undefined)
+          return dated(await delays.schedule(targeted, recurrence));
         return dated(await scheduleByKey(delays, defaultDelayId(topic, key), targeted, recurrence));
       });
     },
   };
 }
 
-/** These two calls validate arguments before reaching the runtime, so they must mark their errors as handler failures themselves. */
+/**
+ * These two calls validate arguments before reaching the runtime, so they must mark their errors as
+ * handler failures themselves.
+ */
 const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
   ...delays,
   schedule: (...call) => delays.schedule(...call).catch(failOwnCall),
@@ -225,7 +303,10 @@ const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
 });
 
 /** Messages that a command unblocks run immediately if this process handles their subscription. */
-function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
+function streamsOf<Transaction>(
+  { subscriptions, streamCommands }: Runtime<Transaction>,
+  warn: Warn,
+): Toolkit['streams'] {
   const commandsOf = (subscription: string) => {
     const here = [...subscriptions].find(({ name }) => shortName(name) === shortName(subscription));
     const sweep = here?.sweep;
@@ -239,23 +320,36 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
   return {
     async blocked(...given: unknown[]) {
       if (typeof given[0] === 'string')
-        throw invalid('streams.blocked takes no subscription; it lists the blocked streams of all subscriptions of this connection');
+        throw invalid(
+          'streams.blocked takes no subscription; it lists the blocked streams of all subscriptions of this connection',
+        );
       const lists = [...subscriptions].map(async ({ name }) =>
-        (await (await commandsOf(name)).blocked()).map((status) => ({ subscription: shortName(name), ...status })),
+        (await (await commandsOf(name)).blocked()).map((status) => ({
+          subscription: shortName(name),
+          ...status,
+        })),
       );
       return (await Promise.all(lists)).flat();
     },
     async status(subscription, stream) {
       checkedCommand('status', { subscription, stream });
-      return { subscription: shortName(subscription), ...(await (await commandsOf(subscription)).status(stream)) };
+      return {
+        subscription: shortName(subscription),
+        ...(await (await commandsOf(subscription)).status(stream)),
+      };
     },
     // Options are copied at the call, before the store opens.
     async skip(subscription, stream, sequence, given) {
       const how = checkedCommand('skip', { subscription, stream, sequence }, given, warn);
-      return (await commandsOf(subscription)).skip(stream, sequence, how).catch((error: unknown) => {
-        if (!(error instanceof NoDeadLetterTopic)) throw error;
-        return { kind: 'refused', reason: `the message with sequence number ${sequence} would be lost: ${noTopic}` };
-      });
+      return (await commandsOf(subscription))
+        .skip(stream, sequence, how)
+        .catch((error: unknown) => {
+          if (!(error instanceof NoDeadLetterTopic)) throw error;
+          return {
+            kind: 'refused',
+            reason: `the message with sequence number ${sequence} would be lost: ${noTopic}`,
+          };
+        });
     },
     async resume(subscription, stream, given) {
       const how = checkedCommand('resume', { subscription, stream }, given, warn);

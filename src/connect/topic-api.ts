@@ -2,7 +2,10 @@ import type { StandardSchema } from '../runtime/consume/standard-schema.ts';
 import type { Outgoing, Published } from '../runtime/context/message.ts';
 import type { Queryable } from '../shared/postgres/driver.ts';
 
-/** The options of a typed topic. `Input` is the type that is published, and `Output` is the type that the schema returns. */
+/**
+ * The options of a typed topic. `Input` is the type that is published, and `Output` is the type
+ * that the schema returns.
+ */
 export type TopicOptions<Input, Output = Input> = {
   /** Validates each value before it is published, and before it is handled. */
   readonly schema?: StandardSchema<Input, Output> | undefined;
@@ -14,19 +17,36 @@ export type TopicOptions<Input, Output = Input> = {
 
 /** On Postgres, `transaction` may be any client or ORM adapter. */
 export type PublishWithin<Transaction> = {
-  /** Publishes only if this transaction commits. On Postgres it may be a client or an ORM adapter. Each message then needs a `key`. */
-  readonly transaction?: Transaction | (Transaction extends Queryable ? Queryable : never) | undefined;
+  /**
+   * Publishes only if this transaction commits. On Postgres it may be a client or an ORM adapter.
+   * Each message then needs a `key`.
+   */
+  readonly transaction?:
+    | Transaction
+    | (Transaction extends Queryable ? Queryable : never)
+    | undefined;
 };
 
-/** The fields of a message other than its body, and the transaction to publish in. `key` and `stream` override the topic's functions. */
-export type TopicPublishOptions<Transaction> = Omit<Outgoing, 'json' | 'text' | 'data'> & PublishWithin<Transaction>;
+/**
+ * The fields of a message other than its body, and the transaction to publish in. `key` and
+ * `stream` override the topic's functions.
+ */
+export type TopicPublishOptions<Transaction> = Omit<Outgoing, 'json' | 'text' | 'data'> &
+  PublishWithin<Transaction>;
 
 /**
- * Validates values and publishes them as JSON, like `ptk.publish`. If any value in a list is invalid, none is published.
- * An array is always a list of messages: publish a value that is itself an array as `[value]`.
+ * Validates values and publishes them as JSON, like `ptk.publish`. If any value in a list is
+ * invalid, none is published. An array is always a list of messages: publish a value that is itself
+ * an array as `[value]`.
  * @throws MALFORMED_MESSAGE naming the invalid paths; any error of `ptk.publish`
  */
 export type TopicPublish<Input, Transaction> = {
-  (values: readonly Input[], options?: Omit<TopicPublishOptions<Transaction>, 'key' | 'id'>): Promise<Published[]>;
-  (value: Exclude<Input, readonly unknown[]>, options?: TopicPublishOptions<Transaction>): Promise<Published>;
+  (
+    values: readonly Input[],
+    options?: Omit<TopicPublishOptions<Transaction>, 'key' | 'id'>,
+  ): Promise<Published[]>;
+  (
+    value: Exclude<Input, readonly unknown[]>,
+    options?: TopicPublishOptions<Transaction>,
+  ): Promise<Published>;
 };

@@ -35,20 +35,39 @@ export function topicCallOf<Transaction>(
   const topic = (name: string, given?: Rules) => {
     checkTopicName(name);
     const rules = checkedOptions('topic', given, topicShape, connectOptionHints);
-    const handling = (call: 'subscribe' | 'receive') => async (subscription: string, handle: never, options?: SubscribeOptions) => {
-      const preset = (['topic', 'schema'] as const).find((option) => (options?.[option] ?? undefined) !== undefined);
-      if (preset) throw invalid(`topic.${call} has no option ${preset}; it takes that from ptk.topic(name, { schema })`);
-      // Anything but a plain object is passed on unchanged, so that validation rejects it.
-      const isOptions = (options ?? undefined) === undefined || typeNameOf(options) === 'Object';
-      const begin: Toolkit<Transaction>['subscribe'] = toolkit[call];
-      return begin(subscription, handle, (isOptions ? { ...options, topic: name, schema: rules.schema } : options) as never);
-    };
+    const handling =
+      (call: 'subscribe' | 'receive') =>
+      async (subscription: string, handle: never, options?: SubscribeOptions) => {
+        const preset = (['topic', 'schema'] as const).find(
+          (option) => (options?.[option] ?? undefined) !== undefined,
+        );
+        if (preset)
+          throw invalid(
+            `topic.${call} has no option ${preset}; it takes that from ptk.topic(name, { schema })`,
+          );
+        // Anything but a plain object is passed on unchanged, so that validation rejects it.
+        const isOptions = (options ?? undefined) === undefined || typeNameOf(options) === 'Object';
+        const begin: Toolkit<Transaction>['subscribe'] = toolkit[call];
+        return begin(
+          subscription,
+          handle,
+          (isOptions ? { ...options, topic: name, schema: rules.schema } : options) as never,
+        );
+      };
     const calls = {
       async publish(values: unknown, options?: TopicPublishOptions<Transaction>) {
         const isList = Array.isArray(values);
-        const { transaction: within, ...head } = checkedOptions('topic.publish', options, publishShape, connectOptionHints);
+        const { transaction: within, ...head } = checkedOptions(
+          'topic.publish',
+          options,
+          publishShape,
+          connectOptionHints,
+        );
         const transaction = transactionIn({ transaction: within as Transaction | undefined });
-        const shared = isList && values.length > 1 ? (['key', 'id'] as const).find((option) => option in head) : undefined;
+        const shared =
+          isList && values.length > 1
+            ? (['key', 'id'] as const).find((option) => option in head)
+            : undefined;
         if (shared)
           throw invalid(
             `topic.publish: ${shared} identifies one message, and ${Object(values).length} were given; publish them separately`,
@@ -62,16 +81,18 @@ export function topicCallOf<Transaction>(
       subscribe: handling('subscribe'),
       receive: handling('receive'),
     };
-    return { name, ...rejectingExtraOptions('topic.', calls, { publish: 2, subscribe: 3, receive: 3 }) } as Topic<
-      unknown,
-      unknown,
-      Transaction
-    >;
+    return {
+      name,
+      ...rejectingExtraOptions('topic.', calls, { publish: 2, subscribe: 3, receive: 3 }),
+    } as Topic<unknown, unknown, Transaction>;
   };
   return topic as Toolkit<Transaction>['topic'];
 }
 
-/** Copies values and options before its first await: the caller may reuse them as soon as `publish` returns. */
+/**
+ * Copies values and options before its first await: the caller may reuse them as soon as `publish`
+ * returns.
+ */
 async function messagesOf(rules: Rules, given: unknown, options: Head): Promise<Outgoing[]> {
   const { attributes, deliverAt } = options;
   const head = {
@@ -81,23 +102,33 @@ async function messagesOf(rules: Rules, given: unknown, options: Head): Promise<
   };
   const isList = Array.isArray(given);
   const texts = Array.from(isList ? given : [given], (value) => {
-    if (value === undefined) throw malformed('the value is undefined, which cannot be serialized as JSON');
+    if (value === undefined)
+      throw malformed('the value is undefined, which cannot be serialized as JSON');
     return jsonTextOf(value);
   });
-  // The input is sent, since subscribers run the schema too and its output need not be valid input. It is validated as they will see it.
+  // The input is sent, since subscribers run the schema too and its output need not be valid input.
+  // It is validated as they will see it.
   const values: unknown[] = texts.map((text) => JSON.parse(text));
   const { schema } = rules;
-  const results = schema ? await Promise.all(values.map((value) => validated(schema, value))) : values.map((value) => ({ value }));
+  const results = schema
+    ? await Promise.all(values.map((value) => validated(schema, value)))
+    : values.map((value) => ({ value }));
   return results.map((result, index) => {
     if ('paths' in result) throw misfit(result.paths, isList ? index : undefined);
     const derived = (name: 'key' | 'stream') =>
-      head[name] ?? (rules[name] && checkedText(rules[name](result.value), `the ${name} of the value`));
+      head[name] ??
+      (rules[name] && checkedText(rules[name](result.value), `the ${name} of the value`));
     return { ...head, text: texts[index], key: derived('key'), stream: derived('stream') };
   });
 }
 
 function misfit(paths: string, index: number | undefined) {
   if (index === undefined) return malformed(`the value does not fit the schema at ${paths}`);
-  const advice = paths === '$' ? '. An array is a list of messages; publish a value that is an array as [value]' : '';
-  return malformed(`the value at index ${index} of the list does not fit the schema at ${paths}${advice}`);
+  const advice =
+    paths === '$'
+      ? '. An array is a list of messages; publish a value that is an array as [value]'
+      : '';
+  return malformed(
+    `the value at index ${index} of the list does not fit the schema at ${paths}${advice}`,
+  );
 }

@@ -4,8 +4,12 @@ import { type Caller, mayAct } from './guard.ts';
 import { sections } from './sections.ts';
 import type { Action, Outcome, View } from './view/view.ts';
 
-const actions = new Map<string, Action>(sections.flatMap((section) => Object.entries(section.actions ?? {})));
-const looks = new Map<string, Action>(sections.flatMap((section) => Object.entries(section.looks ?? {})));
+const actions = new Map<string, Action>(
+  sections.flatMap((section) => Object.entries(section.actions ?? {})),
+);
+const looks = new Map<string, Action>(
+  sections.flatMap((section) => Object.entries(section.looks ?? {})),
+);
 
 const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
 
@@ -22,14 +26,25 @@ export async function acted(view: View, form: URLSearchParams): Promise<Outcome>
   } catch (error) {
     const isOfForm = ['MALFORMED_MESSAGE', 'INVALID_SETTINGS'].includes(errorCodeOf(error) ?? '');
     if (isOfForm) return { kind: 'refused', text: `Nothing was changed: ${textOf(error)}.` };
-    return { kind: 'refused', text: `The action failed and may be partly done. Check the state before you retry. ${textOf(error)}` };
+    return {
+      kind: 'refused',
+      text: `The action failed and may be partly done. Check the state before you retry. ${textOf(error)}`,
+    };
   }
 }
 
 /** Logs one line for each attempted action, whatever its outcome. */
-export function noted(log: Log, { name }: Caller, form: URLSearchParams, { kind, about, text }: Outcome): void {
+export function noted(
+  log: Log,
+  { name }: Caller,
+  form: URLSearchParams,
+  { kind, about, text }: Outcome,
+): void {
   const asked = actionIn(form);
   const action = actions.has(asked) || looks.has(asked) ? asked : 'unknown';
   const reason = kind === 'refused' && typeof text === 'string' ? text : undefined;
-  log[kind === 'refused' ? 'warn' : 'info']({ action, user: name, ...about, outcome: kind, reason }, `console: ${action}`);
+  log[kind === 'refused' ? 'warn' : 'info'](
+    { action, user: name, ...about, outcome: kind, reason },
+    `console: ${action}`,
+  );
 }

@@ -30,7 +30,11 @@ export function createAnswers(
   let movingUntilMs = Number.NEGATIVE_INFINITY;
 
   /** The answer that another viewer has just got, at no cost, or else a new one. */
-  async function shared<A extends ReadResult>(of: unknown, asked: string, ask: () => Promise<A>): Promise<A> {
+  async function shared<A extends ReadResult>(
+    of: unknown,
+    asked: string,
+    ask: () => Promise<A>,
+  ): Promise<A> {
     const nowMs = clock.monotonicMs();
     const ofFunction = known.get(of) ?? new Map<string, Shared>();
     for (const [key, { untilMs }] of ofFunction) if (untilMs <= nowMs) ofFunction.delete(key);
@@ -53,7 +57,10 @@ export function createAnswers(
         return answer;
       };
       const opened = lazy(() => shared(readSources, '', readSources).then(counted));
-      return (of, ...given) => shared(of, JSON.stringify(given), async () => of((await opened()).sources, ...given)).then(counted);
+      return (of, ...given) =>
+        shared(of, JSON.stringify(given), async () => of((await opened()).sources, ...given)).then(
+          counted,
+        );
     },
     forget() {
       known.clear();

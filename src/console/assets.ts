@@ -7,7 +7,16 @@ const compact = (script: string): string => script.replace(/^\s*(\/\/.*\n\s*)*/g
 
 /** What each page loads. The build writes the files into this module. */
 export const assets: Readonly<Record<string, Asset>> = {
-  'look.css': { type: 'text/css', body: readFileSync(new URL('./look.css', import.meta.url), 'utf8') },
-  'icon.svg': { type: 'image/svg+xml', body: readFileSync(new URL('./icon.svg', import.meta.url), 'utf8') },
-  'script.js': { type: 'text/javascript', body: compact(readFileSync(new URL('./script.js', import.meta.url), 'utf8')) },
+  'look.css': {
+    type: 'text/css',
+    body: readFileSync(new URL('./look.css', import.meta.url), 'utf8'),
+  },
+  'icon.svg': {
+    type: 'image/svg+xml',
+    body: readFileSync(new URL('./icon.svg', import.meta.url), 'utf8'),
+  },
+  'script.js': {
+    type: 'text/javascript',
+    body: compact(readFileSync(new URL('./script.js', import.meta.url), 'utf8')),
+  },
 };

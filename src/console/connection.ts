@@ -20,21 +20,40 @@ export type ConnectionParts = {
   readonly databaseFlags?: DatabaseFlags | undefined;
 };
 
-/** Opens a runtime on the project, or on its emulators, by the variables of the deployables. @throws INVALID_SETTINGS */
-export async function openConnection({ environment: given, log, emulator, database, databaseFlags }: ConnectionParts): Promise<Connection> {
+/**
+ * Opens a runtime on the project, or on its emulators, by the variables of the deployables.
+ * @throws INVALID_SETTINGS
+ */
+export async function openConnection({
+  environment: given,
+  log,
+  emulator,
+  database,
+  databaseFlags,
+}: ConnectionParts): Promise<Connection> {
   const environment = { ...given, ...emulator?.env };
   const postgres = database ? undefined : await choosePostgres(environment, databaseFlags, log);
-  const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: await findProject(await withRegisteredProject(environment, postgres, log)) };
+  const inProject = {
+    ...environment,
+    GOOGLE_CLOUD_PROJECT: await findProject(
+      await withRegisteredProject(environment, postgres, log),
+    ),
+  };
   const config = configOf('console', inProject, { relay: false, database, postgres });
   const runtime = openRuntime(config, { log, emulator, database });
   // The next request opens another one.
-  return connectionOf(runtime, { environment, database, log, emulator }).catch(async (error: unknown) => {
-    await runtime.close().catch(() => {});
-    throw error;
-  });
+  return connectionOf(runtime, { environment, database, log, emulator }).catch(
+    async (error: unknown) => {
+      await runtime.close().catch(() => {});
+      throw error;
+    },
+  );
 }
 
-async function connectionOf(runtime: OpenRuntime, { environment, database, log, emulator }: ConnectionParts): Promise<Connection> {
+async function connectionOf(
+  runtime: OpenRuntime,
+  { environment, database, log, emulator }: ConnectionParts,
+): Promise<Connection> {
   const { config } = runtime;
   const { settings, projectId: project, isLocal } = config;
   const { FIRESTORE_DATABASE, COLLECTION_PREFIX } = settings;
@@ -44,21 +63,41 @@ async function connectionOf(runtime: OpenRuntime, { environment, database, log, 
   const { system, publisher } = runtime;
   const store = await runtime.store();
   const where = isPostgres
-    ? { database: `Postgres ${store.location.replace(/^postgres:|\/$/g, '')}`, prefix: '', unit: 'row' as const }
+    ? {
+        database: `Postgres ${store.location.replace(/^postgres:|\/$/g, '')}`,
+        prefix: '',
+        unit: 'row' as const,
+      }
     : { database: FIRESTORE_DATABASE, prefix: COLLECTION_PREFIX, unit: 'document' as const };
   return {
     place: { kind: isLocal ? 'emulator' : 'project', project, ...where },
     sources: await sourcesOf(runtime, {}),
     delays: await delaysOf(runtime),
-    ...{ runtime, pubsub, publisher, system, log, settings, environment, database, emulator },
+    runtime,
+    pubsub,
+    publisher,
+    system,
+    log,
+    settings,
+    environment,
+    database,
+    emulator,
   };
 }
 
-/** What creates a task or asks its queue reads the registry again, because services may register while the console is open. */
-async function delaysOf({ delays: { commands, entries } }: OpenRuntime): Promise<Connection['delays']> {
+/**
+ * What creates a task or asks its queue reads the registry again, because services may register
+ * while the console is open.
+ */
+async function delaysOf({
+  delays: { commands, entries },
+}: OpenRuntime): Promise<Connection['delays']> {
   const { get, list, cancel, cancelSeen } = await entries();
   return {
-    ...{ get, list, cancel, cancelSeen },
+    get,
+    list,
+    cancel,
+    cancelSeen,
     schedule: async (...call) => (await commands()).schedule(...call),
     reschedule: async (...call) => (await commands()).reschedule(...call),
     rescheduleSeen: async (...call) => (await commands()).rescheduleSeen(...call),

@@ -15,17 +15,26 @@ export type ConsoleOptions = {
   readonly environment?: Environment | undefined;
   /** An emulator in this process. */
   readonly emulator?: Emulator | undefined;
-  /** Returns the user and permissions for a request. By default, everyone has `act` on an emulator and `read` on Google Cloud. */
+  /**
+   * Returns the user and permissions for a request. By default, everyone has `act` on an emulator
+   * and `read` on Google Cloud.
+   */
   readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
   /** The allowed host names, such as `admin.example.com`. Loopback names are always allowed. */
   readonly hosts?: readonly string[] | undefined;
   /** Set to `false` to hide bodies, attributes, results and error details. Defaults to `true`. */
   readonly payloads?: boolean | undefined;
-  /** Removes sensitive data before a message or result is shown. An error is passed as a result with the value `{ message, stack }`. */
+  /**
+   * Removes sensitive data before a message or result is shown. An error is passed as a result with
+   * the value `{ message, stack }`.
+   */
   readonly redact?: ((body: Body) => Body) | undefined;
   /** The logger that records each action. Defaults to standard error. */
   readonly log?: Log | undefined;
-  /** `postgres(pool)` from `pubsub-toolkit/postgres`. By default, the environment selects the database as it does for the commands. */
+  /**
+   * `postgres(pool)` from `pubsub-toolkit/postgres`. By default, the environment selects the
+   * database as it does for the commands.
+   */
   readonly database?: Database<unknown> | undefined;
 };
 
@@ -41,9 +50,11 @@ const shape: Shape<ConsoleOptions> = {
 };
 
 /**
- * Returns the web console as a request listener for `node:http` or Express. Mount it behind your app's login.
+ * Returns the web console as a request listener for `node:http` or Express. Mount it behind your
+ * app's login.
  *
- * @throws INVALID_SETTINGS for an unknown option or an invalid value, so that a typo cannot expose hidden data
+ * @throws INVALID_SETTINGS for an unknown option or an invalid value, so that a typo cannot expose
+ * hidden data
  * @example
  * app.use('/admin/ptk', login, consoleHandler({ hosts: ['admin.example.com'] }));
  */
@@ -52,7 +63,9 @@ export function consoleHandler(given: ConsoleOptions = {}): RequestListener {
 }
 
 /** For `pubsub-toolkit console`, which also has flags. */
-export function listenerOf(options: ConsoleOptions & { readonly databaseFlags?: DatabaseFlags }): RequestListener {
+export function listenerOf(
+  options: ConsoleOptions & { readonly databaseFlags?: DatabaseFlags },
+): RequestListener {
   const {
     environment = process.env,
     emulator,
@@ -61,11 +74,20 @@ export function listenerOf(options: ConsoleOptions & { readonly databaseFlags?: 
     log = lineLog((line) => process.stderr.write(line)),
     ...rules
   } = options;
-  const open = async () => (await import('./connection.ts')).openConnection({ environment, emulator, database, databaseFlags, log });
+  const open = async () =>
+    (await import('./connection.ts')).openConnection({
+      environment,
+      emulator,
+      database,
+      databaseFlags,
+      log,
+    });
   // An app does not wait at its start for what only the console needs.
   let handler: Promise<RequestListener> | undefined;
   return (request, response) => {
-    handler ??= import('./handler.ts').then(({ createHandler }) => createHandler({ ...rules, log, open }));
+    handler ??= import('./handler.ts').then(({ createHandler }) =>
+      createHandler({ ...rules, log, open }),
+    );
     handler.then(
       (answer) => answer(request, response),
       (error: unknown) => {

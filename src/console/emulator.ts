@@ -1,19 +1,31 @@
 import type { RequestListener } from 'node:http';
 import type { Time } from '../emulator/core/time.ts';
-import { type Emulator, type EmulatorOptions, type Routes, startEmulator as startWithRoutes } from '../emulator/server.ts';
+import {
+  type Emulator,
+  type EmulatorOptions,
+  type Routes,
+  startEmulator as startWithRoutes,
+} from '../emulator/server.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 
 /**
- * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says otherwise.
+ * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says
+ * otherwise.
  *
- * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a host or a URL that is wrong
+ * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a
+ * host or a URL that is wrong
  */
-export function startEmulator<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}): Promise<Emulator<T>> {
+export function startEmulator<T extends Time = Time>(
+  options: EmulatorOptions & { time?: T } = {},
+): Promise<Emulator<T>> {
   warnOfIgnored('startEmulator', options);
   return startWithRoutes(options, consoleRoutes());
 }
 
-/** Serves `/console/`. The console's code is loaded with the first request, so that starting an emulator does not load the library. */
+/**
+ * Serves `/console/`. The console's code is loaded with the first request, so that starting an
+ * emulator does not load the library.
+ */
 function consoleRoutes(): Routes {
   let listener: RequestListener | undefined;
   return ({ url = '' }, emulator, hosts) => {
@@ -23,7 +35,9 @@ function consoleRoutes(): Routes {
         const { emulatorConsole } = await import('./emulator-mount.ts');
         listener ??= emulatorConsole(emulator, hosts);
       } catch (error) {
-        return response.writeHead(503, { 'content-type': 'text/plain' }).end(`${(error as Error).message}\n`);
+        return response
+          .writeHead(503, { 'content-type': 'text/plain' })
+          .end(`${(error as Error).message}\n`);
       }
       return listener(request, response);
     };

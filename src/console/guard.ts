@@ -1,6 +1,9 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
-/** `read` allows every page, and `act` also allows every action. A list allows every page and the named actions, such as `fifo.resume`. */
+/**
+ * `read` allows every page, and `act` also allows every action. A list allows every page and the
+ * named actions, such as `fifo.resume`.
+ */
 export type Access = 'none' | 'read' | 'act' | readonly string[];
 
 /** A console user and their permissions. `name` is logged with each action. */
@@ -9,24 +12,35 @@ export type Caller = { readonly access: Access; readonly name?: string | undefin
 type Asked = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
 
 /**
- * Why a request is refused, whoever sent it; `undefined` where it came from a page of this console, or by a link or a bookmark.
+ * Why a request is refused, whoever sent it; `undefined` where it came from a page of this console,
+ * or by a link or a bookmark.
  *
- * Any page that an operator visits can send requests to loopback. It gives itself away by what browsers add and no page can change: the `Host`, where it had
- * its own name point here, and where the request comes from.
+ * Any page that an operator visits can send requests to loopback. It gives itself away by what
+ * browsers add and no page can change: the `Host`, where it had its own name point here, and where
+ * the request comes from.
  *
  * @param hosts names of this console, beside those of loopback; in lower case
  */
-export function refusalOf({ method = 'GET', headers }: Asked, hosts: readonly string[]): string | undefined {
+export function refusalOf(
+  { method = 'GET', headers }: Asked,
+  hosts: readonly string[],
+): string | undefined {
   const { host = '', origin, 'sec-fetch-site': site, 'sec-fetch-mode': mode } = headers;
   const name = host.toLowerCase().replace(/:\d+$/, '');
   if (!loopback.includes(name) && !hosts.includes(name))
     return `the host "${name}" is not allowed; allow it with --allow-host, or with the hosts option of consoleHandler`;
   if (method === 'GET' || method === 'HEAD') {
     const isOfOtherPage = site === 'cross-site' || site === 'same-site';
-    return isOfOtherPage && mode !== 'navigate' ? 'cross-site requests are not allowed; open the console directly' : undefined;
+    return isOfOtherPage && mode !== 'navigate'
+      ? 'cross-site requests are not allowed; open the console directly'
+      : undefined;
   }
-  // Behind a proxy that changes the host, `Origin` and `Host` differ for its own pages too, so that the browser's word comes first.
-  const isOwn = site === undefined ? origin !== undefined && hostOf(origin) === host.toLowerCase() : site === 'same-origin';
+  // Behind a proxy that changes the host, `Origin` and `Host` differ for its own pages too, so that
+  // the browser's word comes first.
+  const isOwn =
+    site === undefined
+      ? origin !== undefined && hostOf(origin) === host.toLowerCase()
+      : site === 'same-origin';
   return isOwn ? undefined : 'actions are accepted only from pages of this console';
 }
 

@@ -15,7 +15,10 @@ export type HandlerParts = {
   /** Called with the first page: Google's clients take a while to load. */
   readonly open: () => Promise<Connection>;
   readonly log: Log;
-  /** Who asks, and what they may do; by default everybody may act on an emulator, and read a project. Where it throws, nobody may anything. */
+  /**
+   * Who asks, and what they may do; by default everybody may act on an emulator, and read a
+   * project. Where it throws, nobody may anything.
+   */
   readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
   /** Names by which browsers reach the console, beside those of loopback. */
   readonly hosts?: readonly string[] | undefined;
@@ -25,16 +28,33 @@ export type HandlerParts = {
   readonly redact?: ((body: Body) => Body) | undefined;
 };
 
-const plain = (status: number, text: string, headers = {}): Reply => ({ status, body: `${text}\n`, headers });
+const plain = (status: number, text: string, headers = {}): Reply => ({
+  status,
+  body: `${text}\n`,
+  headers,
+});
 
-/** The pages of a console, wherever they are mounted: each is one segment behind the address of the handler. */
-export function createHandler({ open, log, access, hosts = [], payloads = true, redact = (body) => body }: HandlerParts): RequestListener {
+/**
+ * The pages of a console, wherever they are mounted: each is one segment behind the address of the
+ * handler.
+ */
+export function createHandler({
+  open,
+  log,
+  access,
+  hosts = [],
+  payloads = true,
+  redact = (body) => body,
+}: HandlerParts): RequestListener {
   const names = hosts.map((host) => host.toLowerCase());
   let opened: Promise<{ readonly connection: Connection; readonly answers: Answers }> | undefined;
   const connected = () => {
     opened ??= open().then((connection) => {
       const { runtime, system, place } = connection;
-      return { connection, answers: createAnswers(() => readSources(runtime), system.clock, place.kind === 'emulator') };
+      return {
+        connection,
+        answers: createAnswers(() => readSources(runtime), system.clock, place.kind === 'emulator'),
+      };
     });
     opened.catch(() => {
       // The next request tries again.
@@ -44,7 +64,8 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
   };
 
   const callerOf = async (request: IncomingMessage): Promise<Caller> => {
-    if (!access) return { access: (await connected()).connection.place.kind === 'emulator' ? 'act' : 'read' };
+    if (!access)
+      return { access: (await connected()).connection.place.kind === 'emulator' ? 'act' : 'read' };
     try {
       return await access(request);
     } catch (error) {
@@ -53,7 +74,10 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
     }
   };
 
-  const viewOf = async (caller: Caller, mount: string): Promise<{ readonly view: View; readonly cost: Cost; forget(): void }> => {
+  const viewOf = async (
+    caller: Caller,
+    mount: string,
+  ): Promise<{ readonly view: View; readonly cost: Cost; forget(): void }> => {
     const { connection, answers } = await connected();
     const cost = { documents: 0, lacksIndex: false };
     const view: View = {
@@ -71,7 +95,8 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
       },
       redactError({ message, stack }) {
         const shown = redact({ kind: 'result', value: { message, stack } });
-        const text = (name: string) => (shown?.kind === 'result' ? Object(shown.value)[name] : undefined);
+        const text = (name: string) =>
+          shown?.kind === 'result' ? Object(shown.value)[name] : undefined;
         return { message: text('message'), stack: text('stack') };
       },
       may: (action) => mayAct(caller.access, action),
@@ -79,28 +104,42 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
     return { view, cost, forget: answers.forget };
   };
 
-  const answer = async (request: IncomingMessage & { readonly originalUrl?: string }): Promise<Reply> => {
+  const answer = async (
+    request: IncomingMessage & { readonly originalUrl?: string },
+  ): Promise<Reply> => {
     const { method = 'GET', url = '/', originalUrl = url } = request;
     const [path = '', search = ''] = url.replace(/^\//, '').split(/\?(.*)/s);
     // A health check comes by any name, and without a login.
     if (path === 'health') return plain(200, 'Ok');
-    if (!['GET', 'HEAD', 'POST'].includes(method)) return plain(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
+    if (!['GET', 'HEAD', 'POST'].includes(method))
+      return plain(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
     const form = method === 'POST' ? decodedFields(await formOf(request)) : undefined;
     const foreign = refusalOf(request, names);
     const caller: Caller = foreign === undefined ? await callerOf(request) : { access: 'none' };
     if (caller.access === 'none' || (form && !isAllowed(caller, form))) {
       const text =
-        foreign ?? (caller.access === 'none' ? 'You have no access to this console.' : 'You have no permission for this action.');
+        foreign ??
+        (caller.access === 'none'
+          ? 'You have no access to this console.'
+          : 'You have no permission for this action.');
       if (form) noted(log, caller, form, { kind: 'refused', text });
       return plain(403, text);
     }
-    if (Object.hasOwn(assets, path)) return { status: 200, ...assets[path], headers: { 'cache-control': 'no-cache' } };
-    // Express cuts off where it is mounted. Without the slash behind that, a relative link leads elsewhere.
+    if (Object.hasOwn(assets, path))
+      return { status: 200, ...assets[path], headers: { 'cache-control': 'no-cache' } };
+    // Express cuts off where it is mounted. Without the slash behind that, a relative link leads
+    // elsewhere.
     const [mounted = ''] = originalUrl.split('?');
     if (path === '' && !mounted.endsWith('/'))
-      return { status: 308, headers: { location: `${mounted.split('/').at(-1)}/${search && `?${search}`}` } };
+      return {
+        status: 308,
+        headers: { location: `${mounted.split('/').at(-1)}/${search && `?${search}`}` },
+      };
 
-    const { view, cost, forget } = await viewOf(caller, mounted.slice(0, mounted.lastIndexOf('/') + 1));
+    const { view, cost, forget } = await viewOf(
+      caller,
+      mounted.slice(0, mounted.lastIndexOf('/') + 1),
+    );
     const outcome = form && (await acted(view, form));
     if (form && outcome && outcome.kind !== 'question') {
       noted(log, caller, form, outcome);
@@ -120,17 +159,33 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
   };
 }
 
-const sources = ["default-src 'none'", ...['script', 'style', 'img', 'connect'].map((kind) => `${kind}-src 'self'`)];
+const sources = [
+  "default-src 'none'",
+  ...['script', 'style', 'img', 'connect'].map((kind) => `${kind}-src 'self'`),
+];
 const everyHeader = {
   'cache-control': 'no-store',
-  'content-security-policy': [...sources, "form-action 'self'", "base-uri 'none'", "frame-ancestors 'none'"].join('; '),
+  'content-security-policy': [
+    ...sources,
+    "form-action 'self'",
+    "base-uri 'none'",
+    "frame-ancestors 'none'",
+  ].join('; '),
   'cross-origin-resource-policy': 'same-origin',
   'referrer-policy': 'same-origin',
   'x-content-type-options': 'nosniff',
 };
 
-function send({ method }: IncomingMessage, response: ServerResponse, { status, type = 'text/plain', body = '', headers }: Reply): void {
-  const own = { 'content-type': `${type}; charset=utf-8`, 'content-length': Buffer.byteLength(body), ...headers };
+function send(
+  { method }: IncomingMessage,
+  response: ServerResponse,
+  { status, type = 'text/plain', body = '', headers }: Reply,
+): void {
+  const own = {
+    'content-type': `${type}; charset=utf-8`,
+    'content-length': Buffer.byteLength(body),
+    ...headers,
+  };
   response.writeHead(status, { ...everyHeader, ...own }).end(method === 'HEAD' ? undefined : body);
 }
 
@@ -139,7 +194,8 @@ const formBytes = 64 * 1024;
 
 async function formOf(request: IncomingMessage): Promise<URLSearchParams> {
   const { body } = request as { readonly body?: unknown };
-  // An app that has read the body keeps its fields there; Express also puts an empty object there where nobody has read anything.
+  // An app that has read the body keeps its fields there; Express also puts an empty object there
+  // where nobody has read anything.
   if (request.readableEnded) {
     const fields = Object.entries(Object(body)).map(([name, value]) => [name, String(value)]);
     return new URLSearchParams(Object.fromEntries(fields));

@@ -14,18 +14,27 @@ export type IdentityProxyParts = {
 };
 
 /**
- * Knows callers by the assertion that Identity-Aware Proxy signs for each request. The header that only names a user is not looked at: whoever gets
- * past the proxy can write it.
+ * Knows callers by the assertion that Identity-Aware Proxy signs for each request. The header that
+ * only names a user is not looked at: whoever gets past the proxy can write it.
  * @returns a function that throws what is wrong with an assertion
  */
-export function identityProxy({ audience, access, keys }: IdentityProxyParts): (request: IncomingMessage) => Promise<Caller> {
+export function identityProxy({
+  audience,
+  access,
+  keys,
+}: IdentityProxyParts): (request: IncomingMessage) => Promise<Caller> {
   let verifying: Promise<(assertion: string) => Promise<string | undefined>> | undefined;
   const open = async () => {
     const { OAuth2Client } = await import('google-auth-library');
     const client = new OAuth2Client();
     const known = keys ?? (async () => (await client.getIapPublicKeysAsync()).pubkeys);
     return async (assertion: string) => {
-      const ticket = await client.verifySignedJwtWithCertsAsync(assertion, await known(), audience, ['https://cloud.google.com/iap']);
+      const ticket = await client.verifySignedJwtWithCertsAsync(
+        assertion,
+        await known(),
+        audience,
+        ['https://cloud.google.com/iap'],
+      );
       return ticket.getPayload()?.email;
     };
   };

@@ -16,7 +16,10 @@ export type Frame = {
 };
 
 /** A whole page: where it looks, the menu, what an action did, and the page itself. */
-export function framed({ view, title, current, menu, badges, outcome, cost }: Frame, main: Html): Html {
+export function framed(
+  { view, title, current, menu, badges, outcome, cost }: Frame,
+  main: Html,
+): Html {
   const { kind, project } = view.place;
   const tabs = menu.map(({ path, title: name, badge }) => {
     const isCurrent = path === current && html` aria-current="page"`;
@@ -53,8 +56,14 @@ ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.t
 `;
 }
 
-const badgeOf = ({ count, tone, what }: ReturnType<NonNullable<Section['badge']>>): Html | undefined =>
-  count?.count ? html` <span class="badge ${tone}" title="${shortCount(count)} ${what}">${shortCount(count)}</span>` : undefined;
+const badgeOf = ({
+  count,
+  tone,
+  what,
+}: ReturnType<NonNullable<Section['badge']>>): Html | undefined =>
+  count?.count
+    ? html` <span class="badge ${tone}" title="${shortCount(count)} ${what}">${shortCount(count)}</span>`
+    : undefined;
 
 const lacksIndex = html`<p class="notice">This page is incomplete: a database index is missing or still being built. Run <code>terraform apply</code>.</p>`;
 
@@ -62,6 +71,8 @@ const lacksIndex = html`<p class="notice">This page is incomplete: a database in
 const scriptEnd = html`<${'/script'}>`;
 
 function bar({ kind, project, database, prefix }: Place): Html {
-  const names = [project, database === '(default)' ? '' : database, prefix && `${prefix}…`].filter((name) => name !== '');
+  const names = [project, database === '(default)' ? '' : database, prefix && `${prefix}…`].filter(
+    (name) => name !== '',
+  );
   return html`<p class="place"><b>${kind === 'emulator' ? 'Emulator' : 'Google Cloud'}</b> ${names.join(' / ')}</p>`;
 }

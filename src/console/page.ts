@@ -27,7 +27,8 @@ export type AskedPage = {
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
-  if (outcome?.location !== undefined) return { status: 303, headers: { location: outcome.location } };
+  if (outcome?.location !== undefined)
+    return { status: 303, headers: { location: outcome.location } };
   // A page that does not need the store works without it.
   const badges = view.read(readBadges).catch(() => undefined);
   const reply = async (status: number, main: Html, hasOutcome = false): Promise<Reply> => {
@@ -46,14 +47,19 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
   if (!section) return reply(404, notice('Page not found.'));
-  if (outcome?.isPage) return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back</a></p>`);
+  if (outcome?.isPage)
+    return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back</a></p>`);
   if (outcome?.kind === 'question')
-    return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`);
+    return reply(
+      200,
+      html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`,
+    );
   try {
     const main = await section.page(view, query, section.showsOutcome && outcome);
     return reply(outcome?.kind === 'refused' ? 409 : 200, main, section.showsOutcome);
   } catch (error) {
-    if (errorCodeOf(error) === 'MALFORMED_MESSAGE') return reply(400, notice(`Invalid request: ${textOf(error)}.`));
+    if (errorCodeOf(error) === 'MALFORMED_MESSAGE')
+      return reply(400, notice(`Invalid request: ${textOf(error)}.`));
     view.log.error({ page: path, ...failureOf(error) }, 'console: a page failed');
     return reply(503, notice(`This could not be read: ${textOf(error)}`));
   }

@@ -1,4 +1,5 @@
-// Refreshes the regions marked with data-live, shows local time, and copies ids. Every page works without it.
+// Refreshes the regions marked with data-live, shows local time, and copies ids. Every page works
+// without it.
 {
   const { body } = document;
   // An emulator bills no reads.
@@ -7,7 +8,8 @@
   const all = (root, selector) => [...root.querySelectorAll(selector)];
 
   const textIn = (date, timeZone) =>
-    date.toLocaleString('sv', { timeZone, dateStyle: 'short', timeStyle: 'medium' }) + (timeZone ? ' UTC' : '');
+    date.toLocaleString('sv', { timeZone, dateStyle: 'short', timeStyle: 'medium' }) +
+    (timeZone ? ' UTC' : '');
   const showTimes = (root) => {
     for (const time of all(root, 'time')) {
       const date = new Date(time.dateTime);
@@ -19,29 +21,35 @@
 
   // Not `node.id`: in a form, a field named "id" hides it.
   const idOf = (node) => node.getAttribute?.('id');
-  // A link or a form with another target is another element, so a refresh never changes what a control does. The field "form" is only a nonce.
+  // A link or a form with another target is another element, so a refresh never changes what a
+  // control does. The field "form" is only a nonce.
   const keyOf = (node) =>
     JSON.stringify([
       node.nodeName,
       idOf(node),
       node.getAttribute?.('href'),
-      node.nodeName === 'FORM' && all(node, '[type=hidden]:not([name=form])').map((input) => input.value),
+      node.nodeName === 'FORM' &&
+        all(node, '[type=hidden]:not([name=form])').map((input) => input.value),
     ]);
 
-  // Makes `old` equal to `next` and keeps the nodes that both have, with their focus, open state and typed text.
+  // Makes `old` equal to `next` and keeps the nodes that both have, with their focus, open state
+  // and typed text.
   const patch = (old, next) => {
     if (old.nodeType !== 1) {
       if (old.data !== next.data) old.data = next.data;
       return;
     }
-    for (const { name } of [...old.attributes]) if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name);
-    for (const { name, value } of next.attributes) if (name !== 'open') old.setAttribute(name, value);
+    for (const { name } of [...old.attributes])
+      if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name);
+    for (const { name, value } of next.attributes)
+      if (name !== 'open') old.setAttribute(name, value);
     const keys = [...next.childNodes].map(keyOf);
     for (const child of [...old.childNodes]) if (!keys.includes(keyOf(child))) child.remove();
     const left = [...old.childNodes];
     for (const [at, child] of [...next.childNodes].entries()) {
       const index = left.findIndex((node) => keyOf(node) === keys[at]);
-      const isKept = index >= 0 && (idOf(child) || left.slice(0, index).every((node) => node.nodeType !== 1));
+      const isKept =
+        index >= 0 && (idOf(child) || left.slice(0, index).every((node) => node.nodeType !== 1));
       if (!isKept) old.insertBefore(child.cloneNode(true), left[0]);
       else {
         for (const gone of left.splice(0, index)) gone.remove();
@@ -51,14 +59,18 @@
     for (const gone of left) gone.remove();
   };
   const update = (root, page) => {
-    for (const live of all(root, '[data-live]')) patch(live, page.getElementById(idOf(live)) ?? live.cloneNode(true));
+    for (const live of all(root, '[data-live]'))
+      patch(live, page.getElementById(idOf(live)) ?? live.cloneNode(true));
   };
 
   const controlsIn = (root) => all(root, 'a,button,summary,input');
-  // Tries the update on a copy of the page: would it move or remove a control that has the pointer or the focus?
+  // Tries the update on a copy of the page: would it move or remove a control that has the pointer
+  // or the focus?
   const disturbs = (page) => {
     const controls = controlsIn(body);
-    const used = controls.filter((control) => control.matches(':hover,:focus-visible,button:focus'));
+    const used = controls.filter((control) =>
+      control.matches(':hover,:focus-visible,button:focus'),
+    );
     if (!used[0]) return false;
     const copy = body.cloneNode(true);
     const twins = controlsIn(copy);
@@ -67,7 +79,13 @@
     const box = (node) => node.getBoundingClientRect();
     const isMoved = used.some((control) => {
       const twin = twins[controls.indexOf(control)];
-      return !twin.isConnected || Math.hypot(box(twin).x - box(control).x, box(twin).y - box(copy).y - box(control).y + box(body).y) > 1;
+      return (
+        !twin.isConnected ||
+        Math.hypot(
+          box(twin).x - box(control).x,
+          box(twin).y - box(copy).y - box(control).y + box(body).y,
+        ) > 1
+      );
     });
     copy.remove();
     return isMoved;

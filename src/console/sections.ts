@@ -13,10 +13,25 @@ import { streams } from './pages/streams.ts';
 import { takeOver } from './pages/take-over.ts';
 import type { Section } from './view/view.ts';
 
-const deadLetterBadge: NonNullable<Section['badge']> = ({ deadLetters: count }) => ({ count, tone: 'bad', what: 'stored' });
+const deadLetterBadge: NonNullable<Section['badge']> = ({ deadLetters: count }) => ({
+  count,
+  tone: 'bad',
+  what: 'stored',
+});
 
 /** Every page, in the order of the menu. */
 export const sections: readonly Section[] = [
-  ...[overview, failures, { ...deadLetters, badge: deadLetterBadge }, streams, stream, takeOver, delayed, outbox, message],
-  ...[emulator, emulatorMessages, emulatorTasks, emulatorDocuments],
+  overview,
+  failures,
+  { ...deadLetters, badge: deadLetterBadge },
+  streams,
+  stream,
+  takeOver,
+  delayed,
+  outbox,
+  message,
+  emulator,
+  emulatorMessages,
+  emulatorTasks,
+  emulatorDocuments,
 ];

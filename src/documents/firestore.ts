@@ -6,13 +6,18 @@ import { committed, unchangedSince, versionSeen } from '../shared/firestore/vers
 import type { VersionedDocuments } from './versioned.ts';
 
 /**
- * Lets `createVersioned` use your documents in a Firestore collection, with their existing ids. The caller owns the client.
+ * Lets `createVersioned` use your documents in a Firestore collection, with their existing ids. The
+ * caller owns the client.
  *
- * Exempt the `processedEvents` field from automatic indexing: each event uses several of a document's 40,000 index entries.
+ * Exempt the `processedEvents` field from automatic indexing: each event uses several of a
+ * document's 40,000 index entries.
  * @example
  * const versioned = createVersioned({ documents: firestoreVersionedDocuments(db, 'accounts'), documentOf, consumer: 'billing', system, log });
  */
-export function firestoreVersionedDocuments<D extends object>(db: Firestore, collection: string): VersionedDocuments<D> {
+export function firestoreVersionedDocuments<D extends object>(
+  db: Firestore,
+  collection: string,
+): VersionedDocuments<D> {
   withWorkarounds(db);
   const documentOf = (id: string): DocumentReference => {
     // A slash would address a subcollection, and the other ids are reserved.
@@ -36,8 +41,10 @@ export function firestoreVersionedDocuments<D extends object>(db: Firestore, col
       const ref = documentOf(id);
       const batch = db.batch();
       if (expected === 'absent') batch.create(ref, data);
-      // `set` has no precondition and `update` keeps other fields, so commit an update that checks the version and a set that replaces.
-      else batch.update(ref, { processedEvents: null }, unchangedSince(db, expected)).set(ref, data);
+      // `set` has no precondition and `update` keeps other fields, so commit an update that checks
+      // the version and a set that replaces.
+      else
+        batch.update(ref, { processedEvents: null }, unchangedSince(db, expected)).set(ref, data);
       try {
         await committed(batch);
         return 'saved';

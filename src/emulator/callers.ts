@@ -1,19 +1,28 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 
-export type CalledWith = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
+export type CalledWith = {
+  readonly method?: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+};
 
 /**
- * Why a request over plain HTTP is refused; `undefined` where a program may have sent it. A web page that a developer visits reaches loopback
- * too: its browser says where the page comes from, or, where the page had its own name point here, sends that name as the host.
+ * Why a request over plain HTTP is refused; `undefined` where a program may have sent it. A web
+ * page that a developer visits reaches loopback too: its browser says where the page comes from,
+ * or, where the page had its own name point here, sends that name as the host.
  *
  * @param allowedHosts further names of this machine
  */
-export function refusalOf({ method, headers }: CalledWith, allowedHosts: readonly string[]): string | undefined {
+export function refusalOf(
+  { method, headers }: CalledWith,
+  allowedHosts: readonly string[],
+): string | undefined {
   const { host = '', origin, 'sec-fetch-site': site } = headers;
-  if (origin !== undefined && originHost(origin) !== host.toLowerCase()) return `a page of ${origin} may not call the emulator`;
+  if (origin !== undefined && originHost(origin) !== host.toLowerCase())
+    return `a page of ${origin} may not call the emulator`;
   const isFollowedLink = method === 'GET' && headers['sec-fetch-mode'] === 'navigate';
-  if ((site === 'cross-site' || site === 'same-site') && !isFollowedLink) return 'a page of another site may not call the emulator';
+  if ((site === 'cross-site' || site === 'same-site') && !isFollowedLink)
+    return 'a page of another site may not call the emulator';
   const name = nameIn(host);
   if (isOfThisMachine(name) || allowedHosts.includes(name)) return undefined;
   const isOfPage = origin !== undefined || site !== undefined;
@@ -28,7 +37,9 @@ export function refusalOf({ method, headers }: CalledWith, allowedHosts: readonl
 export function checkHost(given: string): string {
   const name = nameIn(given.trim());
   if (!/^[\w-]+(\.[\w-]+)*$/.test(name))
-    throw new Error(`the allowed host is "${given}"; it must be one name, such as emulator.example.com`);
+    throw new Error(
+      `the allowed host is "${given}"; it must be one name, such as emulator.example.com`,
+    );
   return name;
 }
 
@@ -42,11 +53,14 @@ export function checkAddress(given: string): string {
     .toLowerCase()
     .replace(/^\[(.*)\]$/, '$1');
   if (isIP(host) === 0 && !/^[a-z][\w-]*(\.[\w-]+)*$/.test(host))
-    throw new Error(`the host is "${given}"; it must be an address without a port, such as 127.0.0.1, or 0.0.0.0 for every network`);
+    throw new Error(
+      `the host is "${given}"; it must be an address without a port, such as 127.0.0.1, or 0.0.0.0 for every network`,
+    );
   return host;
 }
 
-const originHost = (origin: string): string | undefined => /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1];
+const originHost = (origin: string): string | undefined =>
+  /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1];
 
 const nameIn = (host: string): string =>
   host
@@ -55,8 +69,13 @@ const nameIn = (host: string): string =>
     .replace(/^\[(.*)\]$/, '$1')
     .replace(/\.$/, '');
 
-/** An address cannot be made to point elsewhere; without a host came a program, as no browser leaves it out. */
-const isOfThisMachine = (name: string): boolean => name === '' || name === 'localhost' || name.endsWith('.localhost') || isIP(name) !== 0;
+/**
+ * An address cannot be made to point elsewhere; without a host came a program, as no browser leaves
+ * it out.
+ */
+const isOfThisMachine = (name: string): boolean =>
+  name === '' || name === 'localhost' || name.endsWith('.localhost') || isIP(name) !== 0;
 
 /** Names that nobody can register: of a container, or `host.docker.internal`. */
-const isOfPrivateNetwork = (name: string): boolean => !name.includes('.') || name.endsWith('.internal');
+const isOfPrivateNetwork = (name: string): boolean =>
+  !name.includes('.') || name.endsWith('.internal');

@@ -5,12 +5,19 @@ import type { Emulator } from './emulator.ts';
 import type { Accounts } from './iam/accounts.ts';
 import { savedJson } from './saved-json.ts';
 
-type Answer = { readonly status: number; readonly body: unknown; readonly after?: () => Promise<unknown> };
+type Answer = {
+  readonly status: number;
+  readonly body: unknown;
+  readonly after?: () => Promise<unknown>;
+};
 /** `accounts` throws unless the emulator is strict. */
 type Controlled = { readonly emulator: Emulator; readonly accounts: () => Accounts };
 type Asked = Controlled & { readonly body: () => Promise<unknown> };
 
-/** What a test in any language may ask over HTTP, on each of the three ports. Texts are answered as such, all else as JSON. */
+/**
+ * What a test in any language may ask over HTTP, on each of the three ports. Texts are answered as
+ * such, all else as JSON.
+ */
 const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'GET /': () => ok('Ok\n'),
   'GET /ready': () => ok('ready\n'),
@@ -28,7 +35,8 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   },
   'GET /accounts': async ({ accounts }) => ok({ accounts: await accounts().list() }),
   'PUT /accounts': async ({ accounts, body }) => ok(await accounts().define(await body())),
-  'GET /permissions': ({ emulator }) => ok({ used: emulator.permissionsUsed(), denied: emulator.permissionsDenied() }),
+  'GET /permissions': ({ emulator }) =>
+    ok({ used: emulator.permissionsUsed(), denied: emulator.permissionsDenied() }),
   'GET /backlog': ({ emulator: { pubsub } }) => ok({ messages: pubsub.backlog() }),
   'POST /unfinished': async ({ emulator, body }) => {
     const { project, subscriptions } = ((await body()) ?? {}) as Readonly<Record<string, unknown>>;
@@ -43,13 +51,23 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     const given = await body();
     const url = processUrl(given);
     const { queues, service, standby = false, renew } = given as Readonly<Record<string, unknown>>;
-    if (!(queues === undefined || (Array.isArray(queues) && queues.every((queue) => typeof queue === 'string'))))
+    if (
+      !(
+        queues === undefined ||
+        (Array.isArray(queues) && queues.every((queue) => typeof queue === 'string'))
+      )
+    )
       return refused('queues must be a list of full queue names');
-    if (!(service === undefined || typeof service === 'string')) return refused('service must be a string');
+    if (!(service === undefined || typeof service === 'string'))
+      return refused('service must be a string');
     if (typeof standby !== 'boolean') return refused('standby must be true or false');
     // A renewal must not make its process the one that registered last.
     if (renew === true && tasks.servesAppEngine(url)) return ok({ url });
-    tasks.serveAppEngine(url, { standby, ...(queues && { queues }), ...(service !== undefined && { service }) });
+    tasks.serveAppEngine(url, {
+      standby,
+      ...(queues && { queues }),
+      ...(service !== undefined && { service }),
+    });
     return ok({ url, ...(renew === true && { isNew: true }) });
   },
   'DELETE /app-engine': async ({ emulator: { tasks }, body }) => {
@@ -74,7 +92,9 @@ function processUrl(body: unknown): string {
   const { url } = (body ?? {}) as { readonly url?: unknown };
   const { protocol, hostname } = (typeof url === 'string' && URL.parse(url)) || {};
   if (protocol !== 'http:' || !['127.0.0.1', 'localhost', '[::1]'].includes(hostname ?? ''))
-    throw new Error(`url is ${JSON.stringify(url)}; it must be the URL of a process on this machine, such as http://127.0.0.1:8080`);
+    throw new Error(
+      `url is ${JSON.stringify(url)}; it must be the URL of a process on this machine, such as http://127.0.0.1:8080`,
+    );
   return String(url);
 }
 
@@ -88,21 +108,31 @@ export function controlOf(controlled: () => Controlled | undefined): RequestList
       response.writeHead(status, { 'content-type': text ? 'text/plain' : 'application/json' });
       response.end(text ? body : JSON.stringify(body), () => void after?.().catch(() => {}));
     };
-    answer(controlled(), request).then(send, (error: unknown) => send(refused(error instanceof Error ? error.message : String(error))));
+    answer(controlled(), request).then(send, (error: unknown) =>
+      send(refused(error instanceof Error ? error.message : String(error))),
+    );
   };
 }
 
-async function answer(controlled: Controlled | undefined, request: IncomingMessage): Promise<Answer> {
+async function answer(
+  controlled: Controlled | undefined,
+  request: IncomingMessage,
+): Promise<Answer> {
   if (!controlled) return { status: 503, body: 'the emulator is starting' };
   const [path = '/'] = (request.url ?? '/').split('?');
   const asked = `${request.method === 'HEAD' ? 'GET' : request.method} ${path}`;
   // As Google's Firestore emulator has it, for tools that empty a database between tests.
-  const [, database] = /^DELETE \/emulator\/v1\/(projects\/[^/]+\/databases\/[^/]+)\/documents$/.exec(asked) ?? [];
+  const [, database] =
+    /^DELETE \/emulator\/v1\/(projects\/[^/]+\/databases\/[^/]+)\/documents$/.exec(asked) ?? [];
   if (database !== undefined) {
     await controlled.emulator.reset(decodeURIComponent(database));
     return ok({});
   }
   const route = routes[asked];
-  if (!route) return { status: 404, body: `there is no ${asked}; there are ${Object.keys(routes).join(', ')}` };
+  if (!route)
+    return {
+      status: 404,
+      body: `there is no ${asked}; there are ${Object.keys(routes).join(', ')}`,
+    };
   return route({ ...controlled, body: () => readJsonBody(request, savedJson) });
 }

@@ -9,8 +9,8 @@ import { serveGrpc } from './wire/serve.ts';
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
 /**
- * One port for gRPC and for plain HTTP, as Google's emulators have; port 0 takes any free one. Web pages are refused, which can
- * speak plain HTTP alone.
+ * One port for gRPC and for plain HTTP, as Google's emulators have; port 0 takes any free one. Web
+ * pages are refused, which can speak plain HTTP alone.
  *
  * @param allowedHosts names by which programs call it, beside those of this machine
  * @throws Error that names a port in use, or a host that is not this machine
@@ -33,7 +33,9 @@ export async function listen(
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
     socket.on('error', () => socket.destroy());
-    handOver(socket, (isHttp2) => (isHttp2 ? calls.take(socket) : plain.emit('connection', socket)));
+    handOver(socket, (isHttp2) =>
+      isHttp2 ? calls.take(socket) : plain.emit('connection', socket),
+    );
   });
   await new Promise<void>((resolve, reject) => {
     front.once('error', (error: NodeJS.ErrnoException) =>
@@ -59,7 +61,8 @@ export async function listen(
 }
 
 /** Where a client on this machine finds it. */
-const reachedAt = (host: string): string => (host === '0.0.0.0' || host === '::' ? '127.0.0.1' : net.isIPv6(host) ? `[${host}]` : host);
+const reachedAt = (host: string): string =>
+  host === '0.0.0.0' || host === '::' ? '127.0.0.1' : net.isIPv6(host) ? `[${host}]` : host;
 
 /** Reads no more than it needs to tell, and gives it back to whoever takes the connection. */
 function handOver(socket: Socket, take: (isHttp2: boolean) => void): void {

@@ -1,7 +1,8 @@
 import stripJsonComments from 'strip-json-comments';
 
 /**
- * JSON as people and tools save it: in UTF-8 or UTF-16, with or without a byte order mark, comments and trailing commas.
+ * JSON as people and tools save it: in UTF-8 or UTF-16, with or without a byte order mark, comments
+ * and trailing commas.
  *
  * @throws Error that says what is wrong with it, and where
  */

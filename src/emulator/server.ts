@@ -26,29 +26,54 @@ export type EmulatorOptions = {
   readonly time?: Time;
   /** The faults to inject from the start. */
   readonly faults?: FaultPlan;
-  /** The address to listen on. Default: `127.0.0.1`; use `0.0.0.0` for other containers. Anyone who can reach it can read and change all data. */
+  /**
+   * The address to listen on. Default: `127.0.0.1`; use `0.0.0.0` for other containers. Anyone who
+   * can reach it can read and change all data.
+   */
   readonly host?: string;
   /** The port of each service. A missing port, or 0, selects a free port. */
   readonly ports?: Ports;
-  /** Enforces indexes and IAM as Google Cloud does, and returns no messages for some pulls. Default: false. */
+  /**
+   * Enforces indexes and IAM as Google Cloud does, and returns no messages for some pulls. Default:
+   * false.
+   */
   readonly strict?: boolean;
   /** The accounts that a strict emulator starts with; `account` adds more. */
   readonly accounts?: readonly AccountDefinition[];
-  /** The URL that receives App Engine tasks, such as `http://127.0.0.1:8080`. Without it, these tasks are kept and retried. */
+  /**
+   * The URL that receives App Engine tasks, such as `http://127.0.0.1:8080`. Without it, these
+   * tasks are kept and retried.
+   */
   readonly appEngineUrl?: string;
-  /** A folder in which to persist all state. Each change is written before its response is sent. By default, state is kept only in memory. */
+  /**
+   * A folder in which to persist all state. Each change is written before its response is sent. By
+   * default, state is kept only in memory.
+   */
   readonly dataDir?: string;
-  /** Host names to accept in plain HTTP requests, in addition to local and container names. Requests from other websites are rejected. */
+  /**
+   * Host names to accept in plain HTTP requests, in addition to local and container names. Requests
+   * from other websites are rejected.
+   */
   readonly allowedHosts?: readonly string[];
   readonly pubsub?: Omit<PubsubOptions, keyof CallParts | 'identity'>;
   readonly firestore?: Omit<FirestoreOptions, keyof CallParts | 'strict'>;
   readonly tasks?: Omit<TasksOptions, keyof CallParts | 'identity' | 'appEngineUrl'>;
 };
 
-/** Extra HTTP routes on all three ports. Returns the listener for a request, or `undefined` to leave the request to the emulator. */
-export type Routes = (request: IncomingMessage, emulator: Emulator, allowedHosts: readonly string[]) => RequestListener | undefined;
+/**
+ * Extra HTTP routes on all three ports. Returns the listener for a request, or `undefined` to leave
+ * the request to the emulator.
+ */
+export type Routes = (
+  request: IncomingMessage,
+  emulator: Emulator,
+  allowedHosts: readonly string[],
+) => RequestListener | undefined;
 
-/** Starts the three services. The package's `startEmulator` calls this with the routes of the web console. */
+/**
+ * Starts the three services. The package's `startEmulator` calls this with the routes of the web
+ * console.
+ */
 export async function startEmulator<T extends Time = Time>(
   options: EmulatorOptions & { time?: T } = {},
   routes?: Routes,
@@ -57,10 +82,14 @@ export async function startEmulator<T extends Time = Time>(
   const allowedHosts = [host, ...(options.allowedHosts?.map(checkHost) ?? [])];
   const appEngineUrl = options.appEngineUrl?.trim();
   if (appEngineUrl && !/^https?:$/.test(URL.parse(appEngineUrl)?.protocol ?? ''))
-    throw new Error(`the URL of the App Engine app is "${appEngineUrl}"; it must be a URL such as http://127.0.0.1:8080`);
+    throw new Error(
+      `the URL of the App Engine app is "${appEngineUrl}"; it must be a URL such as http://127.0.0.1:8080`,
+    );
   const { strict = false, accounts: definitions = [] } = options;
-  if (typeof strict !== 'boolean') throw new Error(`strict is ${JSON.stringify(strict)}; it must be true or false`);
-  if (!Array.isArray(definitions)) throw new Error('accounts must be an array of { email, grants, ports }');
+  if (typeof strict !== 'boolean')
+    throw new Error(`strict is ${JSON.stringify(strict)}; it must be true or false`);
+  if (!Array.isArray(definitions))
+    throw new Error('accounts must be an array of { email, grants, ports }');
   await prepareProtos();
   const time: T = options.time ?? (realTime() as Time as T);
   const faults = createFaults(strict ? withEmptyPulls(options.faults) : options.faults);
@@ -76,23 +105,36 @@ export async function startEmulator<T extends Time = Time>(
   let running: Emulator<T> | undefined;
   const authority = createAuthority({
     identity,
-    bindingsOf: (resource) => [...services.pubsub.bindings(resource), ...services.tasks.bindings(resource)],
-    topicOf: (subscription) => services.pubsub.subscriptions().find(({ name }) => name === subscription)?.topic,
+    bindingsOf: (resource) => [
+      ...services.pubsub.bindings(resource),
+      ...services.tasks.bindings(resource),
+    ],
+    topicOf: (subscription) =>
+      services.pubsub.subscriptions().find(({ name }) => name === subscription)?.topic,
   });
   const ifStrict = <Part>(part: Part): Part => {
     if (strict) return part;
-    throw new Error('accounts and permissions need a strict emulator; start it with strict: true or --strict');
+    throw new Error(
+      'accounts and permissions need a strict emulator; start it with strict: true or --strict',
+    );
   };
-  const control = controlOf(() => running && { emulator: running, accounts: () => ifStrict(accounts) });
+  const control = controlOf(
+    () => running && { emulator: running, accounts: () => ifStrict(accounts) },
+  );
   const controlled: RequestListener = (request, response) =>
     ((running && routes?.(request, running, allowedHosts)) ?? control)(request, response);
   const portSets = createPortSets((service, port, account) => {
-    const register = strict ? guarded(services[service].register, authority, account) : services[service].register;
+    const register = strict
+      ? guarded(services[service].register, authority, account)
+      : services[service].register;
     const rest = createRest(register, identity);
-    const onRequest: RequestListener = (request, response) => (isRest(request) ? rest : controlled)(request, response);
+    const onRequest: RequestListener = (request, response) =>
+      (isRest(request) ? rest : controlled)(request, response);
     return listen(register, port, onRequest, allowedHosts, host);
   });
-  const accounts = createAccounts(authority, (email, ports) => portSets.open(email, ports).then(variablesOf));
+  const accounts = createAccounts(authority, (email, ports) =>
+    portSets.open(email, ports).then(variablesOf),
+  );
   const stop = async () => {
     for (const service of Object.values(services)) service.close();
     time.close();
@@ -102,8 +144,13 @@ export async function startEmulator<T extends Time = Time>(
   try {
     const addresses = await portSets.open(owner, options.ports ?? {});
     for (const definition of definitions) await ifStrict(accounts).define(definition);
-    const front = appEngineUrl === undefined ? undefined : await createAppEngineFront({ target: appEngineUrl });
-    const { promise: closed, resolve: noteClosed, reject: noteFailure } = Promise.withResolvers<void>();
+    const front =
+      appEngineUrl === undefined ? undefined : await createAppEngineFront({ target: appEngineUrl });
+    const {
+      promise: closed,
+      resolve: noteClosed,
+      reject: noteFailure,
+    } = Promise.withResolvers<void>();
     // The caller of `close()` gets the same error, so this rejection needs no handler.
     closed.catch(() => {});
     let closing: Promise<void> | undefined;

@@ -1,1 +1,7 @@
-export { type HttpRequest, type HttpResponse, type IdempotencyKeyParts, idempotencyKey, type Middleware } from '../express/express.ts';
+export {
+  type HttpRequest,
+  type HttpResponse,
+  type IdempotencyKeyParts,
+  idempotencyKey,
+  type Middleware,
+} from '../express/express.ts';

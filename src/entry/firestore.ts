@@ -1,4 +1,8 @@
-export { type CreatableDocument, type CreateOnceOptions, createOnce } from '../documents/create-once.ts';
+export {
+  type CreatableDocument,
+  type CreateOnceOptions,
+  createOnce,
+} from '../documents/create-once.ts';
 export { firestoreVersionedDocuments } from '../documents/firestore.ts';
 export {
   firestoreClient,

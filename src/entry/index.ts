@@ -14,7 +14,13 @@ export { connect } from '../connect/connect.ts';
 export type { RetryOptions } from '../connect/retry-option.ts';
 export type { TopicOptions, TopicPublishOptions } from '../connect/topic-api.ts';
 export type { ProcessedEvents } from '../documents/versioned.ts';
-export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
+export {
+  type Apply,
+  createVersioned,
+  type Marked,
+  type VersionedDocuments,
+  type VersionedParts,
+} from '../documents/versioned.ts';
 export type { Tick } from '../runtime/background/tick.ts';
 export type { Health, SubscriptionHealth } from '../runtime/consume/health.ts';
 export type { FailedCall, Hooks, Middleware } from '../runtime/consume/hooks.ts';
@@ -22,7 +28,15 @@ export type { StandardSchema } from '../runtime/consume/standard-schema.ts';
 export type { HttpHandler } from '../runtime/context/http.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/context/message.ts';
 export type { BatchOptions } from '../shared/batch/options.ts';
-export { ack, type Context, deadLetter, type Handler, nack, type Verdict, type VerdictHandler } from '../shared/core/delivery.ts';
+export {
+  ack,
+  type Context,
+  deadLetter,
+  type Handler,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+} from '../shared/core/delivery.ts';
 export type { Diagnosis } from '../shared/core/diagnosis.ts';
 export { dueOf, type When } from '../shared/core/due.ts';
 export { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../shared/core/errors.ts';
@@ -38,7 +52,13 @@ export {
 } from '../shared/core/message.ts';
 export { type MetricName, metrics } from '../shared/core/metrics.ts';
 export type * from '../shared/core/ports.ts';
-export { createPublisher, type Draft, type Json, stamped, type WithBody } from '../shared/core/publishing.ts';
+export {
+  createPublisher,
+  type Draft,
+  type Json,
+  stamped,
+  type WithBody,
+} from '../shared/core/publishing.ts';
 export { system } from '../shared/core/time.ts';
 export type { StoredDeadLetter } from '../shared/dead-letters/commands.ts';
 export type { DeadLetterFilter } from '../shared/dead-letters/filter.ts';
@@ -47,11 +67,22 @@ export {
   /** @deprecated Internal; exported only for backward compatibility. */ decideClaim,
 } from '../shared/dedup/decide.ts';
 export { createDedup, type DedupParts } from '../shared/dedup/dedup.ts';
-export { createIdempotent, type Idempotent, type IdempotentParts } from '../shared/dedup/idempotent.ts';
-export { createInbox, type InboxContext, type InboxParts, type InboxStore } from '../shared/dedup/inbox.ts';
+export {
+  createIdempotent,
+  type Idempotent,
+  type IdempotentParts,
+} from '../shared/dedup/idempotent.ts';
+export {
+  createInbox,
+  type InboxContext,
+  type InboxParts,
+  type InboxStore,
+} from '../shared/dedup/inbox.ts';
 export { dedupOptions, versionedOptions } from '../shared/dedup/options.ts';
 export type { Evidence, FirstResult, Replay } from '../shared/dedup/outcomes.ts';
-export { /** @deprecated Internal; exported only for backward compatibility. */ decideRedrive } from '../shared/dedup/redrive.ts';
+export {
+  /** @deprecated Internal; exported only for backward compatibility. */ decideRedrive,
+} from '../shared/dedup/redrive.ts';
 export type { Reconcile } from '../shared/dedup/run.ts';
 export { checkStore } from '../shared/dedup/store-check.ts';
 export type { DispatchedTask, Released, ReleaseParts } from '../shared/delay/dispatch.ts';
@@ -79,20 +110,40 @@ export {
   type StreamStatus,
 } from '../shared/fifo/commands.ts';
 export type { Cursor } from '../shared/fifo/cursor.ts';
-export { /** @deprecated Internal; exported only for backward compatibility. */ decideSequence } from '../shared/fifo/decide.ts';
+export {
+  /** @deprecated Internal; exported only for backward compatibility. */ decideSequence,
+} from '../shared/fifo/decide.ts';
 export { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
 export { createInboxFifo, type InboxFifoParts } from '../shared/fifo/inbox-fifo.ts';
 export type { Gaps, Lane } from '../shared/fifo/options.ts';
 export { type FifoParts, fifoOptions } from '../shared/fifo/options.ts';
-export type { CursorWrite, FifoStore, FifoTransactions, Parked, Place, Step, Steps } from '../shared/fifo/store.ts';
+export type {
+  CursorWrite,
+  FifoStore,
+  FifoTransactions,
+  Parked,
+  Place,
+  Step,
+  Steps,
+} from '../shared/fifo/store.ts';
 export type { Sweep } from '../shared/fifo/sweep.ts';
 export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
 export { outboxOptions } from '../shared/outbox/options.ts';
 export type { OutboxDraft, SequencedDraft } from '../shared/outbox/outbox.ts';
 export { createOutbox, type Outbox, type OutboxParts, type Sent } from '../shared/outbox/outbox.ts';
-export { createRelay, type RelayPass, type RunningRelay, startRelay } from '../shared/outbox/relay.ts';
+export {
+  createRelay,
+  type RelayPass,
+  type RunningRelay,
+  startRelay,
+} from '../shared/outbox/relay.ts';
 export type { RelayParts } from '../shared/outbox/relay-turns.ts';
-export { createSequencer, type Sequenced, type Sequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
+export {
+  createSequencer,
+  type Sequenced,
+  type Sequencer,
+  type SequencerParts,
+} from '../shared/outbox/sequencer.ts';
 export type { StreamStore } from '../shared/outbox/store.ts';
 export type { RetryNowResult } from '../shared/retries/decide-now.ts';
 export { type RetryTime, retry } from '../shared/retries/verdict.ts';

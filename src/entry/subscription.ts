@@ -1,1 +1,6 @@
-export { checkedFifoSubscription, checkedSubscription, type SubscriptionCheck, subscriptionOf } from '../shared/transports/subscription.ts';
+export {
+  checkedFifoSubscription,
+  checkedSubscription,
+  type SubscriptionCheck,
+  subscriptionOf,
+} from '../shared/transports/subscription.ts';

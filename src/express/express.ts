@@ -5,7 +5,16 @@ import type { Context } from '../shared/core/delivery.ts';
 import { type ErrorCode, errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 import type { Log } from '../shared/core/ports.ts';
-import { type Answer, type HeldResponse, holdResponse, type Problem, problem, send, sendProblem, setHeaders } from './response.ts';
+import {
+  type Answer,
+  type HeldResponse,
+  holdResponse,
+  type Problem,
+  problem,
+  send,
+  sendProblem,
+  setHeaders,
+} from './response.ts';
 
 /** The members of an Express request that the middleware reads. */
 export type HttpRequest = IncomingMessage & {
@@ -18,33 +27,56 @@ export type HttpRequest = IncomingMessage & {
 
 export type IdempotencyKeyParts<R extends HttpRequest = HttpRequest> = {
   /** The function returned by `createIdempotent`. */
-  readonly idempotent: (key: string, work: (context: Context) => Promise<unknown>, fingerprint?: string) => Promise<unknown>;
+  readonly idempotent: (
+    key: string,
+    work: (context: Context) => Promise<unknown>,
+    fingerprint?: string,
+  ) => Promise<unknown>;
   readonly log: Log;
   /**
-   * Returns the owner of the key, such as a tenant or user id. Always set it if several clients share the service; otherwise a client that
-   * guesses another's key receives the other's response.
+   * Returns the owner of the key, such as a tenant or user id. Always set it if several clients
+   * share the service; otherwise a client that guesses another's key receives the other's response.
    */
   readonly scopeOf?: (request: R) => string;
-  /** The largest response body to store: 0 to 600,000 bytes. The default, 32,768, fits the default `DEDUP_MAX_RESULT_BYTES`. */
+  /**
+   * The largest response body to store: 0 to 600,000 bytes. The default, 32,768, fits the default
+   * `DEDUP_MAX_RESULT_BYTES`.
+   */
   readonly maxBodyBytes?: number;
-  /** The methods that require the header; POST and PATCH by default. Other methods bypass the middleware. */
+  /**
+   * The methods that require the header; POST and PATCH by default. Other methods bypass the
+   * middleware.
+   */
   readonly requiredOn?: readonly string[];
 };
 
 export type HttpResponse = ServerResponse & { readonly locals: Record<string, unknown> };
-export type Middleware<R extends HttpRequest> = (request: R, response: HttpResponse, next: (error?: unknown) => void) => void;
+export type Middleware<R extends HttpRequest> = (
+  request: R,
+  response: HttpResponse,
+  next: (error?: unknown) => void,
+) => void;
 
 /** The stored first response. `body` is base64, or null if it was too large. */
-type Kept = { readonly status: number; readonly headers: OutgoingHttpHeaders; readonly body: string | null };
+type Kept = {
+  readonly status: number;
+  readonly headers: OutgoingHttpHeaders;
+  readonly body: string | null;
+};
 
 const mostBodyBytes = 600_000;
 /** The headers that a replay includes. Connection headers and cookies are excluded. */
-const keptHeader = /^(content-(type|encoding|language|disposition|location)|location|etag|last-modified|link)$/;
+const keptHeader =
+  /^(content-(type|encoding|language|disposition|location)|location|etag|last-modified|link)$/;
 /** These statuses ask the client to retry later, so they are not a final outcome. */
 const notNow: readonly number[] = [408, 425, 429];
 
 const inProgress: Problem = {
-  ...problem(409, 'A request is in progress', 'A request with this Idempotency-Key is not done yet.'),
+  ...problem(
+    409,
+    'A request is in progress',
+    'A request with this Idempotency-Key is not done yet.',
+  ),
   retryAfterMs: 1_000,
 };
 const notRecorded = problem(
@@ -52,15 +84,31 @@ const notRecorded = problem(
   'Requests cannot be recorded',
   'Nothing was done, since it could not be recorded at the moment; try again with the same Idempotency-Key.',
 );
-const gone = problem(410, 'The response is gone', 'The first request with this Idempotency-Key is done, and its response was not kept.');
+const gone = problem(
+  410,
+  'The response is gone',
+  'The first request with this Idempotency-Key is done, and its response was not kept.',
+);
 
 /** The response for each error code. The error message itself is only logged. */
 const problems: Readonly<Partial<Record<ErrorCode, Problem>>> = {
   IN_PROGRESS: inProgress,
   LEASE_LOST: inProgress,
-  OUTCOME_UNKNOWN: problem(409, 'Outcome unknown', 'Whether the first request had its effects is not known yet.'),
-  KEY_CONFLICT: problem(422, 'Idempotency-Key is already used', 'Another request was made with this Idempotency-Key.'),
-  REFUSED: problem(422, 'Idempotency-Key is used up', 'Too many requests with this Idempotency-Key have failed.'),
+  OUTCOME_UNKNOWN: problem(
+    409,
+    'Outcome unknown',
+    'Whether the first request had its effects is not known yet.',
+  ),
+  KEY_CONFLICT: problem(
+    422,
+    'Idempotency-Key is already used',
+    'Another request was made with this Idempotency-Key.',
+  ),
+  REFUSED: problem(
+    422,
+    'Idempotency-Key is used up',
+    'Too many requests with this Idempotency-Key have failed.',
+  ),
   STORE_UNAVAILABLE: notRecorded,
   RECORD_UNREADABLE: notRecorded,
 };
@@ -69,25 +117,31 @@ const problems: Readonly<Partial<Record<ErrorCode, Problem>>> = {
 class NotKept extends Error {}
 
 /**
- * Express middleware for the `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header). Later handlers run once per key, and a
- * retried request gets the first response with `Idempotency-Replayed: true`. Keys are scoped by method, route and `scopeOf`. Mount it after
- * the body parser and authentication.
+ * Express middleware for the `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header).
+ * Later handlers run once per key, and a retried request gets the first response with
+ * `Idempotency-Replayed: true`. Keys are scoped by method, route and `scopeOf`. Mount it after the
+ * body parser and authentication.
  *
  * ```ts
  * const idempotent = createIdempotent({ consumer: 'shop', store, system, log });
  * app.post('/orders', idempotencyKey({ idempotent, log, scopeOf: tenantOf }), createOrder);
  * ```
  *
- * Errors use `application/problem+json`: 400 for a missing or invalid key, 409 while the first request is running (with `Retry-After`), 410
- * if the first response was not stored, 415 for an unparsed body, 422 if a different request used the key, and 503 if the store is
- * unavailable and nothing ran.
+ * Errors use `application/problem+json`: 400 for a missing or invalid key, 409 while the first
+ * request is running (with `Retry-After`), 410 if the first response was not stored, 415 for an
+ * unparsed body, 422 if a different request used the key, and 503 if the store is unavailable and
+ * nothing ran.
  *
- * The whole response is buffered until its record is written or the write fails, so a handler must end it even if the client disconnects.
- * Responses with status 408, 425, 429 or 5xx are not stored, and a retry runs again. A body over `maxBodyBytes` is sent but not stored: its
- * replay has the status, no body and `Idempotency-Body: not-kept`. The run's `Context` is in `response.locals.idempotency`.
+ * The whole response is buffered until its record is written or the write fails, so a handler must
+ * end it even if the client disconnects. Responses with status 408, 425, 429 or 5xx are not stored,
+ * and a retry runs again. A body over `maxBodyBytes` is sent but not stored: its replay has the
+ * status, no body and `Idempotency-Body: not-kept`. The run's `Context` is in
+ * `response.locals.idempotency`.
  * @throws INVALID_SETTINGS
  */
-export function idempotencyKey<R extends HttpRequest = HttpRequest>(parts: IdempotencyKeyParts<R>): Middleware<R> {
+export function idempotencyKey<R extends HttpRequest = HttpRequest>(
+  parts: IdempotencyKeyParts<R>,
+): Middleware<R> {
   warnOfIgnored('idempotencyKey', parts);
   const { idempotent, log, scopeOf } = parts;
   const { maxBodyBytes, methods } = checked(parts);
@@ -95,14 +149,25 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(parts: Idemp
   const keptOf = (answer: Answer, key: string): Kept => {
     const { status, body } = answer;
     if (status >= 500 || notNow.includes(status)) throw new NotKept(`the response is ${status}`);
-    const headers = Object.fromEntries(Object.entries(answer.headers).filter(([name]) => keptHeader.test(name)));
+    const headers = Object.fromEntries(
+      Object.entries(answer.headers).filter(([name]) => keptHeader.test(name)),
+    );
     if (body.length <= maxBodyBytes) return { status, headers, body: body.toString('base64') };
-    log.warn({ key, bodyBytes: body.length, limitBytes: maxBodyBytes }, 'body of the response not kept');
-    const aboutNoBody = Object.entries(headers).filter(([name]) => !/^content-(?!location)/.test(name));
+    log.warn(
+      { key, bodyBytes: body.length, limitBytes: maxBodyBytes },
+      'body of the response not kept',
+    );
+    const aboutNoBody = Object.entries(headers).filter(
+      ([name]) => !/^content-(?!location)/.test(name),
+    );
     return { status, headers: Object.fromEntries(aboutNoBody), body: null };
   };
 
-  const run = async ({ key, fingerprint }: Identity, response: HttpResponse, next: () => void): Promise<void> => {
+  const run = async (
+    { key, fingerprint }: Identity,
+    response: HttpResponse,
+    next: () => void,
+  ): Promise<void> => {
     let held: HeldResponse | undefined;
     let answer: Answer | undefined;
     try {
@@ -122,12 +187,20 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(parts: Idemp
     } catch (error) {
       const code = errorCodeOf(error);
       const told = code && problems[code];
-      if (told === notRecorded) log.error({ key, reason: textOf(error), wasRun: held !== undefined }, 'request not recorded');
+      if (told === notRecorded)
+        log.error(
+          { key, reason: textOf(error), wasRun: held !== undefined },
+          'request not recorded',
+        );
       // The handler already ran, so asking the client to retry would repeat its effects.
-      if (held && answer && (told === notRecorded || error instanceof NotKept)) return held.send(answer);
+      if (held && answer && (told === notRecorded || error instanceof NotKept))
+        return held.send(answer);
       held?.letGo();
       if (!told) throw error;
-      sendProblem(response, { ...told, retryAfterMs: (error as ToolkitError).retryAfterMs ?? told.retryAfterMs });
+      sendProblem(response, {
+        ...told,
+        retryAfterMs: (error as ToolkitError).retryAfterMs ?? told.retryAfterMs,
+      });
     }
   };
 
@@ -141,13 +214,23 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(parts: Idemp
   };
 }
 
-function checked<R extends HttpRequest>({ idempotent, maxBodyBytes = 32_768, requiredOn = ['POST', 'PATCH'] }: IdempotencyKeyParts<R>) {
+function checked<R extends HttpRequest>({
+  idempotent,
+  maxBodyBytes = 32_768,
+  requiredOn = ['POST', 'PATCH'],
+}: IdempotencyKeyParts<R>) {
   const refuse = (message: string) => new ToolkitError('INVALID_SETTINGS', message);
-  if (typeof idempotent !== 'function') throw refuse('idempotent is not a function; create it with createIdempotent');
+  if (typeof idempotent !== 'function')
+    throw refuse('idempotent is not a function; create it with createIdempotent');
   if (!Number.isInteger(maxBodyBytes) || maxBodyBytes < 0 || maxBodyBytes > mostBodyBytes)
-    throw refuse(`maxBodyBytes is ${maxBodyBytes}; it must be a whole number from 0 to ${mostBodyBytes}`);
+    throw refuse(
+      `maxBodyBytes is ${maxBodyBytes}; it must be a whole number from 0 to ${mostBodyBytes}`,
+    );
   const notUpper = requiredOn.find((method) => !/^[A-Z]+$/.test(method));
-  if (notUpper !== undefined) throw refuse(`requiredOn has ${JSON.stringify(notUpper)}; it must be an upper-case method such as "POST"`);
+  if (notUpper !== undefined)
+    throw refuse(
+      `requiredOn has ${JSON.stringify(notUpper)}; it must be an upper-case method such as "POST"`,
+    );
   return { maxBodyBytes, methods: new Set(requiredOn) };
 }
 
@@ -166,19 +249,40 @@ function sendReplay(response: ServerResponse, first: unknown): void {
 type Identity = { readonly key: string; readonly fingerprint: string };
 
 const mostKeyChars = 255;
-/** An unquoted key. It excludes commas, which join repeated headers, and semicolons, which start parameters. */
+/**
+ * An unquoted key. It excludes commas, which join repeated headers, and semicolons, which start
+ * parameters.
+ */
 const bareKey = /^[\w!#$%&'*+.^`|~:/=@?()<>[\]{}-]+$/;
 
 /** Parses the header as a quoted string (RFC 8941, ignoring parameters) or an unquoted key. */
 function readKey(values: readonly string[] | undefined): string | Problem {
   const [text = '', ...more] = values ?? [];
-  if (text.trim() === '') return problem(400, 'Idempotency-Key is missing', 'This operation needs the header Idempotency-Key.');
-  if (more.length > 0) return problem(400, 'Idempotency-Key is sent twice', `It must be sent once; it came ${more.length + 1} times.`);
+  if (text.trim() === '')
+    return problem(
+      400,
+      'Idempotency-Key is missing',
+      'This operation needs the header Idempotency-Key.',
+    );
+  if (more.length > 0)
+    return problem(
+      400,
+      'Idempotency-Key is sent twice',
+      `It must be sent once; it came ${more.length + 1} times.`,
+    );
   const key = bareKey.test(text) ? text : quotedKey(text);
   if (key === undefined || key.trim() === '')
-    return problem(400, 'Idempotency-Key is no string', 'It must be a string of ASCII characters in double quotes that is not empty.');
+    return problem(
+      400,
+      'Idempotency-Key is no string',
+      'It must be a string of ASCII characters in double quotes that is not empty.',
+    );
   if (key.length > mostKeyChars)
-    return problem(400, 'Idempotency-Key is too long', `It has ${key.length} characters; at most ${mostKeyChars} are allowed.`);
+    return problem(
+      400,
+      'Idempotency-Key is too long',
+      `It has ${key.length} characters; at most ${mostKeyChars} are allowed.`,
+    );
   return key;
 }
 
@@ -193,11 +297,19 @@ function quotedKey(text: string): string | undefined {
 
 /**
  * Builds the key, scoped by operation and owner, and a fingerprint of the URL and body.
- * @throws INVALID_SETTINGS if the scope is empty or not a string, because tenants would then share keys
+ * @throws INVALID_SETTINGS if the scope is empty or not a string, because tenants would then share
+ * keys
  */
-function identityOf(request: HttpRequest, headerKey: string, scope: string | null): Identity | Problem {
+function identityOf(
+  request: HttpRequest,
+  headerKey: string,
+  scope: string | null,
+): Identity | Problem {
   if (scope === '' || (scope !== null && typeof scope !== 'string'))
-    throw new ToolkitError('INVALID_SETTINGS', `scopeOf returned ${JSON.stringify(scope)}; it must return a tenant or user id`);
+    throw new ToolkitError(
+      'INVALID_SETTINGS',
+      `scopeOf returned ${JSON.stringify(scope)}; it must return a tenant or user id`,
+    );
   const { method = '', originalUrl, baseUrl, path, route } = request;
   const body = bodyOf(request);
   if (typeof body === 'object' && 'status' in body) return body;
@@ -205,24 +317,38 @@ function identityOf(request: HttpRequest, headerKey: string, scope: string | nul
     .update(JSON.stringify([method, originalUrl]))
     .update('\0')
     .update(body);
-  return { key: JSON.stringify([method, `${baseUrl}${route?.path ?? path}`, scope, headerKey]), fingerprint: digest.digest('hex') };
+  return {
+    key: JSON.stringify([method, `${baseUrl}${route?.path ?? path}`, scope, headerKey]),
+    fingerprint: digest.digest('hex'),
+  };
 }
 
 /** The body to fingerprint: raw data, or JSON with sorted properties. */
 function bodyOf({ body, headers }: HttpRequest): Uint8Array | string | Problem {
   if (body instanceof Uint8Array || typeof body === 'string') return body;
   if (body !== undefined) return canonical(comparedOf(body));
-  const isSent = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
+  const isSent =
+    headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
   if (!isSent) return '';
-  return problem(415, 'The body cannot be read', `No body of type ${headers['content-type'] ?? 'unknown'} is read here.`);
+  return problem(
+    415,
+    'The body cannot be read',
+    `No body of type ${headers['content-type'] ?? 'unknown'} is read here.`,
+  );
 }
 
 /**
- * Ignores a push's id, time and attributes (such as trace context), which may change on redelivery or a publisher's retry. A push without
- * `deliveryAttempt` is compared in full, for compatibility with records from 0.1.0.
+ * Ignores a push's id, time and attributes (such as trace context), which may change on redelivery
+ * or a publisher's retry. A push without `deliveryAttempt` is compared in full, for compatibility
+ * with records from 0.1.0.
  */
 function comparedOf(body: unknown): unknown {
-  if (typeof body !== 'object' || body === null || !('deliveryAttempt' in body && 'message' in body && 'subscription' in body)) return body;
+  if (
+    typeof body !== 'object' ||
+    body === null ||
+    !('deliveryAttempt' in body && 'message' in body && 'subscription' in body)
+  )
+    return body;
   const { data, orderingKey } = Object(body.message);
   return { data, orderingKey, subscription: body.subscription };
 }
@@ -235,6 +361,10 @@ function canonical(body: unknown): string | Problem {
         : value,
     );
   } catch {
-    return problem(400, 'The body cannot be compared', 'It is nested too deeply, or it is no JSON.');
+    return problem(
+      400,
+      'The body cannot be compared',
+      'It is nested too deeply, or it is no JSON.',
+    );
   }
 }

@@ -8,7 +8,11 @@ export type Problem = {
   readonly retryAfterMs?: number | undefined;
 };
 
-export const problem = (status: number, title: string, detail: string): Problem => ({ status, title, detail });
+export const problem = (status: number, title: string, detail: string): Problem => ({
+  status,
+  title,
+  detail,
+});
 
 /** A handler's complete response. */
 export type Answer = {
@@ -28,8 +32,8 @@ export type HeldResponse = {
 };
 
 /**
- * Buffers a response until `send` is called. Anything written after the first `end` is dropped. A client disconnect is hidden from the
- * handler, because it would interrupt piped streams.
+ * Buffers a response until `send` is called. Anything written after the first `end` is dropped. A
+ * client disconnect is hidden from the handler, because it would interrupt piped streams.
  */
 export function holdResponse(response: ServerResponse): HeldResponse {
   const { write, end, writeHead, flushHeaders, destroy, emit } = response;
@@ -48,7 +52,10 @@ export function holdResponse(response: ServerResponse): HeldResponse {
     response.writeHead(response.statusCode);
   };
   const take = (chunk: unknown, encoding: unknown): Buffer => {
-    const bytes = typeof chunk === 'string' ? Buffer.from(chunk, encodingOf(encoding)) : Buffer.from(chunk as Uint8Array);
+    const bytes =
+      typeof chunk === 'string'
+        ? Buffer.from(chunk, encodingOf(encoding))
+        : Buffer.from(chunk as Uint8Array);
     chunks.push(bytes);
     return bytes;
   };
@@ -75,10 +82,19 @@ export function holdResponse(response: ServerResponse): HeldResponse {
       begin();
       const hasChunk = chunk !== undefined && chunk !== null && typeof chunk !== 'function';
       const last = hasChunk ? take(chunk, encoding) : Buffer.alloc(0);
-      // If an error handler replaced a partial response, the last chunk alone matches Content-Length, so keep only that chunk.
-      const isWhole = chunks.length > 1 && last.length > 0 && Number(response.getHeader('content-length')) === last.length;
+      // If an error handler replaced a partial response, the last chunk alone matches
+      // Content-Length, so keep only that chunk.
+      const isWhole =
+        chunks.length > 1 &&
+        last.length > 0 &&
+        Number(response.getHeader('content-length')) === last.length;
       const { statusCode: status, statusMessage } = response;
-      answer({ status, statusMessage, headers: response.getHeaders(), body: isWhole ? last : Buffer.concat(chunks) });
+      answer({
+        status,
+        statusMessage,
+        headers: response.getHeaders(),
+        body: isWhole ? last : Buffer.concat(chunks),
+      });
       return response;
     },
     flushHeaders: begin,
@@ -112,7 +128,8 @@ export function holdResponse(response: ServerResponse): HeldResponse {
 }
 
 export function setHeaders(response: ServerResponse, headers: OutgoingHttpHeaders): void {
-  for (const [name, value] of Object.entries(headers)) if (value !== undefined) response.setHeader(name, value);
+  for (const [name, value] of Object.entries(headers))
+    if (value !== undefined) response.setHeader(name, value);
 }
 
 export function send(
@@ -124,13 +141,18 @@ export function send(
   if (!response.destroyed) response.end(body);
 }
 
-export function sendProblem(response: ServerResponse, { status, title, detail, retryAfterMs }: Problem): void {
+export function sendProblem(
+  response: ServerResponse,
+  { status, title, detail, retryAfterMs }: Problem,
+): void {
   response.setHeader('Content-Type', 'application/problem+json');
-  if (retryAfterMs !== undefined) response.setHeader('Retry-After', String(Math.ceil(retryAfterMs / 1000)));
+  if (retryAfterMs !== undefined)
+    response.setHeader('Retry-After', String(Math.ceil(retryAfterMs / 1000)));
   send(response, { status, body: Buffer.from(JSON.stringify({ title, status, detail })) });
 }
 
-const encodingOf = (encoding: unknown): BufferEncoding => (typeof encoding === 'string' ? (encoding as BufferEncoding) : 'utf8');
+const encodingOf = (encoding: unknown): BufferEncoding =>
+  typeof encoding === 'string' ? (encoding as BufferEncoding) : 'utf8';
 
 type HeaderPair = readonly [string, number | string | readonly string[]];
 
@@ -139,5 +161,7 @@ function headerPairs(headers: unknown): HeaderPair[] {
   if (typeof headers !== 'object' || headers === null) return [];
   if (!Array.isArray(headers)) return Object.entries(headers);
   if (Array.isArray(headers[0])) return headers;
-  return headers.flatMap((name, index) => (index % 2 === 0 ? [[name, headers[index + 1]] as const] : []));
+  return headers.flatMap((name, index) =>
+    index % 2 === 0 ? [[name, headers[index + 1]] as const] : [],
+  );
 }

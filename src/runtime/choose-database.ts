@@ -4,28 +4,44 @@ import type { Log } from '../shared/core/ports.ts';
 import { system, withTimeout } from '../shared/core/time.ts';
 import { readRegistry } from '../shared/services/registry.ts';
 import { configOf } from './config/config.ts';
-import { type DatabaseFlags, type DatabaseProbe, decideDatabase, type PostgresAddress } from './config/decide-database.ts';
+import {
+  type DatabaseFlags,
+  type DatabaseProbe,
+  decideDatabase,
+  type PostgresAddress,
+} from './config/decide-database.ts';
 import { readSettings } from './config/settings.ts';
 import { isDataInFirestore, postgresOf } from './open.ts';
 
 /**
- * Applies `decideDatabase`, inspects the database if DATABASE_URL is the only sign of Postgres, and logs the warning.
+ * Applies `decideDatabase`, inspects the database if DATABASE_URL is the only sign of Postgres, and
+ * logs the warning.
  * @returns `undefined` for Firestore
- * @throws INVALID_SETTINGS; STORE_UNAVAILABLE if that database does not respond and Firestore holds no toolkit data
+ * @throws INVALID_SETTINGS; STORE_UNAVAILABLE if that database does not respond and Firestore holds
+ * no toolkit data
  */
-export async function choosePostgres(environment: Environment, flags: DatabaseFlags | undefined, log: Log) {
+export async function choosePostgres(
+  environment: Environment,
+  flags: DatabaseFlags | undefined,
+  log: Log,
+) {
   const first = decideDatabase(environment, flags);
-  const look = first.database === 'postgres' && first.isImplied ? await lookInto(first.address, environment, log) : undefined;
+  const look =
+    first.database === 'postgres' && first.isImplied
+      ? await lookInto(first.address, environment, log)
+      : undefined;
   const choice = decideDatabase(environment, flags, look);
   if (choice.database === 'postgres') return choice.address;
   if (choice.warning) log.warn({}, choice.warning);
   return undefined;
 }
 
-const timeoutMsOf = ({ PROBE_TIMEOUT_MS }: Environment): number => Number(readSettings('console', { PROBE_TIMEOUT_MS }).PROBE_TIMEOUT_MS);
+const timeoutMsOf = ({ PROBE_TIMEOUT_MS }: Environment): number =>
+  Number(readSettings('console', { PROBE_TIMEOUT_MS }).PROBE_TIMEOUT_MS);
 
 /**
- * Postgres is found without a project, so there the registry can supply a missing GOOGLE_CLOUD_PROJECT.
+ * Postgres is found without a project, so there the registry can supply a missing
+ * GOOGLE_CLOUD_PROJECT.
  * @throws INVALID_SETTINGS if services of several projects are registered
  */
 export async function withRegisteredProject(
@@ -37,28 +53,54 @@ export async function withRegisteredProject(
   const timeoutMs = timeoutMsOf(environment);
   const store = (await postgresOf(address)).openStore({ system, log });
   // Errors are reported by the next caller that opens the database.
-  const registry = await withTimeout(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', readRegistry(store))
+  const registry = await withTimeout(
+    system.clock,
+    timeoutMs,
+    'STORE_UNAVAILABLE',
+    'Postgres',
+    readRegistry(store),
+  )
     .catch(() => undefined)
     .finally(store.close);
   const projects = registry?.projects ?? [];
   if (projects.length > 1)
-    throw invalid(`services of several projects use this database (${projects.join(', ')}): set GOOGLE_CLOUD_PROJECT`);
-  return projects[0] === undefined ? environment : { ...environment, GOOGLE_CLOUD_PROJECT: projects[0] };
+    throw invalid(
+      `services of several projects use this database (${projects.join(', ')}): set GOOGLE_CLOUD_PROJECT`,
+    );
+  return projects[0] === undefined
+    ? environment
+    : { ...environment, GOOGLE_CLOUD_PROJECT: projects[0] };
 }
 
-async function lookInto(address: PostgresAddress, environment: Environment, log: Log): Promise<DatabaseProbe> {
+async function lookInto(
+  address: PostgresAddress,
+  environment: Environment,
+  log: Log,
+): Promise<DatabaseProbe> {
   const timeoutMs = timeoutMsOf(environment);
   const database = await postgresOf(address).catch(() => undefined);
   if (!database) return 'no driver';
   const store = database.openStore({ system, log });
   try {
-    const health = await withTimeout(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', Promise.resolve(store.inspect.health?.()));
+    const health = await withTimeout(
+      system.clock,
+      timeoutMs,
+      'STORE_UNAVAILABLE',
+      'Postgres',
+      Promise.resolve(store.inspect.health?.()),
+    );
     return health?.version === 0 ? 'no schema' : 'schema';
   } catch (error) {
-    const probe = async () => isDataInFirestore(configOf('console', environment, { relay: false }), timeoutMs);
+    const probe = async () =>
+      isDataInFirestore(configOf('console', environment, { relay: false }), timeoutMs);
     if (await probe().catch(() => false)) return 'unreachable, data in Firestore';
-    const fix = 'If the toolkit keeps its data in Firestore, set STORE=firestore or unset DATABASE_URL';
-    throw new ToolkitError('STORE_UNAVAILABLE', `the database at DATABASE_URL cannot be reached (${textOf(error)}). ${fix}`, error);
+    const fix =
+      'If the toolkit keeps its data in Firestore, set STORE=firestore or unset DATABASE_URL';
+    throw new ToolkitError(
+      'STORE_UNAVAILABLE',
+      `the database at DATABASE_URL cannot be reached (${textOf(error)}). ${fix}`,
+      error,
+    );
   } finally {
     await store.close();
   }

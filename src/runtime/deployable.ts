@@ -6,12 +6,28 @@ import type { Deployable } from './config/settings.ts';
 import { type LogLevel, lineLog } from './context/log.ts';
 import { type OpenRuntime, openRuntime, postgresOf } from './open.ts';
 
-/** The runtime of a function or of the App Engine app: it logs to standard output, and reports to OpenTelemetry. @throws INVALID_SETTINGS */
-export async function openDeployable(deployable: Deployable, environment: Environment): Promise<OpenRuntime> {
+/**
+ * The runtime of a function or of the App Engine app: it logs to standard output, and reports to
+ * OpenTelemetry.
+ * @throws INVALID_SETTINGS
+ */
+export async function openDeployable(
+  deployable: Deployable,
+  environment: Environment,
+): Promise<OpenRuntime> {
   const address = explicitPostgresOf(environment);
   const database = address && (await postgresOf(address));
   const config = configOf(deployable, environment, { database });
-  const log = lineLog((line) => process.stdout.write(line), config.settings.LOG_LEVEL as LogLevel, config.projectId);
+  const log = lineLog(
+    (line) => process.stdout.write(line),
+    config.settings.LOG_LEVEL as LogLevel,
+    config.projectId,
+  );
   // Only dedup can do without Google's clients.
-  return openRuntime(config, { log, database, meter: otelMeter(), restIn: deployable === 'dedup' ? environment : undefined });
+  return openRuntime(config, {
+    log,
+    database,
+    meter: otelMeter(),
+    restIn: deployable === 'dedup' ? environment : undefined,
+  });
 }

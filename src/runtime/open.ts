@@ -32,25 +32,39 @@ export type RuntimeDependencies = Pick<Ports<unknown>, 'log' | 'meter' | 'tracin
   readonly redis?: RedisClient | undefined;
   /** A client of `google-auth-library`, in place of Application Default Credentials. */
   readonly authClient?: object | undefined;
-  /** If set, calls use REST when this environment allows: a dedup function then starts in half the time. */
+  /**
+   * If set, calls use REST when this environment allows: a dedup function then starts in half the
+   * time.
+   */
   readonly restIn?: Environment | undefined;
 };
 
 export type OpenRuntime = ReturnType<typeof openRuntime>;
 
-/** A runtime on Google's services, or on their emulators. Each client is loaded and created at its first use. */
+/**
+ * A runtime on Google's services, or on their emulators. Each client is loaded and created at its
+ * first use.
+ */
 export function openRuntime(config: Config, given: RuntimeDependencies) {
   const { projectId, settings, emulators, preset } = config;
   const { log, meter, tracing, emulator, restIn } = given;
   const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;
   // Timestamps are the emulator's; timeouts run in real time.
-  const system = emulator ? { ...machine, clock: { ...machine.clock, nowMs: () => emulator.time.nowMs() } } : machine;
+  const system = emulator
+    ? { ...machine, clock: { ...machine.clock, nowMs: () => emulator.time.nowMs() } }
+    : machine;
   const auth: object = given.authClient ? { authClient: given.authClient } : {};
   const closers: (() => unknown)[] = [];
 
   /** @throws INVALID_SETTINGS if the service does not respond in time */
   const reach = (service: string, probe: Promise<unknown>) =>
-    withTimeout(machine.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', service, probe).catch((error: unknown) => {
+    withTimeout(
+      machine.clock,
+      Number(settings.PROBE_TIMEOUT_MS),
+      'STORE_UNAVAILABLE',
+      service,
+      probe,
+    ).catch((error: unknown) => {
       throw invalid(`${service} cannot be reached: ${textOf(error)}`);
     });
 
@@ -85,7 +99,10 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
     if (other && preset.checksStores) await reach(other.name, other.ready());
     if (other) return other;
     if (given.firestore) return firestoreStore(given.firestore(), system.clock, prefix);
-    const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))({ ...databaseOf(config), ...auth });
+    const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))({
+      ...databaseOf(config),
+      ...auth,
+    });
     const opened = firestoreStore(db, system.clock, prefix);
     if (preset.checksStores) await reach('Firestore', opened.ready());
     closers.push(() => closeFirestore(db));
@@ -93,7 +110,11 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
   };
 
   const lightStore = async () => {
-    const rest = restIn && config.database === 'firestore' && settings.DEDUP_MODE !== 'inbox' && restOf('firestore', restIn);
+    const rest =
+      restIn &&
+      config.database === 'firestore' &&
+      settings.DEDUP_MODE !== 'inbox' &&
+      restOf('firestore', restIn);
     if (!rest) return undefined;
     const opened = restKeyStore(rest, databaseOf(config), system.clock, prefix);
     await reach('Firestore', opened.records.get('ready'));
@@ -101,22 +122,40 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
   };
 
   const readTerraformStore: NonNullable<Ports<unknown>['readTerraformStore']> = async (work) => {
-    const db = (await loadFirestore(true))({ ...databaseOf(config), ...auth, databaseId: terraformDatabase });
+    const db = (await loadFirestore(true))({
+      ...databaseOf(config),
+      ...auth,
+      databaseId: terraformDatabase,
+    });
     // Closing waits for a read that has timed out.
-    return work(firestoreStore(db, system.clock, prefix)).finally(() => void closeFirestore(db).catch(() => {}));
+    return work(firestoreStore(db, system.clock, prefix)).finally(
+      () => void closeFirestore(db).catch(() => {}),
+    );
   };
 
   const ownRedis = async () => {
-    const address = { url: settings.REDIS_URL, caFile: settings.REDIS_CA_FILE, isCluster: settings.REDIS_CLUSTER === 'on' };
+    const address = {
+      url: settings.REDIS_URL,
+      caFile: settings.REDIS_CA_FILE,
+      isCluster: settings.REDIS_CLUSTER === 'on',
+    };
     const { client, connect } = await openRedis(address, log);
     await reach('Redis', connect());
     closers.push(() => client.destroy());
-    const policy = preset.writesProbes ? await checkRedis(client, `${prefix}ptk:check:`) : undefined;
+    const policy = preset.writesProbes
+      ? await checkRedis(client, `${prefix}ptk:check:`)
+      : undefined;
     if (policy !== undefined && policy !== 'noeviction')
-      log.warn({ policy }, 'Redis evicts keys before they expire when it is full: set maxmemory-policy to noeviction');
+      log.warn(
+        { policy },
+        'Redis evicts keys before they expire when it is full: set maxmemory-policy to noeviction',
+      );
     return client;
   };
-  const redis = given.redis || settings.REDIS_URL ? async () => redisStore(given.redis ?? (await ownRedis()), prefix) : undefined;
+  const redis =
+    given.redis || settings.REDIS_URL
+      ? async () => redisStore(given.redis ?? (await ownRedis()), prefix)
+      : undefined;
 
   const url = emulators.pubsub ? `http://${emulators.pubsub}` : 'https://pubsub.googleapis.com';
   const tasks = cloudTaskQueues({
@@ -126,10 +165,33 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
     auth,
     ...(account && { publishing: { url, account } }),
   });
-  const broker = pubsubBroker({ projectId, client: pubsub, rest: restIn && restOf('pubsub', restIn), system: machine });
-  const close = async () => void (await Promise.all([tasks.close(), broker.close(), ...closers.map((closeClient) => closeClient())]));
+  const broker = pubsubBroker({
+    projectId,
+    client: pubsub,
+    rest: restIn && restOf('pubsub', restIn),
+    system: machine,
+  });
+  const close = async () =>
+    void (await Promise.all([
+      tasks.close(),
+      broker.close(),
+      ...closers.map((closeClient) => closeClient()),
+    ]));
   return Object.assign(
-    createRuntime(config, { store, lightStore, readTerraformStore, redis, broker, tasks, system, log, meter, tracing, emulator, close }),
+    createRuntime(config, {
+      store,
+      lightStore,
+      readTerraformStore,
+      redis,
+      broker,
+      tasks,
+      system,
+      log,
+      meter,
+      tracing,
+      emulator,
+      close,
+    }),
     {
       pubsub,
       /** The store without a check or a migration of its schema. */
@@ -139,7 +201,8 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
 }
 
 /** @throws INVALID_SETTINGS without the package `pg` */
-export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> => postgresAt(url, { schema });
+export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> =>
+  postgresAt(url, { schema });
 
 /** @throws without the client package, credentials or a response */
 export async function isDataInFirestore(config: Config, timeoutMs: number): Promise<boolean> {
@@ -158,13 +221,22 @@ export async function isDataInFirestore(config: Config, timeoutMs: number): Prom
   }
 }
 
-/** A command or the console leaves no record: it may look at a developer's database without an emulator. */
-function brokerOf({ emulators, registers, projectId }: Config, { pubsub }: RuntimeDependencies): DatabaseParts['broker'] {
+/**
+ * A command or the console leaves no record: it may look at a developer's database without an
+ * emulator.
+ */
+function brokerOf(
+  { emulators, registers, projectId }: Config,
+  { pubsub }: RuntimeDependencies,
+): DatabaseParts['broker'] {
   if (emulators.pubsub || pubsub?.isEmulator) return 'emulator';
   return registers ? { cloudProject: projectId } : undefined;
 }
 
-/** A real-time emulator differs from the local clock by more than this only if its clock was advanced. */
+/**
+ * A real-time emulator differs from the local clock by more than this only if its clock was
+ * advanced.
+ */
 const realTimeMs = 100;
 
 function simulatedNowMs({ time }: EmbeddedEmulator): number | undefined {
@@ -176,11 +248,16 @@ function simulatedNowMs({ time }: EmbeddedEmulator): number | undefined {
 export function databaseOf({ projectId, settings, emulators, isLocal }: Config) {
   // Otherwise a test would write its records to the real database.
   if (isLocal && !emulators.firestore)
-    throw invalid('Pub/Sub is an emulator and Firestore is not: set FIRESTORE_EMULATOR_HOST, or pass firestore to connect');
+    throw invalid(
+      'Pub/Sub is an emulator and Firestore is not: set FIRESTORE_EMULATOR_HOST, or pass firestore to connect',
+    );
   return { projectId, databaseId: settings.FIRESTORE_DATABASE, emulatorHost: emulators.firestore };
 }
 
-/** Discovers the project if none is configured. An emulator accepts any project. @throws INVALID_SETTINGS */
+/**
+ * Discovers the project if none is configured. An emulator accepts any project.
+ * @throws INVALID_SETTINGS
+ */
 export async function findProject(environment: Environment, pubsub?: PubSub): Promise<string> {
   const named = environment.GOOGLE_CLOUD_PROJECT?.trim() || environment.GCLOUD_PROJECT?.trim();
   if (named) return named;
@@ -190,7 +267,9 @@ export async function findProject(environment: Environment, pubsub?: PubSub): Pr
   try {
     return (await client.auth.getProjectId()) ?? '';
   } catch (error) {
-    throw invalid(`no project id was found: pass projectId to connect, or set GOOGLE_CLOUD_PROJECT (${textOf(error)})`);
+    throw invalid(
+      `no project id was found: pass projectId to connect, or set GOOGLE_CLOUD_PROJECT (${textOf(error)})`,
+    );
   } finally {
     if (!pubsub) await client.close();
   }

@@ -5,12 +5,17 @@ import type { RuntimeContext } from './context/context.ts';
 import { shutdownLimits } from './shutdown.ts';
 import type { RunningReceiver } from './transports/receive.ts';
 
-type PlatformParts = { readonly receivers: ReadonlySet<RunningReceiver>; setTimers(areOn: boolean): Promise<void> };
+type PlatformParts = {
+  readonly receivers: ReadonlySet<RunningReceiver>;
+  setTimers(areOn: boolean): Promise<void>;
+};
 
 /** Short, because a transaction holds its locks during the check. */
 const checkMs = 3_000;
 
-/** Behaviour that depends on the platform, and on whether the connection pulls or receives pushes. */
+/**
+ * Behaviour that depends on the platform, and on whether the connection pulls or receives pushes.
+ */
 export function createPlatform(
   { config, system, log }: Pick<RuntimeContext, 'config' | 'system' | 'log'>,
   { receivers, setTimers }: PlatformParts,
@@ -41,13 +46,26 @@ export function createPlatform(
       return mayThrottle && !hasPulled && 'possible';
     },
     /** Whether `close` must end within Cloud Run's ten seconds. */
-    isKilledSoon: (): boolean => !wantsLongClose && (killsSoon || (receivers.size > 0 && !hasPulled)),
-    /** Schedules a wake-up to look for unfinished work soon. The wake-up of any receiver runs the relay. */
+    isKilledSoon: (): boolean =>
+      !wantsLongClose && (killsSoon || (receivers.size > 0 && !hasPulled)),
+    /**
+     * Schedules a wake-up to look for unfinished work soon. The wake-up of any receiver runs the
+     * relay.
+     */
     async check(): Promise<void> {
       const [receiver] = receivers;
       if (!receiver) return;
-      await withTimeout(system.clock, checkMs, 'SERVICE_UNAVAILABLE', 'Cloud Tasks', receiver.check()).catch((error: unknown) =>
-        log.warn({ reason: textOf(error) }, 'wake-up not created; the next tick finishes what is left'),
+      await withTimeout(
+        system.clock,
+        checkMs,
+        'SERVICE_UNAVAILABLE',
+        'Cloud Tasks',
+        receiver.check(),
+      ).catch((error: unknown) =>
+        log.warn(
+          { reason: textOf(error) },
+          'wake-up not created; the next tick finishes what is left',
+        ),
       );
     },
   };

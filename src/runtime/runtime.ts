@@ -11,7 +11,11 @@ import type { Config } from './config/config.ts';
 import { executorOf } from './consume/handler.ts';
 import { healthOf } from './consume/health.ts';
 import { type ConsumerConfig, createConsumer, keyLayerOf, type Sink } from './consume/layers.ts';
-import type { RunningSubscription, SubscriptionConfig, SubscriptionConsumerParts } from './consume/subscription.ts';
+import type {
+  RunningSubscription,
+  SubscriptionConfig,
+  SubscriptionConsumerParts,
+} from './consume/subscription.ts';
 import { createRuntimeContext } from './context/context.ts';
 import { withFields } from './context/log.ts';
 import type { Published } from './context/message.ts';
@@ -29,11 +33,17 @@ import { subscribe } from './transports/subscribe.ts';
 
 export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Transaction>>;
 
-/** Assembles the product from a configuration and its ports. Nothing is opened or sent before the first call. */
+/**
+ * Assembles the product from a configuration and its ports. Nothing is opened or sent before the
+ * first call.
+ */
 export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
   const context = createRuntimeContext(config, ports);
   const { store, records, registration, system, log } = context;
-  const contextOf = ({ name }: SubscriptionConfig) => ({ ...context, log: withFields(context.log, { subscription: shortName(name) }) });
+  const contextOf = ({ name }: SubscriptionConfig) => ({
+    ...context,
+    log: withFields(context.log, { subscription: shortName(name) }),
+  });
   const receivers = new Set<RunningReceiver>();
   const delays = createRuntimeDelays(context, async (wakeUp) =>
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
@@ -46,13 +56,22 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     mayLoseCpu: platform.mayLoseCpu,
     check: platform.check,
   });
-  const publishing = createPublishing(context, background.start, delays.transactional, commits.written);
+  const publishing = createPublishing(
+    context,
+    background.start,
+    delays.transactional,
+    commits.written,
+  );
   const callers = createCallers(context);
   const closeCalled = new AbortController();
   const runningHooks = new Set<Promise<unknown>>();
   const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();
-  const settling = createSettling(context, { subscriptions, calls: () => inFlight.size + runningHooks.size, runDue: background.runDue });
+  const settling = createSettling(context, {
+    subscriptions,
+    calls: () => inFlight.size + runningHooks.size,
+    runDue: background.runDue,
+  });
   let isClosed = false;
   let closing: Promise<void> | undefined;
 
@@ -74,12 +93,19 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     }
   };
 
-  const shutDown = async (closeClients: (() => Promise<void>) | undefined, handlersMs?: number): Promise<void> => {
-    const closeSubscriptions = () => Promise.all([...subscriptions].map((subscription) => subscription.close(handlersMs)));
+  const shutDown = async (
+    closeClients: (() => Promise<void>) | undefined,
+    handlersMs?: number,
+  ): Promise<void> => {
+    const closeSubscriptions = () =>
+      Promise.all([...subscriptions].map((subscription) => subscription.close(handlersMs)));
     closeCalled.abort();
     const left = settling.leave();
     // Handlers and transactions may publish until they are done.
-    await Promise.all([closeSubscriptions(), commits.transactionsEnded(handlersMs ?? pullOptions.closeTimeoutMs.default)]);
+    await Promise.all([
+      closeSubscriptions(),
+      commits.transactionsEnded(handlersMs ?? pullOptions.closeTimeoutMs.default),
+    ]);
     await Promise.all(runningHooks);
     isClosed = true;
     await Promise.allSettled(inFlight);
@@ -87,7 +113,11 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     // Protection: close ends subscriptions that started meanwhile.
     await closeSubscriptions();
     await left;
-    await Promise.all([context.meter.close(), registration.close(), publishing.close().finally(background.stop).finally(delays.close)]);
+    await Promise.all([
+      context.meter.close(),
+      registration.close(),
+      publishing.close().finally(background.stop).finally(delays.close),
+    ]);
     await ports.close?.();
     await closeClients?.();
   };
@@ -99,7 +129,10 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     return closing;
   };
 
-  /** What the sequencer records after a publish, or leaves to a relay, must not wait for the next request. */
+  /**
+   * What the sequencer records after a publish, or leaves to a relay, must not wait for the next
+   * request.
+   */
   let leftCount = 0;
   const publishInRequest: typeof publishing.publish = async (...call) => {
     let published: Published[] | undefined;
@@ -107,7 +140,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       published = await publishing.publish(...call);
       return published;
     } finally {
-      if (published?.some(({ sequence, dueAt }) => sequence !== undefined && !dueAt) !== false) await publishing.flush();
+      if (published?.some(({ sequence, dueAt }) => sequence !== undefined && !dueAt) !== false)
+        await publishing.flush();
       const hasLeft = leftCount !== publishing.leftCount();
       leftCount = publishing.leftCount();
       // Protection: a publish that leaves an outbox entry schedules a wake-up.
@@ -126,9 +160,18 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     write: publishing.send,
   });
 
-  const added = (running: RunningSubscription, { consumer }: SubscriptionConfig, delivery: 'pull' | 'push') => {
+  const added = (
+    running: RunningSubscription,
+    { consumer }: SubscriptionConfig,
+    delivery: 'pull' | 'push',
+  ) => {
     subscriptions.add(running);
-    const unregister = registration.handles({ name: running.name, known: running.known, consumer, delivery });
+    const unregister = registration.handles({
+      name: running.name,
+      known: running.known,
+      consumer,
+      delivery,
+    });
     return {
       pause: running.controls.pause,
       resume: running.controls.resume,
@@ -148,7 +191,10 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       return tick(background.pass(), subscriptions).finally(registration.renewed);
     });
 
-  const probes = [async () => (await store.opened())?.ready(), async () => (await records.opened())?.get('ready')];
+  const probes = [
+    async () => (await store.opened())?.ready(),
+    async () => (await records.opened())?.get('ready'),
+  ];
   return {
     ...context,
     ...createOperations(context, delays),
@@ -175,7 +221,9 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     publish: (...call: Parameters<typeof publishing.publish>) =>
       whileOpen(() => {
         registration.publishes();
-        return call[2] || platform.mayLoseCpu() !== 'certain' ? publishing.publish(...call) : publishInRequest(...call);
+        return call[2] || platform.mayLoseCpu() !== 'certain'
+          ? publishing.publish(...call)
+          : publishInRequest(...call);
       }),
     /** Not a call in flight: `work` is the user's, and may call `flush`. */
     async transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T> {
@@ -187,13 +235,19 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     /** Wraps a sink in the layers, for a caller that provides the transport. */
     async consumer(consumer: ConsumerConfig, handler: Sink) {
       const executor = await executorOf(context, consumer, { handler, write: publishing.send });
-      return inCallersScope(await createConsumer(context, consumer, await keyLayerOf(context, consumer, executor)));
+      return inCallersScope(
+        await createConsumer(context, consumer, await keyLayerOf(context, consumer, executor)),
+      );
     },
     /** Pulls a subscription until it is closed. */
     subscribe: (subscription: SubscriptionConfig, handler: UserHandler) =>
       whileOpen(async () => {
         await platform.pulls(subscription);
-        return added(await subscribe(contextOf(subscription), subscription, partsOf(handler)), subscription, 'pull');
+        return added(
+          await subscribe(contextOf(subscription), subscription, partsOf(handler)),
+          subscription,
+          'pull',
+        );
       }),
     /** Handles the pushes of a subscription until it is closed. */
     receive: (subscription: ReceiverConfig, handler: UserHandler) =>
@@ -209,11 +263,19 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         receivers.add(running);
         context.ticks.areExpected = true;
         const { listener, event } = running;
-        const calls = { ...added(running, subscription, 'push'), listener, fetch: listener.fetch, event };
+        const calls = {
+          ...added(running, subscription, 'push'),
+          listener,
+          fetch: listener.fetch,
+          event,
+        };
         await platform.receives(subscription);
         return calls;
       }),
-    /** Ends the subscriptions, then the calls in flight, then flushes and ends the background work, then the clients. */
+    /**
+     * Ends the subscriptions, then the calls in flight, then flushes and ends the background work,
+     * then the clients.
+     */
     close: () => closeWith(undefined),
     /** Like `close`, but also closes the caller's clients within the same time limit. */
     closeWith,

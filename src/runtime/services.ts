@@ -29,18 +29,36 @@ export type PushService = {
 
 export type LoadedSink = { readonly handle: Sink; readonly reconcile?: Reconcile | undefined };
 
-/** Runs the sink once per message. With a topic as sink, a sequence number whose message ends here is passed on as a tombstone. */
-export async function dedupService<Transaction>(runtime: Runtime<Transaction>, sink: LoadedSink): Promise<PushService> {
+/**
+ * Runs the sink once per message. With a topic as sink, a sequence number whose message ends here
+ * is passed on as a tombstone.
+ */
+export async function dedupService<Transaction>(
+  runtime: Runtime<Transaction>,
+  sink: LoadedSink,
+): Promise<PushService> {
   const topic = sinkTopicOf(runtime);
   const consumer = await checkedConsumer(runtime, sink);
-  const tombstones = topic && { tombstones: async (message: OutgoingMessage) => void (await runtime.publisher.publish(topic, [message])) };
-  const handle = await runtime.consumer({ ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink.handle);
+  const tombstones = topic && {
+    tombstones: async (message: OutgoingMessage) =>
+      void (await runtime.publisher.publish(topic, [message])),
+  };
+  const handle = await runtime.consumer(
+    { ...consumer, lease: { ...consumer.lease, ...tombstones } },
+    sink.handle,
+  );
   register(runtime, consumer);
   return pushService(runtime, handle);
 }
 
-/** Runs the sink in order and once. `/relay` publishes what crashed publishers left, and `/sweep` runs the parked messages of crashed processes. */
-export async function fifoService<Transaction>(runtime: Runtime<Transaction>, sink: LoadedSink): Promise<PushService> {
+/**
+ * Runs the sink in order and once. `/relay` publishes what crashed publishers left, and `/sweep`
+ * runs the parked messages of crashed processes.
+ */
+export async function fifoService<Transaction>(
+  runtime: Runtime<Transaction>,
+  sink: LoadedSink,
+): Promise<PushService> {
   const { config, publisher, log } = runtime;
   const { settings } = config;
   const onPoison = {
@@ -56,55 +74,102 @@ export async function fifoService<Transaction>(runtime: Runtime<Transaction>, si
     startAt: settings.FIFO_START_AT === 'first-seen' ? 'firstSeen' : Number(settings.FIFO_START_AT),
     onMissing: settings.FIFO_ON_GAP === 'skip' ? 'skip' : 'report',
   } satisfies FifoConfig;
-  // Opens the store first: its probe has a time limit, and the checks of the subscription have none.
+  // Opens the store first: its probe has a time limit, and the checks of the subscription have
+  // none.
   const pass = await runtime.relayOnce();
   const subscription = pushSubscriptionOf(runtime);
-  if (subscription) await checkedFifoSubscription(subscription, { early: fifo.early, leaseMs: fifo.options.leaseMs, log });
+  if (subscription)
+    await checkedFifoSubscription(subscription, {
+      early: fifo.early,
+      leaseMs: fifo.options.leaseMs,
+      log,
+    });
   const consumer = await checkedConsumer(runtime, sink);
   const handle = await runtime.consumer({ ...consumer, fifo }, sink.handle);
   register(runtime, { ...consumer, fifo });
   const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
   // Protection: the fifo function runs the relay on a schedule.
-  return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
+  return {
+    ...pushService(runtime, handle),
+    commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) },
+  };
 }
 
-/** Turns messages with a due time into tasks. `/relay` creates the tasks that crashed publishers did not create. */
-export async function delayService<Transaction>(runtime: Runtime<Transaction>): Promise<PushService> {
+/**
+ * Turns messages with a due time into tasks. `/relay` creates the tasks that crashed publishers did
+ * not create.
+ */
+export async function delayService<Transaction>(
+  runtime: Runtime<Transaction>,
+): Promise<PushService> {
   const { DELAY_LEDGER, DELAY_MODE } = runtime.config.settings;
   const [parts] = await Promise.all([runtime.delays.services(), runtime.tasks.load()]);
   const topicOf = topicsOf(runtime);
-  // Called only for its warnings. If no variable names the subscription, the first message identifies it.
+  // Called only for its warnings. If no variable names the subscription, the first message
+  // identifies it.
   void topicOf(pushSubscriptionOf(runtime)?.name ?? '');
   const handlerless = DELAY_MODE === 'handler-less';
-  // A handler-less function keeps the store out of a message's path, so a message that waits here may be published twice.
+  // A handler-less function keeps the store out of a message's path, so a message that waits here
+  // may be published twice.
   const store = !handlerless && { store: (await runtime.store()).records };
-  const handle = createDelay({ ...parts, ...store, ledgerAll: DELAY_LEDGER === 'all', handlerless, topicOf });
+  const handle = createDelay({
+    ...parts,
+    ...store,
+    ledgerAll: DELAY_LEDGER === 'all',
+    handlerless,
+    topicOf,
+  });
   if (!handlerless) runtime.registration.delays(parts.release);
-  return { ...pushService(runtime, handle), commands: { '/relay': async () => ({ tasks: await runtime.createMissingTasks() }) } };
+  return {
+    ...pushService(runtime, handle),
+    commands: { '/relay': async () => ({ tasks: await runtime.createMissingTasks() }) },
+  };
 }
 
 /** Publishes delayed messages when their tasks are due, and records their lateness. */
 export async function releaseService<Transaction>(runtime: Runtime<Transaction>) {
   const { delays, broker, tasks, system, log, isReady } = runtime;
   // Cloud Tasks is loaded by the warm-up, or by the first recurrence or hop.
-  const [{ lateness: store, release }] = await Promise.all([delays.services(), broker.load(), recordReleaseDatabase(runtime)]);
+  const [{ lateness: store, release }] = await Promise.all([
+    delays.services(),
+    broker.load(),
+    recordReleaseDatabase(runtime),
+  ]);
   runtime.registration.delays(release);
   const lateness = createLateness({ store, system, log });
   const warmUp = () => Promise.all([tasks.warmUp(), broker.warmUp()]);
-  return { ...(await delays.taskCalls({ onPublished: lateness.add })), warmUp, isReady, flush: lateness.close };
+  return {
+    ...(await delays.taskCalls({ onPublished: lateness.add })),
+    warmUp,
+    isReady,
+    flush: lateness.close,
+  };
 }
 
-/** The consumer that the variables describe. @throws INVALID_SETTINGS if its subscription has incompatible settings */
-async function checkedConsumer<Transaction>(runtime: Runtime<Transaction>, { reconcile }: LoadedSink): Promise<ConsumerConfig> {
+/**
+ * The consumer that the variables describe.
+ * @throws INVALID_SETTINGS if its subscription has incompatible settings
+ */
+async function checkedConsumer<Transaction>(
+  runtime: Runtime<Transaction>,
+  { reconcile }: LoadedSink,
+): Promise<ConsumerConfig> {
   const { config, log } = runtime;
-  const { CONSUMER: name, DEDUP_MODE: mode, DEDUP_MISSING_KEY, DEDUP_ON_OUTAGE, DEDUP_EFFECTS } = config.settings;
+  const {
+    CONSUMER: name,
+    DEDUP_MODE: mode,
+    DEDUP_MISSING_KEY,
+    DEDUP_ON_OUTAGE,
+    DEDUP_EFFECTS,
+  } = config.settings;
   const dedup = readOptions(dedupOptions, {}, config.tuning);
   const keys = readingOfSettings(config.settings);
   const doubt = consumerNameWarning(config.settings);
   if (doubt) log.warn({ consumer: name }, doubt);
   if (mode === 'inbox') await runtime.store();
   const subscription = pushSubscriptionOf(runtime);
-  if (subscription && mode !== 'off') await checkedSubscription(subscription, { options: dedup, log });
+  if (subscription && mode !== 'off')
+    await checkedSubscription(subscription, { options: dedup, log });
   // Every message will need the client, and the first one would wait for it under its lease.
   if (sinkTopicOf(runtime)) await runtime.broker.load();
   const lease = {
@@ -119,7 +184,8 @@ async function checkedConsumer<Transaction>(runtime: Runtime<Transaction>, { rec
 
 type Shared = DeadLetterContext & Pick<Runtime, 'broker' | 'isReady'>;
 
-const sinkTopicOf = ({ config }: Shared): string | undefined => /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
+const sinkTopicOf = ({ config }: Shared): string | undefined =>
+  /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
 
 /** The subscription that pushes here, if a variable names it. */
 function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared) {
@@ -127,8 +193,16 @@ function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared)
   return name === '' ? undefined : broker.subscription(fullSubscriptionName(name, projectId));
 }
 
-function register<Transaction>({ config, registration }: Runtime<Transaction>, consumer: ConsumerConfig): void {
-  registration.handles({ name: config.settings.SUBSCRIPTION, delivery: 'push', consumer, known: undefined });
+function register<Transaction>(
+  { config, registration }: Runtime<Transaction>,
+  consumer: ConsumerConfig,
+): void {
+  registration.handles({
+    name: config.settings.SUBSCRIPTION,
+    delivery: 'push',
+    consumer,
+    known: undefined,
+  });
 }
 
 function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consumer): PushService {
@@ -136,7 +210,14 @@ function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consume
   // Protection: a function publishes its dead letters to the configured topic.
   const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
-  const push = createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name });
+  const push = createPush({
+    handle,
+    deadLetters,
+    strays,
+    system,
+    log,
+    subscription: pushSubscriptionOf(runtime)?.name,
+  });
   const expire = duringRequests(expirySource(runtime, 1), expireEveryMs, system.clock, log);
   return {
     async push(request) {
@@ -151,8 +232,15 @@ function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consume
 const isFinalToo =
   'FINAL_TOPIC is the topic of SUBSCRIPTION, which pushes here: without a filter its consumers get a delayed message at once, and drop it when it is due';
 
-/** Looks up the topic of a subscription, once for each. A subscription that may not be read has none. */
-function topicsOf({ config, broker, log }: Shared): (subscription: string) => Promise<string | undefined> {
+/**
+ * Looks up the topic of a subscription, once for each. A subscription that may not be read has
+ * none.
+ */
+function topicsOf({
+  config,
+  broker,
+  log,
+}: Shared): (subscription: string) => Promise<string | undefined> {
   const known = new Map<string, Promise<string | undefined>>();
   const read = async (subscription: string) => {
     try {

@@ -1,12 +1,18 @@
-import { type Attributes, type Meter as OtelMeter, metrics as openTelemetry } from '@opentelemetry/api';
+import {
+  type Attributes,
+  type Meter as OtelMeter,
+  metrics as openTelemetry,
+} from '@opentelemetry/api';
 import { type Metric, type MetricName, metrics } from './core/metrics.ts';
 import type { Meter } from './core/ports.ts';
 
 type Give = (attributes: Attributes, value: number | undefined) => void;
 
 /**
- * Reports the toolkit's metrics to OpenTelemetry: `createDedup({ meter: otelMeter(), … })`. Without an SDK they are discarded.
- * @param meter defaults to a meter from the SDK that is registered when each metric is first recorded
+ * Reports the toolkit's metrics to OpenTelemetry: `createDedup({ meter: otelMeter(), … })`. Without
+ * an SDK they are discarded.
+ * @param meter defaults to a meter from the SDK that is registered when each metric is first
+ * recorded
  */
 export function otelMeter(meter?: OtelMeter): Meter {
   const instruments = new Map<MetricName, Give>();

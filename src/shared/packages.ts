@@ -9,7 +9,10 @@ export type ClientName = 'auth' | 'firestore' | 'pubsub' | 'redis' | 'tasks';
 
 let bundles: NodeJS.Require | undefined;
 
-/** Makes this process load the clients that are bundled in a deployable's folder, unless the user has deleted them. */
+/**
+ * Makes this process load the clients that are bundled in a deployable's folder, unless the user
+ * has deleted them.
+ */
 export function preferBundledClients(deployable: string): void {
   const folder = join(deployable, clientsFolder, sep);
   // `FIRESTORE_PREFER_REST` is documented to select the installed packages.
@@ -20,15 +23,25 @@ export function preferBundledClients(deployable: string): void {
  * Loads a client from its bundle if this process has one, which is faster than loading the package.
  * @param installed imports the package
  */
-export async function loadClient<Client>(name: ClientName, installed: () => Promise<Client>): Promise<Client> {
+export async function loadClient<Client>(
+  name: ClientName,
+  installed: () => Promise<Client>,
+): Promise<Client> {
   if (bundles && isLean() && !isLoaded(name, bundles)) return bundles(`./${name}.cjs`);
   return await installed();
 }
 
-/** Whether this process may bypass the installed packages. OpenTelemetry instruments only packages that Node loads from `node_modules`. */
-export const isLean = (): boolean => bundles !== undefined && !(Symbol.for('opentelemetry.js.api.1') in globalThis);
+/**
+ * Whether this process may bypass the installed packages. OpenTelemetry instruments only packages
+ * that Node loads from `node_modules`.
+ */
+export const isLean = (): boolean =>
+  bundles !== undefined && !(Symbol.for('opentelemetry.js.api.1') in globalThis);
 
-/** Whether most of the installed client is in memory already, as where a module sink has imported it. */
+/**
+ * Whether most of the installed client is in memory already, as where a module sink has imported
+ * it.
+ */
 function isLoaded(name: ClientName, { cache }: NodeJS.Require): boolean {
   const folder = join('node_modules', name === 'redis' ? 'redis' : 'google-gax', sep);
   return Object.keys(cache).some((file) => file.includes(folder));

@@ -10,7 +10,12 @@ export { memoryVersionedDocuments } from './memory-documents.ts';
 export const silentLog: Log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
 /** A dead-letter destination that keeps its messages in memory, so that a test can inspect them. */
-export function keptDeadLetters(): DeadLetters & { readonly kept: { message: Message; reason: string; detail: string }[] } {
+export function keptDeadLetters(): DeadLetters & {
+  readonly kept: { message: Message; reason: string; detail: string }[];
+} {
   const kept: { message: Message; reason: string; detail: string }[] = [];
-  return { kept, publish: async (message, { reason, detail }) => void kept.push({ message, reason, detail }) };
+  return {
+    kept,
+    publish: async (message, { reason, detail }) => void kept.push({ message, reason, detail }),
+  };
 }

@@ -17,8 +17,9 @@ type MessageFields<Value> = Partial<Omit<Message, 'data'>> & {
 };
 
 /**
- * Creates a message for a handler's unit test, with defaults for every field that you omit. Set the body with `json`, `text` or `data`.
- * `value` stands in for a schema's output, and defaults to the parsed body.
+ * Creates a message for a handler's unit test, with defaults for every field that you omit. Set the
+ * body with `json`, `text` or `data`. `value` stands in for a schema's output, and defaults to the
+ * parsed body.
  * @throws INVALID_SETTINGS for several bodies, or a `sequence` without a `stream`
  * @example
  * await charge(testMessage({ key: 'order-17', json: { cents: 500 } }), testContext());
@@ -27,9 +28,12 @@ export function testMessage<Value = Parsed>(given: MessageFields<Value> = {}): D
   const { data, json, text, value, key, stream, sequence, attributes, ...rest } = given;
   // In a copy of a delivered message, `json` and `text` are its methods.
   const jsonText = json === undefined || typeof json === 'function' ? undefined : jsonTextOf(json);
-  const bodies = [data, jsonText, typeof text === 'string' ? text : undefined].filter((body) => body !== undefined);
+  const bodies = [data, jsonText, typeof text === 'string' ? text : undefined].filter(
+    (body) => body !== undefined,
+  );
   if (bodies.length > 1) throw invalid('testMessage takes only one of json, text and data');
-  if (sequence !== undefined && stream === undefined) throw invalid('testMessage: sequence needs a stream');
+  if (sequence !== undefined && stream === undefined)
+    throw invalid('testMessage: sequence needs a stream');
   const [body = value === undefined ? '' : jsonTextOf(value)] = bodies;
   const message: Message = {
     messageId: '1',
@@ -48,17 +52,20 @@ export function testMessage<Value = Parsed>(given: MessageFields<Value> = {}): D
     data: typeof body === 'string' ? Buffer.from(body) : body,
   };
   const result = Object.assign(toDelivered(message, key), value !== undefined && { value });
-  // Tests of the low-level API compare and clone the result, so with only their fields it must look like a plain `Message`.
+  // Tests of the low-level API compare and clone the result, so with only their fields it must look
+  // like a plain `Message`.
   if ([json, text, value, key, stream].every((field) => field === undefined))
-    for (const name of Object.keys(result)) Object.defineProperty(result, name, { enumerable: name in message });
+    for (const name of Object.keys(result))
+      Object.defineProperty(result, name, { enumerable: name in message });
   return result;
 }
 
 type TransactionContext<Transaction> = Parameters<TransactionHandler<Transaction>>[1];
 
 /**
- * Creates the second argument of a handler, with defaults for every member that you omit. The default `send` publishes nothing and records
- * its messages in `sent`. Pass `transaction` if the handler uses it.
+ * Creates the second argument of a handler, with defaults for every member that you omit. The
+ * default `send` publishes nothing and records its messages in `sent`. Pass `transaction` if the
+ * handler uses it.
  * @example
  * const context = testContext({ attempt: 2 });
  */
@@ -67,7 +74,10 @@ export function testContext<Transaction = never>(
     readonly transaction?: Transaction;
     send?(message: SentMessage): Promise<{ readonly key: string }>;
   } = {},
-): TransactionContext<Transaction> & { readonly sent: readonly SentMessage[]; idempotencyKeyOf(message: Message): string } {
+): TransactionContext<Transaction> & {
+  readonly sent: readonly SentMessage[];
+  idempotencyKeyOf(message: Message): string;
+} {
   const { idempotencyKey = 'test', transaction } = given;
   const sent: SentMessage[] = [];
   const send = async (message: SentMessage) => {

@@ -1,5 +1,11 @@
 import type { Clock, PayloadRef, PayloadStore } from '../shared/core/ports.ts';
-import type { DelayLedger, DelayRecord, DelayState, LedgerPageCursor, Listed } from '../shared/delay/ledger.ts';
+import type {
+  DelayLedger,
+  DelayRecord,
+  DelayState,
+  LedgerPageCursor,
+  Listed,
+} from '../shared/delay/ledger.ts';
 import { chunkId, chunksOf, isPayload } from '../shared/delay/payloads.ts';
 import type { LatenessHour, LatenessStore } from '../shared/delay/status.ts';
 import { memoryRecordStore } from './memory.ts';
@@ -9,7 +15,9 @@ export function memoryDelayLedger(clock: Pick<Clock, 'nowMs'>): DelayLedger {
   const records = memoryRecordStore<DelayRecord>(clock);
   const keys = new Set<string>();
   const entries = async (state: DelayState): Promise<Listed[]> => {
-    const found = await Promise.all([...keys].map(async (key) => ({ key, stored: await records.get(key) })));
+    const found = await Promise.all(
+      [...keys].map(async (key) => ({ key, stored: await records.get(key) })),
+    );
     return found
       .flatMap(({ key, stored }) => (stored?.record.state === state ? [{ key, stored }] : []))
       .sort((a, b) => compared(pageOf(a), pageOf(b)));
@@ -26,12 +34,16 @@ export function memoryDelayLedger(clock: Pick<Clock, 'nowMs'>): DelayLedger {
       return found.filter((entry) => !after || compared(pageOf(entry), after) > 0).slice(0, limit);
     },
     async count(state, dueBeforeMs = Number.POSITIVE_INFINITY) {
-      return (await entries(state)).filter(({ stored }) => stored.record.dueAtMs < dueBeforeMs).length;
+      return (await entries(state)).filter(({ stored }) => stored.record.dueAtMs < dueBeforeMs)
+        .length;
     },
   };
 }
 
-const pageOf = ({ key, stored }: Listed): LedgerPageCursor => ({ key, dueAtMs: stored.record.dueAtMs });
+const pageOf = ({ key, stored }: Listed): LedgerPageCursor => ({
+  key,
+  dueAtMs: stored.record.dueAtMs,
+});
 const compared = (a: LedgerPageCursor, b: LedgerPageCursor): number =>
   a.dueAtMs - b.dueAtMs || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
 
@@ -40,14 +52,20 @@ export function memoryLatenessStore(): LatenessStore {
   const hours = new Map<string, LatenessHour>();
   return {
     put: async (hour) => void hours.set(`${hour.hourAtMs} ${hour.counter}`, hour),
-    since: async (fromMs) => [...hours.values()].filter(({ hourAtMs }) => hourAtMs >= fromMs).map(({ counts }) => ({ ...counts })),
+    since: async (fromMs) =>
+      [...hours.values()]
+        .filter(({ hourAtMs }) => hourAtMs >= fromMs)
+        .map(({ counts }) => ({ ...counts })),
   };
 }
 
 /** An in-memory payload store for tests. It keeps expired payloads, as Firestore may. */
 export function memoryPayloadStore(): PayloadStore {
   const payloads = new Map<string, Uint8Array>();
-  /** The last chunk has the longest document id: an id that is too long for Firestore is refused here, too. */
+  /**
+   * The last chunk has the longest document id: an id that is too long for Firestore is refused
+   * here, too.
+   */
   const keyOf = (ref: PayloadRef) => {
     chunkId(ref, chunksOf(ref) - 1);
     return ref.id;

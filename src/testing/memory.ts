@@ -5,10 +5,16 @@ import type { FifoStore, Parked, StreamPosition } from '../shared/fifo/store.ts'
 
 type Entry<R> = { record: R; version: string; writtenAtMs: number };
 
-/** The keys of a store in memory, by its `get`, which a test's store made of it (`{ ...store, put }`) still has. */
+/**
+ * The keys of a store in memory, by its `get`, which a test's store made of it
+ * (`{ ...store, put }`) still has.
+ */
 const keysOf = new WeakMap<object, ReadonlyMap<string, unknown>>();
 
-/** An in-memory record store, for tests and for effects that do not outlive the process. It keeps expired records, as Firestore does. */
+/**
+ * An in-memory record store, for tests and for effects that do not outlive the process. It keeps
+ * expired records, as Firestore does.
+ */
 export function memoryRecordStore<R extends Revised>(clock: Pick<Clock, 'nowMs'>): RecordStore<R> {
   const entries = new Map<string, Entry<R>>();
   let versions = 0;
@@ -44,7 +50,8 @@ export function memoryFifoStore(
   cursors: RecordStore<Cursor> = memoryRecordStore(clock),
   park = new Map<string, Parked>(),
 ): FifoStore {
-  const keyOf = ({ consumer, stream, epoch, seq }: StreamPosition) => JSON.stringify([consumer, stream, epoch, seq]);
+  const keyOf = ({ consumer, stream, epoch, seq }: StreamPosition) =>
+    JSON.stringify([consumer, stream, epoch, seq]);
   const lowestOf = (consumer: string, stream: string) =>
     [...park.values()]
       .filter((parked) => parked.consumer === consumer && parked.stream === stream)
@@ -88,7 +95,9 @@ export function memoryFifoStore(
       },
     }),
     async *due(consumer, nowMs, after = '') {
-      const streams = new Set([...park.values()].flatMap((parked) => (parked.consumer === consumer ? parked.stream : [])));
+      const streams = new Set(
+        [...park.values()].flatMap((parked) => (parked.consumer === consumer ? parked.stream : [])),
+      );
       for (const stream of [...streams].sort()) {
         const lowest = lowestOf(consumer, stream);
         if (stream > after && lowest && lowest.dueAtMs <= nowMs) yield lowest;
@@ -100,9 +109,13 @@ export function memoryFifoStore(
       if (parked) park.set(keyOf(place), { ...parked, dueAtMs });
     },
     waiting: async (consumer, stream) =>
-      [...park.values()].filter((parked) => parked.consumer === consumer && parked.stream === stream).length,
+      [...park.values()].filter(
+        (parked) => parked.consumer === consumer && parked.stream === stream,
+      ).length,
     async blockedStreams(consumer) {
-      const ofParked = [...park.values()].map((parked) => cursorKeyOf(parked.consumer, parked.stream));
+      const ofParked = [...park.values()].map((parked) =>
+        cursorKeyOf(parked.consumer, parked.stream),
+      );
       const found: { stream: string; cursor: Stored<Cursor> }[] = [];
       for (const key of new Set([...(keysOf.get(cursors.get)?.keys() ?? []), ...ofParked])) {
         const [owner, stream = ''] = key.split('~').map(decodeURIComponent);

@@ -11,8 +11,9 @@ type Subscribed = Awaited<ReturnType<Subscribe>>;
 const interruptedShare = 0.25;
 
 /**
- * Restarts subscriptions at the worst moment: after the handler has run, and before the run is recorded. The run's transaction is rolled back, the
- * subscription is closed and opened again, and the message runs once more. No attempt is counted, so a restart cannot make a dead letter.
+ * Restarts subscriptions at the worst moment: after the handler has run, and before the run is
+ * recorded. The run's transaction is rolled back, the subscription is closed and opened again, and
+ * the message runs once more. No attempt is counted, so a restart cannot make a dead letter.
  */
 export function createRestarts(seed: number) {
   const pending = new Set<Promise<void>>();
@@ -21,7 +22,11 @@ export function createRestarts(seed: number) {
   let subscriptions = 0;
   let isStopped = false;
 
-  const interruptedSink = (config: Parameters<Subscribe>[0], sink: Parameters<Subscribe>[1], onInterrupt: () => void): typeof sink => {
+  const interruptedSink = (
+    config: Parameters<Subscribe>[0],
+    sink: Parameters<Subscribe>[1],
+    onInterrupt: () => void,
+  ): typeof sink => {
     const random = seededRandom(hashOf(`restarts ${seed} ${subscriptions++}`));
     // After a real crash `reconcile` decides about such a run, so it must not simply run again.
     const mayRunAgain = config.consumer.lease?.effects !== 'external';

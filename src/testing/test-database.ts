@@ -2,13 +2,19 @@ import type { ConnectOptions } from '../connect/api.ts';
 import { system } from '../shared/core/time.ts';
 import { silentLog } from './doubles.ts';
 
-export type TestDatabase = { readonly options: Pick<ConnectOptions, 'database'>; drop(): Promise<void> };
+export type TestDatabase = {
+  readonly options: Pick<ConnectOptions, 'database'>;
+  drop(): Promise<void>;
+};
 
 /**
- * An empty store for one test, in the database that the user has given. The user's own schema is neither read nor emptied: it may be in use, as by test
- * files that run in parallel.
+ * An empty store for one test, in the database that the user has given. The user's own schema is
+ * neither read nor emptied: it may be in use, as by test files that run in parallel.
  */
 export function testDatabaseOf(given: ConnectOptions['database']): TestDatabase {
   const temporary = given?.temporary?.();
-  return { options: given ? { database: temporary ?? given } : {}, drop: async () => temporary?.drop({ system, log: silentLog }) };
+  return {
+    options: given ? { database: temporary ?? given } : {},
+    drop: async () => temporary?.drop({ system, log: silentLog }),
+  };
 }

@@ -13,22 +13,35 @@ import { silentLog } from './doubles.ts';
 import { createRestarts } from './restarts.ts';
 import { testDatabaseOf } from './test-database.ts';
 
-export type ScenarioContext<T extends Time = Time> = { readonly seed: number; readonly emulator: Emulator<T>; readonly time: T };
+export type ScenarioContext<T extends Time = Time> = {
+  readonly seed: number;
+  readonly emulator: Emulator<T>;
+  readonly time: T;
+};
 
-/** Subscribes, publishes, awaits `ptk.settled()` and asserts. It runs once for each seed, each time on an empty emulator. */
+/**
+ * Subscribes, publishes, awaits `ptk.settled()` and asserts. It runs once for each seed, each time
+ * on an empty emulator.
+ */
 export type Scenario<T extends Time = Time, Transaction = FirestoreTransaction> = (
   ptk: Toolkit<Transaction>,
   context: ScenarioContext<T>,
 ) => unknown;
 
 export type UnderFaultsOptions<Transaction = FirestoreTransaction> = {
-  /** The number of seeds to run, starting at seed 1, or a list of seeds: `[7]` reruns seed 7. Default: 20. */
+  /**
+   * The number of seeds to run, starting at seed 1, or a list of seeds: `[7]` reruns seed 7.
+   * Default: 20.
+   */
   readonly seeds?: number | readonly number[] | undefined;
   /** Gives each run manual time, which the scenario moves with `time.advance`. */
   readonly manualTime?: boolean | undefined;
   /** Receives the toolkit's log, which is discarded by default. */
   readonly log?: Log | undefined;
-  /** `postgres(…)`, to use Postgres instead of Firestore. Each seed gets a temporary schema; the scenario must empty your tables. */
+  /**
+   * `postgres(…)`, to use Postgres instead of Firestore. Each seed gets a temporary schema; the
+   * scenario must empty your tables.
+   */
   readonly database?: Database<Transaction> | undefined;
 };
 
@@ -49,7 +62,8 @@ const shape: Shape<UnderFaultsOptions> = {
 /**
  * Runs a scenario once for each seed, under duplicates, reordering, lost responses and restarts.
  *
- * @throws Error at the first seed that fails, with that seed in its message and as `seed`, and the scenario's error as `cause`; INVALID_SETTINGS
+ * @throws Error at the first seed that fails, with that seed in its message and as `seed`, and the
+ * scenario's error as `cause`; INVALID_SETTINGS
  * @example
  * await underFaults(async (ptk) => {
  *   const charged = new Set();
@@ -67,10 +81,17 @@ export function underFaults<Transaction = FirestoreTransaction>(
   scenario: Scenario<Time, Transaction>,
   options?: UnderFaultsOptions<Transaction>,
 ): Promise<void>;
-export async function underFaults(scenario: Scenario<ManualTime>, given?: UnderFaultsOptions): Promise<void> {
+export async function underFaults(
+  scenario: Scenario<ManualTime>,
+  given?: UnderFaultsOptions,
+): Promise<void> {
   checkValue('underFaults', 'the scenario', scenario, is.function);
-  const { seeds = 20, ...options } = checkedOptions('underFaults', given, shape, { seed: 'To run one seed, write seeds: [7]' });
-  for (const seed of typeof seeds === 'number' ? Array.from({ length: seeds }, (_, index) => index + 1) : [...seeds])
+  const { seeds = 20, ...options } = checkedOptions('underFaults', given, shape, {
+    seed: 'To run one seed, write seeds: [7]',
+  });
+  for (const seed of typeof seeds === 'number'
+    ? Array.from({ length: seeds }, (_, index) => index + 1)
+    : [...seeds])
     await runSeed(scenario as Scenario, seed, options);
 }
 
@@ -85,13 +106,22 @@ const rules: readonly FaultRule[] = [
   { kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', probability: 0.2, times: 1 },
 ];
 /** Only during `settled`, so that it spares the scenario's own setup. */
-const lostCommit: FaultRule = { kind: 'answer-lost', rpc: 'Firestore.Commit', probability: 0.1, times: 1 };
+const lostCommit: FaultRule = {
+  kind: 'answer-lost',
+  rpc: 'Firestore.Commit',
+  probability: 0.1,
+  times: 1,
+};
 
 /** A message whose handler always fails would be redelivered for ever. */
 const mostRedeliveries = 30;
 const expediteEveryMs = 50;
 
-async function runSeed(scenario: Scenario, seed: number, options: UnderFaultsOptions): Promise<void> {
+async function runSeed(
+  scenario: Scenario,
+  seed: number,
+  options: UnderFaultsOptions,
+): Promise<void> {
   const { loadConnect } = await import('../connect/open.ts');
   const time = options.manualTime ? manualTime() : realTime();
   const emulator = await startEmulator({ time, faults: { seed, rules } });
@@ -125,16 +155,23 @@ async function runSeed(scenario: Scenario, seed: number, options: UnderFaultsOpt
       }),
       options.database === undefined,
     );
-    // Without the process's variables: REDIS_URL, for one, would carry keys from one seed to the next.
+    // Without the process's variables: REDIS_URL, for one, would carry keys from one seed to the
+    // next.
     const connecting: ConnectOptions = { log: options.log ?? silentLog, ...database.options };
-    const connection = connectNow(connecting, { GOOGLE_CLOUD_PROJECT: 'local', ...emulator.env }, emulator);
+    const connection = connectNow(
+      connecting,
+      { GOOGLE_CLOUD_PROJECT: 'local', ...emulator.env },
+      emulator,
+    );
     ptk = connection.toolkit;
     await connection.started;
     try {
       await scenario(ptk, { seed, emulator, time });
     } catch (cause) {
       const counts = Object.entries({ ...emulator.faults.counts(), restart: restarts.count() });
-      const faults = counts.flatMap(([kind, count]) => (count > 0 ? [`${kind}: ${count}`] : [])).join(', ') || 'no faults';
+      const faults =
+        counts.flatMap(([kind, count]) => (count > 0 ? [`${kind}: ${count}`] : [])).join(', ') ||
+        'no faults';
       const message = `the scenario fails at seed ${seed} (${faults}); run it alone with { seeds: [${seed}] }\n${textOf(cause)}`;
       throw Object.assign(new Error(message, { cause }), { seed });
     }
@@ -149,14 +186,18 @@ async function runSeed(scenario: Scenario, seed: number, options: UnderFaultsOpt
 }
 
 /**
- * Delivers the messages that a fault has held back without waiting for their ack deadline or back-off. Time does not move, so no delayed message or
- * retry comes early.
+ * Delivers the messages that a fault has held back without waiting for their ack deadline or
+ * back-off. Time does not move, so no delayed message or retry comes early.
  */
 function startExpediting({ pubsub }: Emulator) {
   let count = 0;
   const now = (): void => {
     for (const { name } of pubsub.subscriptions())
-      if (pubsub.messages(name).some(({ deliveryAttempts }) => deliveryAttempts < mostRedeliveries) && pubsub.expedite(name)) count += 1;
+      if (
+        pubsub.messages(name).some(({ deliveryAttempts }) => deliveryAttempts < mostRedeliveries) &&
+        pubsub.expedite(name)
+      )
+        count += 1;
   };
   const timer = setInterval(now, expediteEveryMs);
   return { now, count: () => count, stop: () => clearInterval(timer) };

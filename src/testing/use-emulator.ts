@@ -7,7 +7,10 @@ import { invalid } from '../shared/core/errors.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import { type TestDatabase, testDatabaseOf } from './test-database.ts';
 
-/** The hooks of a test runner: Vitest's `beforeAll`, `afterEach` and `afterAll`, or `before`, `afterEach` and `after` of `node:test`. */
+/**
+ * The hooks of a test runner: Vitest's `beforeAll`, `afterEach` and `afterAll`, or `before`,
+ * `afterEach` and `after` of `node:test`.
+ */
 export type TestHooks = {
   readonly beforeAll: (run: () => Promise<void>) => unknown;
   readonly afterEach: (run: () => Promise<void>) => unknown;
@@ -38,15 +41,23 @@ const emulatorShape: Shape<EmulatorOptions & { connect: unknown }> = {
 /** Which project a test has whose environment names none. */
 const anyProject = 'local';
 
-export type EmulatorInUse<T extends Time = Time, Transaction = FirestoreTransaction> = Emulator<T> & {
-  /** A `connect` toolkit that uses the emulator's clock. It is created on first use and closed after each test. */
+export type EmulatorInUse<
+  T extends Time = Time,
+  Transaction = FirestoreTransaction,
+> = Emulator<T> & {
+  /**
+   * A `connect` toolkit that uses the emulator's clock. It is created on first use and closed after
+   * each test.
+   */
   readonly ptk: Toolkit<Transaction>;
 };
 
 /**
- * Starts one emulator for a test file on free ports, and sets its variables and a project in `process.env`. It resets the emulator after each test, and
- * closes it and restores the variables after the last test. A test fails if it leaves behind a subscriber, listener or task that it created directly.
- * With `connect: { database }`, the `ptk` of each test gets a temporary schema; your tables are not reset.
+ * Starts one emulator for a test file on free ports, and sets its variables and a project in
+ * `process.env`. It resets the emulator after each test, and closes it and restores the variables
+ * after the last test. A test fails if it leaves behind a subscriber, listener or task that it
+ * created directly. With `connect: { database }`, the `ptk` of each test gets a temporary schema;
+ * your tables are not reset.
  *
  * @returns a function that returns the running emulator; call it inside a test or hook
  * @example
@@ -57,10 +68,19 @@ export type EmulatorInUse<T extends Time = Time, Transaction = FirestoreTransact
  */
 export function useEmulator<T extends Time = Time, Transaction = FirestoreTransaction>(
   hooks: TestHooks,
-  { connect: given, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions<Transaction>, 'emulator'> } = {},
+  {
+    connect: given,
+    ...options
+  }: EmulatorOptions & {
+    time?: T;
+    readonly connect?: Omit<ConnectOptions<Transaction>, 'emulator'>;
+  } = {},
 ): () => EmulatorInUse<T, Transaction> {
   const connecting = checkedConnect(given as ConnectOptions | undefined, "useEmulator's connect");
-  if ('emulator' in connecting) throw invalid("useEmulator's connect has no option emulator; it connects to the emulator of useEmulator");
+  if ('emulator' in connecting)
+    throw invalid(
+      "useEmulator's connect has no option emulator; it connects to the emulator of useEmulator",
+    );
   // `startEmulator` warns about the options that it ignores.
   checkedOptions('useEmulator', options, emulatorShape, connectOptionHints, () => {});
   let running: EmulatorInUse<T, Transaction> | undefined;
@@ -68,16 +88,24 @@ export function useEmulator<T extends Time = Time, Transaction = FirestoreTransa
   let database: TestDatabase | undefined;
   let restore = () => {};
   const emulator = () => {
-    if (!running) throw new Error('the emulator is not running outside the tests of this file; build clients in a test or a hook');
+    if (!running)
+      throw new Error(
+        'the emulator is not running outside the tests of this file; build clients in a test or a hook',
+      );
     return running;
   };
   hooks.beforeAll(async () => {
     // Loaded here, so that `ptk` is there at once.
     const [started, connectNow] = await Promise.all([
       startEmulator(options),
-      import('../connect/open.ts').then(({ loadConnect }) => loadConnect(undefined, connecting.database === undefined)),
+      import('../connect/open.ts').then(({ loadConnect }) =>
+        loadConnect(undefined, connecting.database === undefined),
+      ),
     ]);
-    restore = setEnvironment({ GOOGLE_CLOUD_PROJECT: process.env.GOOGLE_CLOUD_PROJECT || anyProject, ...started.env });
+    restore = setEnvironment({
+      GOOGLE_CLOUD_PROJECT: process.env.GOOGLE_CLOUD_PROJECT || anyProject,
+      ...started.env,
+    });
     running = Object.defineProperty(started, 'ptk', {
       get() {
         database ??= testDatabaseOf(connecting.database);
@@ -116,7 +144,9 @@ async function leftBehind(emulator: Emulator): Promise<string[]> {
     const left = [
       ...emulator.pubsub.openStreams().map((subscription) => `a subscriber of ${subscription}`),
       ...emulator.firestore.openListens().map((target) => `a listener to ${target}`),
-      ...emulator.tasks.pending().flatMap(({ name }) => (isOfConnect.test(name) ? [] : [`the task ${name}`])),
+      ...emulator.tasks
+        .pending()
+        .flatMap(({ name }) => (isOfConnect.test(name) ? [] : [`the task ${name}`])),
     ];
     if (left.length === 0 || performance.now() >= untilMs) return left;
     await new Promise((resolve) => setTimeout(resolve, lookAgainMs));

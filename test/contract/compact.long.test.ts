@@ -21,7 +21,9 @@ function setUp() {
   const compact: typeof parts.sequencer = (more) => parts.sequencer({ mode: 'compact', ...more });
   /** By a publisher that numbers, and dies before it publishes. */
   const abandoned = (...drafts: ReturnType<typeof draft>[]) =>
-    Promise.all(drafts.map(compact({ publisher: { publish: () => Promise.reject(down) } }).publish));
+    Promise.all(
+      drafts.map(compact({ publisher: { publish: () => Promise.reject(down) } }).publish),
+    );
   return { ...parts, compact, abandoned };
 }
 
@@ -31,12 +33,17 @@ describe('a compact sequencer', () => {
     const { publish, close } = compact();
     await publish(draft('k1'));
     await Promise.all([publish(draft('k2')), publish(draft('k3'))]);
-    expect(await counter()).toMatchObject({ rev: 2, carried: { messages: [{ data: Buffer.from('k2') }, { data: Buffer.from('k3') }] } });
+    expect(await counter()).toMatchObject({
+      rev: 2,
+      carried: { messages: [{ data: Buffer.from('k2') }, { data: Buffer.from('k3') }] },
+    });
     await manual.time.advance(handoffMs / 3);
     await expect.poll(counter).toMatchObject({ rev: 3, next: 4, carried: null });
     await close();
     const { docs } = await db.collection('ptk-outbox').get();
-    expect(docs.map((one) => [one.createTime.isEqual(one.updateTime), one.get('message')])).toEqual(upTo(3).map(() => [true, null]));
+    expect(docs.map((one) => [one.createTime.isEqual(one.updateTime), one.get('message')])).toEqual(
+      upTo(3).map(() => [true, null]),
+    );
     await manual.time.advance(handoffMs);
     expect([(await relay()()).published, publisher.numbers()]).toEqual([0, [1, 2, 3]]);
   });
@@ -48,16 +55,25 @@ describe('a compact sequencer', () => {
     expect(await sequencer().publish(draft('k1'))).toMatchObject({ sequence: 1 });
     await first.close();
     expect(await counter()).toMatchObject({ carried: null });
-    expect([(await compact().publish(draft('k1'))).sequence, publisher.numbers()]).toEqual([1, [1]]);
+    expect([(await compact().publish(draft('k1'))).sequence, publisher.numbers()]).toEqual([
+      1,
+      [1],
+    ]);
   });
 
   test('leaves what it could not publish to a relay, whole, and no other publisher drops that', async () => {
     const { abandoned, compact, relay, publisher, counter, entry, streams } = setUp();
-    const [first] = await abandoned(draft('k1', { attributes: { __x__: 'y' }, orderingKey: 'o' }), draft('k2'));
+    const [first] = await abandoned(
+      draft('k1', { attributes: { __x__: 'y' }, orderingKey: 'o' }),
+      draft('k2'),
+    );
     const other = compact();
     for (const key of ['k3', 'k4']) await other.publish(draft(key));
     await other.close();
-    expect(await streams().find('s', first?.epoch ?? 0, 2)).toMatchObject({ state: 'pending', key: 'k2' });
+    expect(await streams().find('s', first?.epoch ?? 0, 2)).toMatchObject({
+      state: 'pending',
+      key: 'k2',
+    });
     await manual.time.advance(handoffMs - 1);
     expect(await relay()()).toMatchObject({ published: 0 });
     await manual.time.advance(1);
@@ -81,20 +97,32 @@ describe('a compact sequencer', () => {
     const { compact, publisher, counter } = setUp();
     const { publish, close } = compact();
     const sizes = [10, 999_000, 300_000, 300_000, 700_000, 10];
-    await Promise.all(sizes.map((size, at) => publish(draft(`k${at}`, { data: Buffer.alloc(size) }))));
+    await Promise.all(
+      sizes.map((size, at) => publish(draft(`k${at}`, { data: Buffer.alloc(size) }))),
+    );
     await close();
-    expect([publisher.published.map(({ message }) => message.data.length), (await counter())?.carried]).toEqual([sizes, null]);
+    expect([
+      publisher.published.map(({ message }) => message.data.length),
+      (await counter())?.carried,
+    ]).toEqual([sizes, null]);
   });
 
   test('writes pending entries where counters cannot be searched, and a relay goes on there and says so once', async () => {
     const { compact, streams, relay, entry } = setUp();
-    const lacking = { ...streams(), dueCounters: () => ({ [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(down) }) }) };
-    await compact({ streams: lacking, publisher: { publish: () => Promise.reject(down) } }).publish(draft('k1'));
+    const lacking = {
+      ...streams(),
+      dueCounters: () => ({ [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(down) }) }),
+    };
+    await compact({ streams: lacking, publisher: { publish: () => Promise.reject(down) } }).publish(
+      draft('k1'),
+    );
     expect(await entry('k1')).toMatchObject({ state: 'pending' });
     await manual.time.advance(handoffMs);
     const warn = vi.fn();
     const pass = relay({ streams: lacking, log: { ...silentLog, warn } });
-    expect([(await pass()).published, (await pass()).failed, warn.mock.calls.length]).toEqual([1, 0, 1]);
+    expect([(await pass()).published, (await pass()).failed, warn.mock.calls.length]).toEqual([
+      1, 0, 1,
+    ]);
   });
 
   test('is refused with a store that carries nothing, and with a strict order', () => {
@@ -122,30 +150,46 @@ test('the console shows a message that lies in a counter as not published, with 
   const sources = { store: firestoreStore(db, manual.clock), clock: manual.clock };
   const { rows } = await readOutbox(sources);
   expect(rows).toMatchObject([{ stream: 's', seq: 1, key: 'k1', topic: 't' }]);
-  expect((await readProblems(sources)).groups).toMatchObject([{ cause: 'unpublished', problems: rows.map(({ key }) => ({ key })) }]);
-  expect((await readMessage(sources, 'k1')).lives).toMatchObject([{ diagnosis: { cause: 'unpublished' } }]);
+  expect((await readProblems(sources)).groups).toMatchObject([
+    { cause: 'unpublished', problems: rows.map(({ key }) => ({ key })) },
+  ]);
+  expect((await readMessage(sources, 'k1')).lives).toMatchObject([
+    { diagnosis: { cause: 'unpublished' } },
+  ]);
   expect(await readBody(sources, rows[0]?.body ?? '')).toMatchObject({ data: Buffer.from('k1') });
 });
 
 describe('connect with compact numbering', () => {
   const { connectedAnew } = connections();
 
-  test.each([false, true])('handles each message once, and has records of delayed ones alone (transaction: %s)', async (transaction) => {
-    const ptk = await connectedAnew({ numbering: 'compact' });
-    const { got, handle, until } = recorder();
-    const subscribed = await ptk.subscribe('billing', handle, { topic: 'orders', transaction: transaction as false });
-    const outgoing = (key: string) => ({ key, text: key, stream: 's' });
-    for (const key of ['a', 'a', 'b']) await ptk.publish('orders', outgoing(key));
-    await ptk.firestore.runTransaction((within) => ptk.publish('orders', outgoing('c'), { transaction: within }));
-    await ptk.publish('orders', { ...outgoing('d'), delayMs: 1 });
-    await until(4);
-    await subscribed.close();
-    const { docs } = await ptk.firestore.collection('ptk-dedup').get();
-    const recorded = docs.filter(({ id }) => id.startsWith('billing~')).map((one) => one.get('key'));
-    expect([got, recorded]).toEqual([['a', 'b', 'c', 'd'], ['d']]);
-  });
+  test.each([false, true])(
+    'handles each message once, and has records of delayed ones alone (transaction: %s)',
+    async (transaction) => {
+      const ptk = await connectedAnew({ numbering: 'compact' });
+      const { got, handle, until } = recorder();
+      const subscribed = await ptk.subscribe('billing', handle, {
+        topic: 'orders',
+        transaction: transaction as false,
+      });
+      const outgoing = (key: string) => ({ key, text: key, stream: 's' });
+      for (const key of ['a', 'a', 'b']) await ptk.publish('orders', outgoing(key));
+      await ptk.firestore.runTransaction((within) =>
+        ptk.publish('orders', outgoing('c'), { transaction: within }),
+      );
+      await ptk.publish('orders', { ...outgoing('d'), delayMs: 1 });
+      await until(4);
+      await subscribed.close();
+      const { docs } = await ptk.firestore.collection('ptk-dedup').get();
+      const recorded = docs
+        .filter(({ id }) => id.startsWith('billing~'))
+        .map((one) => one.get('key'));
+      expect([got, recorded]).toEqual([['a', 'b', 'c', 'd'], ['d']]);
+    },
+  );
 
   test('refuses another word', async () => {
-    await expect(connectedAnew({ numbering: 'Direct' as never })).rejects.toThrow('numbering is "Direct"; it must be outbox or compact');
+    await expect(connectedAnew({ numbering: 'Direct' as never })).rejects.toThrow(
+      'numbering is "Direct"; it must be outbox or compact',
+    );
   });
 });

@@ -15,8 +15,11 @@ import { userData } from '../support/user-data.ts';
 const { connectedAnew, backlog, emulator } = connections();
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: hangMs, interval: 10 });
 
-const subscribe = (ptk: Toolkit, handle: (message: Delivered) => unknown, options: SubscribeOptions) =>
-  ptk.subscribe('orders', handle, options as SubscribeOptions & { transaction: false });
+const subscribe = (
+  ptk: Toolkit,
+  handle: (message: Delivered) => unknown,
+  options: SubscribeOptions,
+) => ptk.subscribe('orders', handle, options as SubscribeOptions & { transaction: false });
 /** Each under a new key of the publisher's. */
 const publish = (ptk: Toolkit, stream: string | undefined, ...texts: string[]) =>
   ptk.publish(
@@ -25,28 +28,39 @@ const publish = (ptk: Toolkit, stream: string | undefined, ...texts: string[]) =
   );
 async function letters(ptk: Toolkit, field: 'key' | 'detail' = 'key'): Promise<string[]> {
   const found: string[] = [];
-  for await (const letter of ptk.deadLetters.list()) found.push(`${letter.reason} ${letter[field]}`);
+  for await (const letter of ptk.deadLetters.list())
+    found.push(`${letter.reason} ${letter[field]}`);
   return found.sort();
 }
 
 test.each([
   ['stored', {}],
-  ['nacked', { retryPolicy: { minimumBackoff: { nanos: 10_000_000 }, maximumBackoff: { seconds: 1 } } }],
-])('messages of one ordering key run one at a time, and none passes a failed one that is %s', async (_, policy) => {
-  const ptk = await connectedAnew();
-  const [topic] = await ptk.pubsub.createTopic('orders');
-  await topic.createSubscription('orders', { enableMessageOrdering: true, ...policy });
-  const publisher = ptk.pubsub.topic('orders', { messageOrdering: true });
-  await Promise.all([...'12345'].map((n) => publisher.publishMessage({ data: Buffer.from(n), orderingKey: 'account' })));
-  const events: string[] = [];
-  await ptk.subscribe('orders', async (message) => {
-    events.push(`(${message.text()}`);
-    if (events.join('') === '(1)(2') throw new Error('503');
-    await userData(ptk).get('a/b');
-    events.push(')');
-  });
-  await eventually(() => events.join('')).toBe('(1)(2(2)(3)(4)(5)');
-});
+  [
+    'nacked',
+    { retryPolicy: { minimumBackoff: { nanos: 10_000_000 }, maximumBackoff: { seconds: 1 } } },
+  ],
+])(
+  'messages of one ordering key run one at a time, and none passes a failed one that is %s',
+  async (_, policy) => {
+    const ptk = await connectedAnew();
+    const [topic] = await ptk.pubsub.createTopic('orders');
+    await topic.createSubscription('orders', { enableMessageOrdering: true, ...policy });
+    const publisher = ptk.pubsub.topic('orders', { messageOrdering: true });
+    await Promise.all(
+      [...'12345'].map((n) =>
+        publisher.publishMessage({ data: Buffer.from(n), orderingKey: 'account' }),
+      ),
+    );
+    const events: string[] = [];
+    await ptk.subscribe('orders', async (message) => {
+      events.push(`(${message.text()}`);
+      if (events.join('') === '(1)(2') throw new Error('503');
+      await userData(ptk).get('a/b');
+      events.push(')');
+    });
+    await eventually(() => events.join('')).toBe('(1)(2(2)(3)(4)(5)');
+  },
+);
 
 describe.each([
   [false, undefined],
@@ -54,7 +68,12 @@ describe.each([
   [true, undefined],
   [true, 'account'],
 ])('transaction: %s, stream: %s', (transaction, stream) => {
-  const [first, copy, conflict, keyless] = ['{"id":1,"n":1}', '{ "n": 1, "id": 1 }', '{"id":1,"n":2}', '{}'];
+  const [first, copy, conflict, keyless] = [
+    '{"id":1,"n":1}',
+    '{ "n": 1, "id": 1 }',
+    '{"id":1,"n":2}',
+    '{}',
+  ];
   const options = { transaction, key: payloadKey('$.id'), concurrency: 1 };
 
   test('key drops a copy, and makes dead letters of a conflict and of a message without the key', async () => {
@@ -62,7 +81,10 @@ describe.each([
     const { handle, got } = recorder();
     await subscribe(ptk, handle, options);
     await publish(ptk, stream, first, copy, conflict, keyless);
-    await eventually(() => letters(ptk)).toEqual(['conflict [1]', expect.stringMatching(/^malformed /)]);
+    await eventually(() => letters(ptk)).toEqual([
+      'conflict [1]',
+      expect.stringMatching(/^malformed /),
+    ]);
     expect(got).toEqual([first]);
     await ptk.deadLetters.retry({ reason: 'conflict' });
     await eventually(() => got).toEqual([first, conflict]);
@@ -70,7 +92,12 @@ describe.each([
 
   test('shadow runs them all and reports them; its keys count afterwards', async () => {
     const lines: string[] = [];
-    const ptk = await connectedAnew({ log: { ...silentLog, info: (fields, text) => lines.push(`${text}: ${Object(fields).reason}`) } });
+    const ptk = await connectedAnew({
+      log: {
+        ...silentLog,
+        info: (fields, text) => lines.push(`${text}: ${Object(fields).reason}`),
+      },
+    });
     const { handle, got, until } = recorder();
     const keys = new Set<string>();
     const trial = await subscribe(ptk, (message) => keys.add(message.key) && handle(message), {
@@ -80,8 +107,16 @@ describe.each([
     });
     await publish(ptk, stream, first, copy, conflict, copy, keyless);
     await until(5);
-    await eventually(async () => (await ptk.health()).subscriptions[0]?.shadow).toEqual({ duplicates: 2, conflicts: 1, malformed: 1 });
-    expect(lines).toEqual(expect.arrayContaining(['duplicate', 'conflict', 'malformed'].map((one) => `would not have run: ${one}`)));
+    await eventually(async () => (await ptk.health()).subscriptions[0]?.shadow).toEqual({
+      duplicates: 2,
+      conflicts: 1,
+      malformed: 1,
+    });
+    expect(lines).toEqual(
+      expect.arrayContaining(
+        ['duplicate', 'conflict', 'malformed'].map((one) => `would not have run: ${one}`),
+      ),
+    );
     expect(keys).toEqual(new Set(['[1]', expect.not.stringContaining('[1]')]));
     await trial.close();
     await publish(ptk, stream, first, '{"id":2}');
@@ -94,10 +129,16 @@ describe.each([
     const ptk = await connectedAnew();
     let isDown = true;
     const { handle, until } = recorder();
-    await subscribe(ptk, (message) => (isDown ? Promise.reject(new Error('503')) : handle(message)), {
-      ...{ transaction, key: (message) => `order-${message.json().id}` },
-      ...{ dedup: { maxAttempts: 1 }, fifo: { maxAttempts: 1, onPoison: 'deadLetter' } },
-    });
+    await subscribe(
+      ptk,
+      (message) => (isDown ? Promise.reject(new Error('503')) : handle(message)),
+      {
+        transaction,
+        key: (message) => `order-${message.json().id}`,
+        dedup: { maxAttempts: 1 },
+        fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
+      },
+    );
     await publish(ptk, stream, first);
     await eventually(() => letters(ptk)).toEqual(['attempts order-1']);
     isDown = false;
@@ -113,8 +154,16 @@ test('in shadow mode a transaction commits what it sends for a conflict, and a f
   let runs = 0;
   await ptk.subscribe(
     'orders',
-    (message, { send }) => (++runs === 2 ? Promise.reject(new Error('503')) : send({ topic: 'onward', stream: 's', text: message.text() })),
-    { transaction: true, shadow: true, key: () => 'same', retry: { attempts: 3, minMs: 10, maxMs: 10 } },
+    (message, { send }) =>
+      ++runs === 2
+        ? Promise.reject(new Error('503'))
+        : send({ topic: 'onward', stream: 's', text: message.text() }),
+    {
+      transaction: true,
+      shadow: true,
+      key: () => 'same',
+      retry: { attempts: 3, minMs: 10, maxMs: 10 },
+    },
   );
   await publish(ptk, undefined, 'a', 'b');
   await until(2);
@@ -124,7 +173,8 @@ test('in shadow mode a transaction commits what it sends for a conflict, and a f
 test('the example: a trial, and then the same rules in force', async () => {
   const ptk = await connectedAnew();
   const { handle, got } = recorder();
-  const send = (sentAt: number) => ptk.pubsub.topic('orders').publishMessage({ json: { id: 17, total: 20, sentAt } });
+  const send = (sentAt: number) =>
+    ptk.pubsub.topic('orders').publishMessage({ json: { id: 17, total: 20, sentAt } });
   const trial = await subscribeInvoices(ptk, handle, true);
   await Promise.all([send(1), send(2)]);
   await eventually(() => shadowReport(ptk)).toEqual({ duplicates: 1, conflicts: 0, malformed: 0 });
@@ -150,7 +200,10 @@ test('copies of what was handled before fingerprint was set stay duplicates', as
   await until(1);
   await before.close();
   await ptk.publish('orders', { text: 'a', attributes: { try: '2' } });
-  await ptk.subscribe('orders', handle, { key: () => 'same', fingerprint: (message) => message.text() });
+  await ptk.subscribe('orders', handle, {
+    key: () => 'same',
+    fingerprint: (message) => message.text(),
+  });
   await eventually(() => backlog('orders')).toBe(0);
   expect([got, await letters(ptk)]).toEqual([['a'], []]);
 });
@@ -168,8 +221,13 @@ test("onOutage: 'open' runs messages while the store is down", async () => {
 test("effects: 'external' asks reconcile about a run that died", async () => {
   const ptk = await connectedAnew();
   const { handle, got, until } = recorder();
-  const reconcile = async ({ key }: DedupRecord) => (key === 'charged' ? 'done' : key === 'not' ? 'runAgain' : 'escalate');
-  await ptk.subscribe('orders', handle, { key: (message) => message.text(), effects: 'external', reconcile });
+  const reconcile = async ({ key }: DedupRecord) =>
+    key === 'charged' ? 'done' : key === 'not' ? 'runAgain' : 'escalate';
+  await ptk.subscribe('orders', handle, {
+    key: (message) => message.text(),
+    effects: 'external',
+    reconcile,
+  });
   await publish(ptk, undefined, 'charged', 'not', 'unknown');
   await until(3);
   await eventually(() => backlog('orders')).toBe(0);
@@ -190,20 +248,32 @@ test('bad values and combinations are refused by name', async () => {
     [{ key: async () => 'a' }, 'not async'],
     [{ onOutage: 'run' }, 'closed or open'],
     [{ transaction: true, onOutage: 'open' }, "onOutage: 'open' does not work with transaction"],
-    [{ transaction: true, effects: 'external' }, "effects: 'external' does not work with transaction"],
+    [
+      { transaction: true, effects: 'external' },
+      "effects: 'external' does not work with transaction",
+    ],
     [{ reconcile }, "reconcile is called only with effects: 'external'"],
     [{ rate: 20 }, 'rate is 20; it must be { perSecond }'],
-    ...[0, -1, Number.NaN, Number.POSITIVE_INFINITY, '5', undefined].map((perSecond): [object, string] => [
-      { rate: { perSecond } },
-      'a number from 0.01 to 10000',
-    ]),
-    [{ rate: { perSecond: 1 }, pull: { maxExtensionMs: 1_000 } }, 'pull.maxExtensionMs must be at least'],
-    [{ rate: { perSecond: 5 }, transaction: true, fifo: { commitEvery: 6 } }, 'fifo.commitEvery must be from 1 to 5'],
+    ...[0, -1, Number.NaN, Number.POSITIVE_INFINITY, '5', undefined].map(
+      (perSecond): [object, string] => [{ rate: { perSecond } }, 'a number from 0.01 to 10000'],
+    ),
+    [
+      { rate: { perSecond: 1 }, pull: { maxExtensionMs: 1_000 } },
+      'pull.maxExtensionMs must be at least',
+    ],
+    [
+      { rate: { perSecond: 5 }, transaction: true, fifo: { commitEvery: 6 } },
+      'fifo.commitEvery must be from 1 to 5',
+    ],
   ];
-  for (const [options, text] of cases) await expect(ptk.subscribe('orders', () => {}, options)).rejects.toThrow(text);
+  for (const [options, text] of cases)
+    await expect(ptk.subscribe('orders', () => {}, options)).rejects.toThrow(text);
 });
 
 test("the functions' variables are reported unless their option is set", () => {
   const environment = { DEDUP_KEY: 'payload', DEDUP_MODE: 'shadow', DEDUP_EFFECTS: 'external' };
-  expect(ignoredVariables(environment, { effects: 'external' })).toEqual({ DEDUP_KEY: 'key', DEDUP_MODE: 'shadow' });
+  expect(ignoredVariables(environment, { effects: 'external' })).toEqual({
+    DEDUP_KEY: 'key',
+    DEDUP_MODE: 'shadow',
+  });
 });

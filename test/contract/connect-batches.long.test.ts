@@ -8,20 +8,27 @@ const { connectedAnew, backlog } = connections();
 
 /** Only a full batch starts. */
 const waitMs = 600_000;
-const rows = (count: number, stream?: string) => Array.from({ length: count }, (_, n) => ({ key: `${stream}-${n}`, stream, json: n }));
+const rows = (count: number, stream?: string) =>
+  Array.from({ length: count }, (_, n) => ({ key: `${stream}-${n}`, stream, json: n }));
 
 describe('batches', () => {
   test('of 250 fill with the default concurrency, from a stream and from messages without one', async () => {
     const ptk = await connectedAnew();
     const calls: string[][] = [];
-    await ptk.subscribe('rows', (messages, { idempotencyKeyOf }) => void calls.push(messages.map(idempotencyKeyOf)), {
-      transaction: true,
-      batch: { size: 250, waitMs },
-    });
+    await ptk.subscribe(
+      'rows',
+      (messages, { idempotencyKeyOf }) => void calls.push(messages.map(idempotencyKeyOf)),
+      {
+        transaction: true,
+        batch: { size: 250, waitMs },
+      },
+    );
     await ptk.publish('rows', [...rows(50, 's'), ...rows(200)]);
     await expect.poll(() => backlog('rows')).toBe(0);
     expect(calls.map(({ length }) => length)).toEqual([250]);
-    expect(calls[0]?.filter((key) => key.startsWith('s-'))).toEqual(rows(50, 's').map(({ key }) => key));
+    expect(calls[0]?.filter((key) => key.startsWith('s-'))).toEqual(
+      rows(50, 's').map(({ key }) => key),
+    );
   });
 });
 
@@ -63,8 +70,13 @@ describe.each([false, true])('batches with other options, transaction: %s', (tra
   async function subscribed(options: object, answer: (calls: number) => unknown = () => {}) {
     const ptk = await connectedAnew();
     const calls: number[][] = [];
-    const handle = (messages: { value: number }[]) => answer(calls.push(messages.map(({ value }) => value).sort()));
-    const subscription = await ptk.subscribe('rows', handle, { transaction: transaction as true, batch: { size: 3, waitMs }, ...options });
+    const handle = (messages: { value: number }[]) =>
+      answer(calls.push(messages.map(({ value }) => value).sort()));
+    const subscription = await ptk.subscribe('rows', handle, {
+      transaction: transaction as true,
+      batch: { size: 3, waitMs },
+      ...options,
+    });
     return { ptk, calls, subscription };
   }
 
@@ -75,7 +87,10 @@ describe.each([false, true])('batches with other options, transaction: %s', (tra
   });
 
   test.each([undefined, 's'])('do not start during a pause, stream: %s', async (stream) => {
-    const { ptk, calls, subscription } = await subscribed({ concurrency: 1 }, (count) => count === 1 && subscription.pause());
+    const { ptk, calls, subscription } = await subscribed(
+      { concurrency: 1 },
+      (count) => count === 1 && subscription.pause(),
+    );
     await ptk.publish('rows', rows(6, stream));
     await expect.poll(() => calls).toHaveLength(1);
     await ptk.settled();
@@ -95,8 +110,16 @@ describe.each([false, true])('batches with other options, transaction: %s', (tra
 });
 
 test.each([
-  [{ transaction: true, rate: { perSecond: 0.01 } }, 'with batch and transaction it must be from 0.05 to 10000'],
-  [{ concurrency: 2, rate: { perSecond: 0.01 } }, 'concurrency is 2; with batch at this rate.perSecond it must be from 1 to 1'],
+  [
+    { transaction: true, rate: { perSecond: 0.01 } },
+    'with batch and transaction it must be from 0.05 to 10000',
+  ],
+  [
+    { concurrency: 2, rate: { perSecond: 0.01 } },
+    'concurrency is 2; with batch at this rate.perSecond it must be from 1 to 1',
+  ],
 ])('batches refuse a rate for which they would wait too long: %j', async (options, text) => {
-  await expect((await connectedAnew()).subscribe('rows', () => {}, { batch: {}, ...options } as never)).rejects.toThrow(text);
+  await expect(
+    (await connectedAnew()).subscribe('rows', () => {}, { batch: {}, ...options } as never),
+  ).rejects.toThrow(text);
 });

@@ -12,14 +12,18 @@ import { hangMs } from '../support/until.ts';
 
 const { connected, connectedAnew, emulator, backlog } = connections();
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: hangMs, interval: 10 });
-const numbered = (count: number, more: object = {}) => Array.from({ length: count }, (_, n) => ({ text: String(n + 1), ...more }));
+const numbered = (count: number, more: object = {}) =>
+  Array.from({ length: count }, (_, n) => ({ text: String(n + 1), ...more }));
 
 test('a paused worker takes nothing, another one gets the messages, and it goes on after resume', async () => {
   const [first, second] = [await connectedAnew(), await connected()];
   const [paused, other] = [recorder(), recorder()];
   const subscribed = await first.subscribe('orders', paused.handle);
   subscribed.pause();
-  expect(await first.health()).toEqual({ ok: true, subscriptions: [{ name: 'orders', ok: true, state: 'paused', paused: true }] });
+  expect(await first.health()).toEqual({
+    ok: true,
+    subscriptions: [{ name: 'orders', ok: true, state: 'paused', paused: true }],
+  });
   const helper = await second.subscribe('orders', other.handle);
   await first.publish('orders', numbered(10));
   await other.until(10);
@@ -42,7 +46,11 @@ test.each([false, true])(
         if (isBroken) throw new Error('503');
         if (got.push(message.text()) === 2) subscribed.pause();
       },
-      { transaction: transaction as false, fifo: { maxAttempts: 1, holdMs: 0 }, pull: { sweepEveryMs: 3_600_000 } },
+      {
+        transaction: transaction as false,
+        fifo: { maxAttempts: 1, holdMs: 0 },
+        pull: { sweepEveryMs: 3_600_000 },
+      },
     );
     await ptk.publish('orders', numbered(5, { stream: 's' }));
     await eventually(() => backlog('orders')).toBe(0);
@@ -90,12 +98,16 @@ test('the example answers 503 while a subscription is gone, and 200 once it is b
   const server = healthServer(ptk).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
-  const probe = async () => (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)).status;
+  const probe = async () =>
+    (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)).status;
   await ptk.publish('orders', { text: 'a' });
   await until(1);
   expect(await probe()).toBe(200);
   await ptk.pubsub.subscription('orders').delete();
-  await eventually(() => ptk.health()).toMatchObject({ ok: false, subscriptions: [{ name: 'orders', ok: false, state: 'gone' }] });
+  await eventually(() => ptk.health()).toMatchObject({
+    ok: false,
+    subscriptions: [{ name: 'orders', ok: false, state: 'gone' }],
+  });
   expect(await probe()).toBe(503);
   await ptk.pubsub.createSubscription('orders', 'orders');
   await ptk.publish('orders', { text: 'b' });
@@ -107,21 +119,30 @@ test('the example answers 503 while a subscription is gone, and 200 once it is b
 test.each([
   ['newest', PubSub],
   ['oldest', OldestPubSub as unknown as typeof PubSub],
-])('the %s client shows a stream that is down, and what Pub/Sub says about ordering', async (_, Client) => {
-  const projectId = newProjectId();
-  const pubsub = new Client({ projectId, apiEndpoint: emulator().pubsub.address, emulatorMode: true });
-  onTestFinished(() => pubsub.close());
-  const ptk = await connected({ projectId, pubsub });
-  const mend = emulator().faults.add({ kind: 'fail-before', rpc: 'Subscriber.StreamingPull' });
-  await ptk.subscribe('orders', () => {});
-  const state = async () => (await ptk.health()).subscriptions[0]?.state;
-  await eventually(state).toBe('disconnected');
-  mend();
-  await eventually(state).toBe('running');
+])(
+  'the %s client shows a stream that is down, and what Pub/Sub says about ordering',
+  async (_, Client) => {
+    const projectId = newProjectId();
+    const pubsub = new Client({
+      projectId,
+      apiEndpoint: emulator().pubsub.address,
+      emulatorMode: true,
+    });
+    onTestFinished(() => pubsub.close());
+    const ptk = await connected({ projectId, pubsub });
+    const mend = emulator().faults.add({ kind: 'fail-before', rpc: 'Subscriber.StreamingPull' });
+    await ptk.subscribe('orders', () => {});
+    const state = async () => (await ptk.health()).subscriptions[0]?.state;
+    await eventually(state).toBe('disconnected');
+    mend();
+    await eventually(state).toBe('running');
 
-  const [ordered] = await pubsub.topic('orders').createSubscription('ordered', { enableMessageOrdering: true });
-  await ptk.publish('orders', { text: 'a' });
-  await once(ordered, 'message');
-  expect(orderingReportedByStream(ordered)).toBe(true);
-  await Promise.all([ordered.close(), ptk.close()]);
-});
+    const [ordered] = await pubsub
+      .topic('orders')
+      .createSubscription('ordered', { enableMessageOrdering: true });
+    await ptk.publish('orders', { text: 'a' });
+    await once(ordered, 'message');
+    expect(orderingReportedByStream(ordered)).toBe(true);
+    await Promise.all([ordered.close(), ptk.close()]);
+  },
+);

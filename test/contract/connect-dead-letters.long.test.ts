@@ -14,12 +14,22 @@ import { listedLetters as listed } from '../support/listed-letters.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime();
-const indexes = checkIndexes(JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')));
-const { connectedAnew, connected, backlog, waitingKeys, emulator, environment } = connections({ time, firestore: { indexes } });
-const { retryAfterOutage } = await import(new URL('../../examples/dead-letters.mjs', import.meta.url).href);
+const indexes = checkIndexes(
+  JSON.parse(
+    readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
+  ),
+);
+const { connectedAnew, connected, backlog, waitingKeys, emulator, environment } = connections({
+  time,
+  firestore: { indexes },
+});
+const { retryAfterOutage } = await import(
+  new URL('../../examples/dead-letters.mjs', import.meta.url).href
+);
 const day = 86_400_000;
 
-const untilCount = (ptk: Toolkit, count: number, filter?: DeadLetterFilter) => expect.poll(() => ptk.deadLetters.count(filter)).toBe(count);
+const untilCount = (ptk: Toolkit, count: number, filter?: DeadLetterFilter) =>
+  expect.poll(() => ptk.deadLetters.count(filter)).toBe(count);
 const untilRetried = (ptk: Toolkit) => untilCount(ptk, 0, { state: 'retrying' });
 const stored = (ptk: Toolkit) => storedIn(ptk, 'dead-letters');
 
@@ -36,7 +46,8 @@ function flaky() {
   const state = { isMended: false, runs: 0, got: [] as string[] };
   const handle = async (message: { text(): string }) => {
     state.runs += 1;
-    if (!state.isMended) throw Object.assign(new TypeError('card 4111', { cause }), { code: 'E_PAY' });
+    if (!state.isMended)
+      throw Object.assign(new TypeError('card 4111', { cause }), { code: 'E_PAY' });
     state.got.push(message.text());
   };
   return { state, handle };
@@ -46,7 +57,8 @@ function flaky() {
 async function withLetters(keys: readonly string[], options: object = {}) {
   const ptk = await withoutTopic();
   const { state, handle } = flaky();
-  const subscribe = (on: Toolkit) => on.subscribe('payments', handle, { dedup: { maxAttempts: 1 }, ...options });
+  const subscribe = (on: Toolkit) =>
+    on.subscribe('payments', handle, { dedup: { maxAttempts: 1 }, ...options });
   const subscribed = await subscribe(ptk);
   await ptk.publish(
     'orders',
@@ -59,34 +71,65 @@ async function withLetters(keys: readonly string[], options: object = {}) {
 }
 
 describe('a dead letter', () => {
-  test.each([false, true])('holds the message, its attempts and its last error without the text (transaction: %s)', async (transaction) => {
-    const ptk = await withoutTopic();
-    await ptk.subscribe('payments', flaky().handle, { dedup: { maxAttempts: 2 }, transaction: transaction as false });
-    await ptk.publish('orders', { key: 'a', json: { total: 20 }, attributes: { __name__: 'x' } });
-    await untilCount(ptk, 1, { errorName: 'TypeError', errorCode: 'E_PAY', subscription: 'payments', key: 'a' });
-    const [letter] = await listed(ptk);
-    expect(letter).toMatchObject({ key: 'a', consumer: 'payments', reason: 'attempts', attempts: 2, error: { causes: ['ECONNREFUSED'] } });
-    expect([letter?.message.json(), letter?.message.attributes.__name__]).toEqual([{ total: 20 }, 'x']);
-    expect(JSON.stringify(await stored(ptk).records())).not.toContain('4111');
-    await expect.poll(() => backlog('payments')).toBe(0);
-  });
+  test.each([false, true])(
+    'holds the message, its attempts and its last error without the text (transaction: %s)',
+    async (transaction) => {
+      const ptk = await withoutTopic();
+      await ptk.subscribe('payments', flaky().handle, {
+        dedup: { maxAttempts: 2 },
+        transaction: transaction as false,
+      });
+      await ptk.publish('orders', { key: 'a', json: { total: 20 }, attributes: { __name__: 'x' } });
+      await untilCount(ptk, 1, {
+        errorName: 'TypeError',
+        errorCode: 'E_PAY',
+        subscription: 'payments',
+        key: 'a',
+      });
+      const [letter] = await listed(ptk);
+      expect(letter).toMatchObject({
+        key: 'a',
+        consumer: 'payments',
+        reason: 'attempts',
+        attempts: 2,
+        error: { causes: ['ECONNREFUSED'] },
+      });
+      expect([letter?.message.json(), letter?.message.attributes.__name__]).toEqual([
+        { total: 20 },
+        'x',
+      ]);
+      expect(JSON.stringify(await stored(ptk).records())).not.toContain('4111');
+      await expect.poll(() => backlog('payments')).toBe(0);
+    },
+  );
 
-  test.each([false, true])('of a stream holds its attempts and its last error (transaction: %s)', async (transaction) => {
-    const ptk = await withoutTopic();
-    await ptk.subscribe('payments', flaky().handle, {
-      fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
-      transaction: transaction as false,
-    });
-    await ptk.publish('orders', { key: 'a', stream: 's', text: 'a' });
-    await untilCount(ptk, 1);
-    expect(await listed(ptk)).toMatchObject([{ reason: 'attempts', attempts: 1, error: { code: 'E_PAY' } }]);
-  });
+  test.each([false, true])(
+    'of a stream holds its attempts and its last error (transaction: %s)',
+    async (transaction) => {
+      const ptk = await withoutTopic();
+      await ptk.subscribe('payments', flaky().handle, {
+        fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
+        transaction: transaction as false,
+      });
+      await ptk.publish('orders', { key: 'a', stream: 's', text: 'a' });
+      await untilCount(ptk, 1);
+      expect(await listed(ptk)).toMatchObject([
+        { reason: 'attempts', attempts: 1, error: { code: 'E_PAY' } },
+      ]);
+    },
+  );
 
   test('runs once, and is logged and counted once, with and without a stream', async () => {
     const events: string[] = [];
     const ptk = await withoutTopic({
-      log: { ...silentLog, warn: (_, text) => void (text === 'dead letter' && events.push('logged')) },
-      meter: { record: (name, { reason }) => void (name === 'ptk.dead_letters' && events.push(`counted ${reason}`)) },
+      log: {
+        ...silentLog,
+        warn: (_, text) => void (text === 'dead letter' && events.push('logged')),
+      },
+      meter: {
+        record: (name, { reason }) =>
+          void (name === 'ptk.dead_letters' && events.push(`counted ${reason}`)),
+      },
     });
     await ptk.subscribe('payments', (message) => events.push('ran') && message.json());
     await ptk.publish('orders', [
@@ -94,8 +137,17 @@ describe('a dead letter', () => {
       { key: 'b', stream: 's', text: 'no json' },
     ]);
     await expect.poll(() => backlog('payments')).toBe(0);
-    expect(events.sort()).toEqual(['counted malformed', 'counted malformed', 'logged', 'logged', 'ran', 'ran']);
-    expect(await listed(ptk, { stream: 's' })).toMatchObject([{ key: 'b', sequence: 1, attempts: 1 }]);
+    expect(events.sort()).toEqual([
+      'counted malformed',
+      'counted malformed',
+      'logged',
+      'logged',
+      'ran',
+      'ran',
+    ]);
+    expect(await listed(ptk, { stream: 's' })).toMatchObject([
+      { key: 'b', sequence: 1, attempts: 1 },
+    ]);
   });
 
   test('is one record however often its topic fails, and reaches the topic afterwards', async () => {
@@ -132,7 +184,14 @@ describe('a dead letter', () => {
     await expect.poll(() => backlog('payments')).toBe(0);
     state.isMended = true;
     await runRedrive(
-      invocationOf('redrive', ['--subscription', 'dead-letters', '--as', 'accept-new', '--key', 'a']),
+      invocationOf('redrive', [
+        '--subscription',
+        'dead-letters',
+        '--as',
+        'accept-new',
+        '--key',
+        'a',
+      ]),
       environment(),
       () => {},
     );
@@ -173,21 +232,26 @@ describe('a dead letter', () => {
     ['a lease', {}, {}],
     ['a stream', { fifo: { onPoison: 'deadLetter' } }, { stream: 's' }],
     ['a transaction', { transaction: true }, {}],
-  ])('is stored with a custom key store, and another process can retry it: %s', async (_, options, place) => {
-    const store = memoryRecordStore<never>(time);
-    const ptk = await withoutTopic({ store });
-    const { state, handle } = flaky();
-    await ptk.subscribe('payments', handle, { ...(options as object), retry: { attempts: 1 } });
-    await ptk.publish('orders', { key: 'k', text: 'a', ...place });
-    await untilCount(ptk, 1);
-    await ptk.settled();
-    expect(await listed(ptk)).toMatchObject([{ key: 'k', attempts: 1, error: { name: 'TypeError' } }]);
-    const other = await connected({ create: false, store });
-    expect(await other.retryNow('payments', 'k')).toMatchObject({ reason: 'dead-letter' });
-    state.isMended = true;
-    await other.deadLetters.retry({});
-    await expect.poll(() => state.got).toEqual(['a']);
-  });
+  ])(
+    'is stored with a custom key store, and another process can retry it: %s',
+    async (_, options, place) => {
+      const store = memoryRecordStore<never>(time);
+      const ptk = await withoutTopic({ store });
+      const { state, handle } = flaky();
+      await ptk.subscribe('payments', handle, { ...(options as object), retry: { attempts: 1 } });
+      await ptk.publish('orders', { key: 'k', text: 'a', ...place });
+      await untilCount(ptk, 1);
+      await ptk.settled();
+      expect(await listed(ptk)).toMatchObject([
+        { key: 'k', attempts: 1, error: { name: 'TypeError' } },
+      ]);
+      const other = await connected({ create: false, store });
+      expect(await other.retryNow('payments', 'k')).toMatchObject({ reason: 'dead-letter' });
+      state.isMended = true;
+      await other.deadLetters.retry({});
+      await expect.poll(() => state.got).toEqual(['a']);
+    },
+  );
 });
 
 describe('a message that keeps failing', () => {
@@ -202,22 +266,35 @@ describe('a message that keeps failing', () => {
   }
 
   test('becomes a dead letter before its retention ends', async () => {
-    expect(await listed(await failsLate())).toMatchObject([{ key: 'a', reason: 'attempts', error: { code: 'E_PAY' } }]);
+    expect(await listed(await failsLate())).toMatchObject([
+      { key: 'a', reason: 'attempts', error: { code: 'E_PAY' } },
+    ]);
   });
 
   test('in a stream is parked before its retention ends', async () => {
-    expect(await (await failsLate('s')).streams.status('payments', 's')).toMatchObject({ state: 'blocked', parked: 1 });
+    expect(await (await failsLate('s')).streams.status('payments', 's')).toMatchObject({
+      state: 'blocked',
+      parked: 1,
+    });
   });
 });
 
 describe('a retry', () => {
-  test.each([false, true])('runs once, and no other subscription sees it (transaction: %s)', async (transaction) => {
-    const { ptk, state } = await withLetters(['a'], { transaction });
-    await createSubscription(ptk, 'other', 'orders');
-    expect(await retryAfterOutage(ptk)).toBe(1);
-    await untilRetried(ptk);
-    expect([state.got, backlog('other'), await ptk.deadLetters.count(), await ptk.deadLetters.retry({})]).toEqual([['a'], 0, 0, 0]);
-  });
+  test.each([false, true])(
+    'runs once, and no other subscription sees it (transaction: %s)',
+    async (transaction) => {
+      const { ptk, state } = await withLetters(['a'], { transaction });
+      await createSubscription(ptk, 'other', 'orders');
+      expect(await retryAfterOutage(ptk)).toBe(1);
+      await untilRetried(ptk);
+      expect([
+        state.got,
+        backlog('other'),
+        await ptk.deadLetters.count(),
+        await ptk.deadLetters.retry({}),
+      ]).toEqual([['a'], 0, 0, 0]);
+    },
+  );
 
   test('is run by another process, within its concurrency', async () => {
     const { ptk, subscribed } = await withLetters(['a', 'b', 'c']);
@@ -238,26 +315,31 @@ describe('a retry', () => {
   describe('of a deleted subscription', () => {
     const options = { consumer: 'billing' };
 
-    test.each(['before', 'after'])('is run by the one that replaces it, which first subscribed %s the deletion', async (when) => {
-      const { ptk, subscribed } = await withLetters(['a'], options);
-      await subscribed.close();
-      await createSubscription(ptk, 'payments-2', 'orders');
-      const { got, handle, until } = recorder();
-      if (when === 'before') await ptk.subscribe('payments-2', handle, options);
-      await ptk.pubsub.subscription('payments').delete();
-      if (when === 'after') await ptk.subscribe('payments-2', handle, options);
-      expect(await (await connected()).deadLetters.retry({})).toBe(1);
-      await until(1);
-      expect(got).toEqual(['a']);
-    });
+    test.each(['before', 'after'])(
+      'is run by the one that replaces it, which first subscribed %s the deletion',
+      async (when) => {
+        const { ptk, subscribed } = await withLetters(['a'], options);
+        await subscribed.close();
+        await createSubscription(ptk, 'payments-2', 'orders');
+        const { got, handle, until } = recorder();
+        if (when === 'before') await ptk.subscribe('payments-2', handle, options);
+        await ptk.pubsub.subscription('payments').delete();
+        if (when === 'after') await ptk.subscribe('payments-2', handle, options);
+        expect(await (await connected()).deadLetters.retry({})).toBe(1);
+        await until(1);
+        expect(got).toEqual(['a']);
+      },
+    );
 
     test('is not given to a subscription of another topic, nor to another one while its own exists', async () => {
       const { ptk, subscribed } = await withLetters(['a'], options);
       await subscribed.close();
-      const owners = async () => (await listed(ptk, { state: 'retrying' })).map(({ subscription }) => subscription);
+      const owners = async () =>
+        (await listed(ptk, { state: 'retrying' })).map(({ subscription }) => subscription);
       await createSubscription(ptk, 'sibling', 'orders');
       await createSubscription(ptk, 'refunds');
-      for (const name of ['sibling', 'refunds']) await (await ptk.subscribe(name, () => {}, options)).close();
+      for (const name of ['sibling', 'refunds'])
+        await (await ptk.subscribe(name, () => {}, options)).close();
       await ptk.deadLetters.retry({});
       expect(await owners()).toEqual(['payments']);
       for (const name of ['payments', 'sibling']) await ptk.pubsub.subscription(name).delete();
@@ -278,23 +360,38 @@ describe('a retry', () => {
     await expect.poll(() => state.got).toEqual(['a']);
   });
 
-  test.each([false, true])('of a skipped message runs it, and leaves its stream alone (transaction: %s)', async (transaction) => {
-    const ptk = await withoutTopic();
-    const { state, handle } = flaky();
-    const sequences: unknown[] = [];
-    await ptk.subscribe('payments', (message) => sequences.push(message.attributes['ptk-seq']) && handle(message), {
-      fifo: { maxAttempts: 1 },
-      transaction: transaction as false,
-    });
-    await ptk.publish('orders', { key: 'a', stream: 's', text: 'a' });
-    await expect.poll(() => ptk.streams.status('payments', 's')).toMatchObject({ state: 'blocked', heldMs: 0 });
-    expect(await ptk.streams.skip('payments', 's', 1)).toMatchObject({ kind: 'done' });
-    expect(await listed(ptk)).toMatchObject([{ reason: 'skipped', attempts: 1, error: { code: 'E_PAY' } }]);
-    state.isMended = true;
-    await ptk.deadLetters.retry({ stream: 's' });
-    await untilRetried(ptk);
-    expect([state.got, sequences, await ptk.streams.status('payments', 's')]).toMatchObject([['a'], ['1', '1'], { last: 1 }]);
-  });
+  test.each([false, true])(
+    'of a skipped message runs it, and leaves its stream alone (transaction: %s)',
+    async (transaction) => {
+      const ptk = await withoutTopic();
+      const { state, handle } = flaky();
+      const sequences: unknown[] = [];
+      await ptk.subscribe(
+        'payments',
+        (message) => sequences.push(message.attributes['ptk-seq']) && handle(message),
+        {
+          fifo: { maxAttempts: 1 },
+          transaction: transaction as false,
+        },
+      );
+      await ptk.publish('orders', { key: 'a', stream: 's', text: 'a' });
+      await expect
+        .poll(() => ptk.streams.status('payments', 's'))
+        .toMatchObject({ state: 'blocked', heldMs: 0 });
+      expect(await ptk.streams.skip('payments', 's', 1)).toMatchObject({ kind: 'done' });
+      expect(await listed(ptk)).toMatchObject([
+        { reason: 'skipped', attempts: 1, error: { code: 'E_PAY' } },
+      ]);
+      state.isMended = true;
+      await ptk.deadLetters.retry({ stream: 's' });
+      await untilRetried(ptk);
+      expect([state.got, sequences, await ptk.streams.status('payments', 's')]).toMatchObject([
+        ['a'],
+        ['1', '1'],
+        { last: 1 },
+      ]);
+    },
+  );
 
   test('whose process died is taken over after its lease', async () => {
     const { ptk, state, subscribe, subscribed } = await withLetters(['a']);
@@ -317,15 +414,26 @@ describe('a retry', () => {
       other.deadLetters.discard({}),
     ]);
     await untilRetried(ptk);
-    expect([one + two + discarded, state.got.length, new Set(state.got).size]).toEqual([keys.length, one + two, one + two]);
+    expect([one + two + discarded, state.got.length, new Set(state.got).size]).toEqual([
+      keys.length,
+      one + two,
+      one + two,
+    ]);
   });
 
   test('of a delayed message that its topic refused publishes it once the topic takes it', async () => {
     const ptk = await connectedAnew();
-    await ptk.pubsub.createSchema('call', 'AVRO', JSON.stringify({ type: 'record', name: 'C', fields: [{ name: 'n', type: 'string' }] }));
+    await ptk.pubsub.createSchema(
+      'call',
+      'AVRO',
+      JSON.stringify({ type: 'record', name: 'C', fields: [{ name: 'n', type: 'string' }] }),
+    );
     await ptk.pubsub.createTopic('calls');
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
-    const schemaSettings = { schema: `projects/${ptk.projectId}/schemas/call`, encoding: 'JSON' as const };
+    const schemaSettings = {
+      schema: `projects/${ptk.projectId}/schemas/call`,
+      encoding: 'JSON' as const,
+    };
     await ptk.pubsub.topic('calls').setMetadata({ schemaSettings });
     await time.advance(1_000);
     await untilCount(ptk, 1, { consumer: '', reason: 'refused', key: 'a' });
@@ -346,9 +454,11 @@ describe('list and discard', () => {
     const [first] = await listed(ptk);
     await stored(ptk).copyTo(Array.from({ length: 120 }, (_, n) => String(n).padStart(32, '0')));
     expect(new Set((await listed(ptk)).map(({ id }) => id)).size).toBe(121);
-    expect([await ptk.deadLetters.discard(first?.id ?? ''), await ptk.deadLetters.discard({}), await ptk.deadLetters.count()]).toEqual([
-      1, 120, 0,
-    ]);
+    expect([
+      await ptk.deadLetters.discard(first?.id ?? ''),
+      await ptk.deadLetters.discard({}),
+      await ptk.deadLetters.count(),
+    ]).toEqual([1, 120, 0]);
   });
 
   test('refuse a missing argument, an unknown member and an undefined one, and ignore an unknown id', async () => {
@@ -361,8 +471,13 @@ describe('list and discard', () => {
       [{ consumer: undefined }, 'consumer is undefined'],
       [{ reason: 7 }, 'it must be a string'],
     ] as const;
-    for (const [filter, text] of refused) await expect(ptk.deadLetters.discard(filter as never)).rejects.toThrow(text);
+    for (const [filter, text] of refused)
+      await expect(ptk.deadLetters.discard(filter as never)).rejects.toThrow(text);
     await expect(listed(ptk, { topic: 'x' } as never)).rejects.toThrow('has no option topic');
-    expect([await ptk.deadLetters.discard(''), await ptk.deadLetters.discard('a/b'), await ptk.deadLetters.count()]).toEqual([0, 0, 1]);
+    expect([
+      await ptk.deadLetters.discard(''),
+      await ptk.deadLetters.discard('a/b'),
+      await ptk.deadLetters.count(),
+    ]).toEqual([0, 0, 1]);
   });
 });

@@ -11,18 +11,28 @@ const { connectedAnew, backlog } = connections({ time });
 
 const minute = 60_000;
 const step = (text: string) => ({ key: text, text, stream: 's' });
-const parksAtOnce = { fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } } satisfies SubscribeOptions;
+const parksAtOnce = {
+  fifo: { holdMs: 0 },
+  pull: { sweepEveryMs: 1_000 },
+} satisfies SubscribeOptions;
 
 test('messages that arrive behind a parked message that fails do not use up its attempts', async () => {
   const ptk = await connectedAnew();
   await ptk.pubsub.createTopic('orders');
   // In manual time only a subscription with a retry policy backs off.
-  await ptk.pubsub.createSubscription('orders', 'billing', { retryPolicy: { minimumBackoff: { seconds: 1 } } });
+  await ptk.pubsub.createSubscription('orders', 'billing', {
+    retryPolicy: { minimumBackoff: { seconds: 1 } },
+  });
   const status = () => ptk.streams.status('billing', 's');
   const bank = vi.fn(async () => {}).mockRejectedValue(new Error('down'));
   const { got, handle, until } = recorder();
-  await ptk.subscribe('billing', (message) => (message.text() === 'pay' ? bank() : handle(message)), parksAtOnce);
-  for (const message of [{ ...step('open'), delayMs: minute }, step('pay')]) await ptk.publish('orders', message);
+  await ptk.subscribe(
+    'billing',
+    (message) => (message.text() === 'pay' ? bank() : handle(message)),
+    parksAtOnce,
+  );
+  for (const message of [{ ...step('open'), delayMs: minute }, step('pay')])
+    await ptk.publish('orders', message);
   await expect.poll(status).toMatchObject({ parked: 1 });
   await time.advance(minute);
   await expect.poll(status).toMatchObject({ last: 1, attempts: 1, heldMs: 0 });
@@ -44,7 +54,12 @@ test('a stream that waits for a delayed message is not listed as blocked, and on
   const ptk = await connectedAnew();
   await ptk.publish('orders', { key: 'missed', text: 'missed', stream: 'lost' });
   await ptk.subscribe('billing', () => {}, { topic: 'orders', fifo: { holdMs: 0, startAt: 1 } });
-  for (const message of [step('open'), { ...step('remind'), delayMs: 1_440 * minute }, step('close')]) await ptk.publish('orders', message);
+  for (const message of [
+    step('open'),
+    { ...step('remind'), delayMs: 1_440 * minute },
+    step('close'),
+  ])
+    await ptk.publish('orders', message);
   await ptk.publish('orders', { key: 'next', text: 'next', stream: 'lost' });
   await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ last: 1, parked: 1 });
   await expect.poll(() => ptk.streams.status('billing', 'lost')).toMatchObject({ parked: 1 });
@@ -59,7 +74,9 @@ test('a parked message runs only in the handler of its own subscription, though 
   await ptk.subscribe('orders', orders.handle, shared);
   const failing = await ptk.subscribe('refunds', () => Promise.reject(new Error('down')), shared);
   await ptk.publish('refunds', step('refund'));
-  await expect.poll(() => ptk.streams.status('refunds', 's')).toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
+  await expect
+    .poll(() => ptk.streams.status('refunds', 's'))
+    .toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
   await expect.poll(() => backlog('refunds')).toBe(0);
   await failing.close();
 
@@ -77,9 +94,15 @@ type Handler = (message: Delivered, context: Context) => Promise<void>;
 async function blockedStream(handle: Handler, options?: Omit<SubscribeOptions, 'transaction'>) {
   const ptk = await connectedAnew();
   const handler = vi.fn(handle).mockRejectedValueOnce(new Error('down'));
-  const subscription = await ptk.subscribe('billing', handler, { topic: 'orders', fifo: { maxAttempts: 1 }, ...options });
+  const subscription = await ptk.subscribe('billing', handler, {
+    topic: 'orders',
+    fifo: { maxAttempts: 1 },
+    ...options,
+  });
   await ptk.publish('orders', step('pay'));
-  await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ state: 'blocked', heldMs: 0 });
+  await expect
+    .poll(() => ptk.streams.status('billing', 's'))
+    .toMatchObject({ state: 'blocked', heldMs: 0 });
   await expect.poll(() => backlog('billing')).toBe(0);
   return { ptk, subscription, handler };
 }
@@ -91,7 +114,9 @@ describe('a handler that a command starts', () => {
       await once(signal, 'abort');
       hasEnded = true;
     };
-    const { ptk, subscription, handler } = await blockedStream(untilAborted, { pull: { closeTimeoutMs: 0 } });
+    const { ptk, subscription, handler } = await blockedStream(untilAborted, {
+      pull: { closeTimeoutMs: 0 },
+    });
     const resumed = ptk.streams.resume('billing', 's');
     await expect.poll(() => handler.mock.calls.length).toBe(2);
     const closed = subscription.close();

@@ -20,7 +20,12 @@ import { userData } from '../support/user-data.ts';
 
 const databases = await firestoreDatabases();
 
-const denied = () => new ToolkitError('SERVICE_UNAVAILABLE', 'denied', Object.assign(new Error('7 PERMISSION_DENIED'), { code: 7 }));
+const denied = () =>
+  new ToolkitError(
+    'SERVICE_UNAVAILABLE',
+    'denied',
+    Object.assign(new Error('7 PERMISSION_DENIED'), { code: 7 }),
+  );
 const down = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
 const later = { delayMs: 3_600_000, text: 'later' };
 
@@ -34,7 +39,9 @@ function setUp() {
     const publisher = recordingPublisher();
     const cloudTasks = { created: [] as ReleaseTarget[], refusal: undefined as Error | undefined };
     const schedulerFor = (release: ReleaseTarget) => ({
-      ...{ remove: vi.fn(), exists: vi.fn(), stateOf: vi.fn() },
+      remove: vi.fn(),
+      exists: vi.fn(),
+      stateOf: vi.fn(),
       async schedule() {
         if (cloudTasks.refusal) throw cloudTasks.refusal;
         cloudTasks.created.push(release);
@@ -44,9 +51,15 @@ function setUp() {
     const { database } = databaseOptions(projectId);
     const opened = database?.openStore({ system: patientSystem, log });
     onTestFinished(() => opened?.close());
-    const config = configOf(program, { GOOGLE_CLOUD_PROJECT: projectId, ...variables }, { relay: false, database, ...overrides });
+    const config = configOf(
+      program,
+      { GOOGLE_CLOUD_PROJECT: projectId, ...variables },
+      { relay: false, database, ...overrides },
+    );
     const runtime = createRuntime(config, {
-      store: async () => opened?.migrate?.().then(() => opened) ?? firestoreStore(project.firestore, patientSystem.clock),
+      store: async () =>
+        opened?.migrate?.().then(() => opened) ??
+        firestoreStore(project.firestore, patientSystem.clock),
       broker: { publisher, getTopic: async () => ({}) } as never,
       tasks: { schedulerFor, getQueue: async () => ({}), load: async () => {} } as never,
       system: patientSystem,
@@ -59,16 +72,21 @@ function setUp() {
       cloudTasks,
       log,
       keys: () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort(),
-      commit: (topic: string, ...messages: Outgoing[]) => db.transaction((transaction) => runtime.publish(topic, messages, transaction)),
+      commit: (topic: string, ...messages: Outgoing[]) =>
+        db.transaction((transaction) => runtime.publish(topic, messages, transaction)),
     };
   };
   const fieldsIn = (name: 'outbox' | 'relays' | 'untasked') => storedIn(project, name).records();
-  const shop = (overrides?: Overrides) => start('connect', { queues: [queue], release: { service: 'shop' }, ...overrides });
+  const shop = (overrides?: Overrides) =>
+    start('connect', { queues: [queue], release: { service: 'shop' }, ...overrides });
   return { db, queue, start, shop, fieldsIn };
 }
 
-/** Makes a runtime relay from now on, without the timers that would do the work before `close` does. */
-const relaying = <R extends { readonly config: object }>(runtime: R): R => Object.assign(runtime.config, { relays: true }) && runtime;
+/**
+ * Makes a runtime relay from now on, without the timers that would do the work before `close` does.
+ */
+const relaying = <R extends { readonly config: object }>(runtime: R): R =>
+  Object.assign(runtime.config, { relays: true }) && runtime;
 
 describe('flush', () => {
   test('is no part of close with relay: false', async () => {
@@ -78,15 +96,28 @@ describe('flush', () => {
     expect(keys()).toEqual([]);
   });
 
-  test.each(['flush', 'close'] as const)('%s finishes what this process committed, and nothing of another process', async (call) => {
-    const { shop, fieldsIn } = setUp();
-    const [own, other] = [shop(), shop()];
-    await other.commit('orders', { key: 'x', text: 'x' }, { key: 'y', text: 'y', stream: 't' }, { key: 'z', ...later });
-    await own.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' }, { key: 'c', ...later });
-    await (call === 'close' ? relaying(own.runtime).close() : own.runtime.flush());
-    expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
-    expect(await fieldsIn('untasked')).toHaveLength(1);
-  });
+  test.each(['flush', 'close'] as const)(
+    '%s finishes what this process committed, and nothing of another process',
+    async (call) => {
+      const { shop, fieldsIn } = setUp();
+      const [own, other] = [shop(), shop()];
+      await other.commit(
+        'orders',
+        { key: 'x', text: 'x' },
+        { key: 'y', text: 'y', stream: 't' },
+        { key: 'z', ...later },
+      );
+      await own.commit(
+        'orders',
+        { key: 'a', text: 'a' },
+        { key: 'b', text: 'b', stream: 's' },
+        { key: 'c', ...later },
+      );
+      await (call === 'close' ? relaying(own.runtime).close() : own.runtime.flush());
+      expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
+      expect(await fieldsIn('untasked')).toHaveLength(1);
+    },
+  );
 
   test('finishes a transaction that was still open during an earlier flush', async () => {
     const { db, shop } = setUp();
@@ -105,15 +136,21 @@ describe('flush', () => {
     expect(keys()).toEqual(['a']);
   });
 
-  test.each(numberings)('publishes what a failed publish left to the relay, with numbering %s', async (numbering) => {
-    const { runtime, publisher, keys } = setUp().shop({ numbering });
-    publisher.refusal = down;
-    await runtime.publish('orders', [{ key: 'a', text: 'a', stream: 's' }], undefined);
-    await expect(runtime.flush()).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE', message: expect.stringContaining('down') });
-    publisher.refusal = () => undefined;
-    await runtime.flush();
-    expect(keys()).toEqual(['a']);
-  });
+  test.each(numberings)(
+    'publishes what a failed publish left to the relay, with numbering %s',
+    async (numbering) => {
+      const { runtime, publisher, keys } = setUp().shop({ numbering });
+      publisher.refusal = down;
+      await runtime.publish('orders', [{ key: 'a', text: 'a', stream: 's' }], undefined);
+      await expect(runtime.flush()).rejects.toMatchObject({
+        code: 'SERVICE_UNAVAILABLE',
+        message: expect.stringContaining('down'),
+      });
+      publisher.refusal = () => undefined;
+      await runtime.flush();
+      expect(keys()).toEqual(['a']);
+    },
+  );
 
   test('rejects if a task cannot be created; close warns instead', async () => {
     const { runtime, commit, cloudTasks, log } = setUp().shop();
@@ -121,7 +158,10 @@ describe('flush', () => {
     cloudTasks.refusal = down();
     await expect(runtime.flush()).rejects.toThrow('down');
     await relaying(runtime).close();
-    expect(log.warn).toHaveBeenCalledWith({ reason: expect.stringContaining('down') }, expect.stringContaining('unfinished messages'));
+    expect(log.warn).toHaveBeenCalledWith(
+      { reason: expect.stringContaining('down') },
+      expect.stringContaining('unfinished messages'),
+    );
     await expect(runtime.flush()).rejects.toThrow('this connection is closed');
   });
 
@@ -129,11 +169,18 @@ describe('flush', () => {
     const own = createOwnWrites();
     const { streams } = own.recording({ streams: { appendWithin() {} } } as never);
     const entry = { topic: 'orders', epoch: 1, seq: 1 } as Entry;
-    const write = (stream: number) => streams.appendWithin(undefined, `s${stream}`, { entries: [entry] } as never);
+    const write = (stream: number) =>
+      streams.appendWithin(undefined, `s${stream}`, { entries: [entry] } as never);
     write(0);
-    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([{ epoch: 1, seq: 1 }, false]);
+    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([
+      { epoch: 1, seq: 1 },
+      false,
+    ]);
     for (let stream = 1; stream <= 10_000; stream++) write(stream);
-    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([undefined, true]);
+    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([
+      undefined,
+      true,
+    ]);
     expect(own.entries.mayBeForgotten({ ...entry, topic: 'mails' })).toBe(false);
   });
 });
@@ -159,7 +206,9 @@ describe('a task that its publisher did not create', () => {
   test('is created by the schedule of the delay function', async () => {
     const { shop, start, queue } = setUp();
     await shop().commit('orders', { key: 'a', ...later });
-    const { commands } = await delayService(start('delay', {}, { TASK_QUEUES: queue, FINAL_TOPIC: 'final' }).runtime);
+    const { commands } = await delayService(
+      start('delay', {}, { TASK_QUEUES: queue, FINAL_TOPIC: 'final' }).runtime,
+    );
     expect(await commands?.['/relay']?.()).toEqual({ tasks: { created: 1, failed: 0 } });
   });
 
@@ -168,8 +217,15 @@ describe('a task that its publisher did not create', () => {
     test('is not created on Google Cloud from an emulator’s data', async () => {
       const { shop, start } = setUp();
       await shop().commit('orders', { key: 'a', ...later });
-      const { runtime, cloudTasks } = start('relay', {}, { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' });
-      expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([{ created: 0, failed: 1 }, []]);
+      const { runtime, cloudTasks } = start(
+        'relay',
+        {},
+        { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' },
+      );
+      expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([
+        { created: 0, failed: 1 },
+        [],
+      ]);
     });
 });
 
@@ -201,7 +257,10 @@ describe('a process of another service', () => {
     expect(leases.filter(({ runId, restMs }) => runId || restMs)).toEqual([]);
 
     // More than one page of denied entries is due before this one.
-    await owner.commit('orders', ...Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, text: 'k' })));
+    await owner.commit(
+      'orders',
+      ...Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, text: 'k' })),
+    );
     await owner.commit('mails', { key: 'm', text: 'm' });
     await relay();
     expect([keys(), tries, await fieldsIn('relays')]).toEqual([['m'], firstTries, leases]);

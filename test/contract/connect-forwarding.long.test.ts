@@ -10,7 +10,10 @@ const { emulator, connectedAnew, backlog } = connections({ time });
 /** `connect-forwarded-order.test.ts` covers the attributes of the derived stream. */
 const ofPosition = /^ptk-(stream|seq|epoch|origin-time)$/;
 
-/** Publishes `incoming`, whose handler publishes the messages of `mailsOf` and fails once. Resolves to the attributes of all that it published. */
+/**
+ * Publishes `incoming`, whose handler publishes the messages of `mailsOf` and fails once. Resolves
+ * to the attributes of all that it published.
+ */
 async function forwarded(incoming: Outgoing, mailsOf: (message: Delivered) => Outgoing[]) {
   const ptk = await connectedAnew();
   await createSubscription(ptk, 'mails');
@@ -19,14 +22,20 @@ async function forwarded(incoming: Outgoing, mailsOf: (message: Delivered) => Ou
     await ptk.publish('mails', mailsOf(message));
     if (++runs === 1) throw new Error('once more');
   });
-  await ptk.publish('orders', { key: 'paid', text: 'paid', attributes: { tenant: 'a' }, ...incoming });
+  await ptk.publish('orders', {
+    key: 'paid',
+    text: 'paid',
+    attributes: { tenant: 'a' },
+    ...incoming,
+  });
   await expect.poll(() => [runs, backlog('orders')]).toEqual([2, 0]);
   return emulator()
     .pubsub.messages(`projects/${ptk.projectId}/subscriptions/mails`)
     .map(({ message }) =>
       Object.fromEntries(
         Object.entries(message.attributes).filter(
-          ([name]) => !(message.attributes['ptk-stream']?.startsWith('s@mails~') && ofPosition.test(name)),
+          ([name]) =>
+            !(message.attributes['ptk-stream']?.startsWith('s@mails~') && ofPosition.test(name)),
         ),
       ),
     );
@@ -39,13 +48,23 @@ describe.each([
   test.each([
     ['as they are', (attributes: Delivered['attributes']) => attributes],
     ['as a copy', (attributes: Delivered['attributes']) => ({ ...attributes })],
-  ])('forwarded %s give each new message a key of its own, the same in each run', async (_, copy) => {
-    const mails = await forwarded(incoming, ({ attributes }) => ['a', 'b'].map((text) => ({ text, attributes: copy(attributes) })));
-    const [first, second] = mails;
-    expect(first).toEqual({ tenant: 'a', 'ptk-key': expect.stringMatching(/^paid\/[\da-f]{16}$/) });
-    expect(second).not.toEqual(first);
-    expect(mails).toEqual('stream' in incoming ? [first, second] : [first, second, first, second]);
-  });
+  ])(
+    'forwarded %s give each new message a key of its own, the same in each run',
+    async (_, copy) => {
+      const mails = await forwarded(incoming, ({ attributes }) =>
+        ['a', 'b'].map((text) => ({ text, attributes: copy(attributes) })),
+      );
+      const [first, second] = mails;
+      expect(first).toEqual({
+        tenant: 'a',
+        'ptk-key': expect.stringMatching(/^paid\/[\da-f]{16}$/),
+      });
+      expect(second).not.toEqual(first);
+      expect(mails).toEqual(
+        'stream' in incoming ? [first, second] : [first, second, first, second],
+      );
+    },
+  );
 
   test('leave the key and the due time that the handler sets', async () => {
     const own = { 'ptk-key': 'mail-2', 'ptk-deliver-at': '2040-01-01T00:00:00.000Z' };
@@ -55,7 +74,11 @@ describe.each([
       { text: 'c', attributes: { 'ptk-key': attributes['ptk-key'] ?? '' } },
     ]);
     expect(mails.slice(0, 3)).toEqual(
-      expect.arrayContaining([{ tenant: 'a', 'ptk-key': 'mail-1' }, { tenant: 'a', ...own }, { 'ptk-key': 'paid' }]),
+      expect.arrayContaining([
+        { tenant: 'a', 'ptk-key': 'mail-1' },
+        { tenant: 'a', ...own },
+        { 'ptk-key': 'paid' },
+      ]),
     );
   });
 });
@@ -70,7 +93,9 @@ test('a retry with the attribute ptk-key keeps that key while its first copy is 
   });
   await ptk.publish('orders', message);
   await entered.promise;
-  expect(await ptk.publish('orders', message).finally(finish.resolve)).toMatchObject({ key: 'paid' });
+  expect(await ptk.publish('orders', message).finally(finish.resolve)).toMatchObject({
+    key: 'paid',
+  });
 });
 
 test('a message that is delayed once more with the attributes that came runs again, and counts its delays', async () => {
@@ -99,7 +124,9 @@ test('a handler that delays its own message under the same key is told that the 
       ['orders', key],
     ] as const) {
       await ptk.publish(topic, { key: copyKey, data, delayMs: 60_000 });
-      warnings.push(warn.mock.calls.filter(([, text]) => text.includes('return retry({ delayMs })')).length);
+      warnings.push(
+        warn.mock.calls.filter(([, text]) => text.includes('return retry({ delayMs })')).length,
+      );
     }
   });
   await ptk.publish('orders', { key: 'a', text: 'a' });

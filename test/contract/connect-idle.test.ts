@@ -13,7 +13,10 @@ const stepMs = 2_000;
 
 test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
   ['has published', (ptk) => ptk.publish('orders', { text: 'a' })],
-  ['subscribes and has used delays', (ptk) => ptk.subscribe('billing', () => {}).then(() => ptk.delays.get('any'))],
+  [
+    'subscribes and has used delays',
+    (ptk) => ptk.subscribe('billing', () => {}).then(() => ptk.delays.get('any')),
+  ],
 ])('an idle process that %s reads at most 2,000 documents a day', async (_, use) => {
   const time = takeOverSystemTimers();
   const queries = vi.spyOn(Query.prototype, 'get');

@@ -9,21 +9,38 @@ import { storedIn } from '../support/stored-rows.ts';
 const { backlog, connectedAnew, emulator, waitingKeys } = connections({ time: manualTime() });
 
 const minute = 60_000;
-const options = { topic: 'orders', fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } } satisfies SubscribeOptions;
-const messageOf = (text: string) => ({ key: text, text, stream: 's', attributes: { type: text.replace(/\d+$/, '') } });
+const options = {
+  topic: 'orders',
+  fifo: { holdMs: 0 },
+  pull: { sweepEveryMs: 1_000 },
+} satisfies SubscribeOptions;
+const messageOf = (text: string) => ({
+  key: text,
+  text,
+  stream: 's',
+  attributes: { type: text.replace(/\d+$/, '') },
+});
 const statusOf = (ptk: Toolkit) => ptk.streams.status('late', 's');
 
 /** Resolves once the entries are marked as published. */
 async function publish(ptk: Toolkit, ...texts: string[]): Promise<void> {
   await ptk.publish('orders', texts.map(messageOf));
-  await expect.poll(storedIn(ptk, 'outbox').records).not.toContainEqual(expect.objectContaining({ state: 'pending' }));
+  await expect
+    .poll(storedIn(ptk, 'outbox').records)
+    .not.toContainEqual(expect.objectContaining({ state: 'pending' }));
 }
 
 /** Delivers a message of the stream as Pub/Sub does when it is late. */
 async function deliver(ptk: Toolkit, text: string, sequence: number): Promise<void> {
   const epoch = String((await storedIn(ptk, 'streams').records())[0]?.epoch);
   const origin = new Date(Number(epoch)).toISOString();
-  const attributes = { 'ptk-key': text, 'ptk-stream': 's', 'ptk-seq': String(sequence), 'ptk-epoch': epoch, 'ptk-origin-time': origin };
+  const attributes = {
+    'ptk-key': text,
+    'ptk-stream': 's',
+    'ptk-seq': String(sequence),
+    'ptk-epoch': epoch,
+    'ptk-origin-time': origin,
+  };
   await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
 }
 
@@ -43,7 +60,11 @@ describe('a subscription that is added later', () => {
   test('waits for an earlier message that is still delayed, and passes over those around it', async () => {
     const ptk = await connectedAnew();
     await publish(ptk, 'old1');
-    await ptk.publish('orders', { ...messageOf('cancelled'), id: 'cancelled', delayMs: 60 * minute });
+    await ptk.publish('orders', {
+      ...messageOf('cancelled'),
+      id: 'cancelled',
+      delayMs: 60 * minute,
+    });
     await ptk.delays.cancel('cancelled');
     await ptk.publish('orders', { ...messageOf('delayed'), delayMs: minute });
     await publish(ptk, 'old2');
@@ -57,19 +78,22 @@ describe('a subscription that is added later', () => {
     expect(got).toEqual(['delayed', 'a']);
   });
 
-  test.each([false, true])('joins after a late duplicate of an earlier message, with transaction: %s', async (transaction) => {
-    const ptk = await connectedAnew();
-    await publish(ptk, 'old1');
-    await publish(ptk, 'old2');
-    await emulator().time.advance(minute);
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('late', handle, { ...options, transaction });
-    await deliver(ptk, 'old1', 1);
-    await expect.poll(() => statusOf(ptk)).toMatchObject({ last: 1 });
-    await publish(ptk, 'a');
-    await until(2);
-    expect(got).toEqual(['old1', 'a']);
-  });
+  test.each([false, true])(
+    'joins after a late duplicate of an earlier message, with transaction: %s',
+    async (transaction) => {
+      const ptk = await connectedAnew();
+      await publish(ptk, 'old1');
+      await publish(ptk, 'old2');
+      await emulator().time.advance(minute);
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('late', handle, { ...options, transaction });
+      await deliver(ptk, 'old1', 1);
+      await expect.poll(() => statusOf(ptk)).toMatchObject({ last: 1 });
+      await publish(ptk, 'a');
+      await until(2);
+      expect(got).toEqual(['old1', 'a']);
+    },
+  );
 
   // Postgres has no compact streams.
   if (onFirestore)
@@ -94,7 +118,10 @@ describe('a subscription that is added later', () => {
   test('is listed as blocked after its own gapTimeoutMs', async () => {
     const ptk = await connectedAnew();
     await publish(ptk, 'old');
-    await ptk.subscribe('late', () => {}, { ...options, fifo: { holdMs: 0, startAt: 1, gapTimeoutMs: minute } });
+    await ptk.subscribe('late', () => {}, {
+      ...options,
+      fifo: { holdMs: 0, startAt: 1, gapTimeoutMs: minute },
+    });
     await publish(ptk, 'a');
     await expect.poll(() => statusOf(ptk)).toMatchObject({ parked: 1 });
     expect(await ptk.streams.blocked()).toEqual([]);
@@ -141,20 +168,36 @@ describe('a subscription with a filter', () => {
     return ptk;
   }
 
-  test.each([0, 5_000])('passes over what it excludes, without a sweep and without time passing, with holdMs %i', async (holdMs) => {
-    const ptk = await filteredBy('attributes.type = "paid"');
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('late', handle, { fifo: { holdMs } });
-    await publish(ptk, 'viewed1', 'paid1', 'viewed2', 'viewed3', 'paid2', 'paid3', 'viewed4', 'paid4');
-    await until(4);
-    expect(got).toEqual(['paid1', 'paid2', 'paid3', 'paid4']);
-  });
+  test.each([0, 5_000])(
+    'passes over what it excludes, without a sweep and without time passing, with holdMs %i',
+    async (holdMs) => {
+      const ptk = await filteredBy('attributes.type = "paid"');
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('late', handle, { fifo: { holdMs } });
+      await publish(
+        ptk,
+        'viewed1',
+        'paid1',
+        'viewed2',
+        'viewed3',
+        'paid2',
+        'paid3',
+        'viewed4',
+        'paid4',
+      );
+      await until(4);
+      expect(got).toEqual(['paid1', 'paid2', 'paid3', 'paid4']);
+    },
+  );
 
   test.each<[string, (ptk: Toolkit, message: Outgoing) => Promise<unknown>]>([
     ['that still waits', async () => {}],
     ['that was released', () => emulator().time.advance(2 * minute)],
     ['that was cancelled', (ptk) => ptk.delays.cancel('delayed')],
-    ['whose data was replaced', (ptk, message) => ptk.publish('orders', { ...message, text: 'other' })],
+    [
+      'whose data was replaced',
+      (ptk, message) => ptk.publish('orders', { ...message, text: 'other' }),
+    ],
   ])('passes over an excluded delayed message %s', async (_, then) => {
     const ptk = await filteredBy('attributes.type = "paid"');
     const { got, handle, until } = recorder();
@@ -171,17 +214,25 @@ describe('a subscription with a filter', () => {
   test.each([
     ['viewed', 'paid', ['delayed', 'paid']],
     ['paid', 'viewed', ['paid']],
-  ])('goes by the latest attributes of a delayed message: %s, then %s', async (first, then, handled) => {
-    const ptk = await filteredBy('attributes.type = "paid"');
-    for (const type of [first, then]) await ptk.publish('orders', { ...messageOf('delayed'), attributes: { type }, delayMs: minute });
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('late', handle, options);
-    await publish(ptk, 'paid');
-    await expect.poll(() => backlog('late')).toBe(0);
-    await emulator().time.advance(minute);
-    await until(handled.length);
-    expect(got).toEqual(handled);
-  });
+  ])(
+    'goes by the latest attributes of a delayed message: %s, then %s',
+    async (first, then, handled) => {
+      const ptk = await filteredBy('attributes.type = "paid"');
+      for (const type of [first, then])
+        await ptk.publish('orders', {
+          ...messageOf('delayed'),
+          attributes: { type },
+          delayMs: minute,
+        });
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('late', handle, options);
+      await publish(ptk, 'paid');
+      await expect.poll(() => backlog('late')).toBe(0);
+      await emulator().time.advance(minute);
+      await until(handled.length);
+      expect(got).toEqual(handled);
+    },
+  );
 
   test('passes over numbers whose outbox entries have expired', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');

@@ -15,7 +15,9 @@ import { storedIn } from '../support/stored-rows.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
-const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys, withQueue } = connections({ time });
+const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys, withQueue } = connections({
+  time,
+});
 
 const releases = [
   { by: 'a task', ...withQueue },
@@ -29,9 +31,17 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     const { got, handle, until } = recorder();
     await ptk.subscribe('calls', handle);
     const dueAt = new Date(time.nowMs() + 3_600_000);
-    expect(await ptk.publish('calls', { key: 'a', text: 'by date', deliverAt: dueAt })).toEqual({ key: 'a', dueAt });
-    expect(await ptk.publish('calls', { key: 'b', text: 'by text', deliverAt: dueAt.toISOString() })).toEqual({ key: 'b', dueAt });
-    expect(await ptk.publish('calls', { key: 'c', text: 'by wait', delayMs: 3_600_000 })).toEqual({ key: 'c', dueAt });
+    expect(await ptk.publish('calls', { key: 'a', text: 'by date', deliverAt: dueAt })).toEqual({
+      key: 'a',
+      dueAt,
+    });
+    expect(
+      await ptk.publish('calls', { key: 'b', text: 'by text', deliverAt: dueAt.toISOString() }),
+    ).toEqual({ key: 'b', dueAt });
+    expect(await ptk.publish('calls', { key: 'c', text: 'by wait', delayMs: 3_600_000 })).toEqual({
+      key: 'c',
+      dueAt,
+    });
     await time.advance(3_599_999);
     expect(got).toEqual([]);
     await time.advance(1);
@@ -48,7 +58,12 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     await ptk.publish('calls', { key: 'a', id: 'call', text: 'first', delayMs: 60_000 });
     await ptk.publish('calls', { key: 'b', id: 'call', text: 'second', delayMs: 60_000 });
     expect(await ptk.delays.reschedule('call', { delayMs: 120_000 })).toBe('rescheduled');
-    expect(await ptk.delays.get('call')).toMatchObject({ id: 'call', state: 'pending', key: 'b', dueAt: new Date(startMs + 120_000) });
+    expect(await ptk.delays.get('call')).toMatchObject({
+      id: 'call',
+      state: 'pending',
+      key: 'b',
+      dueAt: new Date(startMs + 120_000),
+    });
     await ptk.publish('calls', { key: 'c', id: 'gone', text: 'never', delayMs: 60_000 });
     const listed: string[] = [];
     for await (const { id } of ptk.delays.list()) listed.push(id);
@@ -80,15 +95,19 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     expect(await ptk.delays.cancel('hourly')).toBe('cancelled');
     await time.advance(7_200_000);
     expect(got).toEqual(['report', 'report']);
-    await expect(ptk.delays.schedule('reports', { text: 'a', stream: 's' }, { everyMs: 60_000 })).rejects.toThrow(
-      'a recurring message would repeat its sequence number',
-    );
+    await expect(
+      ptk.delays.schedule('reports', { text: 'a', stream: 's' }, { everyMs: 60_000 }),
+    ).rejects.toThrow('a recurring message would repeat its sequence number');
   });
 
   test('that recurs under a key and without an id is one recurrence, however often it is scheduled', async () => {
     const ptk = await connectedAnew();
-    const schedule = () => ptk.delays.schedule('reports', { key: 'daily', text: 'report' }, { everyMs: 86_400_000 });
-    expect([(await schedule()).id, (await schedule()).id]).toEqual(['reports/daily', 'reports/daily']);
+    const schedule = () =>
+      ptk.delays.schedule('reports', { key: 'daily', text: 'report' }, { everyMs: 86_400_000 });
+    expect([(await schedule()).id, (await schedule()).id]).toEqual([
+      'reports/daily',
+      'reports/daily',
+    ]);
     await ptk.delays.cancel('reports/daily');
     expect(tasks()).toEqual([]);
   });
@@ -179,12 +198,21 @@ describe('a delayed message with a task', () => {
     await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
   });
 
-  test.each<Environment>(onPostgres ? [{ schema: 'other' }] : [{ COLLECTION_PREFIX: 'other-' }, { FIRESTORE_DATABASE: 'other' }])(
+  test.each<Environment>(
+    onPostgres
+      ? [{ schema: 'other' }]
+      : [{ COLLECTION_PREFIX: 'other-' }, { FIRESTORE_DATABASE: 'other' }],
+  )(
     'is released by a subscriber that has its ledger, whoever subscribed last: %j',
     async (ofOther) => {
       const { projectId } = await connectedAnew();
       const { got, handle, until } = recorder();
-      const options = { projectId, emulator: emulator(), log: silentLog, queues: [queueOf(projectId)] };
+      const options = {
+        projectId,
+        emulator: emulator(),
+        log: silentLog,
+        queues: [queueOf(projectId)],
+      };
       const open = ({ schema = '', ...environment }: Environment) =>
         openToolkit({ ...options, ...databaseOptions(projectId + schema) }, environment);
       const services = [
@@ -229,7 +257,11 @@ describe('a delayed message with a task', () => {
     app.post('/tasks/release', ptk.release);
     const servers = [app.listen(0, '127.0.0.1'), createServer(ptk.release).listen(0, '127.0.0.1')];
     await Promise.all(servers.map((server) => once(server, 'listening')));
-    const call = async (server: (typeof servers)[number] | undefined, headers: Record<string, string>, method = 'POST') => {
+    const call = async (
+      server: (typeof servers)[number] | undefined,
+      headers: Record<string, string>,
+      method = 'POST',
+    ) => {
       const address = server?.address();
       const port = typeof address === 'object' ? address?.port : 0;
       const body = method === 'POST' ? { body: task?.body.toString() ?? '' } : {};
@@ -241,7 +273,10 @@ describe('a delayed message with a task', () => {
         })
       ).status;
     };
-    const ours = { 'x-appengine-queuename': 'ptk', 'x-appengine-taskname': task?.name.replace(/.*\//, '') ?? '' };
+    const ours = {
+      'x-appengine-queuename': 'ptk',
+      'x-appengine-taskname': task?.name.replace(/.*\//, '') ?? '',
+    };
     expect(await call(servers[0], {})).toBe(403);
     expect(await call(servers[1], { 'x-appengine-queuename': 'other' })).toBe(403);
     expect(await call(servers[1], {}, 'GET')).toBe(405);
@@ -270,7 +305,11 @@ describe('emulators that the variables of Google’s clients name', () => {
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
     // Postgres follows manual time only if connect is given the emulator.
-    await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(onPostgres ? Date.now() : time.nowMs() + 10) });
+    await ptk.publish('calls', {
+      key: 'a',
+      text: 'a',
+      deliverAt: new Date(onPostgres ? Date.now() : time.nowMs() + 10),
+    });
     await time.advance(5_000);
     await until(1);
     await ptk.close();
@@ -285,8 +324,13 @@ describe('emulators that the variables of Google’s clients name', () => {
     await once(silent, 'listening');
     const first = await connectedAnew();
     const { projectId } = first;
-    const database = onPostgres ? { ...databaseOptions(projectId), queues: [queueOf(projectId)] } : { firestore: first.firestore };
-    const environment = { ...emulator().env, CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${(silent.address() as AddressInfo).port}` };
+    const database = onPostgres
+      ? { ...databaseOptions(projectId), queues: [queueOf(projectId)] }
+      : { firestore: first.firestore };
+    const environment = {
+      ...emulator().env,
+      CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${(silent.address() as AddressInfo).port}`,
+    };
     const ptk = await openToolkit({ projectId, ...database, log: silentLog }, environment);
     await expect(ptk.subscribe('calls', recorder().handle)).resolves.toHaveProperty('close');
     await asked;
@@ -299,8 +343,8 @@ describe('emulators that the variables of Google’s clients name', () => {
   if (onFirestore)
     test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
       const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };
-      await expect(openToolkit({ projectId: 'mixed', log: silentLog }, environment)).rejects.toThrow(
-        'Pub/Sub is an emulator and Firestore is not',
-      );
+      await expect(
+        openToolkit({ projectId: 'mixed', log: silentLog }, environment),
+      ).rejects.toThrow('Pub/Sub is an emulator and Firestore is not');
     });
 });

@@ -9,28 +9,37 @@ if (onFirestore)
   describe('ptk.transaction on Firestore', () => {
     const { connectedAnew, emulator } = connections();
 
-    test.each([true, false])('commits once if the response to its commit is lost (with a read: %s)', async (reads) => {
-      const ptk = await connectedAnew({ relay: false });
-      const account = ptk.firestore.doc('accounts/1');
-      let runs = 0;
-      const result = await ptk.transaction(async (transaction) => {
-        if (reads) await transaction.get(account);
-        transaction.set(account, { balance: FieldValue.increment(1) }, { merge: true });
-        if (++runs === 1) emulator().faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times: 1 });
-        return runs;
-      });
-      expect([result, runs, (await account.get()).data()]).toEqual([1, 1, { balance: 1 }]);
-    });
+    test.each([true, false])(
+      'commits once if the response to its commit is lost (with a read: %s)',
+      async (reads) => {
+        const ptk = await connectedAnew({ relay: false });
+        const account = ptk.firestore.doc('accounts/1');
+        let runs = 0;
+        const result = await ptk.transaction(async (transaction) => {
+          if (reads) await transaction.get(account);
+          transaction.set(account, { balance: FieldValue.increment(1) }, { merge: true });
+          if (++runs === 1)
+            emulator().faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times: 1 });
+          return runs;
+        });
+        expect([result, runs, (await account.get()).data()]).toEqual([1, 1, { balance: 1 }]);
+      },
+    );
 
     test('reports an unknown outcome if Firestore stays unreachable', async () => {
       const ptk = await connectedAnew({ relay: false });
       const failing = ptk.transaction((transaction) => {
         transaction.set(ptk.firestore.doc('accounts/1'), {});
         // DATA_LOSS, which the client does not retry for minutes.
-        const request = vi.spyOn(Object(ptk.firestore), 'request').mockRejectedValue(Object.assign(new Error('lost'), { code: 15 }));
+        const request = vi
+          .spyOn(Object(ptk.firestore), 'request')
+          .mockRejectedValue(Object.assign(new Error('lost'), { code: 15 }));
         onTestFinished(() => request.mockRestore());
       });
-      await expect(failing).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE', committed: 'unknown' });
+      await expect(failing).rejects.toMatchObject({
+        code: 'STORE_UNAVAILABLE',
+        committed: 'unknown',
+      });
     });
   });
 
@@ -38,7 +47,10 @@ if (onPostgres)
   describe('ptk.transaction on Postgres', () => {
     const { begin } = postgresConnections();
 
-    /** Books a payment over a connection that breaks at COMMIT. @param hasRestarted whether another server run answers afterwards */
+    /**
+     * Books a payment over a connection that breaks at COMMIT.
+     * @param hasRestarted whether another server run answers afterwards
+     */
     async function pay({ isApplied = false, hasRestarted = false }) {
       const { ptk, pool, effects, rows } = await begin();
       const { got, handle } = recorder();

@@ -16,10 +16,14 @@ describe('several publish calls in one transaction', () => {
     await ptk.subscribe('mails', mails.handle);
     await ptk.publish('orders', { key: 'created', stream: 's', text: 'created' });
     const published = await userData(ptk).transaction(async (transaction) => {
-      const order = (key: string, more = {}) => ptk.publish('orders', { key, stream: 's', text: key, ...more }, { transaction });
+      const order = (key: string, more = {}) =>
+        ptk.publish('orders', { key, stream: 's', text: key, ...more }, { transaction });
       await userData(ptk).set('orders/17', {}, transaction);
       await ptk.publish('mails', { key: 'mail', text: 'mail' }, { transaction });
-      return [await order('a'), ...(await Promise.all([order('b', { delayMs: 1 }), order('c'), order('a'), order('d')]))];
+      return [
+        await order('a'),
+        ...(await Promise.all([order('b', { delayMs: 1 }), order('c'), order('a'), order('d')])),
+      ];
     });
     expect(published.map(({ sequence }) => sequence)).toEqual([2, 3, 4, 2, 5]);
     await Promise.all([orders.until(5), mails.until(1)]);
@@ -30,9 +34,12 @@ describe('several publish calls in one transaction', () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
-    const order = (key: string, transaction?: Transaction) => ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
+    const order = (key: string, transaction?: Transaction) =>
+      ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
     await order('a');
-    const published = await userData(ptk).transaction((transaction) => Promise.all([...'bcd'].map((key) => order(key, transaction))));
+    const published = await userData(ptk).transaction((transaction) =>
+      Promise.all([...'bcd'].map((key) => order(key, transaction))),
+    );
     expect(published.map(({ sequence }) => sequence)).toEqual([2, 3, 4]);
     await until(4);
     expect(got.join('')).toBe('abcd');
@@ -44,7 +51,8 @@ describe('several publish calls in one transaction', () => {
     await ptk.subscribe('orders', handle);
     // The toolkit cannot hold back a COMMIT that the application sends to Postgres itself.
     await (onPostgres ? ptk : userData(ptk)).transaction(async (transaction) => {
-      for (const key of ['a', 'b']) void ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
+      for (const key of ['a', 'b'])
+        void ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
     });
     await until(2);
     expect(got).toEqual(['a', 'b']);
@@ -56,7 +64,11 @@ describe('several publish calls in one transaction', () => {
     await ptk.subscribe('orders', handle);
     await userData(ptk).transaction(async (transaction) => {
       for (const key of ['a', 'b', 'c'])
-        await ptk.publish('orders', { key, id: 'call', stream: 's', text: key, delayMs: 1 }, { transaction });
+        await ptk.publish(
+          'orders',
+          { key, id: 'call', stream: 's', text: key, delayMs: 1 },
+          { transaction },
+        );
       await ptk.publish('orders', { key: 'end', stream: 's', text: 'end' }, { transaction });
     });
     await until(2);
@@ -67,7 +79,11 @@ describe('several publish calls in one transaction', () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'orders');
     const call = (key: string, transaction?: Transaction) =>
-      ptk.publish('orders', { key, id: 'call', stream: 's', text: key, delayMs: 3_600_000 }, { transaction });
+      ptk.publish(
+        'orders',
+        { key, id: 'call', stream: 's', text: key, delayMs: 3_600_000 },
+        { transaction },
+      );
     await call('first');
     const failing = userData(ptk).transaction(async (transaction) => {
       for (const key of ['a', 'b']) await call(key, transaction);
@@ -93,7 +109,8 @@ describe('several publish calls in one transaction', () => {
     await ptk.subscribe(
       'bookings',
       async (message, { transaction }) => {
-        const receipt = (key: string) => ptk.publish('receipts', { key, stream: 'receipts', text: key }, { transaction });
+        const receipt = (key: string) =>
+          ptk.publish('receipts', { key, stream: 'receipts', text: key }, { transaction });
         if (message.text() === '2' && !hasFailed) {
           hasFailed = true;
           await receipt('discarded');
@@ -118,7 +135,10 @@ test('a read that fails beside a pending publish fails the transaction, and leav
       ? (transaction as unknown as PoolClient).query('select 1 / 0')
       : transaction.get(ptk.firestore.collection('orders').where('a', 'in', tooMany));
   const running = userData(ptk).transaction((transaction) =>
-    Promise.all([invalidRead(transaction), ptk.publish('orders', { key: 'a', text: 'a' }, { transaction })]),
+    Promise.all([
+      invalidRead(transaction),
+      ptk.publish('orders', { key: 'a', text: 'a' }, { transaction }),
+    ]),
   );
   await expect(running).rejects.toMatchObject({ code: onPostgres ? '22012' : 3 });
 });
@@ -127,8 +147,12 @@ test('other data under a key that still waits in the outbox are reported as a co
   const ptk = await connectedAnew({ relay: false });
   await ptk.subscribe('payments', () => {});
   const payments = [100, 999, 100].map((json) => ({ key: 'payment-1', json }));
-  await userData(ptk).transaction((transaction) => ptk.publish('payments', payments, { transaction }));
+  await userData(ptk).transaction((transaction) =>
+    ptk.publish('payments', payments, { transaction }),
+  );
   expect(await storedIn(ptk, 'outbox').count()).toBe(2);
   await ptk.flush();
-  await expect.poll(() => ptk.deadLetters.count({ reason: 'conflict' }), { timeout: 60_000 }).toBe(1);
+  await expect
+    .poll(() => ptk.deadLetters.count({ reason: 'conflict' }), { timeout: 60_000 })
+    .toBe(1);
 });

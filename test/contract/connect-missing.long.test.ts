@@ -12,20 +12,27 @@ describe('what is not there, and may not be made', () => {
     ['a message', {}],
     ['a message of a stream', { stream: 's' }],
     ['a delayed message', { delayMs: 1_000 }],
-  ])('a topic is named to whoever publishes %s, with what makes it, and nothing waits for it', async (_, how) => {
-    const ptk = await strictly();
-    const failing = ptk.publish('orders', { key: 'k', text: 'a', ...how });
-    await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    await expect(failing).rejects.toThrow(
-      `topic orders does not exist. \`gcloud pubsub topics create orders --project=${ptk.projectId}\` creates it`,
-    );
-    await (await connected()).subscribe('orders', recorder().handle);
-    expect(await ptk.publish('orders', { key: 'k', text: 'a', stream: 's' })).toMatchObject({ sequence: 1 });
-  });
+  ])(
+    'a topic is named to whoever publishes %s, with what makes it, and nothing waits for it',
+    async (_, how) => {
+      const ptk = await strictly();
+      const failing = ptk.publish('orders', { key: 'k', text: 'a', ...how });
+      await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
+      await expect(failing).rejects.toThrow(
+        `topic orders does not exist. \`gcloud pubsub topics create orders --project=${ptk.projectId}\` creates it`,
+      );
+      await (await connected()).subscribe('orders', recorder().handle);
+      expect(await ptk.publish('orders', { key: 'k', text: 'a', stream: 's' })).toMatchObject({
+        sequence: 1,
+      });
+    },
+  );
 
   test('a topic in a transaction ends it', async () => {
     const ptk = await strictly();
-    const failing = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+    const failing = userData(ptk).transaction((transaction) =>
+      ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }),
+    );
     await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
@@ -56,17 +63,41 @@ describe('what is not there, and may not be made', () => {
 describe('what is wrong with a message is told before it is sent', () => {
   const wrong: [string, object, string][] = [
     ['without a body', { key: 'k' }, 'the message has no body: set json, text or data'],
-    ['with two bodies', { text: 'a', json: 1 }, 'json and text are both set; a message has one body'],
+    [
+      'with two bodies',
+      { text: 'a', json: 1 },
+      'json and text are both set; a message has one body',
+    ],
     [
       'with a member that was mistyped',
       { text: 'a', delay: 60_000 },
       'unknown message field "delay"; the valid fields are key, stream, json',
     ],
-    ['with two due times', { text: 'a', delayMs: 1, deliverAt: new Date() }, 'delayMs and deliverAt are both set; use only one'],
-    ['with a wait that is no time', { text: 'a', delayMs: '1 h' }, 'delayMs is "1 h"; it must be a number of milliseconds, 0 or greater'],
-    ['with an instant that is none', { text: 'a', deliverAt: 'tomorrow' }, 'deliverAt is "tomorrow"; it must be an RFC 3339 instant'],
-    ['with an instant in seconds', { text: 'a', deliverAt: 1_767_225_600 }, 'most likely in seconds'],
-    ['with an attribute that is not a string', { text: 'a', attributes: { n: 1 } }, 'attributes.n is of type number; it must be a string'],
+    [
+      'with two due times',
+      { text: 'a', delayMs: 1, deliverAt: new Date() },
+      'delayMs and deliverAt are both set; use only one',
+    ],
+    [
+      'with a wait that is no time',
+      { text: 'a', delayMs: '1 h' },
+      'delayMs is "1 h"; it must be a number of milliseconds, 0 or greater',
+    ],
+    [
+      'with an instant that is none',
+      { text: 'a', deliverAt: 'tomorrow' },
+      'deliverAt is "tomorrow"; it must be an RFC 3339 instant',
+    ],
+    [
+      'with an instant in seconds',
+      { text: 'a', deliverAt: 1_767_225_600 },
+      'most likely in seconds',
+    ],
+    [
+      'with an attribute that is not a string',
+      { text: 'a', attributes: { n: 1 } },
+      'attributes.n is of type number; it must be a string',
+    ],
   ];
   test.each(wrong)('%s', async (_, message, told) => {
     const ptk = await connectedAnew();
@@ -75,6 +106,8 @@ describe('what is wrong with a message is told before it is sent', () => {
 
   test('a topic that can be none', async () => {
     const ptk = await connectedAnew();
-    await expect(ptk.publish('or ders', { text: 'a' })).rejects.toThrow('the topic is "or ders"; a topic name must have 3 to 255 letters');
+    await expect(ptk.publish('or ders', { text: 'a' })).rejects.toThrow(
+      'the topic is "or ders"; a topic name must have 3 to 255 letters',
+    );
   });
 });

@@ -9,10 +9,18 @@ import { userData } from '../support/user-data.ts';
 const { emulator, connected, connectedAnew, waitingKeys } = connections();
 
 const keysUpTo = (last: number) => Array.from({ length: last }, (_, index) => String(index + 1));
-const ordered = (key: string, more?: Outgoing): Outgoing => ({ key, orderingKey: 'account-7', text: key, ...more });
+const ordered = (key: string, more?: Outgoing): Outgoing => ({
+  key,
+  orderingKey: 'account-7',
+  text: key,
+  ...more,
+});
 const commit = (ptk: Toolkit, ...calls: (Outgoing | Outgoing[])[]) =>
-  userData(ptk).transaction((transaction) => Promise.all(calls.map((one) => ptk.publish('orders', [one].flat(), { transaction }))));
-const slowFirstPublish = () => emulator().faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 200 });
+  userData(ptk).transaction((transaction) =>
+    Promise.all(calls.map((one) => ptk.publish('orders', [one].flat(), { transaction }))),
+  );
+const slowFirstPublish = () =>
+  emulator().faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 200 });
 
 async function withTopic(options?: ConnectOptions) {
   const ptk = await connectedAnew(options);
@@ -35,7 +43,8 @@ test('an ordering key keeps the order of the calls and lists of a transaction', 
 test('an ordering key keeps the order of successive transactions of two processes', async () => {
   const [one, other] = [await withTopic({ relay: false }), await connected({ relay: false })];
   await commit(other, ordered('1'), ordered('2'), ordered('3'));
-  for (const key of keysUpTo(8).slice(3)) await commit(Number(key) % 2 === 0 ? one : other, ordered(key));
+  for (const key of keysUpTo(8).slice(3))
+    await commit(Number(key) % 2 === 0 ? one : other, ordered(key));
   await one.flush();
   expect(arrived()).toEqual(keysUpTo(8));
 });
@@ -43,8 +52,12 @@ test('an ordering key keeps the order of successive transactions of two processe
 test("an ordering key keeps the order of a handler's sends", async () => {
   const ptk = await withTopic();
   const sendAll = (send: (message: Outgoing & { topic: string }) => unknown) =>
-    Promise.all(keysUpTo(12).map((text) => send({ topic: 'orders', orderingKey: 'account-7', text })));
-  await ptk.subscribe('carts', async (_, { send }) => void (await sendAll(send)), { transaction: true });
+    Promise.all(
+      keysUpTo(12).map((text) => send({ topic: 'orders', orderingKey: 'account-7', text })),
+    );
+  await ptk.subscribe('carts', async (_, { send }) => void (await sendAll(send)), {
+    transaction: true,
+  });
   await ptk.publish('carts', { text: 'cart' });
   await expect.poll(() => arrived().length, { timeout: hangMs }).toBe(12);
   const waiting = emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/orders`);
@@ -69,18 +82,27 @@ test('a key that is committed again under an ordering key is published again, an
   expect(await storedIn(ptk, 'streams').count()).toBe(0);
 });
 
-test.each(['list', 'calls'])('an ordering key keeps its order across streams and plain messages: %s', async (way) => {
-  const ptk = await withTopic();
-  const streams = ['a', 'b', undefined, 'a', 'a', undefined, 'b'];
-  const messages = streams.map((stream, index) => ordered(String(index + 1), { stream }));
-  slowFirstPublish();
-  await (way === 'list' ? ptk.publish('orders', messages) : Promise.all(messages.map((message) => ptk.publish('orders', message))));
-  expect(arrived()).toEqual(keysUpTo(7));
-});
+test.each(['list', 'calls'])(
+  'an ordering key keeps its order across streams and plain messages: %s',
+  async (way) => {
+    const ptk = await withTopic();
+    const streams = ['a', 'b', undefined, 'a', 'a', undefined, 'b'];
+    const messages = streams.map((stream, index) => ordered(String(index + 1), { stream }));
+    slowFirstPublish();
+    await (way === 'list'
+      ? ptk.publish('orders', messages)
+      : Promise.all(messages.map((message) => ptk.publish('orders', message))));
+    expect(arrived()).toEqual(keysUpTo(7));
+  },
+);
 
 test('a delayed message in a list does not change the order of an ordering key', async () => {
   const ptk = await withTopic();
-  await ptk.publish('orders', [{ key: 'later', stream: 'a', text: '', delayMs: 3_600_000 }, ordered('1', { stream: 'a' }), ordered('2')]);
+  await ptk.publish('orders', [
+    { key: 'later', stream: 'a', text: '', delayMs: 3_600_000 },
+    ordered('1', { stream: 'a' }),
+    ordered('2'),
+  ]);
   expect(arrived()).toEqual(['1', '2']);
 });
 
@@ -94,6 +116,8 @@ test('an ordering key that cannot order is warned about once, with the fix', asy
   await commit(ptk, ordered('6', { stream: 'a' }), ordered('7', { stream: 'b' }));
   expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
     expect.stringMatching(/does not order delayed messages.*same stream/),
-    expect.stringMatching(/does not order messages of different streams in a transaction.*same stream/),
+    expect.stringMatching(
+      /does not order messages of different streams in a transaction.*same stream/,
+    ),
   ]);
 });

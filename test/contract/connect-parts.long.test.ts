@@ -18,7 +18,9 @@ describe('parts that are given', () => {
   test('are used, and clients are left open', async () => {
     const { address } = emulator().pubsub;
     const pubsub = new PubSub({ projectId: 'given', apiEndpoint: address });
-    const firestore = onFirestore ? firestoreClient({ projectId: 'given', host: emulator().firestore.address, ssl: false }) : undefined;
+    const firestore = onFirestore
+      ? firestoreClient({ projectId: 'given', host: emulator().firestore.address, ssl: false })
+      : undefined;
     const meter = keptMeter();
     const ptk = await connectedAnew({ projectId: 'given', pubsub, firestore, meter });
     expect([ptk.pubsub, firestore && ptk.firestore]).toEqual([pubsub, firestore]);
@@ -28,33 +30,41 @@ describe('parts that are given', () => {
     await until(1);
     await ptk.close();
     expect(meter.counts.get('ptk.dedup.handled processed')).toBe(1);
-    expect(await storedIn(ptk, 'dedup').records()).toMatchObject([{ id: expect.stringMatching(/^billing/) }]);
+    expect(await storedIn(ptk, 'dedup').records()).toMatchObject([
+      { id: expect.stringMatching(/^billing/) },
+    ]);
     expect(await pubsub.topic('orders').exists()).toEqual([true]);
     await Promise.all([pubsub.close(), firestore?.terminate()]);
   });
 
-  test.each(['redis', 'two-tier'] as const)('with Redis dedup keys are kept there: %s', async (store) => {
-    const redis = await connectedRedis(inject('redisUrl'));
-    const ptk = await connectedAnew({ redis, store });
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('orders', handle);
-    const message = { key: `${newKeyPrefix()}order`, text: 'once' };
-    await ptk.publish('orders', message);
-    await until(1);
-    await ptk.publish('orders', [message, { key: `${message.key} next`, text: 'next' }]);
-    await until(2);
-    expect(got).toEqual(['once', 'next']);
-    expect(await storedIn(ptk, 'dedup').count()).toBe(store === 'redis' ? 0 : 2);
-    await ptk.close();
-    redis.destroy();
-  });
+  test.each(['redis', 'two-tier'] as const)(
+    'with Redis dedup keys are kept there: %s',
+    async (store) => {
+      const redis = await connectedRedis(inject('redisUrl'));
+      const ptk = await connectedAnew({ redis, store });
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('orders', handle);
+      const message = { key: `${newKeyPrefix()}order`, text: 'once' };
+      await ptk.publish('orders', message);
+      await until(1);
+      await ptk.publish('orders', [message, { key: `${message.key} next`, text: 'next' }]);
+      await until(2);
+      expect(got).toEqual(['once', 'next']);
+      expect(await storedIn(ptk, 'dedup').count()).toBe(store === 'redis' ? 0 : 2);
+      await ptk.close();
+      redis.destroy();
+    },
+  );
 
   // No database is used, so one run is enough.
   if (onFirestore)
     test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
       const redis = await connectedRedis(inject('redisUrl'));
       const log = { debug: vi.fn(), info() {}, warn: vi.fn(), error: vi.fn() };
-      const ptk = await openToolkit({ projectId: newProjectId(), redis, log }, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
+      const ptk = await openToolkit(
+        { projectId: newProjectId(), redis, log },
+        { PUBSUB_EMULATOR_HOST: emulator().pubsub.address },
+      );
       onTestFinished(() => ptk.close().then(() => redis.destroy()));
       const { got, handle, until } = recorder();
       await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
@@ -82,7 +92,10 @@ describe('parts that are given', () => {
       await ptk.pubsub.createSubscription('orders', 'orders', { enableMessageOrdering: true });
       const { got, handle, until } = recorder();
       await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
-      const queries = vi.spyOn(Object.getPrototypeOf(ptk.firestore.collection('any').limit(1)), 'get');
+      const queries = vi.spyOn(
+        Object.getPrototypeOf(ptk.firestore.collection('any').limit(1)),
+        'get',
+      );
       onTestFinished(() => queries.mockRestore());
       queries.mockRejectedValue(Object.assign(new Error('unreachable'), { code: 14 }));
       await ptk.publish('orders', { text: 'a', orderingKey: 'k' });
@@ -110,7 +123,9 @@ describe('parts that are given', () => {
       'connect has no option project; there are projectId, emulator',
     );
     const ptk = await connectedAnew({ store: 'redis' });
-    await expect(ptk.subscribe('orders', recorder().handle)).rejects.toThrow('store "redis" needs redis: a connected client');
+    await expect(ptk.subscribe('orders', recorder().handle)).rejects.toThrow(
+      'store "redis" needs redis: a connected client',
+    );
   });
 });
 
@@ -123,14 +138,18 @@ describe('options', () => {
     onTestFinished(ptk.close);
     await expect(ptk.publish('orders', { text: 'a' })).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await createSubscription(ptk, 'orders');
-    await expect(ptk.subscribe('orders', () => {}, { consumer: null as never })).resolves.toHaveProperty('close');
+    await expect(
+      ptk.subscribe('orders', () => {}, { consumer: null as never }),
+    ).resolves.toHaveProperty('close');
   });
 
   test('of a stream command are read at the call', async () => {
     const ptk = await connectedAnew();
     await ptk.subscribe('billing', () => {});
     await ptk.publish('billing', { stream: 's', text: 'a' });
-    await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ last: 1, heldMs: 0 });
+    await expect
+      .poll(() => ptk.streams.status('billing', 's'))
+      .toMatchObject({ last: 1, heldMs: 0 });
     const position = { to: 5 };
     const reset = ptk.streams.reset('billing', 's', position);
     position.to = 99;

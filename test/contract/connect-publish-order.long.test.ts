@@ -13,15 +13,27 @@ const time = manualTime(Date.UTC(2031, 0, 1));
 const { connectedAnew, waitingKeys, tasks, withQueue } = connections({ time });
 
 const hourMs = 3_600_000;
-const step = (key: string, more: Outgoing = {}): Outgoing => ({ key, stream: 's', text: key, ...more });
-const mixed = [step('a', { delayMs: hourMs }), step('b'), step('c'), step('d', { delayMs: hourMs }), step('e')];
+const step = (key: string, more: Outgoing = {}): Outgoing => ({
+  key,
+  stream: 's',
+  text: key,
+  ...more,
+});
+const mixed = [
+  step('a', { delayMs: hourMs }),
+  step('b'),
+  step('c'),
+  step('d', { delayMs: hourMs }),
+  step('e'),
+];
 const sequencesOf = (published: readonly Published[]) => published.map(({ sequence }) => sequence);
 const codeOf = (call: Promise<unknown>) =>
   call.then(
     () => 'published',
     ({ code }) => code,
   );
-const quotaExceeded = () => Object.assign(new Error('8 RESOURCE_EXHAUSTED: Quota exceeded.'), { code: 8 });
+const quotaExceeded = () =>
+  Object.assign(new Error('8 RESOURCE_EXHAUSTED: Quota exceeded.'), { code: 8 });
 const failNextTransaction = (ptk: Toolkit) =>
   onPostgres
     ? failStatements(/^INSERT INTO \S+\.delays\b/, { times: 1 })
@@ -30,13 +42,18 @@ const failNextTransaction = (ptk: Toolkit) =>
 describe('sequence numbers follow', () => {
   test('the order of a list with delayed messages', async () => {
     const ptk = await connectedAnew();
-    const list = mixed.flatMap((one) => [one, { ...one, key: `other-${one.key}`, stream: 'other' }]);
+    const list = mixed.flatMap((one) => [
+      one,
+      { ...one, key: `other-${one.key}`, stream: 'other' },
+    ]);
     expect(sequencesOf(await ptk.publish('orders', list))).toEqual([1, 1, 2, 2, 3, 3, 4, 4, 5, 5]);
   });
 
   test('the order of calls that are not awaited, while the topic is still being created', async () => {
     const ptk = await connectedAnew();
-    expect(sequencesOf(await Promise.all(mixed.map((one) => ptk.publish('orders', one))))).toEqual(upTo(5));
+    expect(sequencesOf(await Promise.all(mixed.map((one) => ptk.publish('orders', one))))).toEqual(
+      upTo(5),
+    );
   });
 
   test('the order of a list of 500 that is retried after its first part failed', async () => {
@@ -50,7 +67,9 @@ describe('sequence numbers follow', () => {
   test('the order of calls that are retried after a delayed message failed; other streams are not affected', async () => {
     const ptk = await connectedAnew();
     failNextTransaction(ptk);
-    const calls = [...mixed, step('x', { stream: 'other' })].map((one) => codeOf(ptk.publish('orders', one)));
+    const calls = [...mixed, step('x', { stream: 'other' })].map((one) =>
+      codeOf(ptk.publish('orders', one)),
+    );
     expect(await Promise.all(calls)).toEqual([...Array(5).fill('STORE_UNAVAILABLE'), 'published']);
     expect(sequencesOf(await ptk.publish('orders', mixed))).toEqual(upTo(5));
   });
@@ -59,7 +78,8 @@ describe('sequence numbers follow', () => {
 describe('a delayed message of a stream that is published again', () => {
   const inTransaction = (ptk: Toolkit, list: Outgoing[]) =>
     userData(ptk).transaction((transaction) => ptk.publish('orders', list, { transaction }));
-  const traced = (id: string, text = 'open') => step('open', { text, delayMs: 1_000, attributes: { requestId: id } });
+  const traced = (id: string, text = 'open') =>
+    step('open', { text, delayMs: 1_000, attributes: { requestId: id } });
 
   test.each([
     ['outside a transaction', (ptk: Toolkit, list: Outgoing[]) => ptk.publish('orders', list)],
@@ -74,7 +94,9 @@ describe('a delayed message of a stream that is published again', () => {
     await time.advance(1_000);
     await until(2);
     expect(got).toEqual(['open', 'close']);
-    expect(sequencesOf(await publish(ptk, [traced('2'), step('close'), step('next')]))).toEqual([1, 2, 3]);
+    expect(sequencesOf(await publish(ptk, [traced('2'), step('close'), step('next')]))).toEqual([
+      1, 2, 3,
+    ]);
   });
 
   test('gets a new sequence number if its data differ, or it was cancelled', async () => {
@@ -102,7 +124,12 @@ test('other data under a used key of a stream fail their publish, and are not ha
 describe('a list of delayed messages', () => {
   test('that exceeds one transaction is split, in order', async () => {
     const ptk = await withQueue.connectedAnew();
-    const list = upTo(190).map((n) => ({ key: `k${n}`, stream: 's', data: Buffer.alloc(60_000), delayMs: hourMs }));
+    const list = upTo(190).map((n) => ({
+      key: `k${n}`,
+      stream: 's',
+      data: Buffer.alloc(60_000),
+      delayMs: hourMs,
+    }));
     expect(sequencesOf(await ptk.publish('mails', list))).toEqual(upTo(190));
     expect(tasks()).toHaveLength(190);
   });
@@ -110,9 +137,14 @@ describe('a list of delayed messages', () => {
   test('loses only the message that is refused for good', async () => {
     const ptk = await connectedAnew();
     await ptk.publish('invoices', step('first', { stream: 'taken' }));
-    const list = [step('a'), step('b', { stream: 'taken' }), step('c')].map((one) => ({ ...one, delayMs: hourMs }));
+    const list = [step('a'), step('b', { stream: 'taken' }), step('c')].map((one) => ({
+      ...one,
+      delayMs: hourMs,
+    }));
     expect(await codeOf(ptk.publish('orders', list))).toBe('MALFORMED_MESSAGE');
-    const delayed = await Promise.all(['a', 'b', 'c'].map((key) => ptk.delays.get(`orders/${key}`)));
+    const delayed = await Promise.all(
+      ['a', 'b', 'c'].map((key) => ptk.delays.get(`orders/${key}`)),
+    );
     expect(delayed.map((one) => one?.state)).toEqual(['pending', undefined, 'pending']);
   });
 });
@@ -124,7 +156,11 @@ describe('the size limit', () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('files', handle);
-    await ptk.publish('files', [{ data }, { data, delayMs: 1_000 }, { data, stream: 's', delayMs: 1_000 }]);
+    await ptk.publish('files', [
+      { data },
+      { data, delayMs: 1_000 },
+      { data, stream: 's', delayMs: 1_000 },
+    ]);
     await time.advance(1_000);
     await until(3);
     expect(got.map(({ length }) => length)).toEqual(Array(3).fill(data.length));
@@ -137,7 +173,9 @@ describe('the size limit', () => {
   ])('of %s is checked before any message of the list is sent', async (_, large) => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'files');
-    expect(await codeOf(ptk.publish('files', [{ text: 'small' }, large]))).toBe('MESSAGE_TOO_LARGE');
+    expect(await codeOf(ptk.publish('files', [{ text: 'small' }, large]))).toBe(
+      'MESSAGE_TOO_LARGE',
+    );
     expect(waitingKeys('files')).toEqual([]);
   });
 });

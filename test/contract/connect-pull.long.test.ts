@@ -13,9 +13,15 @@ const { connected, connectedAnew, emulator, waitingKeys } = connections();
 function gated() {
   const { promise, resolve: open } = Promise.withResolvers<void>();
   const { got, handle, until } = recorder();
-  return { got, until, open, handle: (message: { text(): string }) => handle(message).then(() => promise) };
+  return {
+    got,
+    until,
+    open,
+    handle: (message: { text(): string }) => handle(message).then(() => promise),
+  };
 }
-const numbered = (count: number) => Array.from({ length: count }, (_, n) => ({ key: `k${n}`, text: String(n) }));
+const numbered = (count: number) =>
+  Array.from({ length: count }, (_, n) => ({ key: `k${n}`, text: String(n) }));
 
 test('the emulator allows 100 streams on a connection to Pub/Sub', async () => {
   const session = connectHttp2(`http://${emulator().pubsub.address}`);
@@ -26,21 +32,31 @@ test('the emulator allows 100 streams on a connection to Pub/Sub', async () => {
 test.each([
   ['newest', PubSub],
   ['oldest', OldestPubSub as unknown as typeof PubSub],
-])('more subscriptions than a connection has streams are handled and acked, with a user’s %s client', async (_, Client) => {
-  const projectId = newProjectId();
-  const pubsub = new Client({ projectId, apiEndpoint: emulator().pubsub.address, emulatorMode: true });
-  const ptk = await connected({ projectId, pubsub });
-  const { handle, until } = recorder();
-  const names = Array.from({ length: 101 }, (_, n) => `worker-${n}`);
-  await Promise.all(names.map((name) => ptk.subscribe(name, handle, { topic: 'orders' })));
-  await ptk.publish('orders', { text: 'a' });
-  await until(names.length);
-  const unacked = () => names.filter((name) => emulator().pubsub.backlog(`projects/${projectId}/subscriptions/${name}`) > 0);
-  await expect.poll(unacked).toEqual([]);
-  await ptk.close();
-  expect(pubsub.isOpen).toBe(true);
-  await pubsub.close();
-});
+])(
+  'more subscriptions than a connection has streams are handled and acked, with a user’s %s client',
+  async (_, Client) => {
+    const projectId = newProjectId();
+    const pubsub = new Client({
+      projectId,
+      apiEndpoint: emulator().pubsub.address,
+      emulatorMode: true,
+    });
+    const ptk = await connected({ projectId, pubsub });
+    const { handle, until } = recorder();
+    const names = Array.from({ length: 101 }, (_, n) => `worker-${n}`);
+    await Promise.all(names.map((name) => ptk.subscribe(name, handle, { topic: 'orders' })));
+    await ptk.publish('orders', { text: 'a' });
+    await until(names.length);
+    const unacked = () =>
+      names.filter(
+        (name) => emulator().pubsub.backlog(`projects/${projectId}/subscriptions/${name}`) > 0,
+      );
+    await expect.poll(unacked).toEqual([]);
+    await ptk.close();
+    expect(pubsub.isOpen).toBe(true);
+    await pubsub.close();
+  },
+);
 
 test('a worker whose handlers are busy leaves the backlog to a second worker', async () => {
   const [first, second] = [await connectedAnew(), await connected()];
@@ -62,8 +78,13 @@ test('a burst that waits in one stream does not hold up other messages', async (
   const [slow, other] = [gated(), recorder()];
   const burst = numbered(40).map((message) => ({ ...message, stream: 'order-17' }));
   try {
-    const handle: typeof slow.handle = (message) => (message.text() === 'other' ? other : slow).handle(message);
-    await ptk.subscribe('billing', handle, { topic: 'orders', concurrency: 2, fifo: { holdMs: 30_000 } });
+    const handle: typeof slow.handle = (message) =>
+      (message.text() === 'other' ? other : slow).handle(message);
+    await ptk.subscribe('billing', handle, {
+      topic: 'orders',
+      concurrency: 2,
+      fifo: { holdMs: 30_000 },
+    });
     await ptk.publish('orders', burst);
     await ptk.publish('orders', { text: 'other' });
     await other.until(1);

@@ -12,7 +12,8 @@ const { withQueue, emulator, tasks, backlog } = connections({ time: manualTime()
 const { connected, connectedAnew } = withQueue;
 const minute = 60_000;
 const advance = (ms: number) => emulator().time.advance(ms);
-const publish = (ptk: Toolkit, text: string, attributes = {}) => ptk.publish('orders', { key: text, text, stream: 's', attributes });
+const publish = (ptk: Toolkit, text: string, attributes = {}) =>
+  ptk.publish('orders', { key: text, text, stream: 's', attributes });
 
 /** A service that answers 404 until it is started. */
 async function service() {
@@ -21,12 +22,18 @@ async function service() {
   const { got, handle } = recorder();
   let [ptk, receiver]: [Toolkit?, Receiver?] = [];
   const pushEndpoint = await served(
-    (request, response) => void (receiver ? receiver.listener(request, response) : response.writeHead(404).end()),
+    (request, response) =>
+      void (receiver ? receiver.listener(request, response) : response.writeHead(404).end()),
   );
   return {
-    ...{ publisher, got },
+    publisher,
+    got,
     createSubscription: (more = {}) =>
-      topic.createSubscription('shipping', { pushConfig: { pushEndpoint }, ackDeadlineSeconds: 60, ...more }),
+      topic.createSubscription('shipping', {
+        pushConfig: { pushEndpoint },
+        ackDeadlineSeconds: 60,
+        ...more,
+      }),
     async start(own: () => unknown = handle as never) {
       await ptk?.close();
       ptk = await connected({ cpu: 'requests' });
@@ -38,7 +45,9 @@ async function service() {
 
 test('a message that backs off since before the first deployment is waited for', async () => {
   const { publisher, got, createSubscription, start } = await service();
-  await createSubscription({ retryPolicy: { minimumBackoff: { seconds: 600 }, maximumBackoff: { seconds: 600 } } });
+  await createSubscription({
+    retryPolicy: { minimumBackoff: { seconds: 600 }, maximumBackoff: { seconds: 600 } },
+  });
   await publish(publisher, 'first');
   await advance(1_000);
   await start();
@@ -64,10 +73,13 @@ test('a subscription that is created after the service is read then, with its fi
   const { publisher, got, createSubscription, start } = await service();
   const { ptk, receiver } = await start();
   await createSubscription({ filter: 'attributes.type = "a"' });
-  for (const [text, type] of Object.entries({ one: 'a', two: 'b', three: 'a' })) await publish(publisher, text, { type });
+  for (const [text, type] of Object.entries({ one: 'a', two: 'b', three: 'a' }))
+    await publish(publisher, text, { type });
   await ptk.settled();
   expect([got, backlog('shipping')]).toEqual([['one', 'three'], 0]);
-  expect(await push(receiver, { ...envelope('x'), subscription: 'projects/p/subscriptions/refunding' })).toBe(400);
+  expect(
+    await push(receiver, { ...envelope('x'), subscription: 'projects/p/subscriptions/refunding' }),
+  ).toBe(400);
 });
 
 test('ticks at different times share the wake-up for an outbox entry that stays', async () => {
@@ -76,8 +88,13 @@ test('ticks at different times share the wake-up for an outbox entry that stays'
   const { ptk } = await start();
   await publisher.publish('gone', { key: 'a', text: 'a' });
   const dead = await connected({ relay: false });
-  await userData(dead).transaction((transaction) => dead.publish('gone', { key: 'b', text: 'b' }, { transaction }));
-  await storedIn(dead, 'outbox').update({ attempts: 9, nextAttemptAtMs: emulator().time.nowMs() + 5 * minute });
+  await userData(dead).transaction((transaction) =>
+    dead.publish('gone', { key: 'b', text: 'b' }, { transaction }),
+  );
+  await storedIn(dead, 'outbox').update({
+    attempts: 9,
+    nextAttemptAtMs: emulator().time.nowMs() + 5 * minute,
+  });
   for (const _ of [1, 2, 3, 4, 5]) await ptk.tick().then(() => advance(1_000));
   expect([1, 2]).toContain(tasks().length);
 });
@@ -93,6 +110,8 @@ test('a wake-up that an operator runs early is replaced, and event takes a wake-
   const [{ name } = { name: '' }] = tasks();
   await client.runTask({ name });
   await expect.poll(() => tasks().map((task) => task.name === name)).toEqual([false]);
-  await expect(receiver.event({ ptkWake: 1, subscription: 'shipping', atMs: 0 })).resolves.toBeUndefined();
+  await expect(
+    receiver.event({ ptkWake: 1, subscription: 'shipping', atMs: 0 }),
+  ).resolves.toBeUndefined();
   expect(runs).toBe(1);
 });

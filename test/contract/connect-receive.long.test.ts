@@ -12,7 +12,10 @@ import { hangMs } from '../support/until.ts';
 import { alreadyExists, userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, emulator, tasks, withQueue } = connections();
-const token = { audience: 'https://shop.example.com', account: 'push@shop.iam.gserviceaccount.com' };
+const token = {
+  audience: 'https://shop.example.com',
+  account: 'push@shop.iam.gserviceaccount.com',
+};
 
 const bearer = async (audience = token.audience, email = token.account) => ({
   authorization: `Bearer ${await emulator().identity.token({ audience, email })}`,
@@ -33,11 +36,18 @@ async function watched(ptk: Toolkit, topic: string) {
 }
 
 /** A push service that has CPU only during requests. */
-async function service(handle: Parameters<Toolkit['receive']>[1] | ((...given: never[]) => unknown), options: object = {}) {
+async function service(
+  handle: Parameters<Toolkit['receive']>[1] | ((...given: never[]) => unknown),
+  options: object = {},
+) {
   let receiver: Receiver;
   const endpoint = await served((request, response) => void receiver.listener(request, response));
   const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
-  receiver = await ptk.receive('shipping', handle as never, { topic: 'orders', token, endpoint, ...options } as never);
+  receiver = await ptk.receive(
+    'shipping',
+    handle as never,
+    { topic: 'orders', token, endpoint, ...options } as never,
+  );
   return { ptk, receiver: () => receiver };
 }
 
@@ -49,7 +59,11 @@ describe('the forms of a receiver', () => {
     const endpoint = `${await served(app)}/pubsub`;
     const shipping = await ptk.receive('shipping', handle, { topic: 'orders', token, endpoint });
     let count = 0;
-    app.post('/pubsub', (request, response, next) => (count++ % 2 ? express.json()(request, response, next) : next()), shipping.listener);
+    app.post(
+      '/pubsub',
+      (request, response, next) => (count++ % 2 ? express.json()(request, response, next) : next()),
+      shipping.listener,
+    );
     await ptk.publish(
       'orders',
       ['a', 'b', 'c', 'd'].map((text) => ({ key: text, stream: 's', text })),
@@ -75,33 +89,53 @@ describe('the forms of a receiver', () => {
     const ptk = await connectedAnew();
     const shipping = await ptk.receive(
       'shipping',
-      (message) => (message.text() === 'bad' ? Promise.reject(new Error('no')) : got.push(message.text())),
+      (message) =>
+        message.text() === 'bad' ? Promise.reject(new Error('no')) : got.push(message.text()),
       { token },
     );
     const data = { ...envelope('a'), subscription: 'projects/p/subscriptions/eventarc-1' };
     await shipping.event({ id: '1', specversion: '1.0', context: { eventId: '1' }, data });
-    await shipping.event({ data: Buffer.from('b').toString('base64') }, { eventId: '2', eventType: 'google.pubsub.topic.publish' });
+    await shipping.event(
+      { data: Buffer.from('b').toString('base64') },
+      { eventId: '2', eventType: 'google.pubsub.topic.publish' },
+    );
     expect(got).toEqual(['a', 'b']);
-    await expect(shipping.event({ data: envelope('bad') })).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
-    await expect(shipping.event({ context: { eventId: '3' }, data: { bucket: 'b' } })).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+    await expect(shipping.event({ data: envelope('bad') })).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+    });
+    await expect(
+      shipping.event({ context: { eventId: '3' }, data: { bucket: 'b' } }),
+    ).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
   });
 
-  test.each([['{}'], [''], ['text'], ['[]'], ['{"message":"hello"}'], ['{"context":{"eventId":"1"},"data":{"name":"x"}}']])(
-    'the body %j is refused',
-    async (body) => {
-      const handle = vi.fn();
-      const shipping = await (await connectedAnew()).receive('shipping', handle);
-      expect(await push(shipping, body)).toBe(400);
-      expect((await shipping.fetch(new Request('http://localhost/', { method: 'POST', body: Buffer.from(body) }))).status).toBe(400);
-      expect(handle).not.toHaveBeenCalled();
-    },
-  );
+  test.each([
+    ['{}'],
+    [''],
+    ['text'],
+    ['[]'],
+    ['{"message":"hello"}'],
+    ['{"context":{"eventId":"1"},"data":{"name":"x"}}'],
+  ])('the body %j is refused', async (body) => {
+    const handle = vi.fn();
+    const shipping = await (await connectedAnew()).receive('shipping', handle);
+    expect(await push(shipping, body)).toBe(400);
+    expect(
+      (
+        await shipping.fetch(
+          new Request('http://localhost/', { method: 'POST', body: Buffer.from(body) }),
+        )
+      ).status,
+    ).toBe(400);
+    expect(handle).not.toHaveBeenCalled();
+  });
 
   test('an unwrapped push is a message, even if it looks like a wake-up', async () => {
     const { got, handle } = recorder();
     const shipping = await (await connectedAnew()).receive('shipping', handle);
     const body = '{"ptkWake":1,"subscription":"shipping"}';
-    expect(await push(shipping, body, { 'x-goog-pubsub-message-id': '7', 'x-cloudtasks-taskname': 'x' })).toBe(204);
+    expect(
+      await push(shipping, body, { 'x-goog-pubsub-message-id': '7', 'x-cloudtasks-taskname': 'x' }),
+    ).toBe(204);
     expect(got).toEqual([body]);
   });
 
@@ -126,11 +160,15 @@ describe('the forms of a receiver', () => {
       running.now -= 1;
     };
     const shipping = await ptk.receive('shipping', handle, { concurrency: 1 });
-    expect(await Promise.all(['a', 'b', 'c'].map((key) => push(shipping, envelope(key))))).toEqual([204, 204, 204]);
+    expect(await Promise.all(['a', 'b', 'c'].map((key) => push(shipping, envelope(key))))).toEqual([
+      204, 204, 204,
+    ]);
     expect(running.most).toBe(1);
     shipping.pause();
     expect(await push(shipping, envelope('d'))).toBe(429);
-    expect((await ptk.health()).subscriptions).toMatchObject([{ name: 'shipping', state: 'paused' }]);
+    expect((await ptk.health()).subscriptions).toMatchObject([
+      { name: 'shipping', state: 'paused' },
+    ]);
     shipping.resume();
     expect(await push(shipping, envelope('d'))).toBe(204);
     await shipping.close();
@@ -163,13 +201,21 @@ describe('what is refused', () => {
     [{ pull: {} }, 'It is an option of subscribe'],
     [{ endpoint: 'shop.example.com' }, 'a URL such as'],
   ])('the options %j', async (options, text) => {
-    await expect((await connectedAnew()).receive('shipping', () => {}, options as never)).rejects.toThrow(text);
+    await expect(
+      (await connectedAnew()).receive('shipping', () => {}, options as never),
+    ).rejects.toThrow(text);
   });
 
   test('subscribe on a push subscription names receive, and a push of another subscription is not acked', async () => {
     const { ptk, receiver } = await service(() => {});
     await expect(ptk.subscribe('shipping', () => {})).rejects.toThrow('use ptk.receive');
-    expect(await push(receiver(), { ...envelope('a'), subscription: 'projects/p/subscriptions/billing' }, await bearer())).toBe(400);
+    expect(
+      await push(
+        receiver(),
+        { ...envelope('a'), subscription: 'projects/p/subscriptions/billing' },
+        await bearer(),
+      ),
+    ).toBe(400);
   });
 
   test('a subscription that pushes no metadata; one that pulls or sends another token gets a warning', async () => {
@@ -182,7 +228,11 @@ describe('what is refused', () => {
     await topic.createSubscription('pulled');
     await expect(ptk.receive('bare', () => {})).rejects.toThrow('--push-no-wrapper-write-metadata');
     for (const name of ['open', 'pulled', 'absent']) await ptk.receive(name, () => {}, { token });
-    expect(logged).toEqual(['pushes with no token', 'a pull subscription', 'does not exist'].map((text) => expect.stringContaining(text)));
+    expect(logged).toEqual(
+      ['pushes with no token', 'a pull subscription', 'does not exist'].map((text) =>
+        expect.stringContaining(text),
+      ),
+    );
   });
 });
 
@@ -192,13 +242,20 @@ describe('the endpoint of an existing subscription', () => {
     const ptk = await connectedAnew({ log: { ...lines().log, warn } });
     const [topic] = await ptk.pubsub.createTopic('orders');
     const url = await served(() => {});
-    const endpoints = { same: '/new?key=secret', eventarc: '/?__GCP_CloudEventsMode=CUSTOM_PUBSUB', other: '/old?key=secret' };
+    const endpoints = {
+      same: '/new?key=secret',
+      eventarc: '/?__GCP_CloudEventsMode=CUSTOM_PUBSUB',
+      other: '/old?key=secret',
+    };
     for (const [name, path] of Object.entries(endpoints)) {
       await topic.createSubscription(name, { pushConfig: { pushEndpoint: `${url}${path}` } });
       await ptk.receive(name, () => {}, { endpoint: `${url}/new` });
     }
     expect(warn.mock.calls).toEqual([
-      [{ subscription: 'other' }, expect.stringContaining(`pushes to ${url}/old, but endpoint is ${url}/new`)],
+      [
+        { subscription: 'other' },
+        expect.stringContaining(`pushes to ${url}/old, but endpoint is ${url}/new`),
+      ],
     ]);
     expect(JSON.stringify(warn.mock.calls)).not.toContain('secret');
   });
@@ -208,9 +265,14 @@ describe('the endpoint of an existing subscription', () => {
     const ptk = await connectedAnew({ log: { ...lines().log, info } });
     const [topic] = await ptk.pubsub.createTopic('orders');
     const endpoint = `${await served(() => {})}/old`;
-    await topic.createSubscription('shipping', { pushConfig: { pushEndpoint: `${endpoint}?key=secret` } });
+    await topic.createSubscription('shipping', {
+      pushConfig: { pushEndpoint: `${endpoint}?key=secret` },
+    });
     await ptk.receive('shipping', () => {}, { topic: 'orders' });
-    expect(info).toHaveBeenCalledWith({ subscription: 'shipping', endpoint }, expect.stringContaining('keeps its push endpoint'));
+    expect(info).toHaveBeenCalledWith(
+      { subscription: 'shipping', endpoint },
+      expect.stringContaining('keeps its push endpoint'),
+    );
   });
 
   test('is replaced on an emulator if an earlier run without the option has left it', async () => {
@@ -218,7 +280,11 @@ describe('the endpoint of an existing subscription', () => {
     await first.receive('shipping', () => {}, { topic: 'orders' });
     await first.close();
     const [ptk, app, handle] = [await connected(), express(), vi.fn()];
-    const shipping = await ptk.receive('shipping', handle, { topic: 'orders', token, endpoint: `${await served(app)}/pubsub` });
+    const shipping = await ptk.receive('shipping', handle, {
+      topic: 'orders',
+      token,
+      endpoint: `${await served(app)}/pubsub`,
+    });
     app.post('/pubsub', shipping.listener);
     await ptk.publish('orders', { text: '' });
     await expect.poll(() => handle).toHaveBeenCalledOnce();
@@ -228,16 +294,22 @@ describe('the endpoint of an existing subscription', () => {
 describe('what is due later', () => {
   test('a stream goes on after a retry of its head', async () => {
     const got: string[] = [];
-    const handle = (message: { text(): string }) => got.push(message.text()) === 1 && retry({ delayMs: 1_100 });
+    const handle = (message: { text(): string }) =>
+      got.push(message.text()) === 1 && retry({ delayMs: 1_100 });
     const { receiver } = await service(handle, { transaction: true });
-    for (const seq of [2, 1, 3]) expect(await push(receiver(), numbered(seq), await bearer())).toBe(204);
+    for (const seq of [2, 1, 3])
+      expect(await push(receiver(), numbered(seq), await bearer())).toBe(204);
     await expect.poll(() => got).toEqual(['n1', 'n1', 'n2', 'n3']);
   });
 
   test('a message whose wake-up cannot be created is not acked', async () => {
     const { receiver } = await service(() => retry({ delayMs: 60_000 }));
     const message = envelope('a');
-    const removeFault = emulator().faults.add({ kind: 'fail-before', rpc: 'CloudTasks.CreateTask', probability: 1 });
+    const removeFault = emulator().faults.add({
+      kind: 'fail-before',
+      rpc: 'CloudTasks.CreateTask',
+      probability: 1,
+    });
     expect(await push(receiver(), message, await bearer())).toBe(503);
     removeFault();
     expect(await push(receiver(), message, await bearer())).toBe(204);
@@ -247,7 +319,11 @@ describe('what is due later', () => {
   test('a parked message is acked only once it has a wake-up', async () => {
     const { receiver } = await service(() => {});
     const early = numbered(2);
-    const removeFault = emulator().faults.add({ kind: 'fail-before', rpc: 'CloudTasks.CreateTask', probability: 1 });
+    const removeFault = emulator().faults.add({
+      kind: 'fail-before',
+      rpc: 'CloudTasks.CreateTask',
+      probability: 1,
+    });
     expect(await push(receiver(), early, await bearer())).toBe(503);
     removeFault();
     expect(await push(receiver(), early, await bearer())).toBe(204);
@@ -257,7 +333,8 @@ describe('what is due later', () => {
   test('a repeated retry of a dead letter creates the wake-up that the first call has not', async () => {
     const { ptk, receiver } = await service(() => deadLetter('refused', 'no'));
     expect(await push(receiver(), envelope('a'), await bearer())).toBe(204);
-    // A connection without the receiver stores the retry and wakes nobody, like a process that dies in between.
+    // A connection without the receiver stores the retry and wakes nobody, like a process that dies
+    // in between.
     expect([await (await withQueue.connected()).deadLetters.retry({}), tasks()]).toEqual([1, []]);
     expect(await ptk.deadLetters.retry({})).toBe(0);
     expect(tasks()).toHaveLength(1);
@@ -267,10 +344,24 @@ describe('what is due later', () => {
     let ptk: Toolkit;
     const url = await served(async (request, response) => {
       const body = Buffer.concat(await request.toArray());
-      const headers = { authorization: String(request.headers.authorization), 'x-cloudtasks-queuename': 'ptk' };
-      response.writeHead((await ptk.release.fetch(new Request('http://localhost/', { method: 'POST', headers, body }))).status).end();
+      const headers = {
+        authorization: String(request.headers.authorization),
+        'x-cloudtasks-queuename': 'ptk',
+      };
+      response
+        .writeHead(
+          (
+            await ptk.release.fetch(
+              new Request('http://localhost/', { method: 'POST', headers, body }),
+            )
+          ).status,
+        )
+        .end();
     });
-    ptk = await withQueue.connectedAnew({ cpu: 'requests', release: { url, account: token.account } });
+    ptk = await withQueue.connectedAnew({
+      cpu: 'requests',
+      release: { url, account: token.account },
+    });
     let runs = 0;
     const shipping = await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 1_100 }));
     await shipping.event({ data: envelope('a') });
@@ -289,7 +380,14 @@ describe('what is due later', () => {
     await vi.waitUntil(() => Date.now() > dueAtMs, { timeout: hangMs });
     expect(runs).toBe(1);
     const response = await ptk.work.fetch(post(''));
-    expect(await response.json()).toEqual({ published: 0, tasksCreated: 0, retries: 1, parked: 0, failed: 0, more: false });
+    expect(await response.json()).toEqual({
+      published: 0,
+      tasksCreated: 0,
+      retries: 1,
+      parked: 0,
+      failed: 0,
+      more: false,
+    });
     expect(runs).toBe(2);
     expect((await ptk.work.fetch(new Request('http://localhost/'))).status).toBe(405);
   });
@@ -299,10 +397,19 @@ describe('what is due later', () => {
     const own = await startEmulator({ time: manualTime() });
     const projectId = newProjectId();
     const queues = [queueOf(projectId)];
-    const ptk = await connect({ projectId, emulator: own, queues, log: lines().log, ...databaseOptions(projectId) });
+    const ptk = await connect({
+      projectId,
+      emulator: own,
+      queues,
+      log: lines().log,
+      ...databaseOptions(projectId),
+    });
     onTestFinished(() => ptk.close().then(own.close));
     let runs = 0;
-    await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 40 * 86_400_000 }), { topic: 'orders', token });
+    await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 40 * 86_400_000 }), {
+      topic: 'orders',
+      token,
+    });
     await ptk.publish('orders', { key: 'a', text: 'a' });
     await ptk.settled();
     await own.time.advance(40 * 86_400_000 - 1_000);
@@ -325,7 +432,10 @@ describe('what a transaction publishes, without timers', () => {
     );
 
   test.each([
-    ['ptk.transaction', (ptk: Toolkit) => ptk.transaction((transaction) => three(ptk, transaction as never))],
+    [
+      'ptk.transaction',
+      (ptk: Toolkit) => ptk.transaction((transaction) => three(ptk, transaction as never)),
+    ],
     [
       onPostgres ? "a flush after the application's own COMMIT" : 'runTransaction',
       // The toolkit cannot observe a COMMIT that the application sends to Postgres itself.
@@ -349,7 +459,10 @@ describe('what a transaction publishes, without timers', () => {
       const ptk = await withQueue.connectedAnew({ cpu: 'requests', log });
       const keys = await watched(ptk, 'orders');
       await userData(ptk).transaction((transaction) => three(ptk, transaction as never));
-      expect([keys(), logged]).toEqual([[], [expect.stringContaining('use ptk.transaction, or await ptk.flush()')]]);
+      expect([keys(), logged]).toEqual([
+        [],
+        [expect.stringContaining('use ptk.transaction, or await ptk.flush()')],
+      ]);
       expect(await ptk.tick()).toMatchObject({ published: 2, tasksCreated: 1 });
     });
 
@@ -357,7 +470,9 @@ describe('what a transaction publishes, without timers', () => {
     const dead = await connectedAnew({ relay: false });
     const keys = await watched(dead, 'orders');
     const message = { key: 'b', stream: 's', text: 'b' };
-    await userData(dead).transaction((transaction) => dead.publish('orders', message, { transaction }));
+    await userData(dead).transaction((transaction) =>
+      dead.publish('orders', message, { transaction }),
+    );
     expect(keys()).toEqual([]);
     const ptk = await connected({ cpu: 'requests' });
     await ptk.transaction((transaction) => ptk.publish('orders', message, { transaction }));
@@ -368,7 +483,11 @@ describe('what a transaction publishes, without timers', () => {
     const dead = await withQueue.connectedAnew({ relay: false });
     const keys = await watched(dead, 'orders');
     await userData(dead).transaction((transaction) => three(dead, transaction as never));
-    expect(await (await withQueue.connected({ cpu: 'requests' })).tick()).toMatchObject({ published: 2, tasksCreated: 1, failed: 0 });
+    expect(await (await withQueue.connected({ cpu: 'requests' })).tick()).toMatchObject({
+      published: 2,
+      tasksCreated: 1,
+      failed: 0,
+    });
     expect(keys()).toHaveLength(2);
   });
 
@@ -389,8 +508,14 @@ describe('what a transaction publishes, without timers', () => {
     const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
     await watched(ptk, 'orders');
     emulator().faults.add({ kind: 'fail-before', rpc: 'CloudTasks.CreateTask', probability: 1 });
-    const running = ptk.transaction((transaction) => three(ptk, transaction as never).then(() => 17));
-    await expect(running).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE', committed: true, result: 17 });
+    const running = ptk.transaction((transaction) =>
+      three(ptk, transaction as never).then(() => 17),
+    );
+    await expect(running).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+      committed: true,
+      result: 17,
+    });
   });
 
   test.each([
@@ -399,7 +524,11 @@ describe('what a transaction publishes, without timers', () => {
   ])('what a handler sends %s is published before the push is answered', async (_, message) => {
     const ptk = await connectedAnew({ cpu: 'requests' });
     const keys = await watched(ptk, 'shipped');
-    const shipping = await ptk.receive('shipping', (_message, { send }) => send({ topic: 'shipped', text: 'x' }), { transaction: true });
+    const shipping = await ptk.receive(
+      'shipping',
+      (_message, { send }) => send({ topic: 'shipped', text: 'x' }),
+      { transaction: true },
+    );
     expect(await push(shipping, message)).toBe(204);
     expect(keys()).toHaveLength(1);
   });
@@ -434,11 +563,15 @@ describe('what a transaction publishes, without timers', () => {
     });
 
   test('the redelivery after a crash has a wake-up publish what the handler sent', async () => {
-    const handle = (_: unknown, { send }: { send(message: object): unknown }) => send({ topic: 'shipped', text: 'x' });
+    const handle = (_: unknown, { send }: { send(message: object): unknown }) =>
+      send({ topic: 'shipped', text: 'x' });
     const { ptk, receiver } = await service(handle, { transaction: true });
     const keys = await watched(ptk, 'shipped');
     const message = envelope('a');
-    const dead = await (await connected({ relay: false })).receive('shipping', handle as never, { token, transaction: true });
+    const dead = await (await connected({ relay: false })).receive('shipping', handle as never, {
+      token,
+      transaction: true,
+    });
     await push(dead, message, await bearer());
     expect([keys(), tasks()]).toEqual([[], []]);
     expect(await push(receiver(), message, await bearer())).toBe(204);
@@ -471,7 +604,12 @@ describe('the cost of a pass', () => {
   if (onFirestore)
     test('a relay pass ends although each query takes more than a second', async () => {
       const ptk = await connectedAnew({ cpu: 'requests' });
-      emulator().faults.add({ kind: 'slow-call', rpc: 'Firestore.RunQuery', resource: ptk.projectId, delayMs: 1_100 });
+      emulator().faults.add({
+        kind: 'slow-call',
+        rpc: 'Firestore.RunQuery',
+        resource: ptk.projectId,
+        delayMs: 1_100,
+      });
       expect(await ptk.tick()).toMatchObject({ failed: 0 });
       expect(emulator().faults.counts()['slow-call']).toBeLessThan(10);
     });
@@ -480,10 +618,15 @@ describe('the cost of a pass', () => {
     const { ptk, receiver } = await service(() => {});
     const keys = await watched(ptk, 'shipped');
     const wake = async () =>
-      push(receiver(), '{"ptkWake":1,"subscription":"shipping"}', { ...(await bearer()), 'x-cloudtasks-taskname': 'a' });
+      push(receiver(), '{"ptkWake":1,"subscription":"shipping"}', {
+        ...(await bearer()),
+        'x-cloudtasks-taskname': 'a',
+      });
     const dead = await connected({ relay: false });
     const leave = (key: string) =>
-      userData(dead).transaction((transaction) => dead.publish('shipped', { key, text: key }, { transaction }));
+      userData(dead).transaction((transaction) =>
+        dead.publish('shipped', { key, text: key }, { transaction }),
+      );
     await leave('a');
     expect([await wake(), keys(), tasks()]).toEqual([204, ['a'], []]);
     await leave('b');
@@ -504,7 +647,10 @@ describe('a receiver beside other code', () => {
     const [handle, { log, logged }] = [vi.fn(), lines()];
     const { listener } = await (await connectedAnew({ log })).receive('shipping', handle);
     const url = await served(express().use(express.text(), express.json()).post('/', listener));
-    for (const request of [unwrapped(Buffer.of(255, 254, 0), 'text/plain'), unwrapped('{"a": 1}', 'application/json')]) {
+    for (const request of [
+      unwrapped(Buffer.of(255, 254, 0), 'text/plain'),
+      unwrapped('{"a": 1}', 'application/json'),
+    ]) {
       expect((await fetch(url, request)).status).toBe(503);
       expect(logged.at(-1)).toContain('before the parser');
     }
@@ -516,7 +662,10 @@ describe('a receiver beside other code', () => {
     const { CLOUD_TASKS_EMULATOR_HOST: _, ...env } = emulator().env;
     const ptk = await connectedAnew({ cpu: 'always', emulator: { ...emulator(), env } as never });
     let runs = 0;
-    await push(await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 300 })), envelope('a'));
+    await push(
+      await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 300 })),
+      envelope('a'),
+    );
     await expect.poll(() => runs).toBe(2);
   });
 

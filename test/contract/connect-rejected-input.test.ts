@@ -4,21 +4,31 @@ import { envelope, push } from '../support/pushes.ts';
 
 const { connectedAnew } = connections();
 
-test.each(['googleUserId', 'Google-Campaign'])('the reserved attribute name %s is rejected before anything is stored', async (name) => {
-  const ptk = await connectedAnew();
-  const message = { key: 'k', json: {}, attributes: { [name]: '17' } };
-  const calls = [
-    () => ptk.publish('signups', message),
-    () => ptk.publish('signups', { ...message, stream: 's' }),
-    () => ptk.publish('signups', { ...message, delayMs: 60_000 }),
-    () => ptk.delays.schedule('signups', message, { everyMs: 60_000 }),
-    () => ptk.transaction((transaction) => ptk.publish('signups', message, { transaction })),
-  ];
-  for (const call of calls)
-    await expect(call()).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining(name) });
-  expect(await ptk.publish('signups', { key: 'k', json: {}, stream: 's' })).toMatchObject({ sequence: 1 });
-  await expect(ptk.pubsub.topic('signups').publishMessage(message)).rejects.toMatchObject({ code: 3 });
-});
+test.each(['googleUserId', 'Google-Campaign'])(
+  'the reserved attribute name %s is rejected before anything is stored',
+  async (name) => {
+    const ptk = await connectedAnew();
+    const message = { key: 'k', json: {}, attributes: { [name]: '17' } };
+    const calls = [
+      () => ptk.publish('signups', message),
+      () => ptk.publish('signups', { ...message, stream: 's' }),
+      () => ptk.publish('signups', { ...message, delayMs: 60_000 }),
+      () => ptk.delays.schedule('signups', message, { everyMs: 60_000 }),
+      () => ptk.transaction((transaction) => ptk.publish('signups', message, { transaction })),
+    ];
+    for (const call of calls)
+      await expect(call()).rejects.toMatchObject({
+        code: 'MALFORMED_MESSAGE',
+        message: expect.stringContaining(name),
+      });
+    expect(await ptk.publish('signups', { key: 'k', json: {}, stream: 's' })).toMatchObject({
+      sequence: 1,
+    });
+    await expect(ptk.pubsub.topic('signups').publishMessage(message)).rejects.toMatchObject({
+      code: 3,
+    });
+  },
+);
 
 test('an event that is not from Pub/Sub is rejected by its type', async () => {
   const ptk = await connectedAnew();
@@ -35,6 +45,8 @@ test('an event that is not from Pub/Sub is rejected by its type', async () => {
   expect(got).toEqual([]);
 
   // A Pub/Sub message may carry any event.
-  expect(await push(receiver, 'carried', { 'x-goog-pubsub-message-id': '2', 'ce-type': type })).toBe(204);
+  expect(
+    await push(receiver, 'carried', { 'x-goog-pubsub-message-id': '2', 'ce-type': type }),
+  ).toBe(204);
   expect(got).toEqual(['carried']);
 });

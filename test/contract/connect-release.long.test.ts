@@ -13,8 +13,13 @@ const { withQueue, tasks, emulator, waitingKeys } = connections();
 const { connected, connectedAnew } = withQueue;
 const account = 'tasks@shop.iam.gserviceaccount.com';
 
-/** `release` on `node:http`. `answers` has the status of each call that has ended, or its rejection. */
-async function mounted(toolkit: () => Toolkit, middleware: (incoming: IncomingMessage) => unknown = () => {}) {
+/**
+ * `release` on `node:http`. `answers` has the status of each call that has ended, or its rejection.
+ */
+async function mounted(
+  toolkit: () => Toolkit,
+  middleware: (incoming: IncomingMessage) => unknown = () => {},
+) {
   const answers: unknown[] = [];
   const server = createServer((incoming, response) => {
     Promise.resolve(middleware(incoming))
@@ -29,7 +34,10 @@ async function mounted(toolkit: () => Toolkit, middleware: (incoming: IncomingMe
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   /** Sends half of a body. */
   const begin = async (headers = {}) => {
-    const call = request(url, { method: 'POST', headers: { 'content-length': 100, ...headers } }).on('error', () => {});
+    const call = request(url, {
+      method: 'POST',
+      headers: { 'content-length': 100, ...headers },
+    }).on('error', () => {});
     call.write('{"v":');
     await once(server, 'request');
     return call;
@@ -74,7 +82,11 @@ describe('ptk.release', () => {
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
     await until(1);
     await expect.poll(() => answers).toEqual([200]);
-    const withoutToken = await fetch(`${url}/tasks/release`, { method: 'POST', headers: { 'x-appengine-queuename': 'ptk' }, body: '{}' });
+    const withoutToken = await fetch(`${url}/tasks/release`, {
+      method: 'POST',
+      headers: { 'x-appengine-queuename': 'ptk' },
+      body: '{}',
+    });
     expect(withoutToken.status).toBe(403);
   });
 
@@ -93,26 +105,42 @@ describe('ptk.release', () => {
   test('has the task retried if a framework has read the body and kept it', async () => {
     const { url, answers } = await mounted(() => ptk, text);
     const warn = vi.fn();
-    const ptk: Toolkit = await connectedAnew({ release: { url, account }, log: { ...silentLog, warn } });
+    const ptk: Toolkit = await connectedAnew({
+      release: { url, account },
+      log: { ...silentLog, warn },
+    });
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
     await expect.poll(() => answers.length).toBeGreaterThan(0);
     expect([answers[0], tasks().length]).toEqual([503, 1]);
-    expect(warn).toHaveBeenCalledWith({ reason: expect.stringContaining('request.body') }, 'not released');
+    expect(warn).toHaveBeenCalledWith(
+      { reason: expect.stringContaining('request.body') },
+      'not released',
+    );
   });
 
   test('on another database names both, and has the task retried', async () => {
     const { url, answers } = await mounted(() => other);
     const publisher = await connectedAnew({ release: { url, account } });
     const warn = vi.fn();
-    const options = { projectId: publisher.projectId, emulator: emulator(), release: { url, account }, log: { ...silentLog, warn } };
+    const options = {
+      projectId: publisher.projectId,
+      emulator: emulator(),
+      release: { url, account },
+      log: { ...silentLog, warn },
+    };
     const queues = [queueOf(publisher.projectId)];
     const elsewhere = { ...options, queues, ...databaseOptions(`${publisher.projectId}-other`) };
-    const other: Toolkit = await openToolkit(elsewhere, onPostgres ? {} : { FIRESTORE_DATABASE: 'other' });
+    const other: Toolkit = await openToolkit(
+      elsewhere,
+      onPostgres ? {} : { FIRESTORE_DATABASE: 'other' },
+    );
     onTestFinished(other.close);
     await publisher.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
     await expect.poll(() => answers[0]).toBe(500);
     const reason = expect.stringMatching(
-      onPostgres ? /postgres:.*postgres:\w+_other.*schema/ : /\(default\).*\/other\/.*FIRESTORE_DATABASE/,
+      onPostgres
+        ? /postgres:.*postgres:\w+_other.*schema/
+        : /\(default\).*\/other\/.*FIRESTORE_DATABASE/,
     );
     expect(warn).toHaveBeenCalledWith(expect.objectContaining({ reason }), 'not released');
     expect(tasks()).toHaveLength(1);

@@ -21,11 +21,18 @@ test.each(['empty', 'from its data folder'])(
     const dataDir = mkdtempSync(join(tmpdir(), 'ptk-restart-'));
     onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
     // The system could give a port of its own choice to another process while the emulator is down.
-    const ports = { pubsub: await freePort(), firestore: await freePort(), tasks: await freePort() };
+    const ports = {
+      pubsub: await freePort(),
+      firestore: await freePort(),
+      tasks: await freePort(),
+    };
     const start = () => startEmulator({ ports, ...(how !== 'empty' && { dataDir }) });
     let emulator = await start();
     const projectId = newProjectId();
-    const ptk = await openToolkit({ projectId, log: silentLog, ...databaseOptions(projectId) }, emulator.env);
+    const ptk = await openToolkit(
+      { projectId, log: silentLog, ...databaseOptions(projectId) },
+      emulator.env,
+    );
     onTestFinished(() => ptk.close().then(() => emulator.close()));
     const { got, handle, until } = recorder();
     await ptk.subscribe('billing', handle, { topic: 'orders' });
@@ -51,7 +58,8 @@ test('a publish that is under way while its topic is created again reaches the s
   const { got, handle } = recorder();
   await ptk.subscribe('billing', handle, { topic: 'orders' });
   const { faults } = emulator();
-  const slow = (rpc: string, delayMs: number) => onTestFinished(faults.add({ kind: 'slow-call', rpc, delayMs, times: 1 }));
+  const slow = (rpc: string, delayMs: number) =>
+    onTestFinished(faults.add({ kind: 'slow-call', rpc, delayMs, times: 1 }));
   const isSlowed = () => expect.poll(() => faults.rules()).toEqual([]);
   slow('Publisher.Publish', 1_000);
   const published = ptk.publish('orders', { text: 'under way' });

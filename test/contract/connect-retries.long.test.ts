@@ -11,8 +11,15 @@ import { failStatements } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime();
-const indexes = checkIndexes(JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')));
-const { connectedAnew, connected, backlog, emulator } = connections({ time, firestore: { indexes } });
+const indexes = checkIndexes(
+  JSON.parse(
+    readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
+  ),
+);
+const { connectedAnew, connected, backlog, emulator } = connections({
+  time,
+  firestore: { indexes },
+});
 const minute = 60_000;
 const month = 31 * 1_440 * minute;
 
@@ -23,11 +30,18 @@ const quiet = (ptk: Toolkit, waiting: number) =>
   expect
     .poll(async () => {
       const records = await stored(ptk);
-      return [backlog('crm'), records.length, records.some(({ runId, dueAtMs }) => runId !== '' || Number(dueAtMs) <= time.nowMs())];
+      return [
+        backlog('crm'),
+        records.length,
+        records.some(({ runId, dueAtMs }) => runId !== '' || Number(dueAtMs) <= time.nowMs()),
+      ];
     })
     .toEqual([0, waiting, false]);
 
-/** A handler that gives the next of a message's answers, and returns when they have run out. An error is thrown. */
+/**
+ * A handler that gives the next of a message's answers, and returns when they have run out. An
+ * error is thrown.
+ */
 function scripted(answers: Record<string, unknown[]>) {
   const runs: string[] = [];
   const handle = async (message: { text(): string }, { attempt }: { attempt: number }) => {
@@ -48,7 +62,9 @@ async function subscribed(answers: Record<string, unknown[]>, options: Subscribe
 }
 
 const down = () => new TypeError('down');
-const ways = [undefined, 's'].flatMap((stream) => [false, true].map((transaction) => ({ stream, transaction })));
+const ways = [undefined, 's'].flatMap((stream) =>
+  [false, true].map((transaction) => ({ stream, transaction })),
+);
 
 describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, transaction }) => {
   const messageOf = (text: string) => ({ key: text, text, stream });
@@ -59,7 +75,10 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
     ['nack with a delay', () => nack('inProgress', month)],
     ['an error with retryAfterMs', () => new ToolkitError('IN_PROGRESS', 'busy', undefined, month)],
   ])('%s is stored and acked, runs at its time and is no failed attempt', async (_, answer) => {
-    const { ptk, ran } = await subscribed({ a: [answer()] }, { transaction, retry: { attempts: 1 } });
+    const { ptk, ran } = await subscribed(
+      { a: [answer()] },
+      { transaction, retry: { attempts: 1 } },
+    );
     await ptk.publish('orders', messageOf('a'));
     await ran('a1');
     await quiet(ptk, 1);
@@ -79,7 +98,9 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
     await ran('a1');
     await quiet(ptk, 1);
     const [seen] = emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/audit`);
-    await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('a'), attributes: { ...seen?.message.attributes } });
+    await ptk.pubsub
+      .topic('orders')
+      .publishMessage({ data: Buffer.from('a'), attributes: { ...seen?.message.attributes } });
     await quiet(ptk, stream ? 1 : 2);
     await ran('a1');
     await time.advance(minute);
@@ -103,7 +124,11 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
   });
 
   test('failures back off exponentially, and the last one makes a dead letter', async () => {
-    const options = { transaction, retry: { attempts: 3, minMs: minute, maxMs: month }, fifo: { onPoison: 'deadLetter' } } as const;
+    const options = {
+      transaction,
+      retry: { attempts: 3, minMs: minute, maxMs: month },
+      fifo: { onPoison: 'deadLetter' },
+    } as const;
     const { ptk, ran } = await subscribed({ a: [down(), nack('failed'), down()] }, options);
     await ptk.publish('orders', messageOf('a'));
     for (const [waitMs, ...runs] of [
@@ -133,7 +158,8 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
 describe('a stream', () => {
   async function waiting() {
     const found = await subscribed({ a: [retry({ delayMs: month })] }, { fifo: { holdMs: 1 } });
-    for (const text of ['a', 'b']) await found.ptk.publish('orders', { key: text, text, stream: 's' });
+    for (const text of ['a', 'b'])
+      await found.ptk.publish('orders', { key: text, text, stream: 's' });
     await found.ran('a1');
     await quiet(found.ptk, 1);
     return found;
@@ -190,7 +216,10 @@ describe.each([false, true])('an ordering key, transaction: %s', (transaction) =
   async function ordered(answers: Record<string, unknown[]>, ...texts: string[]) {
     const ptk = await connectedAnew();
     await ptk.pubsub.createTopic('orders');
-    await ptk.pubsub.createSubscription('orders', 'crm', { enableMessageOrdering: true, retryPolicy: { minimumBackoff: { seconds: 1 } } });
+    await ptk.pubsub.createSubscription('orders', 'crm', {
+      enableMessageOrdering: true,
+      retryPolicy: { minimumBackoff: { seconds: 1 } },
+    });
     const script = scripted(answers);
     await ptk.subscribe('crm', script.handle, { transaction } as never);
     for (const text of texts) await ptk.publish('orders', { key: text, text, orderingKey: 'k' });
@@ -199,7 +228,12 @@ describe.each([false, true])('an ordering key, transaction: %s', (transaction) =
   }
 
   test('does not run a stored copy whose original finished longer ago than dedup remembers', async () => {
-    const { ptk, ran } = await ordered({ a: [retry({ delayMs: minute })], b: [retry({ delayMs: month })] }, 'a', 'b', 'a');
+    const { ptk, ran } = await ordered(
+      { a: [retry({ delayMs: minute })], b: [retry({ delayMs: month })] },
+      'a',
+      'b',
+      'a',
+    );
     await time.advance(minute);
     await ran('a1', 'a1', 'b1');
     await quiet(ptk, 2);
@@ -225,7 +259,10 @@ test("the subscription's retry policy and dead-letter policy do not apply", asyn
   for (const topic of ['orders', 'dead']) await ptk.pubsub.createTopic(topic);
   await ptk.pubsub.createSubscription('orders', 'crm', {
     retryPolicy: { minimumBackoff: { seconds: 600 }, maximumBackoff: { seconds: 600 } },
-    deadLetterPolicy: { deadLetterTopic: `projects/${ptk.projectId}/topics/dead`, maxDeliveryAttempts: 5 },
+    deadLetterPolicy: {
+      deadLetterTopic: `projects/${ptk.projectId}/topics/dead`,
+      maxDeliveryAttempts: 5,
+    },
   });
   const { handle, ran } = scripted({ a: Array.from({ length: 7 }, down) });
   await ptk.subscribe('crm', handle, { retry: { attempts: 8, maxMs: 0 } });
@@ -251,7 +288,10 @@ function refuseFirstRetry() {
   if (onPostgres) return failStatements(/INSERT INTO \S+\.retries/, { times: 1 });
   const create = WriteBatch.prototype.create as (...call: unknown[]) => WriteBatch;
   let count = 0;
-  const spy = vi.spyOn(WriteBatch.prototype, 'create').mockImplementation(function (this: unknown, ...call: unknown[]) {
+  const spy = vi.spyOn(WriteBatch.prototype, 'create').mockImplementation(function (
+    this: unknown,
+    ...call: unknown[]
+  ) {
     if (Object(call[0]).parent.id !== 'ptk-retries' || count > 0) return create.apply(this, call);
     count += 1;
     throw Object.assign(new Error('refused'), { code: 3 });
@@ -276,7 +316,9 @@ test('the example of the manual backs off, pauses, and gives up on an unknown cu
   const ptk = await connectedAnew();
   const statuses = [503, 429, 422];
   const attempts: number[] = [];
-  await syncToCrm(ptk, async (_: unknown, { attempt }: { attempt: number }) => ({ status: statuses[attempts.push(attempt) - 1] }));
+  await syncToCrm(ptk, async (_: unknown, { attempt }: { attempt: number }) => ({
+    status: statuses[attempts.push(attempt) - 1],
+  }));
   await ptk.publish('orders', { json: { id: 7 } });
   for (const [index, waitMs] of [1_250, 10 * minute].entries()) {
     await expect.poll(() => attempts).toHaveLength(index + 1);
@@ -288,7 +330,9 @@ test('the example of the manual backs off, pauses, and gives up on an unknown cu
 });
 
 test('the hooks example gives its handler the key, and reports an invalid body', async () => {
-  const { currentKey, subscribeToCrm } = await import(new URL('../../examples/hooks.mjs', import.meta.url).href);
+  const { currentKey, subscribeToCrm } = await import(
+    new URL('../../examples/hooks.mjs', import.meta.url).href
+  );
   const ptk = await connectedAnew();
   const hooks = { send: vi.fn(() => currentKey.getStore()), report: vi.fn(), notify: vi.fn() };
   await subscribeToCrm(ptk, hooks);
@@ -298,13 +342,17 @@ test('the hooks example gives its handler the key, and reports an invalid body',
   ]);
   await ptk.settled();
   expect(hooks.send.mock.results).toMatchObject([{ value: 'good' }]);
-  expect(hooks.report.mock.calls).toMatchObject([[{ code: 'MALFORMED_MESSAGE' }, { attempt: 1, next: 'deadLetter' }]]);
+  expect(hooks.report.mock.calls).toMatchObject([
+    [{ code: 'MALFORMED_MESSAGE' }, { attempt: 1, next: 'deadLetter' }],
+  ]);
   expect(hooks.notify.mock.calls).toEqual([['bad: malformed']]);
 });
 
 test('a retry that is thrown waits as one that is returned', async () => {
   const ptk = await connectedAnew();
-  await ptk.subscribe('crm', () => Promise.reject(retry({ delayMs: minute })), { retry: { attempts: 1 } });
+  await ptk.subscribe('crm', () => Promise.reject(retry({ delayMs: minute })), {
+    retry: { attempts: 1 },
+  });
   await ptk.publish('crm', { text: 'a' });
   await ptk.settled();
   expect([await ptk.deadLetters.count(), (await stored(ptk)).length]).toEqual([0, 1]);
@@ -313,7 +361,10 @@ test('a retry that is thrown waits as one that is returned', async () => {
 test.each<[SubscribeOptions, string]>([
   [{ retry: { attempts: 0 } }, 'retry.attempts is 0; it must be a whole number from 1 to 1000'],
   [{ retry: { minMs: -1 } }, 'retry.minMs is -1; it must be a whole number from 0 to 31622400000'],
-  [{ retry: { minMs: 5, maxMs: 4 } }, 'retry.minMs is 5; it must be a whole number from 0 to retry.maxMs, which is 4'],
+  [
+    { retry: { minMs: 5, maxMs: 4 } },
+    'retry.minMs is 5; it must be a whole number from 0 to retry.maxMs, which is 4',
+  ],
   [{ retry: {}, fifo: { maxAttempts: 3 } }, 'retry and fifo.maxAttempts are both set'],
   [{ retry: { attempt: 3 } as never }, 'Did you mean attempts?'],
 ])('subscribe refuses %j', async (options, text) => {

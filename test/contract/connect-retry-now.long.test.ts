@@ -11,7 +11,9 @@ import { until } from '../support/until.ts';
 const time = manualTime();
 const { connectedAnew, connected, withQueue, backlog } = connections({ time });
 const minute = 60_000;
-const tenMinutes = { retryPolicy: { minimumBackoff: { seconds: 600 }, maximumBackoff: { seconds: 600 } } };
+const tenMinutes = {
+  retryPolicy: { minimumBackoff: { seconds: 600 }, maximumBackoff: { seconds: 600 } },
+};
 const storedWait = { retry: { minMs: 10 * minute, maxMs: 10 * minute } };
 
 async function createSubscription({ pubsub }: Toolkit, settings: object = {}): Promise<void> {
@@ -24,14 +26,19 @@ function broken() {
   const state = { isMended: false, failures: 0, done: [] as string[] };
   const handle = (given: object) => {
     if (!state.isMended) throw new Error(`failure ${++state.failures}`);
-    for (const { data, attributes } of [given].flat() as { data: Buffer; attributes: { a: string } }[])
+    for (const { data, attributes } of [given].flat() as {
+      data: Buffer;
+      attributes: { a: string };
+    }[])
       state.done.push(`${data} ${attributes.a}`);
   };
   return { state, handle };
 }
 
-const retrying = async (ptk: Toolkit) => (await storeOf(ptk, time).store.inspect.begin().retryingRuns(10)).rows;
-const publish = (ptk: Toolkit, more = {}) => ptk.publish('crm', { key: 'k', text: 'two\nlines', attributes: { a: 'b' }, ...more });
+const retrying = async (ptk: Toolkit) =>
+  (await storeOf(ptk, time).store.inspect.begin().retryingRuns(10)).rows;
+const publish = (ptk: Toolkit, more = {}) =>
+  ptk.publish('crm', { key: 'k', text: 'two\nlines', attributes: { a: 'b' }, ...more });
 
 const modes = [
   ['a lease', {}],
@@ -42,7 +49,11 @@ const modes = [
 
 test.each([
   ...modes.map(([mode, options]) => [`Pub/Sub's back-off, with ${mode}`, options] as const),
-  ...modes.slice(0, 2).map(([mode, options]) => [`a stored retry, with ${mode}`, { ...options, ...storedWait }] as const),
+  ...modes
+    .slice(0, 2)
+    .map(
+      ([mode, options]) => [`a stored retry, with ${mode}`, { ...options, ...storedWait }] as const,
+    ),
 ])('a message that waits in %s runs at once and once, for two operators', async (_, options) => {
   const ptk = await connectedAnew();
   await createSubscription(ptk);
@@ -51,11 +62,15 @@ test.each([
   await publish(ptk);
   await ptk.settled();
   const retryAtMs = 'retry' in options ? expect.closeTo(time.nowMs() + 10 * minute, -2) : undefined;
-  expect(await retrying(ptk)).toMatchObject([{ consumer: 'sync', key: 'k', attempts: 1, canRetryNow: true, retryAtMs }]);
+  expect(await retrying(ptk)).toMatchObject([
+    { consumer: 'sync', key: 'k', attempts: 1, canRetryNow: true, retryAtMs },
+  ]);
 
   state.isMended = true;
   const operators = [await connected(), await connected()];
-  const results = await Promise.all(operators.map((operator) => operator.retryNow('crm', 'k', { attempts: 1 })));
+  const results = await Promise.all(
+    operators.map((operator) => operator.retryNow('crm', 'k', { attempts: 1 })),
+  );
   expect(results.map(({ outcome }) => outcome)).toContain('requested');
   await until('the retry', () => state.done.length > 0);
   await ptk.settled();
@@ -63,7 +78,12 @@ test.each([
   expect(await retrying(ptk)).toEqual([]);
 
   await time.advance(11 * minute);
-  expect([state.failures, state.done, backlog('crm'), await storedIn(ptk, 'retries').count()]).toEqual([1, ['two\nlines b'], 0, 0]);
+  expect([
+    state.failures,
+    state.done,
+    backlog('crm'),
+    await storedIn(ptk, 'retries').count(),
+  ]).toEqual([1, ['two\nlines b'], 0, 0]);
 });
 
 test.each([
@@ -71,7 +91,9 @@ test.each([
   ['a stored retry', storedWait],
 ])('another process wakes a push service for a message in %s', async (_, options) => {
   const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
-  const pushEndpoint = await served((request, response) => void receiver.listener(request, response));
+  const pushEndpoint = await served(
+    (request, response) => void receiver.listener(request, response),
+  );
   await createSubscription(ptk, { pushConfig: { pushEndpoint }, ackDeadlineSeconds: 60 });
   const { state, handle } = broken();
   const receiver = await ptk.receive('crm', handle, options);
@@ -79,7 +101,10 @@ test.each([
   await time.advance(minute);
   state.isMended = true;
   const operator = await withQueue.connected({ cpu: 'requests' });
-  expect(await operator.retryNow('crm', 'k')).toEqual({ outcome: 'requested', text: expect.stringContaining('runs now') });
+  expect(await operator.retryNow('crm', 'k')).toEqual({
+    outcome: 'requested',
+    text: expect.stringContaining('runs now'),
+  });
   await time.advance(2_000);
   expect(state.done.map(({ length }) => length)).toEqual([70_002]);
   await time.advance(11 * minute);
@@ -98,7 +123,10 @@ test.each([
   await ptk.settled();
   await ptk.retryNow('crm', 'k', { attempts: 1 });
   await ptk.settled();
-  expect(await ptk.retryNow('crm', 'k', { attempts: 1 })).toMatchObject({ outcome: 'refused', reason: 'changed' });
+  expect(await ptk.retryNow('crm', 'k', { attempts: 1 })).toMatchObject({
+    outcome: 'refused',
+    reason: 'changed',
+  });
   await time.advance(9 * minute);
   expect(state.failures).toBe(2);
   state.isMended = true;
@@ -141,7 +169,9 @@ test('a wait that the handler asked for is ended too', async () => {
   await publish(ptk);
   await ptk.settled();
   await time.advance(30 * minute);
-  expect(await retrying(ptk)).toMatchObject([{ attempts: 0, failure: undefined, canRetryNow: true }]);
+  expect(await retrying(ptk)).toMatchObject([
+    { attempts: 0, failure: undefined, canRetryNow: true },
+  ]);
   expect(await ptk.retryNow('crm', 'k', { attempts: 0 })).toMatchObject({ outcome: 'requested' });
   await ptk.settled();
   expect(runs).toBe(2);

@@ -19,9 +19,11 @@ async function publish(ptk: Toolkit, sequence: number, text: string, more: objec
 async function subscribed(options: object = {}) {
   const ptk = await connectedAnew();
   const handled: string[] = [];
-  const handle = (input: Delivered | Delivered[]) => void handled.push(...[input].flat().map((message) => message.text()));
+  const handle = (input: Delivered | Delivered[]) =>
+    void handled.push(...[input].flat().map((message) => message.text()));
   await ptk.subscribe('accounts', handle, { fifo: { startAt: 1 }, ...options });
-  const letters = async () => (await collected(ptk.deadLetters.list())).map(({ key, reason }) => `${key} ${reason}`);
+  const letters = async () =>
+    (await collected(ptk.deadLetters.list())).map(({ key, reason }) => `${key} ${reason}`);
   return { ptk, handled, letters };
 }
 
@@ -50,8 +52,11 @@ describe('a sequence number and key that are reused for other data', () => {
   });
 
   test('are compared by the fingerprint of the subscription', async () => {
-    const { ptk, handled, letters } = await subscribed({ fingerprint: (message: Delivered) => message.text().trim() });
-    for (const sequence of [2, 1]) for (const text of ['20', ' 20']) await publish(ptk, sequence, text);
+    const { ptk, handled, letters } = await subscribed({
+      fingerprint: (message: Delivered) => message.text().trim(),
+    });
+    for (const sequence of [2, 1])
+      for (const text of ['20', ' 20']) await publish(ptk, sequence, text);
     expect([handled, await letters()]).toEqual([['20', '20'], []]);
     await publish(ptk, 1, '5000');
     expect(await letters()).toEqual(['v1 conflict']);

@@ -7,9 +7,11 @@ import { connections } from '../support/connected.ts';
 
 const { connectedAnew, connected } = connections({ time: manualTime(Date.UTC(2031, 0, 1)) });
 const message = { key: 'digest', text: 'a' };
-const at = (ptk: Toolkit, hour: number) => ptk.delays.schedule('mails', message, { cron: `0 ${hour} * * *` });
+const at = (ptk: Toolkit, hour: number) =>
+  ptk.delays.schedule('mails', message, { cron: `0 ${hour} * * *` });
 const pending = (ptk: Toolkit) => collected(ptk.delays.list());
-const hoursOf = async (ptk: Toolkit) => (await pending(ptk)).map(({ dueAt }) => dueAt.getUTCHours());
+const hoursOf = async (ptk: Toolkit) =>
+  (await pending(ptk)).map(({ dueAt }) => dueAt.getUTCHours());
 
 test('schedules with one key keep their ids when a restart declares them in another order', async () => {
   const ptk = await connectedAnew();
@@ -40,7 +42,10 @@ test('a new deployment replaces a single schedule with a warning, and cancelling
   const ptk = await connected({ log: { ...silentLog, warn } });
   await at(ptk, 9);
   expect(await hoursOf(ptk)).toEqual([9]);
-  expect(warn).toHaveBeenCalledWith({ delayId: 'mails/digest' }, expect.stringContaining('give each an id'));
+  expect(warn).toHaveBeenCalledWith(
+    { delayId: 'mails/digest' },
+    expect.stringContaining('give each an id'),
+  );
   await ptk.delays.cancel('mails/digest');
   expect(await at(ptk, 10)).toMatchObject({ id: 'mails/digest' });
 });
@@ -52,14 +57,20 @@ test('a schedule keeps a delayed message with its key, and a delayed message tha
   const { id } = await at(ptk, 8);
   expect(await hoursOf(ptk)).toEqual([1, 8]);
   await ptk.publish('mails', { ...message, id, delayMs: 3_600_000 });
-  expect(warn).toHaveBeenCalledWith({ delayId: id }, expect.stringContaining('replaces the schedule'));
+  expect(warn).toHaveBeenCalledWith(
+    { delayId: id },
+    expect.stringContaining('replaces the schedule'),
+  );
 });
 
 test('schedules with one key and interval but different times of day both stay, also after a restart', async () => {
   const ptk = await connectedAnew();
   for (const worker of [ptk, await connected()])
     for (const hour of [8, 17])
-      await worker.delays.schedule('mails', message, { everyMs: 86_400_000, at: Date.UTC(2031, 0, 1, hour) } as never);
+      await worker.delays.schedule('mails', message, {
+        everyMs: 86_400_000,
+        at: Date.UTC(2031, 0, 1, hour),
+      } as never);
   expect(await hoursOf(ptk)).toEqual([8, 17]);
 });
 

@@ -11,10 +11,22 @@ const { connectedAnew, waitingKeys } = connections();
 const definitionOf = (...more: object[]) =>
   JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'value', type: 'int' }, ...more] });
 const refused = { code: 'REFUSED' };
-const reading = (value: unknown, more?: Outgoing): Outgoing => ({ key: `k${value}`, stream: 's', json: { value }, ...more });
+const reading = (value: unknown, more?: Outgoing): Outgoing => ({
+  key: `k${value}`,
+  stream: 's',
+  json: { value },
+  ...more,
+});
 
-/** A topic that takes only numbers, and a subscriber whose sweeps by default close no gap within the test. */
-async function withSchema(options?: ConnectOptions, fifo: object = { gapTimeoutMs: 3_600_000 }, pull = {}) {
+/**
+ * A topic that takes only numbers, and a subscriber whose sweeps by default close no gap within the
+ * test.
+ */
+async function withSchema(
+  options?: ConnectOptions,
+  fifo: object = { gapTimeoutMs: 3_600_000 },
+  pull = {},
+) {
   const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
   const ptk = await connectedAnew({ log, ...options });
   await ptk.pubsub.createSchema('reading', 'AVRO', definitionOf());
@@ -23,9 +35,14 @@ async function withSchema(options?: ConnectOptions, fifo: object = { gapTimeoutM
   const { got, handle, until } = recorder();
   await ptk.subscribe('readings', handle, { fifo, pull });
   return {
-    ...{ ptk, schema, until },
+    ptk,
+    schema,
+    until,
     publish: (value: unknown, more?: Outgoing) => ptk.publish('readings', reading(value, more)),
-    commit: (...messages: Outgoing[]) => userData(ptk).transaction((transaction) => ptk.publish('readings', messages, { transaction })),
+    commit: (...messages: Outgoing[]) =>
+      userData(ptk).transaction((transaction) =>
+        ptk.publish('readings', messages, { transaction }),
+      ),
     values: () => got.map((text) => JSON.parse(text).value),
     warnings: (pattern: RegExp) => log.warn.mock.calls.filter(([, text]) => pattern.test(text)),
   };
@@ -38,20 +55,24 @@ test.each(numberings)(
     await expect(publish('zero')).rejects.toMatchObject(refused);
     await publish(1);
     await until(1);
-    for (const value of ['two', 'three']) await expect(publish(value)).rejects.toMatchObject(refused);
+    for (const value of ['two', 'three'])
+      await expect(publish(value)).rejects.toMatchObject(refused);
     await publish(4);
     await until(2);
     expect(values()).toEqual([1, 4]);
   },
 );
 
-test.each([{ stream: undefined }, {}, { delayMs: 1 }])('in a transaction it fails its publish, and uses up no key: %j', async (more) => {
-  const { commit, until, values } = await withSchema();
-  await expect(commit(reading(1, more), reading('two', more))).rejects.toMatchObject(refused);
-  await commit(reading('two', { ...more, json: { value: 2 } }));
-  await until(1);
-  expect(values()).toEqual([2]);
-});
+test.each([{ stream: undefined }, {}, { delayMs: 1 }])(
+  'in a transaction it fails its publish, and uses up no key: %j',
+  async (more) => {
+    const { commit, until, values } = await withSchema();
+    await expect(commit(reading(1, more), reading('two', more))).rejects.toMatchObject(refused);
+    await commit(reading('two', { ...more, json: { value: 2 } }));
+    await until(1);
+    expect(values()).toEqual([2]);
+  },
+);
 
 test('a delayed message of a stream fails its publish before it has a sequence number; the rest of its list is published', async () => {
   const { ptk, until, values } = await withSchema();
@@ -78,7 +99,10 @@ test('a message may fit any revision that the topic allows, also one that is new
   const { ptk, schema: name, commit, until } = await withSchema();
   await commit(reading(1));
   const definition = definitionOf({ name: 'unit', type: 'string', default: '' });
-  await (await ptk.pubsub.getSchemaClient()).commitSchema({ name, schema: { name, type: 'AVRO', definition } });
+  await (await ptk.pubsub.getSchemaClient()).commitSchema({
+    name,
+    schema: { name, type: 'AVRO', definition },
+  });
   await commit(reading(2, { json: { value: 2, unit: 'm' } }));
   await commit(reading(3));
   await until(3);
@@ -94,8 +118,12 @@ test('a schema that was taken off its topic refuses nothing', async () => {
 
 test('without the permission it warns once, and a delayed message that is refused when due does not stop its stream', async () => {
   const quick = { holdMs: 1, gapTimeoutMs: 1_000, sweepAfterMs: 1_000 };
-  const { ptk, publish, until, values, warnings } = await withSchema({}, quick, { sweepEveryMs: 1_000 });
-  vi.spyOn(await ptk.pubsub.getSchemaClient(), 'validateMessage').mockRejectedValue(Object.assign(new Error('denied'), { code: 7 }));
+  const { ptk, publish, until, values, warnings } = await withSchema({}, quick, {
+    sweepEveryMs: 1_000,
+  });
+  vi.spyOn(await ptk.pubsub.getSchemaClient(), 'validateMessage').mockRejectedValue(
+    Object.assign(new Error('denied'), { code: 7 }),
+  );
   await publish(1, { delayMs: 1 });
   await publish('two', { delayMs: 1 });
   await publish(3);
@@ -108,7 +136,9 @@ test('a topic without a schema costs no call', async () => {
   const ptk = await connectedAnew();
   await ptk.publish('orders', { text: 'creates the topic' });
   const spies = [vi.spyOn(ptk.pubsub, 'getSchemaClient'), vi.spyOn(ptk.pubsub, 'topic')];
-  await userData(ptk).transaction((transaction) => ptk.publish('orders', reading(1), { transaction }));
+  await userData(ptk).transaction((transaction) =>
+    ptk.publish('orders', reading(1), { transaction }),
+  );
   for (const spy of spies) expect(spy).not.toHaveBeenCalled();
 });
 

@@ -20,7 +20,15 @@ const hourMs = 3_600_000;
 async function listen(ptk: Toolkit, ...topics: string[]): Promise<string[]> {
   const got: string[] = [];
   const note = (topic: string, { attributes, text }: Delivered) =>
-    got.push([topic, attributes['ptk-key'], attributes['ptk-stream'] ?? '-', attributes['ptk-seq'] ?? '-', text()].join(' '));
+    got.push(
+      [
+        topic,
+        attributes['ptk-key'],
+        attributes['ptk-stream'] ?? '-',
+        attributes['ptk-seq'] ?? '-',
+        text(),
+      ].join(' '),
+    );
   for (const topic of topics) await ptk.subscribe(topic, (message) => void note(topic, message));
   return got;
 }
@@ -53,12 +61,18 @@ describe('send', () => {
     const ptk = await connectedAnew();
     const got = await listen(ptk, 'steps');
     for (const name of ['billing', 'shipping'])
-      await ptk.subscribe(name, (_, { send }) => send({ topic: 'steps', stream: 's', text: name }).then(() => {}), {
-        topic: 'orders',
-        transaction: true,
-      });
+      await ptk.subscribe(
+        name,
+        (_, { send }) => send({ topic: 'steps', stream: 's', text: name }).then(() => {}),
+        {
+          topic: 'orders',
+          transaction: true,
+        },
+      );
     await ptk.publish('orders', { key: 'k', text: 'order' });
-    await expect.poll(() => got.map((line) => line.split(' ').at(-1)).toSorted()).toEqual(['billing', 'shipping']);
+    await expect
+      .poll(() => got.map((line) => line.split(' ').at(-1)).toSorted())
+      .toEqual(['billing', 'shipping']);
   });
 
   test('with instructions for a delay function publishes at once, and keeps them', async () => {
@@ -66,10 +80,21 @@ describe('send', () => {
     await createSubscription(ptk, 'delay');
     await handleOne(
       ptk,
-      async (_, { send }) => void (await send({ topic: 'delay', text: 'a', delayMs: hourMs, attributes: { 'ptk-target': 'due' } })),
+      async (_, { send }) =>
+        void (await send({
+          topic: 'delay',
+          text: 'a',
+          delayMs: hourMs,
+          attributes: { 'ptk-target': 'due' },
+        })),
     );
-    const waiting = () => emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/delay`);
-    await expect.poll(waiting).toMatchObject([{ message: { attributes: { 'ptk-target': 'due', 'ptk-deliver-at': expect.any(String) } } }]);
+    const waiting = () =>
+      emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/delay`);
+    await expect
+      .poll(waiting)
+      .toMatchObject([
+        { message: { attributes: { 'ptk-target': 'due', 'ptk-deliver-at': expect.any(String) } } },
+      ]);
   });
 
   test('numbers a stream in the order of the calls, awaited or not, and the handler may read afterwards', async () => {
@@ -84,13 +109,16 @@ describe('send', () => {
       void send({ topic: 'steps', stream: 's', data });
       data.fill('x');
     });
-    await expect.poll(() => got).toEqual(['steps k>0 s 1 1', 'steps k>1 s 2 two', 'steps k>2 s 3 3']);
+    await expect
+      .poll(() => got)
+      .toEqual(['steps k>0 s 1 1', 'steps k>1 s 2 two', 'steps k>2 s 3 3']);
   });
 
   test('delays, also by the low-level `deliverAtMs`, and two consumers do not replace each other’s message', async () => {
     const ptk = await connectedAnew();
     const dueAtMs = Date.now() + hourMs;
-    const remind: TransactionHandler = (_, { send }) => send({ topic: 'calls', json: {}, deliverAtMs: dueAtMs });
+    const remind: TransactionHandler = (_, { send }) =>
+      send({ topic: 'calls', json: {}, deliverAtMs: dueAtMs });
     await ptk.subscribe('second', remind, { topic: 'orders', transaction: true });
     await handleOne(ptk, remind);
     await expect.poll(() => delayed(ptk)).toMatchObject([{ dueAtMs }, { dueAtMs }]);
@@ -101,8 +129,13 @@ describe('send', () => {
     test('continues a stream that began without sequence numbers, to any topic', async () => {
       const ptk = await connectedAnew();
       const got = await listen(ptk, 'steps', 'mails');
-      const outbox = createOutbox({ streams: firestoreStreamStore(ptk.firestore, system.clock), system });
-      await userData(ptk).transaction((transaction) => outbox.add(transaction, { topic: 'steps', stream: 's', key: 'old', data: 'old' }));
+      const outbox = createOutbox({
+        streams: firestoreStreamStore(ptk.firestore, system.clock),
+        system,
+      });
+      await userData(ptk).transaction((transaction) =>
+        outbox.add(transaction, { topic: 'steps', stream: 's', key: 'old', data: 'old' }),
+      );
       await handleOne(ptk, async (_, { send }) => {
         await send({ topic: 'steps', stream: 's', text: 'new' });
         await send({ topic: 'mails', stream: 's', text: 'mail' });
@@ -110,18 +143,29 @@ describe('send', () => {
       });
       await expect
         .poll(() => got.toSorted())
-        .toEqual(['mails k>1 - - mail', 'mails k>2 - - later', 'steps k>0 - - new', 'steps old - - old']);
+        .toEqual([
+          'mails k>1 - - mail',
+          'mails k>2 - - later',
+          'steps k>0 - - new',
+          'steps old - - old',
+        ]);
     });
 
   test('may use one stream name for several topics', async () => {
     const ptk = await connectedAnew();
     const got = await listen(ptk, 'steps', 'mails');
     await handleOne(ptk, async (_, { send }) => {
-      for (const topic of ['steps', 'steps', 'mails', 'mails']) await send({ topic, stream: 's', text: 'x' });
+      for (const topic of ['steps', 'steps', 'mails', 'mails'])
+        await send({ topic, stream: 's', text: 'x' });
     });
     await expect
       .poll(() => got.toSorted())
-      .toEqual(['mails k>2 s@mails 1 x', 'mails k>3 s@mails 2 x', 'steps k>0 s 1 x', 'steps k>1 s 2 x']);
+      .toEqual([
+        'mails k>2 s@mails 1 x',
+        'mails k>3 s@mails 2 x',
+        'steps k>0 s 1 x',
+        'steps k>1 s 2 x',
+      ]);
   });
 
   // On Postgres a delay needs no queue.
@@ -129,8 +173,12 @@ describe('send', () => {
     test('without queues keeps a delayed message in Postgres until it is due', async () => {
       const { projectId, pubsub } = await connectedAnew();
       const database = postgres(newPool(), { schema: newSchema() }) as never;
-      // Without an emulator in its environment, the connection has no default queue, as on Google Cloud.
-      const ptk: Toolkit = await openToolkit({ projectId, pubsub, database, create: true, log: silentLog }, {});
+      // Without an emulator in its environment, the connection has no default queue, as on Google
+      // Cloud.
+      const ptk: Toolkit = await openToolkit(
+        { projectId, pubsub, database, create: true, log: silentLog },
+        {},
+      );
       onTestFinished(() => ptk.close());
       const got = await listen(ptk, 'mails');
       await handleOne(ptk, async (_, { send }) => {
@@ -138,25 +186,38 @@ describe('send', () => {
         await send({ topic: 'mails', text: 'soon', delayMs: 1 });
       });
       await expect.poll(() => got).toEqual(['mails k>1 - - soon']);
-      expect(await delayed(ptk)).toContainEqual(expect.objectContaining({ id: 'orders/mails/k>0', state: 'pending' }));
+      expect(await delayed(ptk)).toContainEqual(
+        expect.objectContaining({ id: 'orders/mails/k>0', state: 'pending' }),
+      );
     });
 
   if (onFirestore)
     test('without queues leaves the delay to a delay function, and warns', async () => {
       const { projectId, pubsub, firestore } = await connectedAnew();
       const warn = vi.fn();
-      // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
-      const ptk = await openToolkit({ projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } }, {});
+      // With the emulator's clients and no emulator in its environment, it has no default queue, as
+      // on Google Cloud.
+      const ptk = await openToolkit(
+        { projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } },
+        {},
+      );
       onTestFinished(() => ptk.close());
       await handleOne(
         ptk,
-        ({ attributes }, { send }) => send({ topic: 'calls', json: {}, attributes, deliverAt: '2100-01-01T00:00:00Z' }),
+        ({ attributes }, { send }) =>
+          send({ topic: 'calls', json: {}, attributes, deliverAt: '2100-01-01T00:00:00Z' }),
         's',
       );
       const entries = async () =>
-        (await firestore.collection('ptk-outbox').get()).docs.map((entry) => [entry.get('key'), entry.get('stream')]);
+        (await firestore.collection('ptk-outbox').get()).docs.map((entry) => [
+          entry.get('key'),
+          entry.get('stream'),
+        ]);
       await expect.poll(entries).toContainEqual(['k>0', '']);
-      expect(warn.mock.calls).toContainEqual([{ subscription: 'orders' }, expect.stringContaining('pass queues to connect')]);
+      expect(warn.mock.calls).toContainEqual([
+        { subscription: 'orders' },
+        expect.stringContaining('pass queues to connect'),
+      ]);
       await ptk.close();
     });
 });

@@ -10,7 +10,10 @@ import { userData } from '../support/user-data.ts';
 const { connectedAnew } = connections();
 
 /** Billing and stock each send an event with the same body for the order `k`. */
-async function sendTwoEvents(ptk: Toolkit, fieldsOf: (sender: string) => Partial<SentMessage> = () => ({})) {
+async function sendTwoEvents(
+  ptk: Toolkit,
+  fieldsOf: (sender: string) => Partial<SentMessage> = () => ({}),
+) {
   for (const type of ['billing', 'stock']) {
     const event = { topic: 'events', json: 17, attributes: { type }, ...fieldsOf(type) };
     await ptk.subscribe(type, (_, { send }) => send(event), { topic: 'orders', transaction: true });
@@ -27,13 +30,20 @@ async function consume(ptk: Toolkit, name: string, transaction: boolean, isBatch
   const handle = async (input: Delivered | Delivered[], context: Parsed) => {
     for (const message of [input].flat()) {
       const { data, attributes } = message;
-      calls.add(`${attributes.type} ${isBatch ? context.idempotencyKeyOf(message) : context.idempotencyKey}`);
+      calls.add(
+        `${attributes.type} ${isBatch ? context.idempotencyKeyOf(message) : context.idempotencyKey}`,
+      );
       received.set(attributes.type, { data, attributes });
-      if (transaction) await userData(ptk).create(`${name}/${attributes.type}`, {}, context.transaction);
+      if (transaction)
+        await userData(ptk).create(`${name}/${attributes.type}`, {}, context.transaction);
       count += 1;
     }
   };
-  await ptk.subscribe(name, handle, { topic: 'events', transaction, ...(isBatch && { batch: { size: 2, waitMs: 0 } }) } as never);
+  await ptk.subscribe(name, handle, {
+    topic: 'events',
+    transaction,
+    ...(isBatch && { batch: { size: 2, waitMs: 0 } }),
+  } as never);
   return { calls, received, count: () => count };
 }
 
@@ -59,7 +69,8 @@ describe('two consumers that send for one message', () => {
     }
 
     const counts = consumers.map(({ count }) => count());
-    for (const copy of consumers[0].received.values()) await ptk.pubsub.topic('events').publishMessage(copy);
+    for (const copy of consumers[0].received.values())
+      await ptk.pubsub.topic('events').publishMessage(copy);
     await ptk.settled();
     expect(consumers.map(({ count }) => count())).toEqual(counts);
     expect(await ptk.deadLetters.count()).toBe(0);
@@ -71,7 +82,8 @@ describe('two consumers that send for one message', () => {
       const ptk = await connectedAnew();
       const handled: string[] = [];
       let isBroken = true;
-      const handle = ({ key }: Delivered) => (isBroken ? deadLetter('refused', 'broken') : void handled.push(key));
+      const handle = ({ key }: Delivered) =>
+        isBroken ? deadLetter('refused', 'broken') : void handled.push(key);
       await ptk.subscribe('events', handle, { transaction } as never);
       await sendTwoEvents(ptk, () => ({ attributes: {} }));
       const keys = (await collected(ptk.deadLetters.list())).map(({ key }) => key);

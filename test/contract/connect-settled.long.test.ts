@@ -19,7 +19,10 @@ describe('settled, in real time', () => {
   /** A connection that knows the emulator only by its variables, as one in another process does. */
   const byVariables = async (variables = emulator().env) => {
     const projectId = newProjectId();
-    const ptk = await openToolkit({ projectId, log: silentLog, ...databaseOptions(projectId) }, variables);
+    const ptk = await openToolkit(
+      { projectId, log: silentLog, ...databaseOptions(projectId) },
+      variables,
+    );
     onTestFinished(() => ptk.close());
     return ptk;
   };
@@ -27,31 +30,48 @@ describe('settled, in real time', () => {
   test.each([
     ['an emulator object', () => connectedAnew()],
     ['an emulator known by its variables', () => byVariables()],
-  ])('with %s it waits for publishes, commits, due delays, and what handlers publish in turn', async (_, open) => {
-    const ptk = await open();
-    const { got, handle } = recorder();
-    await ptk.subscribe('mails', handle);
-    await ptk.subscribe('invoices', (message, { send }) => send({ topic: 'mails', text: `mail ${message.text()}` }), { transaction: true });
-    await ptk.subscribe('orders', async (message) => void ptk.publish('invoices', { key: message.text(), text: message.text() }));
+  ])(
+    'with %s it waits for publishes, commits, due delays, and what handlers publish in turn',
+    async (_, open) => {
+      const ptk = await open();
+      const { got, handle } = recorder();
+      await ptk.subscribe('mails', handle);
+      await ptk.subscribe(
+        'invoices',
+        (message, { send }) => send({ topic: 'mails', text: `mail ${message.text()}` }),
+        { transaction: true },
+      );
+      await ptk.subscribe(
+        'orders',
+        async (message) =>
+          void ptk.publish('invoices', { key: message.text(), text: message.text() }),
+      );
 
-    void ptk.publish('orders', { text: 'a' });
-    await ptk.settled();
-    expect(got).toEqual(['mail a']);
+      void ptk.publish('orders', { text: 'a' });
+      await ptk.settled();
+      expect(got).toEqual(['mail a']);
 
-    await userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'b', text: 'b' }, { transaction }));
-    await ptk.settled();
-    expect(got).toEqual(['mail a', 'mail b']);
+      await userData(ptk).transaction((transaction) =>
+        ptk.publish('orders', { key: 'b', text: 'b' }, { transaction }),
+      );
+      await ptk.settled();
+      expect(got).toEqual(['mail a', 'mail b']);
 
-    await ptk.publish('orders', { id: 'c', text: 'c', delayMs: dayMs });
-    await ptk.settled();
-    expect(got).toHaveLength(2);
-    await ptk.delays.reschedule('c', { delayMs: 0 });
-    await ptk.settled();
-    expect(got).toEqual(['mail a', 'mail b', 'mail c']);
-  });
+      await ptk.publish('orders', { id: 'c', text: 'c', delayMs: dayMs });
+      await ptk.settled();
+      expect(got).toHaveLength(2);
+      await ptk.delays.reschedule('c', { delayMs: 0 });
+      await ptk.settled();
+      expect(got).toEqual(['mail a', 'mail b', 'mail c']);
+    },
+  );
 
   test('with emulator: true it shows that a duplicate did not run', async () => {
-    const ptk = await connect({ emulator: true, log: silentLog, ...databaseOptions(newProjectId()) });
+    const ptk = await connect({
+      emulator: true,
+      log: silentLog,
+      ...databaseOptions(newProjectId()),
+    });
     onTestFinished(() => ptk.close());
     const { got, handle } = recorder();
     await ptk.subscribe('orders', handle);
@@ -78,7 +98,8 @@ describe('settled, in real time', () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'archive', 'orders');
     const { got, handle } = recorder();
-    const failFirst = (message: { text(): string }) => (message.text() === 'a' ? Promise.reject(new Error('503')) : handle(message));
+    const failFirst = (message: { text(): string }) =>
+      message.text() === 'a' ? Promise.reject(new Error('503')) : handle(message);
     await ptk.subscribe('orders', failFirst, { fifo: { maxAttempts: 1 } });
     emulator().faults.add({ kind: 'drop-ack', times: 1 });
     for (const text of ['a', 'b']) await ptk.publish('orders', { key: text, stream: 's', text });
@@ -100,9 +121,13 @@ describe('settled, in real time', () => {
   test('it hands over a batch that is not full', async () => {
     const ptk = await connectedAnew();
     const texts: string[] = [];
-    await ptk.subscribe('rows', (messages) => void texts.push(...messages.map((one) => one.text())), {
-      batch: { size: 500, waitMs: 30_000 },
-    });
+    await ptk.subscribe(
+      'rows',
+      (messages) => void texts.push(...messages.map((one) => one.text())),
+      {
+        batch: { size: 500, waitMs: 30_000 },
+      },
+    );
     await ptk.publish('rows', [{ text: 'a' }, { text: 'b' }]);
     await ptk.settled({ timeoutMs: 25_000 });
     expect(texts.sort()).toEqual(['a', 'b']);
@@ -126,7 +151,9 @@ describe('settled, in real time', () => {
   test('it waits for the retry of a dead letter', async () => {
     const ptk = await connectedAnew();
     let runs = 0;
-    await ptk.subscribe('orders', async () => (++runs === 1 ? deadLetter('refused', 'not yet') : undefined));
+    await ptk.subscribe('orders', async () =>
+      ++runs === 1 ? deadLetter('refused', 'not yet') : undefined,
+    );
     await ptk.publish('orders', { key: 'a', text: 'a' });
     await ptk.settled();
     expect(await (await connected()).deadLetters.retry({})).toBe(1);
@@ -143,9 +170,13 @@ describe('settled, in real time', () => {
     });
     await ptk.publish('orders', { text: 'a' });
     await began.promise;
-    await expect(ptk.settled({ timeoutMs: 20 })).rejects.toThrow(/settled has waited 20 ms.*a handler of .*orders/);
+    await expect(ptk.settled({ timeoutMs: 20 })).rejects.toThrow(
+      /settled has waited 20 ms.*a handler of .*orders/,
+    );
     release.resolve();
-    await expect(ptk.settled({ timeoutMs: 0 })).rejects.toThrow('timeoutMs is 0; it must be a whole number from 1 to 3600000');
+    await expect(ptk.settled({ timeoutMs: 0 })).rejects.toThrow(
+      'timeoutMs is 0; it must be a whole number from 1 to 3600000',
+    );
     await ptk.close();
     await expect(ptk.settled()).rejects.toThrow('this connection is closed');
   });
@@ -154,8 +185,14 @@ describe('settled, in real time', () => {
     const server = createServer((_, response) => response.writeHead(404).end('Not Found'));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void server.close());
-    const ptk = await byVariables({ ...emulator().env, PUBSUB_EMULATOR_HOST: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-    await expect(ptk.settled()).rejects.toMatchObject({ code: 'INVALID_SETTINGS', message: expect.stringContaining('responded with 404') });
+    const ptk = await byVariables({
+      ...emulator().env,
+      PUBSUB_EMULATOR_HOST: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    });
+    await expect(ptk.settled()).rejects.toMatchObject({
+      code: 'INVALID_SETTINGS',
+      message: expect.stringContaining('responded with 404'),
+    });
   });
 });
 
@@ -171,43 +208,56 @@ describe('an advance of manual time', () => {
     await ptk.subscribe('digests', async () => {
       await userData(ptk).get('digests/last');
       note();
-      if (hours.length === 1) await ptk.publish('reminders', { text: 'read it', delayMs: 3_600_000 });
+      if (hours.length === 1)
+        await ptk.publish('reminders', { text: 'read it', delayMs: 3_600_000 });
     });
     await ptk.delays.schedule('digests', { id: 'digest', json: {} }, { everyMs: dayMs });
     await time.advance(7 * dayMs);
     expect(hours).toEqual([24, 25, 48, 72, 96, 120, 144, 168]);
   });
 
-  test.each([undefined, 's'])('runs each retry at its instant, and settled runs none early (stream: %s)', async (stream) => {
-    const [ptk, { time }] = [await connectedAnew(), emulator()];
-    const startMs = time.nowMs();
-    const days: number[] = [];
-    await ptk.subscribe('crm', () => (days.push((time.nowMs() - startMs) / dayMs) < 3 ? retry({ delayMs: dayMs }) : undefined));
-    await ptk.publish('crm', { key: 'a', text: 'a', ...(stream && { stream }) });
-    await ptk.settled();
-    expect(days).toEqual([0]);
-    await time.advance(5 * dayMs);
-    expect(days).toEqual([0, 1, 2]);
-  });
+  test.each([undefined, 's'])(
+    'runs each retry at its instant, and settled runs none early (stream: %s)',
+    async (stream) => {
+      const [ptk, { time }] = [await connectedAnew(), emulator()];
+      const startMs = time.nowMs();
+      const days: number[] = [];
+      await ptk.subscribe('crm', () =>
+        days.push((time.nowMs() - startMs) / dayMs) < 3 ? retry({ delayMs: dayMs }) : undefined,
+      );
+      await ptk.publish('crm', { key: 'a', text: 'a', ...(stream && { stream }) });
+      await ptk.settled();
+      expect(days).toEqual([0]);
+      await time.advance(5 * dayMs);
+      expect(days).toEqual([0, 1, 2]);
+    },
+  );
 
-  test.each([false, true])('runs the messages behind a retry at its instant, without a warning (transaction: %s)', async (transaction) => {
-    const warnings: string[] = [];
-    const ptk = await connectedAnew({ log: { ...silentLog, warn: (_, text) => void warnings.push(text) } });
-    const { time } = emulator();
-    const startMs = time.nowMs();
-    const runs: string[] = [];
-    const waited = new Set<string>();
-    const waitOnce = ({ key }: { key: string }) => {
-      runs.push(`${key} ${(time.nowMs() - startMs) / 60_000}`);
-      if (waited.has(key)) return undefined;
-      waited.add(key);
-      return retry({ delayMs: 600_000 });
-    };
-    await (transaction ? ptk.subscribe('crm', waitOnce, { transaction }) : ptk.subscribe('crm', waitOnce));
-    for (const text of ['a', 'b']) await ptk.publish('crm', { key: text, stream: 's', text });
-    await time.advance(3_600_000);
-    expect({ runs, warnings }).toEqual({ runs: ['a 0', 'a 10', 'b 10', 'b 20'], warnings: [] });
-  });
+  test.each([false, true])(
+    'runs the messages behind a retry at its instant, without a warning (transaction: %s)',
+    async (transaction) => {
+      const warnings: string[] = [];
+      const ptk = await connectedAnew({
+        log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
+      });
+      const { time } = emulator();
+      const startMs = time.nowMs();
+      const runs: string[] = [];
+      const waited = new Set<string>();
+      const waitOnce = ({ key }: { key: string }) => {
+        runs.push(`${key} ${(time.nowMs() - startMs) / 60_000}`);
+        if (waited.has(key)) return undefined;
+        waited.add(key);
+        return retry({ delayMs: 600_000 });
+      };
+      await (transaction
+        ? ptk.subscribe('crm', waitOnce, { transaction })
+        : ptk.subscribe('crm', waitOnce));
+      for (const text of ['a', 'b']) await ptk.publish('crm', { key: text, stream: 's', text });
+      await time.advance(3_600_000);
+      expect({ runs, warnings }).toEqual({ runs: ['a 0', 'a 10', 'b 10', 'b 20'], warnings: [] });
+    },
+  );
 
   // The emulator sees Firestore's writes, and not those to Postgres.
   if (onFirestore)
@@ -250,7 +300,9 @@ describe('an advance of manual time', () => {
 
   test('goes on, with a warning, past a handler that it has made due and that hangs', async () => {
     const warnings: string[] = [];
-    const ptk = await connectedAnew({ log: { ...silentLog, warn: (_, text) => void warnings.push(text) } });
+    const ptk = await connectedAnew({
+      log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
+    });
     const release = Promise.withResolvers<void>();
     await ptk.subscribe('orders', () => release.promise);
     await ptk.publish('orders', { text: 'a', delayMs: 60_000 });

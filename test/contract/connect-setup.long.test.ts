@@ -19,7 +19,12 @@ const { emulator, backlog, connected, connectedAnew, waitingKeys, withQueue } = 
 
 function warnings() {
   const texts: string[] = [];
-  const log = { debug() {}, info() {}, warn: (_: object, text: string) => void texts.push(text), error() {} };
+  const log = {
+    debug() {},
+    info() {},
+    warn: (_: object, text: string) => void texts.push(text),
+    error() {},
+  };
   return { log, matching: (pattern: RegExp) => texts.filter((text) => pattern.test(text)) };
 }
 
@@ -31,12 +36,17 @@ test('what connect creates does not expire and drops nothing', async () => {
     ptk.pubsub.subscription('billing').getMetadata(),
     ptk.pubsub.subscription('letters').getMetadata(),
   ]);
-  expect([billing.expirationPolicy, billing.retryPolicy]).toEqual([expect.any(Object), expect.any(Object)]);
+  expect([billing.expirationPolicy, billing.retryPolicy]).toEqual([
+    expect.any(Object),
+    expect.any(Object),
+  ]);
   expect(billing.expirationPolicy?.ttl).toBeFalsy();
   expect(Number(letters.messageRetentionDuration?.seconds)).toBe(31 * 86_400);
   const tasks = cloudTasksClient(ptk.projectId, emulator().tasks.address);
   onTestFinished(() => tasks.close());
-  const [queue] = await tasks.getQueue({ name: `projects/${ptk.projectId}/locations/local/queues/ptk` });
+  const [queue] = await tasks.getQueue({
+    name: `projects/${ptk.projectId}/locations/local/queues/ptk`,
+  });
   expect(queue.retryConfig).toMatchObject({ maxAttempts: -1, maxDoublings: 8 });
 });
 
@@ -45,7 +55,9 @@ test('the subscription that connect creates with the first dead letter does not 
   await ptk.subscribe('billing', (message) => message.json());
   await ptk.publish('billing', { text: 'no JSON' });
   await expect.poll(() => backlog('billing')).toBe(0);
-  const [{ expirationPolicy, messageRetentionDuration }] = await ptk.pubsub.subscription('dead-letters').getMetadata();
+  const [{ expirationPolicy, messageRetentionDuration }] = await ptk.pubsub
+    .subscription('dead-letters')
+    .getMetadata();
   expect([Boolean(expirationPolicy), Boolean(expirationPolicy?.ttl)]).toEqual([true, false]);
   expect(Number(messageRetentionDuration?.seconds)).toBe(31 * 86_400);
 });
@@ -64,7 +76,11 @@ test('a message with ptk-deliver-at from another publisher is a dead letter, and
 });
 
 test('a recurrence is stored in a spelling that older versions read', async () => {
-  const { recurrence } = await (await connectedAnew()).delays.schedule('ticks', { text: 'a' }, { cron: '@yearly' });
+  const { recurrence } = await (await connectedAnew()).delays.schedule(
+    'ticks',
+    { text: 'a' },
+    { cron: '@yearly' },
+  );
   expect(recurrence).toEqual({ cron: '0 0 1 1 *', timeZone: 'UTC' });
 });
 
@@ -92,24 +108,43 @@ describe('without the variables of emulators', () => {
     stretchSystemTimeouts();
     const projectId = newProjectId();
     const pubsub = new PubSub({ projectId, apiEndpoint: broker.address });
-    const firestore = onFirestore ? firestoreClient({ projectId, host: database.address, ssl: false }) : undefined;
+    const firestore = onFirestore
+      ? firestoreClient({ projectId, host: database.address, ssl: false })
+      : undefined;
     onTestFinished(async () => void (await Promise.all([pubsub.close(), firestore?.terminate()])));
-    return { projectId, pubsub, firestore, relay: false, create: true, ...databaseOptions(projectId) };
+    return {
+      projectId,
+      pubsub,
+      firestore,
+      relay: false,
+      create: true,
+      ...databaseOptions(projectId),
+    };
   }
 
   test('connect refuses missing credentials, and a Firestore emulator beside a real Pub/Sub if it uses Firestore', async () => {
     const clients = clientsOf();
     clients.pubsub.isEmulator = false;
-    vi.spyOn(clients.pubsub.auth, 'getClient').mockRejectedValue(new Error('no default credentials'));
-    await expect(openToolkit(clients, {})).rejects.toThrow('run gcloud auth application-default login');
-    await expect(openToolkit(clients, { FIRESTORE_EMULATOR_HOST: emulator().firestore.address })).rejects.toThrow(
-      onPostgres ? 'run gcloud auth application-default login' : 'Firestore is an emulator and Pub/Sub is not',
+    vi.spyOn(clients.pubsub.auth, 'getClient').mockRejectedValue(
+      new Error('no default credentials'),
+    );
+    await expect(openToolkit(clients, {})).rejects.toThrow(
+      'run gcloud auth application-default login',
+    );
+    await expect(
+      openToolkit(clients, { FIRESTORE_EMULATOR_HOST: emulator().firestore.address }),
+    ).rejects.toThrow(
+      onPostgres
+        ? 'run gcloud auth application-default login'
+        : 'Firestore is an emulator and Pub/Sub is not',
     );
   });
 
   test('connect refuses missing default credentials, which the client that it creates would use', async () => {
     const { pubsub, ...others } = clientsOf();
-    const getClient = vi.spyOn(Object.getPrototypeOf(pubsub.auth), 'getClient').mockRejectedValue(new Error('no default credentials'));
+    const getClient = vi
+      .spyOn(Object.getPrototypeOf(pubsub.auth), 'getClient')
+      .mockRejectedValue(new Error('no default credentials'));
     onTestFinished(() => getClient.mockRestore());
     await expect(openToolkit(others, {}).then((ptk) => ptk.close())).rejects.toMatchObject({
       code: 'INVALID_SETTINGS',
@@ -120,14 +155,23 @@ describe('without the variables of emulators', () => {
   // Postgres gets its indexes with its schema.
   if (onFirestore)
     test('missing indexes are one warning with the commands, and publish in a transaction fails', async () => {
-      const bare = await startEmulator({ firestore: { indexes: { indexes: [], fieldOverrides: [] } } });
+      const bare = await startEmulator({
+        firestore: { indexes: { indexes: [], fieldOverrides: [] } },
+      });
       onTestFinished(() => bare.close());
       const { log, matching } = warnings();
       const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
       onTestFinished(ptk.close);
-      expect(matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/)).toHaveLength(1);
-      const work = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
-      await expect(work).rejects.toMatchObject({ code: 'NOT_FOUND', message: expect.stringContaining('--collection-group=ptk-outbox') });
+      expect(
+        matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/),
+      ).toHaveLength(1);
+      const work = userData(ptk).transaction((transaction) =>
+        ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }),
+      );
+      await expect(work).rejects.toMatchObject({
+        code: 'NOT_FOUND',
+        message: expect.stringContaining('--collection-group=ptk-outbox'),
+      });
     });
 
   test('an account that may not read subscriptions is warned once, and keeps keys for 31 days', async () => {
@@ -138,7 +182,9 @@ describe('without the variables of emulators', () => {
     for (const name of ['billing', 'mails']) await createSubscription(ptk, name);
     const subscription = clients.pubsub.subscription.bind(clients.pubsub);
     const getMetadata = () => Promise.reject(Object.assign(new Error('denied'), { code: 7 }));
-    vi.spyOn(clients.pubsub, 'subscription').mockImplementation((name) => Object.assign(subscription(name), { getMetadata }));
+    vi.spyOn(clients.pubsub, 'subscription').mockImplementation((name) =>
+      Object.assign(subscription(name), { getMetadata }),
+    );
     const { handle, until } = recorder();
     for (const name of ['billing', 'mails']) await ptk.subscribe(name, handle);
     await ptk.publish('billing', { text: 'a' });
@@ -153,7 +199,9 @@ describe('without the variables of emulators', () => {
 if (onFirestore)
   test('the indexes that connect checks are those that Terraform creates', () => {
     const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);
-    const indexes: { collectionGroup: string; fields: { fieldPath: string }[] }[] = JSON.parse(readFileSync(file, 'utf8')).indexes;
+    const indexes: { collectionGroup: string; fields: { fieldPath: string }[] }[] = JSON.parse(
+      readFileSync(file, 'utf8'),
+    ).indexes;
     const created = indexes.map(({ collectionGroup, fields }) => ({
       table: collectionGroup,
       fields: fields.map(({ fieldPath }) => fieldPath),

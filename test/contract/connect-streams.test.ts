@@ -23,17 +23,29 @@ describe('a stream that stands still', () => {
       ['a', 'b', 'c'].map((text) => ({ key: text, text, stream: 'order-17' })),
     );
     await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
-    expect(await ptk.streams.blocked()).toMatchObject([{ subscription: 'shipping', stream: 'order-17', state: 'blocked', last: 1 }]);
-    await expect.poll(() => ptk.streams.status('other', 'order-17')).toMatchObject({ subscription: 'other', last: 3 });
+    expect(await ptk.streams.blocked()).toMatchObject([
+      { subscription: 'shipping', stream: 'order-17', state: 'blocked', last: 1 },
+    ]);
+    await expect
+      .poll(() => ptk.streams.status('other', 'order-17'))
+      .toMatchObject({ subscription: 'other', last: 3 });
     expect(await ptk.streams.skip('shipping', 'order-17', 7)).toMatchObject({ kind: 'refused' });
     isMended = true;
     expect(await ptk.streams.resume('shipping', 'order-17')).toMatchObject({ kind: 'done' });
     await until(6);
     expect(got.sort()).toEqual(['a', 'a', 'b', 'b', 'c', 'c']);
-    await expect.poll(() => ptk.streams.status('shipping', 'order-17')).toMatchObject({ state: 'idle', last: 3 });
+    await expect
+      .poll(() => ptk.streams.status('shipping', 'order-17'))
+      .toMatchObject({ state: 'idle', last: 3 });
     expect(await ptk.streams.blocked()).toEqual([]);
-    expect(await ptk.streams.replay('shipping', 'order-17', 2)).toMatchObject({ kind: 'done', status: { last: 1 } });
-    expect(await ptk.streams.reset('shipping', 'order-17', { to: 3 })).toMatchObject({ kind: 'done', status: { last: 3 } });
+    expect(await ptk.streams.replay('shipping', 'order-17', 2)).toMatchObject({
+      kind: 'done',
+      status: { last: 1 },
+    });
+    expect(await ptk.streams.reset('shipping', 'order-17', { to: 3 })).toMatchObject({
+      kind: 'done',
+      status: { last: 3 },
+    });
   });
 });
 
@@ -57,27 +69,38 @@ describe('a message that is skipped', () => {
     const fail = () => Promise.reject(new Error('no price'));
     await ptk.subscribe('billing', fail, { topic: 'orders', fifo: { maxAttempts: 1 } });
     await ptk.publish('orders', { key: 'payment', stream: 's', text: 'payment' });
-    await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
+    await expect
+      .poll(() => ptk.streams.status('billing', 's'))
+      .toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
   }
 
-  test.each(['the subscriber', 'another process'])('by %s goes to the topic of the subscription’s dead-letter policy', async (who) => {
-    const ptk = await connectedAnew();
-    await Promise.all([ptk.pubsub.createTopic('orders'), ptk.pubsub.createTopic('dead')]);
-    await ptk.pubsub.createSubscription('dead', 'dead');
-    const deadLetterPolicy = { deadLetterTopic: `projects/${ptk.projectId}/topics/dead`, maxDeliveryAttempts: 100 };
-    await ptk.pubsub.createSubscription('orders', 'billing', { deadLetterPolicy });
-    await block(ptk);
-    const operator = who === 'the subscriber' ? ptk : await connected({ create: false });
-    expect(await operator.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done' });
-    expect(waitingKeys('dead')).toEqual(['payment']);
-  });
+  test.each(['the subscriber', 'another process'])(
+    'by %s goes to the topic of the subscription’s dead-letter policy',
+    async (who) => {
+      const ptk = await connectedAnew();
+      await Promise.all([ptk.pubsub.createTopic('orders'), ptk.pubsub.createTopic('dead')]);
+      await ptk.pubsub.createSubscription('dead', 'dead');
+      const deadLetterPolicy = {
+        deadLetterTopic: `projects/${ptk.projectId}/topics/dead`,
+        maxDeliveryAttempts: 100,
+      };
+      await ptk.pubsub.createSubscription('orders', 'billing', { deadLetterPolicy });
+      await block(ptk);
+      const operator = who === 'the subscriber' ? ptk : await connected({ create: false });
+      expect(await operator.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done' });
+      expect(waitingKeys('dead')).toEqual(['payment']);
+    },
+  );
 
   test('goes by the policy of the subscription that is named, though another subscription parked it', async () => {
     const ptk = await connectedAnew();
     await block(ptk);
     await Promise.all([ptk.pubsub.createTopic('refunds'), ptk.pubsub.createTopic('dead')]);
     await ptk.pubsub.createSubscription('dead', 'dead');
-    const deadLetterPolicy = { deadLetterTopic: `projects/${ptk.projectId}/topics/dead`, maxDeliveryAttempts: 100 };
+    const deadLetterPolicy = {
+      deadLetterTopic: `projects/${ptk.projectId}/topics/dead`,
+      maxDeliveryAttempts: 100,
+    };
     await ptk.pubsub.createSubscription('refunds', 'billing-v2', { deadLetterPolicy });
     await ptk.subscribe('billing-v2', () => {}, { consumer: 'billing' });
     expect(await ptk.streams.skip('billing-v2', 's', 1)).toMatchObject({ kind: 'done' });
@@ -95,13 +118,21 @@ describe('a message that is skipped', () => {
     const ptk = await connectedAnew();
     await block(ptk);
     const strict = await connected({ create: false });
-    expect(await strict.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done', status: { last: 1, parked: 0 } });
-    expect(await strict.deadLetters.count({ consumer: 'billing', key: 'payment', reason: 'skipped' })).toBe(1);
+    expect(await strict.streams.skip('billing', 's', 1)).toMatchObject({
+      kind: 'done',
+      status: { last: 1, parked: 0 },
+    });
+    expect(
+      await strict.deadLetters.count({ consumer: 'billing', key: 'payment', reason: 'skipped' }),
+    ).toBe(1);
   });
 
   test('needs no dead-letter topic if it has not arrived', async () => {
     const ptk = await connectedAnew({ create: false });
     await ptk.streams.reset('billing', 's', { epoch: 1, to: 0 });
-    expect(await ptk.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done', status: { last: 1 } });
+    expect(await ptk.streams.skip('billing', 's', 1)).toMatchObject({
+      kind: 'done',
+      status: { last: 1 },
+    });
   });
 });

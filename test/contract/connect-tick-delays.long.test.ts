@@ -5,7 +5,9 @@ import { connections, createSubscription } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
-const { connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({ time: manualTime() });
+const { connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({
+  time: manualTime(),
+});
 const minute = 60_000;
 const advance = (ms: number) => emulator().time.advance(ms);
 
@@ -18,7 +20,8 @@ describe('delayed messages without a queue', () => {
     // The advance of time runs no work of a connection that does not relay.
     const ptk = await connectedAnew({ emulator: withoutTasks(), cpu: 'requests', relay: false });
     await createSubscription(ptk, 'calls');
-    const tickAfter = async (ms: number) => advance(ms).then(async () => (await ptk.tick()).published);
+    const tickAfter = async (ms: number) =>
+      advance(ms).then(async () => (await ptk.tick()).published);
     return { ptk, tickAfter, keys: () => waitingKeys('calls') };
   }
 
@@ -27,11 +30,13 @@ describe('delayed messages without a queue', () => {
     const later = (key: string) => ({ key, id: key, text: key, delayMs: minute });
     await ptk.publish('calls', ['plain', 'cancelled', 'moved'].map(later));
     await ptk.transaction((transaction) => ptk.publish('calls', later('within'), { transaction }));
-    expect([await ptk.delays.cancel('cancelled'), await ptk.delays.reschedule('moved', { delayMs: 40 * 1_440 * minute })]).toEqual([
-      'cancelled',
-      'rescheduled',
+    expect([
+      await ptk.delays.cancel('cancelled'),
+      await ptk.delays.reschedule('moved', { delayMs: 40 * 1_440 * minute }),
+    ]).toEqual(['cancelled', 'rescheduled']);
+    expect([await tickAfter(minute - 1), await tickAfter(1), await tickAfter(minute)]).toEqual([
+      0, 2, 0,
     ]);
-    expect([await tickAfter(minute - 1), await tickAfter(1), await tickAfter(minute)]).toEqual([0, 2, 0]);
     expect(keys().sort()).toEqual(['plain', 'within']);
     for (const days of [18, 18, 3]) expect(await tickAfter(days * 1_440 * minute)).toBe(0);
     expect(await tickAfter(1_440 * minute)).toBe(1);
@@ -42,7 +47,9 @@ describe('delayed messages without a queue', () => {
     const { ptk, tickAfter, keys } = await started();
     await ptk.delays.schedule('calls', { key: 'often', text: 'a' }, { everyMs: 10 * minute });
     // The client would retry a fault of the emulator until its timeout, in real time.
-    const failing = vi.spyOn(v1.PublisherClient.prototype, 'publish').mockRejectedValue(new Error('unavailable'));
+    const failing = vi
+      .spyOn(v1.PublisherClient.prototype, 'publish')
+      .mockRejectedValue(new Error('unavailable'));
     onTestFinished(() => failing.mockRestore());
     await advance(10 * minute);
     expect(await ptk.tick()).toMatchObject({ published: 0, failed: 1 });

@@ -8,7 +8,8 @@ import { userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, tasks, withQueue } = connections();
 
-// A connection with `relay: false` that is neither flushed nor closed stands for a process that died after its commit.
+// A connection with `relay: false` that is neither flushed nor closed stands for a process that
+// died after its commit.
 describe('what is published in a transaction', () => {
   test('comes once it has committed, in the order of its stream, also where a message waits for its time', async () => {
     const ptk = await connectedAnew();
@@ -89,20 +90,30 @@ describe('what is published in a transaction', () => {
     // Hides the commit from Firestore's listener, which would otherwise race with close().
     const listen = vi.spyOn(Query.prototype, 'onSnapshot').mockReturnValue(() => {});
     onTestFinished(() => listen.mockRestore());
-    await userData(job).transaction((transaction) => job.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    await userData(job).transaction((transaction) =>
+      job.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+    );
     await job.close();
     expect(tasks()).toHaveLength(1);
   });
 
   test('gets a task that calls its publisher’s release, whichever process creates it', async () => {
-    const dying = await withQueue.connectedAnew({ relay: false, release: { url: 'http://127.0.0.1:9/shop', account: 'shop@example.com' } });
+    const dying = await withQueue.connectedAnew({
+      relay: false,
+      release: { url: 'http://127.0.0.1:9/shop', account: 'shop@example.com' },
+    });
     await userData(dying).transaction((transaction) =>
       dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
     );
-    await withQueue.connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`] });
-    await expect
-      .poll(tasks)
-      .toMatchObject([{ name: expect.stringContaining('/queues/ptk/'), url: 'http://127.0.0.1:9/shop/tasks/release' }]);
+    await withQueue.connected({
+      queues: [`projects/${dying.projectId}/locations/local/queues/other`],
+    });
+    await expect.poll(tasks).toMatchObject([
+      {
+        name: expect.stringContaining('/queues/ptk/'),
+        url: 'http://127.0.0.1:9/shop/tasks/release',
+      },
+    ]);
   });
 
   test('is reported, with the fix, by a process that has no queue to create its task', async () => {
@@ -113,10 +124,19 @@ describe('what is published in a transaction', () => {
       dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
     );
     const warn = vi.fn();
-    // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
-    const other = await openToolkit({ projectId, pubsub, ...database, log: { ...silentLog, warn } }, {});
+    // With the emulator's clients and no emulator in its environment, it has no default queue, as
+    // on Google Cloud.
+    const other = await openToolkit(
+      { projectId, pubsub, ...database, log: { ...silentLog, warn } },
+      {},
+    );
     try {
-      await expect.poll(() => warn.mock.calls).toContainEqual([{}, expect.stringContaining('pass queues to connect, or set TASK_QUEUES')]);
+      await expect
+        .poll(() => warn.mock.calls)
+        .toContainEqual([
+          {},
+          expect.stringContaining('pass queues to connect, or set TASK_QUEUES'),
+        ]);
     } finally {
       await other.close();
     }
@@ -128,7 +148,9 @@ describe('what is published in a transaction', () => {
     test('gets its task from a mark of 0.2.0, which names no release', async () => {
       const dying = await connectedAnew({ relay: false });
       const { firestore: db } = dying;
-      await db.runTransaction((transaction) => dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+      await db.runTransaction((transaction) =>
+        dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+      );
       const { docs } = await db.collection('ptk-untasked').get();
       expect(docs.map((mark) => mark.get('release'))).toEqual([{ service: '' }]);
       await docs[0]?.ref.update({ release: FieldValue.delete() });
@@ -139,7 +161,11 @@ describe('what is published in a transaction', () => {
   test('can be cancelled from the commit on, before anybody has made its task', async () => {
     const dying = await connectedAnew({ relay: false });
     await userData(dying).transaction((transaction) =>
-      dying.publish('orders', { key: 'a', id: 'call', text: 'call', delayMs: 300 }, { transaction }),
+      dying.publish(
+        'orders',
+        { key: 'a', id: 'call', text: 'call', delayMs: 300 },
+        { transaction },
+      ),
     );
     expect(await dying.delays.cancel('call')).toBe('cancelled');
     const next = await connected();
@@ -155,15 +181,27 @@ describe('what is published in a transaction', () => {
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
     const call = { key: 'call', id: 'call', stream: 's' };
-    expect(await ptk.publish('orders', { ...call, text: 'cancelled', delayMs: 60_000 })).toMatchObject({ sequence: 1 });
+    expect(
+      await ptk.publish('orders', { ...call, text: 'cancelled', delayMs: 60_000 }),
+    ).toMatchObject({ sequence: 1 });
     expect(await ptk.delays.cancel('call')).toBe('cancelled');
-    expect(await ptk.publish('orders', { ...call, text: 'replaced', delayMs: 60_000 })).toMatchObject({ sequence: 2 });
-    expect(await ptk.publish('orders', { ...call, text: 'last', delayMs: 50 })).toMatchObject({ sequence: 3 });
-    expect(await ptk.publish('orders', { key: 'next', stream: 's', text: 'next' })).toMatchObject({ sequence: 4 });
+    expect(
+      await ptk.publish('orders', { ...call, text: 'replaced', delayMs: 60_000 }),
+    ).toMatchObject({ sequence: 2 });
+    expect(await ptk.publish('orders', { ...call, text: 'last', delayMs: 50 })).toMatchObject({
+      sequence: 3,
+    });
+    expect(await ptk.publish('orders', { key: 'next', stream: 's', text: 'next' })).toMatchObject({
+      sequence: 4,
+    });
     await until(2);
     expect(got).toEqual(['last', 'next']);
-    expect(await ptk.publish('orders', { key: 'call', stream: 's', text: 'last' })).toMatchObject({ sequence: 5 });
-    expect(await ptk.publish('orders', { key: 'end', stream: 's', text: 'end' })).toMatchObject({ sequence: 6 });
+    expect(await ptk.publish('orders', { key: 'call', stream: 's', text: 'last' })).toMatchObject({
+      sequence: 5,
+    });
+    expect(await ptk.publish('orders', { key: 'end', stream: 's', text: 'end' })).toMatchObject({
+      sequence: 6,
+    });
     await until(3);
     expect(got).toEqual(['last', 'next', 'end']);
   });
@@ -171,7 +209,9 @@ describe('what is published in a transaction', () => {
   test('needs keys, and one delay id at most once in a list', async () => {
     const ptk = await connectedAnew();
     const db = userData(ptk);
-    const keyless = db.transaction((transaction) => ptk.publish('orders', { text: 'a' }, { transaction }));
+    const keyless = db.transaction((transaction) =>
+      ptk.publish('orders', { text: 'a' }, { transaction }),
+    );
     await expect(keyless).rejects.toThrow('needs an explicit key');
     const sameId = db.transaction((transaction) =>
       ptk.publish(
@@ -219,12 +259,25 @@ describe('a handler with a transaction', () => {
         runs();
         if (runs.mock.calls.length === 1) throw new Error('once');
         await send({ topic: 'receipts', text: undefined, json: message.text() } as never);
-        await ptk.publish('receipts', { key: `by publish ${message.text()}`, text: `published ${message.text()}` }, { transaction });
-        await db.set('accounts/7', { total: Number(account?.total ?? 0) + Number(message.text()) }, transaction);
+        await ptk.publish(
+          'receipts',
+          { key: `by publish ${message.text()}`, text: `published ${message.text()}` },
+          { transaction },
+        );
+        await db.set(
+          'accounts/7',
+          { total: Number(account?.total ?? 0) + Number(message.text()) },
+          transaction,
+        );
       },
       { topic: 'bookings', transaction: true },
     );
-    for (const amount of [5, 5, 7]) await ptk.publish('bookings', { key: `booking ${amount}`, stream: 'account-7', text: String(amount) });
+    for (const amount of [5, 5, 7])
+      await ptk.publish('bookings', {
+        key: `booking ${amount}`,
+        stream: 'account-7',
+        text: String(amount),
+      });
     await until(4);
     expect(await db.get('accounts/7')).toEqual({ total: 12 });
     expect(got.sort()).toEqual(['"5"', '"7"', 'published 5', 'published 7']);

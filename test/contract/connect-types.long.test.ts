@@ -32,29 +32,45 @@ describe('subscribe with a schema', () => {
       true,
     ],
     ['ArkType', type({ total: 'string.integer.parse' }), false],
-  ])('of %s hands over its output, and makes a dead letter of what does not fit, without its content', async (_, schema, transaction) => {
-    const lines: unknown[] = [];
-    const keep = (...line: unknown[]) => void lines.push(line);
-    const ptk = await connectedAnew({ log: { debug: keep, info: keep, warn: keep, error: keep } });
-    const got: Delivered[] = [];
-    await ptk.subscribe('orders', (message) => void got.push({ ...message }), { schema, transaction: transaction as false });
-    await ptk.publish('orders', [
-      { key: 'a', stream: 's', json: { total: 'secret' } },
-      { key: 'b', text: 'secret' },
-      { key: 'c', stream: 's', json: { total: '20' } },
-    ]);
-    const letters = await lettersOf(ptk, 2);
-    expect(letters).toMatchObject([
-      { reason: 'malformed', detail: 'the message does not fit the schema at $.total', message: { key: 'a', stream: 's', sequence: 1 } },
-      { reason: 'malformed', detail: 'the message body is not valid JSON' },
-    ]);
-    await expect.poll(() => got).toMatchObject([{ value: { total: 20 }, key: 'c', stream: 's', sequence: 2 }]);
-    expect(JSON.stringify(lines)).not.toContain('secret');
-  });
+  ])(
+    'of %s hands over its output, and makes a dead letter of what does not fit, without its content',
+    async (_, schema, transaction) => {
+      const lines: unknown[] = [];
+      const keep = (...line: unknown[]) => void lines.push(line);
+      const ptk = await connectedAnew({
+        log: { debug: keep, info: keep, warn: keep, error: keep },
+      });
+      const got: Delivered[] = [];
+      await ptk.subscribe('orders', (message) => void got.push({ ...message }), {
+        schema,
+        transaction: transaction as false,
+      });
+      await ptk.publish('orders', [
+        { key: 'a', stream: 's', json: { total: 'secret' } },
+        { key: 'b', text: 'secret' },
+        { key: 'c', stream: 's', json: { total: '20' } },
+      ]);
+      const letters = await lettersOf(ptk, 2);
+      expect(letters).toMatchObject([
+        {
+          reason: 'malformed',
+          detail: 'the message does not fit the schema at $.total',
+          message: { key: 'a', stream: 's', sequence: 1 },
+        },
+        { reason: 'malformed', detail: 'the message body is not valid JSON' },
+      ]);
+      await expect
+        .poll(() => got)
+        .toMatchObject([{ value: { total: 20 }, key: 'c', stream: 's', sequence: 2 }]);
+      expect(JSON.stringify(lines)).not.toContain('secret');
+    },
+  );
 
   test('is refused for what is no schema', async () => {
     const ptk = await connectedAnew();
-    await expect(ptk.subscribe('orders', () => {}, { schema: { parse() {} } as never })).rejects.toThrow('it must be a Standard Schema');
+    await expect(
+      ptk.subscribe('orders', () => {}, { schema: { parse() {} } as never }),
+    ).rejects.toThrow('it must be a Standard Schema');
   });
 });
 
@@ -63,7 +79,9 @@ test('a message of a publisher without the toolkit has a key and a value', async
   const got: unknown[] = [];
   await ptk.subscribe('orders', ({ key, value, stream }) => void got.push({ key, value, stream }));
   const id = await ptk.pubsub.topic('orders').publishMessage({ json: { a: 1 } });
-  await expect.poll(() => got).toEqual([{ key: `projects/${ptk.projectId}/subscriptions/orders/${id}`, value: { a: 1 } }]);
+  await expect
+    .poll(() => got)
+    .toEqual([{ key: `projects/${ptk.projectId}/subscriptions/orders/${id}`, value: { a: 1 } }]);
 });
 
 describe('a typed topic', () => {
@@ -78,13 +96,27 @@ describe('a typed topic', () => {
 
   test('derives keys and streams, and takes the options of a message', async () => {
     const ptk = await connectedAnew();
-    const orders = ptk.topic('orders', { schema: Order, key: ({ id }) => id, stream: ({ total }) => `s${total}` });
-    const got: unknown[] = [];
-    await orders.subscribe('billing', ({ key, sequence, attributes }) => void got.push([key, sequence, attributes.via]), {
-      transaction: true,
+    const orders = ptk.topic('orders', {
+      schema: Order,
+      key: ({ id }) => id,
+      stream: ({ total }) => `s${total}`,
     });
-    expect(await orders.publish([order('a'), order('b'), order('a')])).toMatchObject([{ sequence: 1 }, { sequence: 2 }, { sequence: 1 }]);
-    await userData(ptk).transaction((transaction) => orders.publish(order('c'), { transaction, key: 'own', attributes: { via: 'web' } }));
+    const got: unknown[] = [];
+    await orders.subscribe(
+      'billing',
+      ({ key, sequence, attributes }) => void got.push([key, sequence, attributes.via]),
+      {
+        transaction: true,
+      },
+    );
+    expect(await orders.publish([order('a'), order('b'), order('a')])).toMatchObject([
+      { sequence: 1 },
+      { sequence: 2 },
+      { sequence: 1 },
+    ]);
+    await userData(ptk).transaction((transaction) =>
+      orders.publish(order('c'), { transaction, key: 'own', attributes: { via: 'web' } }),
+    );
     await orders.publish(order('d'), { id: 'later', delayMs: 3_600_000, stream: 'other' });
     expect(await ptk.delays.get('later')).toMatchObject({ state: 'pending' });
     await expect
@@ -101,15 +133,34 @@ describe('a typed topic', () => {
     await createSubscription(ptk, 'orders');
     const orders = ptk.topic('orders', { schema: Order, key: ({ id }) => id });
     const refusals: [() => Promise<unknown>, string][] = [
-      [() => orders.publish([order('a'), { id: 'b', total: 'x' as never }]), 'index 1 of the list does not fit the schema at $.total'],
-      [() => orders.publish([order('a'), order('b')], { key: 'k' } as never), 'key identifies one message'],
+      [
+        () => orders.publish([order('a'), { id: 'b', total: 'x' as never }]),
+        'index 1 of the list does not fit the schema at $.total',
+      ],
+      [
+        () => orders.publish([order('a'), order('b')], { key: 'k' } as never),
+        'key identifies one message',
+      ],
       [() => orders.publish(order('a'), { delay: 1 } as never), 'Did you mean delayMs?'],
       [() => orders.publish(undefined as never), 'the value is undefined'],
-      [() => ptk.topic('orders', { key: (value) => value.missing }).publish({}), 'the key of the value is of type undefined'],
+      [
+        () => ptk.topic('orders', { key: (value) => value.missing }).publish({}),
+        'the key of the value is of type undefined',
+      ],
       // Subscribers would get a string.
-      [() => ptk.topic('orders', { schema: z.object({ at: z.date() }) }).publish({ at: new Date() }), 'does not fit the schema at $.at'],
-      [() => ptk.topic('orders', { schema: z.array(z.number()) }).publish([1, 2] as never), 'as [value]'],
-      [() => orders.subscribe('orders', () => {}, { topic: 'other' } as never), 'has no option topic'],
+      [
+        () =>
+          ptk.topic('orders', { schema: z.object({ at: z.date() }) }).publish({ at: new Date() }),
+        'does not fit the schema at $.at',
+      ],
+      [
+        () => ptk.topic('orders', { schema: z.array(z.number()) }).publish([1, 2] as never),
+        'as [value]',
+      ],
+      [
+        () => orders.subscribe('orders', () => {}, { topic: 'other' } as never),
+        'has no option topic',
+      ],
       [async () => ptk.topic('orders', { keys: () => '' } as never), 'Did you mean key?'],
     ];
     for (const [call, text] of refusals) await expect(call()).rejects.toThrow(text);
@@ -120,8 +171,13 @@ describe('a typed topic', () => {
   /** A topic whose value `slow` is valid only once `release` is called. */
   function slowTopic(ptk: Toolkit) {
     const { promise, resolve: release } = Promise.withResolvers<boolean>();
-    const schema = z.object({ id: z.string() }).refine(async ({ id }) => (id === 'slow' ? promise : id !== 'bad'));
-    return { topic: ptk.topic('orders', { schema, key: ({ id }) => id, stream: () => 's' }), release: () => release(true) };
+    const schema = z
+      .object({ id: z.string() })
+      .refine(async ({ id }) => (id === 'slow' ? promise : id !== 'bad'));
+    return {
+      topic: ptk.topic('orders', { schema, key: ({ id }) => id, stream: () => 's' }),
+      release: () => release(true),
+    };
   }
 
   test('keeps the order of calls, and copies their values, however long validation takes', async () => {

@@ -18,11 +18,16 @@ async function failOnce(ageMs: number, { hasNamesake = false, attributes = {} } 
   };
   const receiver = await ptk.receive('shipping', ship, { token: 'platform' });
   const publishTime = new Date(emulator().time.nowMs() - ageMs).toISOString();
-  const data = { ...envelope('order', attributes, { publishTime }), subscription: 'projects/p/subscriptions/eventarc-sub-1' };
-  const isAcked = await receiver.event({ type: 'google.cloud.pubsub.topic.v1.messagePublished', data }).then(
-    () => true,
-    () => false,
-  );
+  const data = {
+    ...envelope('order', attributes, { publishTime }),
+    subscription: 'projects/p/subscriptions/eventarc-sub-1',
+  };
+  const isAcked = await receiver
+    .event({ type: 'google.cloud.pubsub.topic.v1.messagePublished', data })
+    .then(
+      () => true,
+      () => false,
+    );
   await emulator().time.advance(20 * minuteMs);
   await ptk.tick();
   return { isAcked, runs, deadLetters: await ptk.deadLetters.count() };
@@ -38,15 +43,26 @@ describe('a failing message of a subscription whose retention is unknown', () =>
     ['in a stream', { attributes: { 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' } }],
     ['if another subscription has the name of the receiver', { hasNamesake: true }],
   ])('is handled later even if Pub/Sub deletes it after ten minutes: %s', async (_, setup) => {
-    expect(await failOnce(8 * minuteMs, setup)).toEqual({ isAcked: false, runs: 2, deadLetters: 0 });
+    expect(await failOnce(8 * minuteMs, setup)).toEqual({
+      isAcked: false,
+      runs: 2,
+      deadLetters: 0,
+    });
   });
 
   test('does not run again after its redelivery has become a dead letter', async () => {
     const ptk = await connectedAnew({ cpu: 'requests' });
     let runs = 0;
-    const ship = () => (++runs === 1 ? Promise.reject(new Error('the carrier is down')) : deadLetter('refused', 'no address'));
+    const ship = () =>
+      ++runs === 1
+        ? Promise.reject(new Error('the carrier is down'))
+        : deadLetter('refused', 'no address');
     const receiver = await ptk.receive('shipping', ship, { token: 'platform' });
-    const body = envelope('order', {}, { publishTime: new Date(emulator().time.nowMs() - 8 * minuteMs).toISOString() });
+    const body = envelope(
+      'order',
+      {},
+      { publishTime: new Date(emulator().time.nowMs() - 8 * minuteMs).toISOString() },
+    );
     expect([await push(receiver, body), await push(receiver, body)]).toEqual([500, 204]);
     await emulator().time.advance(20 * minuteMs);
     await ptk.tick();
@@ -58,10 +74,14 @@ describe('a failing message of a subscription whose retention is unknown', () =>
     await createSubscription(ptk, 'shipping');
     await ptk.publish('shipping', { key: 'order', json: {} });
     await emulator().time.advance(8 * minuteMs);
-    const lookUp = vi.spyOn(Subscription.prototype, 'getMetadata').mockRejectedValue(Object.assign(new Error('denied'), { code: 7 }));
+    const lookUp = vi
+      .spyOn(Subscription.prototype, 'getMetadata')
+      .mockRejectedValue(Object.assign(new Error('denied'), { code: 7 }));
     onTestFinished(() => lookUp.mockRestore());
     let runs = 0;
-    await ptk.subscribe('shipping', () => (++runs === 1 ? Promise.reject(new Error('the carrier is down')) : undefined));
+    await ptk.subscribe('shipping', () =>
+      ++runs === 1 ? Promise.reject(new Error('the carrier is down')) : undefined,
+    );
     await expect.poll(() => backlog('shipping')).toBe(0);
     expect(runs).toBe(1);
     await emulator().time.advance(minuteMs);

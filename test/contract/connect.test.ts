@@ -11,17 +11,27 @@ const { emulator, backlog, connectedAnew } = connections();
 
 describe('connect', () => {
   test('starts an emulator of its own where it is asked to, and needs nothing else', async () => {
-    const ptk = await connect({ projectId: 'shop', emulator: true, log: silentLog, ...databaseOptions(newProjectId()) });
+    const ptk = await connect({
+      projectId: 'shop',
+      emulator: true,
+      log: silentLog,
+      ...databaseOptions(newProjectId()),
+    });
     const { got, handle, until } = recorder();
     const orders = await ptk.subscribe('billing', handle, { topic: 'orders' });
-    expect(await ptk.publish('orders', { key: 'order-17', text: 'charge' })).toEqual({ key: 'order-17', messageId: expect.any(String) });
+    expect(await ptk.publish('orders', { key: 'order-17', text: 'charge' })).toEqual({
+      key: 'order-17',
+      messageId: expect.any(String),
+    });
     await ptk.publish('orders', { key: 'order-17', text: 'charge' });
     await ptk.publish('orders', { key: 'order-18', text: 'charge too' });
     await until(2);
     await orders.close();
     await ptk.close();
     expect(got.sort()).toEqual(['charge', 'charge too']);
-    await expect(ptk.publish('orders', { text: 'late' })).rejects.toThrow('this connection is closed');
+    await expect(ptk.publish('orders', { text: 'late' })).rejects.toThrow(
+      'this connection is closed',
+    );
   });
 
   test('handles the messages of a stream in order, however they arrive, and each once', async () => {
@@ -38,7 +48,10 @@ describe('connect', () => {
       steps.map((text) => ({ key: `17/${text}`, stream: 'order-17', text })),
     );
     expect(published.map(({ sequence }) => sequence)).toEqual(steps.map((_, index) => index + 1));
-    expect((await ptk.publish('orders', { key: '17/step 3', stream: 'order-17', text: 'step 3' })).sequence).toBe(4);
+    expect(
+      (await ptk.publish('orders', { key: '17/step 3', stream: 'order-17', text: 'step 3' }))
+        .sequence,
+    ).toBe(4);
     await until(12);
     expect(got).toEqual(steps);
   });
@@ -64,10 +77,20 @@ describe('connect', () => {
     const ptk = await connectedAnew();
     const seen: unknown[] = [];
     await ptk.subscribe('billing', (message, context) => {
-      seen.push([message.json(), message.text(), Buffer.from(message.data).toString(), message.attributes.kind, context.idempotencyKey]);
+      seen.push([
+        message.json(),
+        message.text(),
+        Buffer.from(message.data).toString(),
+        message.attributes.kind,
+        context.idempotencyKey,
+      ]);
       expect(context.signal.aborted).toBe(false);
     });
-    await ptk.publish('billing', { key: 'k', json: { grüße: [1, null] }, attributes: { kind: 'order' } });
+    await ptk.publish('billing', {
+      key: 'k',
+      json: { grüße: [1, null] },
+      attributes: { kind: 'order' },
+    });
     await expect.poll(() => seen.length).toBeGreaterThan(0);
     const text = '{"grüße":[1,null]}';
     expect(seen).toEqual([[{ grüße: [1, null] }, text, text, 'order', 'k']]);
@@ -90,7 +113,12 @@ describe('connect', () => {
   test('a message that can never be handled stays on its subscription without a database and a topic', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'billing');
-    const options = { projectId: ptk.projectId, create: false, log: silentLog, store: memoryRecordStore<never>(emulator().time) };
+    const options = {
+      projectId: ptk.projectId,
+      create: false,
+      log: silentLog,
+      store: memoryRecordStore<never>(emulator().time),
+    };
     const strict = await openToolkit(options, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
     await expect(strict.deadLetters.count()).rejects.toThrow('not stored without a database');
     const tries = vi.fn((message) => message.json());
@@ -110,13 +138,19 @@ describe('a message is copied at the call', () => {
   ])('so its buffer, value and attributes can be reused at once: %s', async (_, how) => {
     const ptk = await connectedAnew();
     const got: string[] = [];
-    await ptk.subscribe('orders', (message) => void got.push(`${message.text()} ${message.attributes.n}`));
+    await ptk.subscribe(
+      'orders',
+      (message) => void got.push(`${message.text()} ${message.attributes.n}`),
+    );
     const [data, json, attributes] = [Buffer.alloc(1), { n: 0 }, { n: '' }];
     const calls = [1, 2].flatMap((n) => {
       data.write(String(n));
       json.n = n;
       attributes.n = String(n);
-      return [ptk.publish('orders', { ...how, data, attributes }), ptk.publish('orders', { ...how, json, attributes })];
+      return [
+        ptk.publish('orders', { ...how, data, attributes }),
+        ptk.publish('orders', { ...how, json, attributes }),
+      ];
     });
     await Promise.all(calls);
     await expect.poll(() => got.length).toBe(4);
@@ -140,7 +174,9 @@ describe('a connection that closes', () => {
     await ptk.subscribe('audit', handle, { topic: 'billing' });
     await ptk.publish('billing', { text: 'a' });
     await until(1);
-    await expect.poll(() => emulator().pubsub.openStreams()).not.toContain(`projects/${ptk.projectId}/subscriptions/billing`);
+    await expect
+      .poll(() => emulator().pubsub.openStreams())
+      .not.toContain(`projects/${ptk.projectId}/subscriptions/billing`);
   });
 
   test('waits for what is being handled, which may still publish', async () => {

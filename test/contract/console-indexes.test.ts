@@ -25,10 +25,16 @@ test.each([
   const isLeft = ({ collectionGroup }: { readonly collectionGroup: string }, paths: string) =>
     collectionGroup !== collection || paths !== fields;
   const { open } = await consoleWorlds({
-    indexes: indexes.filter((index) => isLeft(index, index.fields.map(({ fieldPath }) => fieldPath).join(', '))),
+    indexes: indexes.filter((index) =>
+      isLeft(index, index.fields.map(({ fieldPath }) => fieldPath).join(', ')),
+    ),
     fieldOverrides: fieldOverrides.filter((override) => isLeft(override, override.fieldPath)),
   });
   const { sources } = open();
-  const lacking = await Promise.all(Object.entries(reads).map(async ([name, read]) => ((await read(sources)).lacksIndex ? [name] : [])));
+  const lacking = await Promise.all(
+    Object.entries(reads).map(async ([name, read]) =>
+      (await read(sources)).lacksIndex ? [name] : [],
+    ),
+  );
   expect(lacking.flat().join(' ')).toEqual(page);
 });

@@ -7,14 +7,20 @@ import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { deadLetterRecordOf } from '../../src/testing/contracts/dead-letter-store.ts';
 import { startConsole } from '../support/console-world.ts';
 import { onFirestore } from '../support/database-under-test.ts';
-import { consoleWorlds, minute, redisSources, shippedIndexes } from '../support/emulator-console.ts';
+import {
+  consoleWorlds,
+  minute,
+  redisSources,
+  shippedIndexes,
+} from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
 import { fetchPage } from '../support/plain-page.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 
 const { open, time, emulator } = await consoleWorlds();
 const second = 1_000;
-const failing = () => Promise.reject(Object.assign(new TypeError('card 4111 refused'), { code: 'CARD_REFUSED' }));
+const failing = () =>
+  Promise.reject(Object.assign(new TypeError('card 4111 refused'), { code: 'CARD_REFUSED' }));
 
 /** A world in which messages of stream `s` were published. */
 async function published(...keys: readonly string[]) {
@@ -40,11 +46,18 @@ describe('the life of a message', () => {
     const early = await read(readMessage, 'c');
     expect(early.lives).toMatchObject([
       {
-        ...{ consumer: 'billing', place: { stream: 's', sequence: 3 }, topic: 't', messageId: 'm3' },
+        consumer: 'billing',
+        place: { stream: 's', sequence: 3 },
+        topic: 't',
+        messageId: 'm3',
         diagnosis: { cause: 'parked', behind: { cause: 'undelivered', sequence: 2 } },
       },
     ]);
-    expect(early.lives[0]?.steps.map(({ what }) => what)).toEqual(['numbered', 'published', 'parked']);
+    expect(early.lives[0]?.steps.map(({ what }) => what)).toEqual([
+      'numbered',
+      'published',
+      'parked',
+    ]);
 
     await time.advance(second);
     await deliver('b');
@@ -89,15 +102,25 @@ describe('the life of a message', () => {
     await consumer('billing', failing).deliver('a');
     const answer = await read(readMessage, 'a');
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
-    expect(answer.lives).toMatchObject([{ diagnosis: { cause: 'handler-failed', attempts: 1, failure } }]);
-    expect(answer.lives[0]?.steps.map(({ what }) => what)).toEqual(['numbered', 'published', 'running', 'failed']);
+    expect(answer.lives).toMatchObject([
+      { diagnosis: { cause: 'handler-failed', attempts: 1, failure } },
+    ]);
+    expect(answer.lives[0]?.steps.map(({ what }) => what)).toEqual([
+      'numbered',
+      'published',
+      'running',
+      'failed',
+    ]);
     expect(JSON.stringify(answer)).not.toContain('4111');
   });
 
   test('one that stops its stream, and one that its stream went on without', async () => {
     const { consumer, read, deadLetters } = await published('a', 'b');
     await consumer('billing', failing, { options: { maxAttempts: 1 } }).deliver('a');
-    await consumer('shipping', failing, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }).deliver('a', 'b');
+    await consumer('shipping', failing, {
+      options: { maxAttempts: 1 },
+      onPoison: 'deadLetter',
+    }).deliver('a', 'b');
     const { lives } = await read(readMessage, 'a');
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
     expect(lives.map(({ consumer, diagnosis }) => [consumer, diagnosis])).toMatchObject([
@@ -110,10 +133,15 @@ describe('the life of a message', () => {
   test('one that an operator passed over', async () => {
     const { consumer, commands, read } = await published('a', 'b');
     await consumer('billing').deliver('b');
-    await commands('billing').reset('s', { epoch: (await read(readMessage, 'a')).lives[0]?.place?.epoch ?? 0, to: 1 });
+    await commands('billing').reset('s', {
+      epoch: (await read(readMessage, 'a')).lives[0]?.place?.epoch ?? 0,
+      to: 1,
+    });
     await commands('billing').replay('s', 1);
     await commands('billing').skip('s', 1);
-    expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', diagnosis: { cause: 'skipped' } }]);
+    expect((await read(readMessage, 'a')).lives).toMatchObject([
+      { consumer: 'billing', diagnosis: { cause: 'skipped' } },
+    ]);
   });
 
   test('one that is to be replayed is not done, and then has the record of its new run', async () => {
@@ -123,7 +151,10 @@ describe('the life of a message', () => {
     await commands('billing').replay('s', 1);
     expect((await life())?.diagnosis.cause).not.toBe('done');
     await consumer('billing').deliver('a');
-    expect(await life()).toMatchObject({ diagnosis: { cause: 'done' }, result: expect.stringMatching(/~1$/) });
+    expect(await life()).toMatchObject({
+      diagnosis: { cause: 'done' },
+      result: expect.stringMatching(/~1$/),
+    });
   });
 
   test('a delayed one is found by its id and by its key, until it is cancelled and after', async () => {
@@ -141,7 +172,9 @@ describe('the life of a message', () => {
       ]);
     await delays().cancel('call-17');
     const { lives } = await read(readMessage, 'order 17');
-    expect(lives).toMatchObject([{ diagnosis: { cause: 'cancelled' }, steps: [{ what: 'delayed' }, { what: 'cancelled' }] }]);
+    expect(lives).toMatchObject([
+      { diagnosis: { cause: 'cancelled' }, steps: [{ what: 'delayed' }, { what: 'cancelled' }] },
+    ]);
   });
 
   test('one without a stream is told by whoever has handled it', async () => {
@@ -153,8 +186,15 @@ describe('the life of a message', () => {
     await relay()();
     await consumer('mailer').deliver('k');
     const { lives } = await read(readMessage, 'k');
-    expect(lives).toMatchObject([{ consumer: 'mailer', topic: 'mails', place: undefined, diagnosis: { cause: 'done' } }]);
-    expect(lives[0]?.steps.map(({ what }) => what)).toEqual(['written', 'published', 'running', 'done']);
+    expect(lives).toMatchObject([
+      { consumer: 'mailer', topic: 'mails', place: undefined, diagnosis: { cause: 'done' } },
+    ]);
+    expect(lives[0]?.steps.map(({ what }) => what)).toEqual([
+      'written',
+      'published',
+      'running',
+      'done',
+    ]);
   });
 
   // Earlier versions had only Firestore.
@@ -165,7 +205,9 @@ describe('the life of a message', () => {
       const { keyHash: _, v: __, ...earlier } = (await document.get()).data() ?? {};
       await document.set(earlier);
       expect((await read(readMessage, 'a')).lives).toEqual([]);
-      expect((await read(readMessage, 'a', 's')).lives).toMatchObject([{ diagnosis: { cause: 'undelivered' } }]);
+      expect((await read(readMessage, 'a', 's')).lives).toMatchObject([
+        { diagnosis: { cause: 'undelivered' } },
+      ]);
       await consumer('billing').deliver('a');
       expect((await read(readMessage, 'a')).lives).toMatchObject([
         { consumer: 'billing', place: { sequence: 1 }, diagnosis: { cause: 'done' } },
@@ -182,7 +224,11 @@ describe('the life of a message', () => {
       await consumer(key.slice(0, 20)).deliver(key);
       for (const typed of key === key.trim() ? [key, ` ${key}\n`] : [key])
         expect((await read(readMessage, typed)).lives).toMatchObject([
-          { consumer: key.slice(0, 20), place: { stream: key.slice(0, 100) }, diagnosis: { cause: 'done' } },
+          {
+            consumer: key.slice(0, 20),
+            place: { stream: key.slice(0, 100) },
+            diagnosis: { cause: 'done' },
+          },
         ]);
     },
   );
@@ -191,7 +237,8 @@ describe('the life of a message', () => {
     const { read, sources } = await published('a');
     expect(await read(readMessage, 'never')).toMatchObject({ key: 'never', lives: [] });
     expect((await read(readMessage, 'a', 'another')).lives).toEqual([]);
-    for (const key of ['', '  ', '\ud800']) await expect(readMessage(sources, key)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+    for (const key of ['', '  ', '\ud800'])
+      await expect(readMessage(sources, key)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
   });
 
   test('one whose record is in Redis is found there, and what its run returned', async () => {
@@ -199,14 +246,22 @@ describe('the life of a message', () => {
     onTestFinished(() => client.destroy());
     const redis = redisSources(client);
     const { consumer, sources } = await published('in-redis', 'fails');
-    // The console's one prefix applies to Firestore too, so the consumer's name keeps this test's Redis keys apart.
+    // The console's one prefix applies to Firestore too, so the consumer's name keeps this test's
+    // Redis keys apart.
     const name = `${newKeyPrefix()}redis.console`;
     const dedup = { store: redis.records, replay: async () => {} };
     await consumer(name, async () => 's3cret', { dedup }).deliver('in-redis');
     await consumer(name, failing, { dedup }).deliver('fails');
     const [life] = (await readMessage({ ...sources, redis }, 'in-redis')).lives;
-    expect(life).toMatchObject({ consumer: name, place: { sequence: 1 }, diagnosis: { cause: 'done' } });
-    expect(await readBody({ ...sources, redis }, life?.result ?? '')).toEqual({ kind: 'result', value: 's3cret' });
+    expect(life).toMatchObject({
+      consumer: name,
+      place: { sequence: 1 },
+      diagnosis: { cause: 'done' },
+    });
+    expect(await readBody({ ...sources, redis }, life?.result ?? '')).toEqual({
+      kind: 'result',
+      value: 's3cret',
+    });
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
     expect((await readMessage({ ...sources, redis }, 'fails')).lives).toMatchObject([
       { diagnosis: { cause: 'handler-failed', attempts: 1, failure } },
@@ -227,27 +282,44 @@ describe('the life of a message', () => {
 });
 
 describe('what is read after a click alone', () => {
-  const text = (value: unknown) => JSON.stringify(value, (_, part) => (part?.type === 'Buffer' ? Buffer.from(part.data).toString() : part));
+  const text = (value: unknown) =>
+    JSON.stringify(value, (_, part) =>
+      part?.type === 'Buffer' ? Buffer.from(part.data).toString() : part,
+    );
 
   test('is the message, wherever it is stored, and what its run returned', async () => {
     const { sequencer, consumer, delays, read, sources } = open();
     const { publish, flush } = sequencer();
-    for (const key of ['a', 'b']) await publish(draft(key, { data: Buffer.from(`s3cret ${key}`), attributes: { __own__: 's3cret' } }));
+    for (const key of ['a', 'b'])
+      await publish(
+        draft(key, { data: Buffer.from(`s3cret ${key}`), attributes: { __own__: 's3cret' } }),
+      );
     await flush();
     await consumer('billing').deliver('b');
     await delays().schedule({ key: 'small', data: 's3cret' }, { id: 'small', inMs: minute });
-    await delays().schedule({ key: 'large', data: 's3cret'.repeat(20_000) }, { id: 'large', inMs: minute });
+    await delays().schedule(
+      { key: 'large', data: 's3cret'.repeat(20_000) },
+      { id: 'large', inMs: minute },
+    );
     for (const key of ['b', 'small', 'large']) {
       const answer = await read(readMessage, key);
       expect(text(answer)).not.toContain('s3cret');
       const body = await readBody(sources, answer.lives[0]?.body ?? '');
-      expect(body).toMatchObject({ kind: 'message', attributes: key === 'b' ? { __own__: 's3cret' } : {} });
+      expect(body).toMatchObject({
+        kind: 'message',
+        attributes: key === 'b' ? { __own__: 's3cret' } : {},
+      });
       expect(text(body)).toContain('s3cret');
     }
-    await consumer('billing', async () => ({ paid: 's3cret' }), { dedup: { replay: async () => {} } }).deliver('a');
+    await consumer('billing', async () => ({ paid: 's3cret' }), {
+      dedup: { replay: async () => {} },
+    }).deliver('a');
     const [life] = (await read(readMessage, 'a')).lives;
     expect(life).toMatchObject({ body: undefined, diagnosis: { cause: 'done' } });
-    expect(await readBody(sources, life?.result ?? '')).toEqual({ kind: 'result', value: { paid: 's3cret' } });
+    expect(await readBody(sources, life?.result ?? '')).toEqual({
+      kind: 'result',
+      value: { paid: 's3cret' },
+    });
   });
 
   test('is nothing where it has gone, and an error where no message is ever kept', async () => {
@@ -262,7 +334,8 @@ describe('what is read after a click alone', () => {
 // On Postgres a migration creates every index.
 if (onFirestore)
   test('a database without the indexes of this version tells so, and what is found by ids', async () => {
-    const fieldOverrides = shippedIndexes.fieldOverrides?.filter(({ fieldPath }) => fieldPath !== 'keyHash') ?? [];
+    const fieldOverrides =
+      shippedIndexes.fieldOverrides?.filter(({ fieldPath }) => fieldPath !== 'keyHash') ?? [];
     const { open } = await consoleWorlds({ ...shippedIndexes, fieldOverrides });
     const { sequencer, consumer, sources } = open();
     const { publish, flush } = sequencer();
@@ -278,16 +351,24 @@ if (onFirestore)
 test('with 40 consumers a page stays within its reads, and names the consumers that it did not check', async () => {
   const { consumer, read, sources, projectId } = await published('a', 'b');
   const consumers = Array.from({ length: 40 }, (_, n) => `c${String(n).padStart(2, '0')}`);
-  await Promise.all(consumers.map((name) => consumer(name, name === 'c39' ? failing : undefined).deliver('a')));
+  await Promise.all(
+    consumers.map((name) => consumer(name, name === 'c39' ? failing : undefined).deliver('a')),
+  );
   const page = (key: string, more: object = {}) =>
     read(() => readMessage({ ...sources, consumers }, key, undefined, { reads: 190, ...more }));
   for (const key of ['a', 'b', ' b ']) {
     const { reads, lives, unchecked } = await page(key);
     expect(reads).toBeLessThanOrEqual(190);
-    expect([...lives.flatMap((life) => life.consumer ?? []), ...unchecked].sort()).toEqual(consumers);
+    expect([...lives.flatMap((life) => life.consumer ?? []), ...unchecked].sort()).toEqual(
+      consumers,
+    );
   }
   expect((await page('a')).lives).toContainEqual(expect.objectContaining({ consumer: 'c39' }));
-  expect(await page('b', { consumer: 'c38' })).toMatchObject({ lives: [{ consumer: 'c38' }], unchecked: [], hasMoreConsumers: false });
+  expect(await page('b', { consumer: 'c38' })).toMatchObject({
+    lives: [{ consumer: 'c38' }],
+    unchecked: [],
+    hasMoreConsumers: false,
+  });
   expect(await read(readMessage, 'b')).toMatchObject({ lives: { length: 40 }, unchecked: [] });
 
   const { url } = await startConsole({ emulator, project: projectId });
@@ -295,21 +376,39 @@ test('with 40 consumers a page stays within its reads, and names the consumers t
   const { markup } = await fetchPage(`${url}message?key=b`);
   expect(emulator.firestore.documentReads() - before).toBeLessThanOrEqual(300);
   expect(markup).toContain('Some consumers that are not registered may be missing');
-  expect((await fetchPage(`${url}message?key=b&consumer=c38`)).markup).toContain('has not been delivered yet');
+  expect((await fetchPage(`${url}message?key=b&consumer=c38`)).markup).toContain(
+    'has not been delivered yet',
+  );
 });
 
 test("a dead letter under another key is found among a stream's 300, and a search that runs out of reads says so", async () => {
   const { consumer, read, store, publisher, projectId } = await published('a');
   await consumer('billing', undefined, { dedup: { keyOf: () => 'other' } }).deliver('a');
   const epoch = Number(publisher.published[0]?.message.attributes['ptk-epoch']);
-  const letters = Array.from({ length: 300 }, (_, n) => deadLetterRecordOf({ consumer: 'billing', stream: 's', epoch, seq: 300 - n }));
-  await Promise.all(letters.map((letter, n) => store.deadLetters.put(String(n).padStart(32, '0'), letter, 'absent', minute)));
+  const letters = Array.from({ length: 300 }, (_, n) =>
+    deadLetterRecordOf({ consumer: 'billing', stream: 's', epoch, seq: 300 - n }),
+  );
+  await Promise.all(
+    letters.map((letter, n) =>
+      store.deadLetters.put(String(n).padStart(32, '0'), letter, 'absent', minute),
+    ),
+  );
   const steps = [{ what: 'numbered' }, { what: 'published' }];
-  expect((await read(readMessage, 'a')).lives).toMatchObject([{ diagnosis: { cause: 'dead-letter' }, steps }]);
+  expect((await read(readMessage, 'a')).lives).toMatchObject([
+    { diagnosis: { cause: 'dead-letter' }, steps },
+  ]);
   for (const reads of [1, 240]) {
     const { lives } = await read(readMessage, 'a', undefined, { consumer: 'billing', reads });
-    expect(lives).toMatchObject([{ diagnosis: { notChecked: [{ what: 'whether the message is a dead letter under another key' }] } }]);
+    expect(lives).toMatchObject([
+      {
+        diagnosis: {
+          notChecked: [{ what: 'whether the message is a dead letter under another key' }],
+        },
+      },
+    ]);
   }
   const { url } = await startConsole({ emulator, project: projectId });
-  expect((await fetchPage(`${url}message?key=a`)).markup).toContain('Not checked: whether the message is a dead letter');
+  expect((await fetchPage(`${url}message?key=a`)).markup).toContain(
+    'Not checked: whether the message is a dead letter',
+  );
 });

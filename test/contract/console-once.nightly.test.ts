@@ -35,7 +35,10 @@ describe('what fails now', () => {
     const keys = upTo(6).map((n) => `k${n}`);
     for (const key of keys) await publish(draft(key, { stream: key }));
     await flush();
-    const errors = [new TypeError('s3cret'), Object.assign(new Error('s3cret'), { code: 'ECONNREFUSED' })];
+    const errors = [
+      new TypeError('s3cret'),
+      Object.assign(new Error('s3cret'), { code: 'ECONNREFUSED' }),
+    ];
     let runs = 0;
     await consumer('billing', () => Promise.reject(errors[runs++ % 2])).deliver(...keys);
     const answer = await read(readRetrying);
@@ -43,7 +46,11 @@ describe('what fails now', () => {
       ...Array(3).fill('Error ECONNREFUSED'),
       ...Array(3).fill('TypeError '),
     ]);
-    expect(answer.rows[0]).toMatchObject({ consumer: 'billing', attempts: 1, stream: expect.stringMatching(/^k/) });
+    expect(answer.rows[0]).toMatchObject({
+      consumer: 'billing',
+      attempts: 1,
+      stream: expect.stringMatching(/^k/),
+    });
     expect(JSON.stringify(answer)).not.toContain('s3cret');
     await consumer('billing').deliver(...keys.slice(1));
     expect((await read(readRetrying)).rows.map(({ key }) => key)).toEqual(['k1']);
@@ -59,8 +66,15 @@ describe('what fails now', () => {
     await time.advance(minute);
     await consumer('billing', failing).deliver('k7');
     const all = await read(readRetrying);
-    expect([all.rows.length, all.isMore, all.rows.some((row) => row.consumer === 'billing')]).toEqual([40, true, false]);
-    expect(await read(readRetrying, 'billing')).toMatchObject({ rows: [{ consumer: 'billing', key: 'k7' }], isMore: false });
+    expect([
+      all.rows.length,
+      all.isMore,
+      all.rows.some((row) => row.consumer === 'billing'),
+    ]).toEqual([40, true, false]);
+    expect(await read(readRetrying, 'billing')).toMatchObject({
+      rows: [{ consumer: 'billing', key: 'k7' }],
+      isMore: false,
+    });
   });
 
   test('is a problem while its message is retried, and not once that is a dead letter', async () => {
@@ -77,7 +91,10 @@ describe('what fails now', () => {
     await consumer('billing', failing).deliver('in a stream', ...keys);
     const { groups } = await read(readProblems);
     expect(groups.map(({ cause }) => cause)).toEqual(['handler-failed']);
-    expect(groups[0]?.problems.map(({ key, stream }) => `${key} ${stream}`).sort()).toEqual(['comes again undefined', 'in a stream s']);
+    expect(groups[0]?.problems.map(({ key, stream }) => `${key} ${stream}`).sort()).toEqual([
+      'comes again undefined',
+      'in a stream s',
+    ]);
   });
 });
 
@@ -100,11 +117,13 @@ describe('duplicates', () => {
     await addToOutbox('mails', 'k');
     await relay()();
     const [one, other] = [counting(() => store), counting(() => store)];
-    const deliver = (meter: Meter, ...keys: string[]) => consumer('my.app', undefined, { dedup: { meter } }).deliver(...keys);
+    const deliver = (meter: Meter, ...keys: string[]) =>
+      consumer('my.app', undefined, { dedup: { meter } }).deliver(...keys);
     await deliver(one, 'k', 'k', 'k');
     await deliver(other, 'k');
     await Promise.all([one.resting(), other.resting()]);
-    // In two steps: within one, the write that begins after 10 s may or may not be answered before the hour is over.
+    // In two steps: within one, the write that begins after 10 s may or may not be answered before
+    // the hour is over.
     await time.advance(10_000);
     await one.resting();
     await time.advance(hour - 10_000);
@@ -152,10 +171,13 @@ describe('duplicates', () => {
     isAway = false;
     counter.record(...duplicate);
     await counter.close();
-    expect(await records('ptk-duplicates')).toEqual([{ v: 1, hourAtMs: expect.any(Number), counts: { 'my%2Eapp~hop': 2 } }]);
+    expect(await records('ptk-duplicates')).toEqual([
+      { v: 1, hourAtMs: expect.any(Number), counts: { 'my%2Eapp~hop': 2 } },
+    ]);
     // Postgres counts the expiry from the write, in a column.
     if (!onFirestore) return;
-    const { hourAt, expireAt } = (await firestore().collection('ptk-duplicates').get()).docs[0]?.data() ?? {};
+    const { hourAt, expireAt } =
+      (await firestore().collection('ptk-duplicates').get()).docs[0]?.data() ?? {};
     expect(expireAt.toMillis() - hourAt.toMillis()).toBe(8 * 24 * hour);
   });
 
@@ -163,9 +185,18 @@ describe('duplicates', () => {
     const { plant, read } = open();
     const hourAt = (ago: number) => new Date(Math.floor(time.nowMs() / hour - ago) * hour);
     await plant([
-      ...upTo(150).map((n) => [`ptk-duplicates/a${n}`, { v: 1, hourAt: hourAt(1), counts: { 'a~hop': 1 } }] as const),
-      ...upTo(150).map((n) => [`ptk-duplicates/b${n}`, { v: 1, hourAt: hourAt(2), counts: { 'a~hop': 1 } }] as const),
-      ['ptk-duplicates/c1', { hourAt: hourAt(0), counts: { 'a~hop': 'many', b: 2, '%~hop': 1, 'c~hop': 5 } }],
+      ...upTo(150).map(
+        (n) =>
+          [`ptk-duplicates/a${n}`, { v: 1, hourAt: hourAt(1), counts: { 'a~hop': 1 } }] as const,
+      ),
+      ...upTo(150).map(
+        (n) =>
+          [`ptk-duplicates/b${n}`, { v: 1, hourAt: hourAt(2), counts: { 'a~hop': 1 } }] as const,
+      ),
+      [
+        'ptk-duplicates/c1',
+        { hourAt: hourAt(0), counts: { 'a~hop': 'many', b: 2, '%~hop': 1, 'c~hop': 5 } },
+      ],
       ['ptk-duplicates/c2', { v: 2, hourAt: hourAt(0), counts: { 'a~hop': 1 } }],
     ]);
     const { rows, isMore, reads } = await read(readDuplicates);
@@ -205,10 +236,18 @@ describe('where the keys are in Redis alone', () => {
     }
     const store = storeOf(await connectedAnew()).store;
     const rows = async () => {
-      const duplicates = await readDuplicates({ store, clock: machine.clock, redis: redisSources(redis) });
+      const duplicates = await readDuplicates({
+        store,
+        clock: machine.clock,
+        redis: redisSources(redis),
+      });
       return duplicates.rows.filter((row) => row.consumer === consumer);
     };
-    await expect.poll(async () => (await rows()).reduce((sum, { counts }) => sum + (counts.publisher_retry ?? 0), 0)).toBe(2);
+    await expect
+      .poll(async () =>
+        (await rows()).reduce((sum, { counts }) => sum + (counts.publisher_retry ?? 0), 0),
+      )
+      .toBe(2);
     const [row] = await rows();
     const key = `ptk:duplicates:${new Date(row?.hourAtMs ?? 0).toISOString().slice(0, 13)}`;
     expect(await redis.pTTL(key)).toBeGreaterThan(7 * 24 * hour);
@@ -216,7 +255,12 @@ describe('where the keys are in Redis alone', () => {
 
   test('the page says that its lists have none of them', async () => {
     const project = newProjectId();
-    const environment = { GOOGLE_CLOUD_PROJECT: project, COLLECTION_PREFIX: newKeyPrefix(), STORE: 'redis', REDIS_URL: inject('redisUrl') };
+    const environment = {
+      GOOGLE_CLOUD_PROJECT: project,
+      COLLECTION_PREFIX: newKeyPrefix(),
+      STORE: 'redis',
+      REDIS_URL: inject('redisUrl'),
+    };
     const { url } = await startConsole({ project, emulator: emulator(), environment });
     expect(await (await fetch(`${url}once`)).text()).toContain('in Redis cannot be listed');
   });
@@ -226,18 +270,32 @@ describe('a connection', () => {
   test('notes which runs take long', async () => {
     const ptk = await connectedAnew();
     const end = gate();
-    const record = dedupRecord({ state: 'failed', firstSeenAtMs: machine.clock.nowMs() - hour, ttlMs: 24 * hour });
+    const record = dedupRecord({
+      state: 'failed',
+      firstSeenAtMs: machine.clock.nowMs() - hour,
+      ttlMs: 24 * hour,
+    });
     await storeOf(ptk).store.records.put(`billing~${hash('k')}`, record, 'absent', 'forever');
     await ptk.subscribe('billing', () => end.opened, { topic: 'orders' });
     await ptk.publish('orders', { key: 'k', text: 'slow' });
     const { inspect } = storeOf(ptk).store;
-    await expect.poll(async () => (await inspect.begin().longRuns(5)).rows.map(({ record }) => record.key)).toEqual(['k']);
+    await expect
+      .poll(async () => (await inspect.begin().longRuns(5)).rows.map(({ record }) => record.key))
+      .toEqual(['k']);
     end.open();
   });
 
   test.each([
-    ['counts duplicates where the database has its records', {}, [{ 'billing~publisher_retry': 1 }]],
-    ['writes nothing where they are elsewhere', { store: memoryRecordStore<DedupRecord>(machine.clock) }, []],
+    [
+      'counts duplicates where the database has its records',
+      {},
+      [{ 'billing~publisher_retry': 1 }],
+    ],
+    [
+      'writes nothing where they are elsewhere',
+      { store: memoryRecordStore<DedupRecord>(machine.clock) },
+      [],
+    ],
   ])('%s', async (_, options, expected) => {
     const meter = keptMeter();
     const ptk = await connectedAnew({ ...options, meter });
@@ -266,7 +324,8 @@ test('consumers are found by what they keep: a position, a parked message or a k
     'ptk-dedup/ptk-check~1',
   ])
     await plant([[path, { v: 1 }]]);
-  for (const n of upTo(3)) await plant([[`ptk-parked/${n}`, { consumer: 'new', dueAt: new Date(n) }]]);
+  for (const n of upTo(3))
+    await plant([[`ptk-parked/${n}`, { consumer: 'new', dueAt: new Date(n) }]]);
   const { consumers, reads } = await read(readConsumers);
   expect(consumers).toEqual(['b-c', 'b.c', 'new', 'once']);
   // Firestore also bills the three queries that find nothing more.

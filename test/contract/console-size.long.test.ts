@@ -16,12 +16,17 @@ async function readsByPage(size: Size): Promise<Record<string, number>> {
 }
 
 test('no page reads more than 300 documents, and none reads more in a database that is twice as full', async () => {
-  // A count costs one read for each 1,000 documents. Both sizes stay below that; the nightly test goes beyond the limit of counts.
+  // A count costs one read for each 1,000 documents. Both sizes stay below that; the nightly test
+  // goes beyond the limit of counts.
   const costs = await readsByPage({ streams: 450, parked: 450, delayed: 450 });
   expect(await readsByPage({ streams: 900, parked: 900, delayed: 900 })).toEqual(costs);
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
   // Each list is full, or this would tell nothing.
-  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * (onPostgres ? 51 : 52), Outbox: onPostgres ? 52 : 53, 'Outbox, dead': 51 });
+  expect(costs).toMatchObject({
+    'Delayed, two pages': 2 * (onPostgres ? 51 : 52),
+    Outbox: onPostgres ? 52 : 53,
+    'Outbox, dead': 51,
+  });
   expect(costs.Retrying).toBeGreaterThan(80);
   expect(costs.Running).toBeGreaterThan(40);
   expect(costs.Now).toBeGreaterThan(100);
@@ -31,26 +36,48 @@ type Plan = { readonly [name: string]: unknown; readonly Plans?: readonly Plan[]
 
 /** The most rows that one scan of a plan has visited. */
 function rowsScanned({ Plans = [], ...node }: Plan): number {
-  const visited = (Number(node['Actual Rows']) + Number(node['Rows Removed by Filter'] ?? 0)) * Number(node['Actual Loops']);
-  return Math.max('Relation Name' in node || 'Index Name' in node ? visited : 0, ...Plans.map(rowsScanned));
+  const visited =
+    (Number(node['Actual Rows']) + Number(node['Rows Removed by Filter'] ?? 0)) *
+    Number(node['Actual Loops']);
+  return Math.max(
+    'Relation Name' in node || 'Index Name' in node ? visited : 0,
+    ...Plans.map(rowsScanned),
+  );
 }
 
 // Firestore has no plans: what a query returns is what it costs.
 if (onPostgres)
   test('no query visits more rows than its limit, in tables that are far larger', async () => {
     const { plant, read, statements, projectId } = open();
-    await plant(documentsOf({ streams: 3_000, parked: 21_000, delayed: 3_000, many: 3_000 }, time.nowMs()));
-    const tables = ['streams', 'cursors', 'parked', 'delays', 'outbox', 'dedup', 'duplicates', 'lateness'];
-    await testPool().query(`analyze ${tables.map((table) => `${schemaOf(projectId)}.${table}`).join(', ')}`);
+    await plant(
+      documentsOf({ streams: 3_000, parked: 21_000, delayed: 3_000, many: 3_000 }, time.nowMs()),
+    );
+    const tables = [
+      'streams',
+      'cursors',
+      'parked',
+      'delays',
+      'outbox',
+      'dedup',
+      'duplicates',
+      'lateness',
+    ];
+    await testPool().query(
+      `analyze ${tables.map((table) => `${schemaOf(projectId)}.${table}`).join(', ')}`,
+    );
     statements.length = 0;
     for (const page of Object.values(pages)) await read(page);
     expect(statements.length).toBeGreaterThan(50);
-    // A count's limit is near the size of these tables, where the planner may prefer a sort. It must have an index for larger ones.
+    // A count's limit is near the size of these tables, where the planner may prefer a sort. It
+    // must have an index for larger ones.
     const withoutSort = newPool({ options: '-c enable_sort=off' });
     const beyondLimit: [string, number][] = [];
     for (const { text, values } of statements) {
       const isCount = text.includes('count(*)');
-      const { rows } = await (isCount ? withoutSort : testPool()).query(`explain (analyze, format json) ${text}`, values);
+      const { rows } = await (isCount ? withoutSort : testPool()).query(
+        `explain (analyze, format json) ${text}`,
+        values,
+      );
       const scanned = rowsScanned(rows[0]['QUERY PLAN'][0].Plan);
       if (scanned > (isCount ? maxCounted + 1 : 300)) beyondLimit.push([text, scanned]);
     }

@@ -3,7 +3,10 @@ import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages } from '../support/full-console.ts';
 
 const { open, time } = await consoleWorlds();
-/** A tenth of what `npm run bench -- console` fills in, and more than the 10,000 documents at which a count stops. */
+/**
+ * A tenth of what `npm run bench -- console` fills in, and more than the 10,000 documents at which
+ * a count stops.
+ */
 const tenth = { streams: 10_000, parked: 100_000, delayed: 100_000 };
 
 test('no page reads more than 300 documents, however full the database is', async () => {

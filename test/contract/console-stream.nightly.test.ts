@@ -9,7 +9,10 @@ import { draft, upTo } from '../support/emulator-sequencing.ts';
 const { open, time } = await consoleWorlds();
 const failing = () => Promise.reject(new TypeError('no such card'));
 
-/** A world with numbers 1 to 12 of stream `s`, under keys that are the numbers; those given were never published. */
+/**
+ * A world with numbers 1 to 12 of stream `s`, under keys that are the numbers; those given were
+ * never published.
+ */
 async function numbered(...unpublished: readonly number[]) {
   const world = open();
   const isRefused = (seq: string | undefined) => unpublished.includes(Number(seq));
@@ -25,8 +28,9 @@ async function numbered(...unpublished: readonly number[]) {
   return world;
 }
 
-const states = async (answer: Promise<{ readonly squares: readonly { readonly state: string }[] }>) =>
-  (await answer).squares.map(({ state }) => state);
+const states = async (
+  answer: Promise<{ readonly squares: readonly { readonly state: string }[] }>,
+) => (await answer).squares.map(({ state }) => state);
 
 describe('why a stream stands still', () => {
   test('7 was never published: it is missing, 5 wait behind it, and a relay may publish it once it is due', async () => {
@@ -45,7 +49,12 @@ describe('why a stream stands still', () => {
       '7 missing',
       ...[8, 9, 10, 11, 12].map((seq) => `${seq} parked`),
     ]);
-    expect(early.squares[7]).toMatchObject({ reason: 'early', key: '8', messageId: 'm7', body: expect.stringMatching(/^ptk-parked\//) });
+    expect(early.squares[7]).toMatchObject({
+      reason: 'early',
+      key: '8',
+      messageId: 'm7',
+      body: expect.stringMatching(/^ptk-parked\//),
+    });
 
     await time.advance(minute);
     expect((await read(readStream, 'billing', 's')).diagnosis.action).toBe('relay');
@@ -71,13 +80,24 @@ describe('why a stream stands still', () => {
         sequence: 1,
         attempts: 1,
         sinceMs: time.nowMs(),
-        failure: { name: 'TypeError', code: '', place: expect.stringMatching(/^contract\/console-stream\.nightly\.test\.ts:\d+$/) },
+        failure: {
+          name: 'TypeError',
+          code: '',
+          place: expect.stringMatching(/^contract\/console-stream\.nightly\.test\.ts:\d+$/),
+        },
       },
     });
     await commands('billing').resume('s');
-    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'parked', sequence: 1 });
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({
+      cause: 'parked',
+      sequence: 1,
+    });
     await commands('billing').skip('s', 1);
-    expect((await states(read(readStream, 'billing', 's'))).slice(0, 3)).toEqual(['skipped', 'parked', 'missing']);
+    expect((await states(read(readStream, 'billing', 's'))).slice(0, 3)).toEqual([
+      'skipped',
+      'parked',
+      'missing',
+    ]);
   });
 
   test('a message that is retried shows its error, also without a dedup record, and its later attempt is not taken for hung', async () => {
@@ -87,7 +107,11 @@ describe('why a stream stands still', () => {
     await consumer('billing', failing).deliver('1');
     await change('ptk-dedup', { v: 2 });
     const failure = { name: 'TypeError' };
-    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'handler-failed', attempts: 1, failure });
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({
+      cause: 'handler-failed',
+      attempts: 1,
+      failure,
+    });
     await change('ptk-dedup', { v: 1 });
     await time.advance(10 * minute);
     const delivered = consumer('billing', () => {
@@ -95,7 +119,11 @@ describe('why a stream stands still', () => {
       return mayEnd.promise;
     }).deliver('1');
     await isRunning.promise;
-    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'running', attempts: 2, sinceMs: time.nowMs() });
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({
+      cause: 'running',
+      attempts: 2,
+      sinceMs: time.nowMs(),
+    });
     mayEnd.resolve();
     await delivered;
   });
@@ -107,31 +135,50 @@ describe('why a stream stands still', () => {
     await flush();
     const [first] = publisher.published;
     // As the function does with a message that says when it is due.
-    await delays().schedule({ key: 'a', data: 'a', attributes: first?.message.attributes ?? {} }, { id: 'call-17', inMs: minute });
+    await delays().schedule(
+      { key: 'a', data: 'a', attributes: first?.message.attributes ?? {} },
+      { id: 'call-17', inMs: minute },
+    );
     await consumer('billing').deliver('b');
     expect(await read(readStream, 'billing', 's')).toMatchObject({
-      diagnosis: { cause: 'not-due', sequence: 1, dueAtMs: time.nowMs() + minute, delay: { id: 'call-17' }, otherActions: ['release'] },
+      diagnosis: {
+        cause: 'not-due',
+        sequence: 1,
+        dueAtMs: time.nowMs() + minute,
+        delay: { id: 'call-17' },
+        otherActions: ['release'],
+      },
     });
   });
 
   test.each([
     [attribute.deliverAt, () => new Date(time.nowMs() + 60 * minute).toISOString()],
     [attribute.delayMs, () => String(60 * minute)],
-  ])('skip is not offered for a message that the delay function holds by %s, without an id', async (name, delay) => {
-    const { sequencer, consumer, read } = open();
-    const { publish, flush } = sequencer();
-    const dueAtMs = time.nowMs() + 60 * minute;
-    await publish(draft('a', { attributes: { [name]: delay() } }));
-    await publish(draft('b'));
-    await flush();
-    const { deliver, sweep } = consumer('billing', undefined, { options: { sweepAfterMs: 60 * minute } });
-    await deliver('b');
-    await time.advance(30 * minute);
-    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'not-due', dueAtMs });
-    await time.advance(31 * minute);
-    await sweep('s');
-    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'undelivered' });
-  });
+  ])(
+    'skip is not offered for a message that the delay function holds by %s, without an id',
+    async (name, delay) => {
+      const { sequencer, consumer, read } = open();
+      const { publish, flush } = sequencer();
+      const dueAtMs = time.nowMs() + 60 * minute;
+      await publish(draft('a', { attributes: { [name]: delay() } }));
+      await publish(draft('b'));
+      await flush();
+      const { deliver, sweep } = consumer('billing', undefined, {
+        options: { sweepAfterMs: 60 * minute },
+      });
+      await deliver('b');
+      await time.advance(30 * minute);
+      expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({
+        cause: 'not-due',
+        dueAtMs,
+      });
+      await time.advance(31 * minute);
+      await sweep('s');
+      expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({
+        cause: 'undelivered',
+      });
+    },
+  );
 
   test('skip is not offered for a message that was rescheduled, and has outlived its outbox entry', async () => {
     const { sequencer, consumer, delays, publisher, read, change } = open();
@@ -154,7 +201,10 @@ describe('why a stream stands still', () => {
     expect(await diagnosis()).toMatchObject({ cause: 'not-due', delay: { id: 'a' } });
 
     await change('ptk-delays', { state: 'fired', messageId: 'm' });
-    expect(await diagnosis()).toMatchObject({ level: 'problem', advice: expect.stringContaining('delay list') });
+    expect(await diagnosis()).toMatchObject({
+      level: 'problem',
+      advice: expect.stringContaining('delay list'),
+    });
     expect(await diagnosis()).not.toHaveProperty('action');
     // As in direct mode, where no message has an entry.
     await expire();
@@ -174,7 +224,9 @@ describe('why a stream stands still', () => {
     await time.advance(30 * minute);
     expect(await commands('billing').blocked()).toEqual([]);
     await time.advance(minute);
-    expect(await commands('billing').blocked()).toMatchObject([{ stream: 's', diagnosis: { cause: 'overdue' } }]);
+    expect(await commands('billing').blocked()).toMatchObject([
+      { stream: 's', diagnosis: { cause: 'overdue' } },
+    ]);
   });
 
   test('a missing first message can be skipped once, and becomes a dead letter if it still arrives', async () => {
@@ -182,7 +234,10 @@ describe('why a stream stands still', () => {
     const { deliver } = consumer('billing');
     await deliver('3');
     expect(await commands('billing').skip('s', 2)).toMatchObject({ kind: 'refused' });
-    expect(await commands('billing').skip('s', 1)).toMatchObject({ kind: 'done', status: { last: 1, diagnosis: { sequence: 2 } } });
+    expect(await commands('billing').skip('s', 1)).toMatchObject({
+      kind: 'done',
+      status: { last: 1, diagnosis: { sequence: 2 } },
+    });
     await deliver('2');
     expect(await commands('billing').skip('s', 1)).toMatchObject({ kind: 'refused' });
     expect(await deliver('1')).toEqual(['deadLetter skipped']);
@@ -197,7 +252,10 @@ describe('why a stream stands still', () => {
     await flush();
     await consumer('billing').deliver(...keys.slice(1));
     const answer = await read(readStream, 'billing', 's');
-    expect(answer).toMatchObject({ parked: { count: 119 }, diagnosis: { cause: 'undelivered', sequence: 1 } });
+    expect(answer).toMatchObject({
+      parked: { count: 119 },
+      diagnosis: { cause: 'undelivered', sequence: 1 },
+    });
     expect(answer.squares).toHaveLength(50);
     expect(answer.reads).toBeLessThanOrEqual(65);
   });
@@ -206,7 +264,10 @@ describe('why a stream stands still', () => {
     const { consumer, read, sources } = await numbered();
     await consumer('billing').deliver('1');
     expect(await read(readStream, 'billing', 'never')).toMatchObject({
-      ...{ numbering: undefined, position: undefined, diagnosis: { cause: 'unknown' }, squares: [] },
+      numbering: undefined,
+      position: undefined,
+      diagnosis: { cause: 'unknown' },
+      squares: [],
     });
     expect(await read(readStream, 'never', 's')).toMatchObject({
       numbering: { next: 13 },
@@ -214,14 +275,18 @@ describe('why a stream stands still', () => {
       diagnosis: { cause: 'unknown' },
     });
     for (const name of ['', '\ud800'])
-      await expect(readStream(sources, 'billing', name)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+      await expect(readStream(sources, 'billing', name)).rejects.toMatchObject({
+        code: 'MALFORMED_MESSAGE',
+      });
   });
 
   test('a position of a later version is an error that says so', async () => {
     const { change, consumer, sources } = await numbered();
     await consumer('billing').deliver('1');
     await change('ptk-cursors', { v: 2 });
-    await expect(readStream(sources, 'billing', 's')).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
+    await expect(readStream(sources, 'billing', 's')).rejects.toMatchObject({
+      code: 'RECORD_UNREADABLE',
+    });
   });
 });
 
@@ -229,7 +294,12 @@ describe('streams by name', () => {
   test('120 of them are 50, 50 and 20, each once, though others are added meanwhile', async () => {
     const { plant, read } = open();
     const counters = (names: readonly string[]) =>
-      plant(names.map((name) => [`ptk-streams/${name}`, { v: 1, next: 2, epoch: 100, rev: 1, topic: 't' }]));
+      plant(
+        names.map((name) => [
+          `ptk-streams/${name}`,
+          { v: 1, next: 2, epoch: 100, rev: 1, topic: 't' },
+        ]),
+      );
     await counters(upTo(120).map((n) => `b${1_000 + n}`));
     const pages: string[][] = [];
     for (let after: string | undefined; pages.length === 0 || after !== undefined; ) {
@@ -242,25 +312,40 @@ describe('streams by name', () => {
     expect(new Set(pages.flat()).size).toBe(120);
   });
 
-  test.each(['order/17', 'order.17', 'a~b_c', '"><img', 'Ä'])('%s is found by what it begins with, and by nothing else', async (name) => {
-    const { sequencer, read } = open();
-    const { publish, flush } = sequencer();
-    for (const stream of [name, `${name}0`, 'another', 'zz']) await publish(draft(stream, { stream }));
-    await flush();
-    expect((await read(readStreams, name)).rows.map(({ stream }) => stream)).toEqual([name, `${name}0`]);
-    expect((await read(readStreams, name.slice(0, 1))).rows.map(({ stream }) => stream)).toContain(name);
-    expect((await read(readStreams, `${name}1`)).rows).toEqual([]);
-  });
+  test.each(['order/17', 'order.17', 'a~b_c', '"><img', 'Ä'])(
+    '%s is found by what it begins with, and by nothing else',
+    async (name) => {
+      const { sequencer, read } = open();
+      const { publish, flush } = sequencer();
+      for (const stream of [name, `${name}0`, 'another', 'zz'])
+        await publish(draft(stream, { stream }));
+      await flush();
+      expect((await read(readStreams, name)).rows.map(({ stream }) => stream)).toEqual([
+        name,
+        `${name}0`,
+      ]);
+      expect(
+        (await read(readStreams, name.slice(0, 1))).rows.map(({ stream }) => stream),
+      ).toContain(name);
+      expect((await read(readStreams, `${name}1`)).rows).toEqual([]);
+    },
+  );
 
   test('each tells how far its consumers have come', async () => {
     const { consumer, read } = await numbered();
     await consumer('billing').deliver('1', '2', '3', '5');
     await consumer('shipping', failing, { options: { maxAttempts: 1 } }).deliver('1');
     const { rows, hasMoreConsumers } = await read(readStreams);
-    expect([hasMoreConsumers, (await read(readStreams, '', undefined, 1)).hasMoreConsumers]).toEqual([false, true]);
+    expect([
+      hasMoreConsumers,
+      (await read(readStreams, '', undefined, 1)).hasMoreConsumers,
+    ]).toEqual([false, true]);
     expect(rows).toEqual([
       {
-        ...{ stream: 's', next: 13, epoch: expect.any(Number), topic: 't' },
+        stream: 's',
+        next: 13,
+        epoch: expect.any(Number),
+        topic: 't',
         progress: [
           { consumer: 'billing', last: 3, state: 'idle', behind: 9 },
           { consumer: 'shipping', last: 0, state: 'blocked', behind: 12 },
@@ -274,12 +359,17 @@ describe('streams by name', () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();
     const streams = upTo(30).map((n) => `s${100 + n}`);
-    await Promise.all(streams.flatMap((stream) => upTo(4).map((n) => publish(draft(`${stream}-${n}`, { stream })))));
+    await Promise.all(
+      streams.flatMap((stream) => upTo(4).map((n) => publish(draft(`${stream}-${n}`, { stream })))),
+    );
     await flush();
-    for (const stream of streams) await consumer('billing').deliver(`${stream}-2`, `${stream}-3`, `${stream}-4`);
+    for (const stream of streams)
+      await consumer('billing').deliver(`${stream}-2`, `${stream}-3`, `${stream}-4`);
     const first = await read(readWaiting, 'billing');
     const second = await read(readWaiting, 'billing', first.next);
-    expect([...first.rows, ...second.rows].map(({ stream, seq }) => `${stream} ${seq}`)).toEqual(streams.map((stream) => `${stream} 2`));
+    expect([...first.rows, ...second.rows].map(({ stream, seq }) => `${stream} ${seq}`)).toEqual(
+      streams.map((stream) => `${stream} 2`),
+    );
     expect([first.rows.length, second.rows.length, second.next]).toEqual([25, 5, undefined]);
     expect(first.reads).toBeLessThanOrEqual(52);
     expect((await read(readWaiting, 'shipping')).rows).toEqual([]);

@@ -41,7 +41,9 @@ describe('a document that is its own marker', () => {
   test('other content is a dead letter with path and names of fields, and no values', async () => {
     const { ref } = setUp();
     await createOnce(ref, order);
-    expect(await createOnce(ref, { customer: 'd', total: 11, note: 'secret' })).toEqual(conflict('orders/o', 'customer', 'total', 'note'));
+    expect(await createOnce(ref, { customer: 'd', total: 11, note: 'secret' })).toEqual(
+      conflict('orders/o', 'customer', 'total', 'note'),
+    );
     expect((await ref.get()).data()).toEqual(order);
   });
 
@@ -57,9 +59,12 @@ describe('a document that is its own marker', () => {
     await createOnce(ref, order);
     await ref.update({ total: 12 });
     expect(await createOnce(ref, order)).toEqual(conflict('orders/o', 'total'));
-    const same = (stored: object, data: object) => 'customer' in stored && 'customer' in data && stored.customer === data.customer;
+    const same = (stored: object, data: object) =>
+      'customer' in stored && 'customer' in data && stored.customer === data.customer;
     expect(await createOnce(ref, order, { same })).toEqual(ack('duplicate'));
-    expect(await createOnce(ref, { ...order, customer: 'd' }, { same })).toEqual(conflict('orders/o', 'customer', 'total'));
+    expect(await createOnce(ref, { ...order, customer: 'd' }, { same })).toEqual(
+      conflict('orders/o', 'customer', 'total'),
+    );
   });
 
   test('what is left to the server cannot be compared and is not', async () => {
@@ -77,8 +82,12 @@ describe('a document that is its own marker', () => {
 
   test('of 20 copies at once one is processed and 19 are duplicates', async () => {
     const { copies } = setUp();
-    const verdicts = await Promise.all(copies(4).flatMap((ref) => Array.from({ length: 5 }, () => createOnce(ref, order))));
-    const count = (verdict: Verdict) => verdicts.filter(({ kind, reason }) => kind === verdict.kind && reason === verdict.reason).length;
+    const verdicts = await Promise.all(
+      copies(4).flatMap((ref) => Array.from({ length: 5 }, () => createOnce(ref, order))),
+    );
+    const count = (verdict: Verdict) =>
+      verdicts.filter(({ kind, reason }) => kind === verdict.kind && reason === verdict.reason)
+        .length;
     expect([count(ack('processed')), count(ack('duplicate'))]).toEqual([1, 19]);
   });
 
@@ -87,21 +96,28 @@ describe('a document that is its own marker', () => {
     ['answer-lost', 3, 'duplicate'],
     ['fail-before', 1, 'processed'],
     ['fail-before', 3, 'processed'],
-  ] as const)('there once and acked though the create suffers %s, %i times', async (kind, times, reason) => {
-    const { ref, failCommits } = setUp();
-    failCommits(kind, times);
-    expect(await createOnce(ref, order)).toEqual(ack(reason));
-    expect((await ref.get()).data()).toEqual(order);
-    expect(await createOnce(ref, order)).toEqual(ack('duplicate'));
-  });
+  ] as const)(
+    'there once and acked though the create suffers %s, %i times',
+    async (kind, times, reason) => {
+      const { ref, failCommits } = setUp();
+      failCommits(kind, times);
+      expect(await createOnce(ref, order)).toEqual(ack(reason));
+      expect((await ref.get()).data()).toEqual(order);
+      expect(await createOnce(ref, order)).toEqual(ack('duplicate'));
+    },
+  );
 
   test('a document over 1 MiB is refused for good', async () => {
-    await expect(createOnce(setUp().ref, { text: 'x'.repeat(1_048_577) })).rejects.toMatchObject({ code: 'REFUSED' });
+    await expect(createOnce(setUp().ref, { text: 'x'.repeat(1_048_577) })).rejects.toMatchObject({
+      code: 'REFUSED',
+    });
   });
 
   test('what the client does not take is the handler’s mistake', async () => {
     const { ref } = setUp();
-    await expect(createOnce(ref, { total: undefined })).rejects.toThrow(/Cannot use "undefined" as a Firestore value/);
+    await expect(createOnce(ref, { total: undefined })).rejects.toThrow(
+      /Cannot use "undefined" as a Firestore value/,
+    );
     expect((await ref.get()).exists).toBe(false);
   });
 
@@ -117,7 +133,9 @@ describe('a document that is its own marker', () => {
     };
     expect(await createOnce(ref, data)).toEqual(ack('processed'));
     expect(await createOnce(ref, data)).toEqual(ack('duplicate'));
-    expect(await createOnce(ref, { ...data, where: new copy.GeoPoint(1, 3) })).toEqual(conflict('orders/o', 'where'));
+    expect(await createOnce(ref, { ...data, where: new copy.GeoPoint(1, 3) })).toEqual(
+      conflict('orders/o', 'where'),
+    );
     expect(copy.Timestamp).not.toBe(Timestamp);
   });
 });
@@ -151,13 +169,18 @@ describe('when Firestore does not say', () => {
   ])('the answers %j end as %s', async (answers, reason, creates) => {
     const system = manualSystem();
     const ref = faulty(...answers);
-    expect(await settled(system, createOnce(ref, order, { system }))).toMatchObject({ kind: 'ack', reason });
+    expect(await settled(system, createOnce(ref, order, { system }))).toMatchObject({
+      kind: 'ack',
+      reason,
+    });
     expect(ref.creates).toBe(creates);
   });
 
   test('a create that is never answered is given up when its time is over', async () => {
     const system = manualSystem();
-    await expect(settled(system, createOnce(faulty('silent'), order, { system, storeTimeoutMs: 1_000 }))).rejects.toMatchObject({
+    await expect(
+      settled(system, createOnce(faulty('silent'), order, { system, storeTimeoutMs: 1_000 })),
+    ).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
       message: 'create orders/o: create gave no answer within 1000 ms',
     });
@@ -167,7 +190,9 @@ describe('when Firestore does not say', () => {
     const system = manualSystem();
     const startMs = system.clock.monotonicMs();
     const ref = faulty('failed');
-    await expect(settled(system, createOnce(ref, order, { system, storeTimeoutMs: 1_000 }))).rejects.toMatchObject({
+    await expect(
+      settled(system, createOnce(ref, order, { system, storeTimeoutMs: 1_000 })),
+    ).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
       message: 'create orders/o: unavailable',
     });

@@ -24,11 +24,15 @@ async function opened() {
   const ptk = await connectedAnew();
   await ptk.deadLetters.count();
   const { database } = databaseOptions(ptk.projectId);
-  const runtime = openRuntime(configOf('redrive', environment(), { database }), { log: silentLog, database });
+  const runtime = openRuntime(configOf('redrive', environment(), { database }), {
+    log: silentLog,
+    database,
+  });
   onTestFinished(runtime.close);
   const store = await runtime.store();
   let ids = 0;
-  const add = (more: Partial<DeadLetterRecord>) => store.deadLetters.put(idOf(++ids), deadLetterRecordOf(more), 'absent', 3_600_000);
+  const add = (more: Partial<DeadLetterRecord>) =>
+    store.deadLetters.put(idOf(++ids), deadLetterRecordOf(more), 'absent', 3_600_000);
   return { ptk, runtime, store, add };
 }
 
@@ -38,14 +42,30 @@ describe('groups', () => {
   test('a rare group is found beside a large one, and their size does not add reads', async () => {
     const { ptk, store, add } = await opened();
     await add(failure('TypeError'));
-    await storedIn(ptk, 'dead-letters').copyTo(Array.from({ length: 1_199 }, (_, n) => idOf(100 + n)));
-    await add({ failure: { name: 'TypeError', code: 'E1', place: 'a.ts:1', message: 'card 4111' } });
+    await storedIn(ptk, 'dead-letters').copyTo(
+      Array.from({ length: 1_199 }, (_, n) => idOf(100 + n)),
+    );
+    await add({
+      failure: { name: 'TypeError', code: 'E1', place: 'a.ts:1', message: 'card 4111' },
+    });
     await add({ reason: 'conflict' });
     await add({ state: 'retrying' });
     await add({ state: 'closed' });
     const found = await readDeadLetterGroups({ store });
-    expect(found).toMatchObject({ total: { count: 1_202, isMore: false }, retrying: { count: 1 }, isMore: false, lacksIndex: false });
-    expect(found.groups.map(({ reason, errorName, errorCode, count }) => [reason, errorName, errorCode, count.count])).toEqual([
+    expect(found).toMatchObject({
+      total: { count: 1_202, isMore: false },
+      retrying: { count: 1 },
+      isMore: false,
+      lacksIndex: false,
+    });
+    expect(
+      found.groups.map(({ reason, errorName, errorCode, count }) => [
+        reason,
+        errorName,
+        errorCode,
+        count.count,
+      ]),
+    ).toEqual([
       ['attempts', 'TypeError', '', 1_200],
       ['attempts', 'TypeError', 'E1', 1],
       ['conflict', '', '', 1],
@@ -56,28 +76,41 @@ describe('groups', () => {
 
   test('a list that is cut says so and goes on, and one subscription is filtered before the cut', async () => {
     const { store, add } = await opened();
-    for (const subscription of ['a', 'b']) for (const code of ['1', '2', '3']) await add({ subscription, ...failure('Error', code) });
+    for (const subscription of ['a', 'b'])
+      for (const code of ['1', '2', '3']) await add({ subscription, ...failure('Error', code) });
     const first = await readDeadLetterGroups({ store }, { mostGroups: 4 });
     const second = await readDeadLetterGroups({ store }, { mostGroups: 4, after: first.next });
-    expect([first.isMore, second.isMore, new Set([...first.groups, ...second.groups].map(({ id }) => id)).size]).toEqual([true, false, 6]);
+    expect([
+      first.isMore,
+      second.isMore,
+      new Set([...first.groups, ...second.groups].map(({ id }) => id)).size,
+    ]).toEqual([true, false, 6]);
     for (const subscription of ['a', 'b']) {
       const own = await readDeadLetterGroups({ store }, { mostGroups: 3, subscription });
-      expect([own.total.count, own.isMore, own.groups.map((group) => group.subscription).join('')]).toEqual([
-        3,
-        false,
-        subscription.repeat(3),
-      ]);
+      expect([
+        own.total.count,
+        own.isMore,
+        own.groups.map((group) => group.subscription).join(''),
+      ]).toEqual([3, false, subscription.repeat(3)]);
     }
   });
 });
 
 describe('an import', () => {
-  const request = { topic: 'projects/p/topics/dead', isDeadLetterTopic: true, consumerOf: () => '', keepMs: 3_600_000 };
+  const request = {
+    topic: 'projects/p/topics/dead',
+    isDeadLetterTopic: true,
+    consumerOf: () => '',
+    keepMs: 3_600_000,
+  };
 
   async function withLetters() {
     const { ptk, runtime } = await opened();
     const letters = memoryLetters();
-    await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'a' }), givenUp('b', { 'ptk-key': 'b' })]);
+    await letters.topic.publish('dead', [
+      givenUp('a', { 'ptk-key': 'a' }),
+      givenUp('b', { 'ptk-key': 'b' }),
+    ]);
     const parts = await deadLetterPartsOf(runtime);
     const run = (more: Partial<DeadLetterSubscription> = {}, store = parts.store) =>
       importDeadLetters({ ...parts, store }, { ...request, deadLetters: { ...letters, ...more } });
@@ -86,7 +119,10 @@ describe('an import', () => {
 
   test('acks nothing that it could not store', async () => {
     const { letters, parts, run } = await withLetters();
-    const refusing = { ...parts.store, put: () => Promise.reject(new ToolkitError('REFUSED', 'no')) };
+    const refusing = {
+      ...parts.store,
+      put: () => Promise.reject(new ToolkitError('REFUSED', 'no')),
+    };
     await expect(run({}, refusing)).rejects.toThrow('no');
     expect([letters.kept().length, letters.released()]).toEqual([2, 2]);
   });
@@ -97,9 +133,17 @@ describe('an import', () => {
     expect(await ptk.deadLetters.discard({ key: 'a', reason: 'deliveries' })).toBe(1);
     expect(await run()).toMatchObject({ imported: 0, known: 2, left: 0 });
     const listed = await listedLetters(ptk);
-    expect(listed.map(({ key, subscription, attempts, message }) => [key, subscription, attempts, message.text()])).toEqual([
-      ['b', 'test', 5, 'b'],
-    ]);
-    expect([letters.kept(), Object.keys(listed[0]?.message.attributes ?? {}).filter((name) => name.startsWith('Cloud'))]).toEqual([[], []]);
+    expect(
+      listed.map(({ key, subscription, attempts, message }) => [
+        key,
+        subscription,
+        attempts,
+        message.text(),
+      ]),
+    ).toEqual([['b', 'test', 5, 'b']]);
+    expect([
+      letters.kept(),
+      Object.keys(listed[0]?.message.attributes ?? {}).filter((name) => name.startsWith('Cloud')),
+    ]).toEqual([[], []]);
   });
 });

@@ -31,7 +31,8 @@ afterAll(async () => {
   await redis.close();
 });
 
-const firestore = () => firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
+const firestore = () =>
+  firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
 const stores = {
   memory: () => memoryRecordStore<DedupRecord>(system.clock),
   redis: () => redisRecordStore<DedupRecord>(redis, newKeyPrefix()),
@@ -45,12 +46,24 @@ const stores = {
     }),
 };
 
-type Race = { runs: number; isDone: boolean; answered: number; ackedEarly: number; readonly allOthers: ReturnType<typeof gate> };
+type Race = {
+  runs: number;
+  isDone: boolean;
+  answered: number;
+  ackedEarly: number;
+  readonly allOthers: ReturnType<typeof gate>;
+};
 
 /** As many processes as copies: each knows of the others by the store alone. */
 function workers(store: RecordStore<DedupRecord>, handle: (message: Message) => Promise<void>) {
   return Array.from({ length: copies }, () => {
-    const deliver = createDedup({ consumer: 'races', store, system, log: silentLog, options: { storeTimeoutMs: 60_000 } })(handle);
+    const deliver = createDedup({
+      consumer: 'races',
+      store,
+      system,
+      log: silentLog,
+      options: { storeTimeoutMs: 60_000 },
+    })(handle);
     return (message: Message) => deliver(message, { signal: new AbortController().signal });
   });
 }
@@ -59,14 +72,21 @@ describe.each(Object.keys(stores) as (keyof typeof stores)[])('dedup on %s', (na
   test(`${messages} messages, ${copies} copies of each at once: ${messages} runs, and no copy is acked before its message is done`, async () => {
     const races = new Map<string, Race>();
     const raceOf = ({ messageId }: Message): Race => {
-      const race = races.get(messageId) ?? { runs: 0, isDone: false, answered: 0, ackedEarly: 0, allOthers: gate() };
+      const race = races.get(messageId) ?? {
+        runs: 0,
+        isDone: false,
+        answered: 0,
+        ackedEarly: 0,
+        allOthers: gate(),
+      };
       races.set(messageId, race);
       return race;
     };
     const deliverers = workers(stores[name](), async (message) => {
       const race = raceOf(message);
       race.runs += 1;
-      // Half of them are held until every other copy has its answer; the others end among the claims.
+      // Half of them are held until every other copy has its answer; the others end among the
+      // claims.
       if (Number(message.messageId) % 2 === 0) await race.allOthers.opened;
       race.isDone = true;
     });
@@ -83,12 +103,15 @@ describe.each(Object.keys(stores) as (keyof typeof stores)[])('dedup on %s', (na
       return Promise.all(deliveries);
     };
 
-    const waiting = Array.from({ length: messages }, (_, index) => testMessage({ messageId: String(index) }));
+    const waiting = Array.from({ length: messages }, (_, index) =>
+      testMessage({ messageId: String(index) }),
+    );
     const all = [...waiting];
     const kinds: Record<string, number> = {};
     const racer = async () => {
       for (let message = waiting.shift(); message; message = waiting.shift()) {
-        for (const { kind, reason } of await raced(message)) kinds[`${kind} ${reason}`] = (kinds[`${kind} ${reason}`] ?? 0) + 1;
+        for (const { kind, reason } of await raced(message))
+          kinds[`${kind} ${reason}`] = (kinds[`${kind} ${reason}`] ?? 0) + 1;
       }
     };
     await Promise.all(Array.from({ length: atOnce }, racer));
@@ -98,7 +121,9 @@ describe.each(Object.keys(stores) as (keyof typeof stores)[])('dedup on %s', (na
     expect(kinds['ack processed']).toBe(messages);
     expect(kinds['nack inProgress']).toBeGreaterThanOrEqual((messages / 2) * (copies - 1));
     const [again] = deliverers;
-    expect(await Promise.all(all.map((message) => again?.(message)))).toEqual(all.map(() => ack('duplicate')));
+    expect(await Promise.all(all.map((message) => again?.(message)))).toEqual(
+      all.map(() => ack('duplicate')),
+    );
     expect(races.size).toBe(messages);
   }, 180_000);
 });

@@ -19,7 +19,8 @@ const connectRedis = () => createClient({ url: inject('redisUrl') }).connect();
 const stores = {
   memory: () => memoryRecordStore<DedupRecord>(system.clock),
   redis: () => redisRecordStore<DedupRecord>(redis, newKeyPrefix()),
-  firestore: () => firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup'),
+  firestore: () =>
+    firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup'),
 };
 
 beforeAll(async () => {
@@ -50,7 +51,9 @@ describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) =
       await hold.opened;
     };
     const workers = Array.from({ length: 10 }, () => worker(store)(handle));
-    const deliveries = workers.flatMap((deliver) => Array.from({ length: 5 }, () => deliver(message, context())));
+    const deliveries = workers.flatMap((deliver) =>
+      Array.from({ length: 5 }, () => deliver(message, context())),
+    );
     const watched = deliveries.map(async (delivery) => {
       const { kind } = await delivery;
       verdicts.push({ kind, beforeDone: !isDone });
@@ -70,7 +73,8 @@ describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) =
   test('a run whose lease is over loses the key to the next one, and its late end changes nothing', async () => {
     const store = stores[name]();
     const [entered, first, taken] = [gate(), gate(), gate()];
-    // The lease expires by the store's real clock. The first worker has a manual one, so that nothing else depends on real time.
+    // The lease expires by the store's real clock. The first worker has a manual one, so that
+    // nothing else depends on real time.
     const manual = manualSystem();
     const leaseMs = 120;
     const blocked: RecordStore<DedupRecord> = {
@@ -84,11 +88,16 @@ describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) =
       entered.open();
       return first.opened;
     };
-    const outlived = worker(blocked, { system: manual, options: { leaseMs } })(run)(message, context());
+    const outlived = worker(blocked, { system: manual, options: { leaseMs } })(run)(
+      message,
+      context(),
+    );
     await entered.opened;
     // Its renewal is sent, and reaches the store only after the takeover.
     await manual.time.advance(leaseMs / 3);
-    await expect.poll(() => worker(store)(async () => 'second')(message, context())).toEqual(ack('processed'));
+    await expect
+      .poll(() => worker(store)(async () => 'second')(message, context()))
+      .toEqual(ack('processed'));
     taken.open();
     first.open();
     expect(await outlived).toMatchObject({ kind: 'nack', reason: 'leaseLost' });
@@ -100,19 +109,22 @@ describe('dedup on firestore, when the service applies a commit and its answer i
   test.each([
     ['the claim', 1],
     ['claim and end', 2],
-  ])('%s: the client reports its own write as a conflict, and the message still runs once', async (_, times) => {
-    const { projectId, client } = databases.open();
-    const store = firestoreRecordStore<DedupRecord>(client(), system.clock, 'ptk-dedup');
-    const { faults } = databases.emulator;
-    faults.reset();
-    faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', resource: projectId, times });
-    let runs = 0;
-    const handle = async () => {
-      runs += 1;
-    };
-    expect(await worker(store)(handle)(message, context())).toEqual(ack('processed'));
-    expect(await worker(store)(handle)(message, context())).toEqual(ack('duplicate'));
-    expect(runs).toBe(1);
-    expect(faults.counts()['answer-lost']).toBe(times);
-  });
+  ])(
+    '%s: the client reports its own write as a conflict, and the message still runs once',
+    async (_, times) => {
+      const { projectId, client } = databases.open();
+      const store = firestoreRecordStore<DedupRecord>(client(), system.clock, 'ptk-dedup');
+      const { faults } = databases.emulator;
+      faults.reset();
+      faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', resource: projectId, times });
+      let runs = 0;
+      const handle = async () => {
+        runs += 1;
+      };
+      expect(await worker(store)(handle)(message, context())).toEqual(ack('processed'));
+      expect(await worker(store)(handle)(message, context())).toEqual(ack('duplicate'));
+      expect(runs).toBe(1);
+      expect(faults.counts()['answer-lost']).toBe(times);
+    },
+  );
 });

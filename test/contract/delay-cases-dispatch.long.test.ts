@@ -5,8 +5,20 @@ import type { Publisher } from '../../src/shared/core/ports.ts';
 import type { ReleaseParts } from '../../src/shared/delay/dispatch.ts';
 import type { DelayParts } from '../../src/shared/delay/on-message.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
-import { callsOf, cameAt, oneMessage, outcomeOf, watchedDispatches } from '../support/dispatches.ts';
-import { type DelayStack, day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
+import {
+  callsOf,
+  cameAt,
+  oneMessage,
+  outcomeOf,
+  watchedDispatches,
+} from '../support/dispatches.ts';
+import {
+  type DelayStack,
+  day,
+  delayStacks,
+  hour,
+  minute,
+} from '../support/emulator-delay-layer.ts';
 import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
@@ -21,7 +33,10 @@ const ledgers: [string, Record<string, string>, Partial<DelayParts>][] = [
   ['under an id', { 'ptk-delay-id': 'order-7' }, {}],
 ];
 const isDown = new ToolkitError('SERVICE_UNAVAILABLE', 'Pub/Sub is down');
-const headersOf = ({ queueId }: DelayStack, task: string) => ({ 'X-AppEngine-QueueName': queueId, 'X-AppEngine-TaskName': task });
+const headersOf = ({ queueId }: DelayStack, task: string) => ({
+  'X-AppEngine-QueueName': queueId,
+  'X-AppEngine-TaskName': task,
+});
 
 /** Fails with the errors given, one for each call, and then publishes. */
 const failing = (...errors: Error[]): Publisher => ({
@@ -35,7 +50,12 @@ const failing = (...errors: Error[]): Publisher => ({
 describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, delay) => {
   test('the message comes once, when it is due', async () => {
     const stack = await open({ delay });
-    faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', resource: stack.queue, times: 1 });
+    faults.add({
+      kind: 'answer-lost',
+      rpc: 'CloudTasks.CreateTask',
+      resource: stack.queue,
+      times: 1,
+    });
     const dueAtMs = await scheduled(stack, id);
     expect(faults.counts()['answer-lost']).toBe(1);
     await stack.pass(40 * day);
@@ -44,19 +64,30 @@ describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, d
 
   test('of 25 messages at once each comes once, when it is due', async () => {
     const stack = await open({ delay });
-    faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', resource: stack.queue, times: 25 });
+    faults.add({
+      kind: 'answer-lost',
+      rpc: 'CloudTasks.CreateTask',
+      resource: stack.queue,
+      times: 25,
+    });
     const dueAtMs = time.nowMs() + hour;
     const keys = Array.from({ length: 25 }, (_message, index) => `k${index + 10}`);
     await Promise.all(
       keys.map((key) =>
-        stack.publish({ 'ptk-key': key, 'ptk-delay-ms': String(hour), ...('ptk-delay-id' in id && { 'ptk-delay-id': key }) }),
+        stack.publish({
+          'ptk-key': key,
+          'ptk-delay-ms': String(hour),
+          ...('ptk-delay-id' in id && { 'ptk-delay-id': key }),
+        }),
       ),
     );
     await armed(stack, 25);
     expect(faults.counts()['answer-lost']).toBe(25);
     await stack.pass(40 * day);
     const { came, ...left } = await outcomeOf(stack);
-    expect(came.map(([, key, atMs]) => [key, atMs]).sort()).toEqual(keys.map((key) => [key, dueAtMs]));
+    expect(came.map(([, key, atMs]) => [key, atMs]).sort()).toEqual(
+      keys.map((key) => [key, dueAtMs]),
+    );
     expect(left).toEqual({ letters: [], tasks: 0, entries: 0 });
   });
 });
@@ -64,7 +95,11 @@ describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, d
 describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
   test('is told to come again by 503 and 500, and publishes once with the fourth attempt', async () => {
     const { parser, statuses, retries } = watchedDispatches();
-    const stack = await open({ delay, parser, release: { publisher: failing(isDown, isDown, new Error('boom')) } });
+    const stack = await open({
+      delay,
+      parser,
+      release: { publisher: failing(isDown, isDown, new Error('boom')) },
+    });
     const dueAtMs = await scheduled(stack, id);
     await stack.pass(40 * day);
     expect([statuses, retries]).toEqual([
@@ -90,8 +125,12 @@ describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
     const name = task?.name.split('/').at(-1) ?? '';
     const post = await callsOf(stack.app);
     const body = task?.body.toString() ?? '';
-    expect(await post(body, { 'X-Appengine-Queuename': stack.queueId, 'X-Appengine-Taskname': name })).toBe(200);
-    expect(await post(body, { 'X-AppEngine-QueueName': stack.queueId, 'X-AppEngine-TaskName': name })).toBe(200);
+    expect(
+      await post(body, { 'X-Appengine-Queuename': stack.queueId, 'X-Appengine-Taskname': name }),
+    ).toBe(200);
+    expect(
+      await post(body, { 'X-AppEngine-QueueName': stack.queueId, 'X-AppEngine-TaskName': name }),
+    ).toBe(200);
     const postedAtMs = time.nowMs();
     await stack.pass(40 * day);
     expect(await outcomeOf(stack)).toEqual(cameAt(postedAtMs));
@@ -99,12 +138,28 @@ describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
 });
 
 describe('the last of three attempts', () => {
-  const attributes = { own: 'grüße', 'ptk-origin-id': '5', 'ptk-origin-time': '2026-01-01T00:00:00Z' };
+  const attributes = {
+    own: 'grüße',
+    'ptk-origin-id': '5',
+    'ptk-origin-time': '2026-01-01T00:00:00Z',
+  };
   /** So many attempts fail; the queue itself gives up after three. */
   const openFailing = async (failures: number, given: Partial<ReleaseParts> = {}) => {
     const { parser, statuses } = watchedDispatches();
-    const release = { ...given, publisher: failing(...Array.from({ length: failures }, () => isDown)), options: { maxAttempts: 3 } };
-    return { statuses, stack: await open({ delay: unentered, parser, release, queue: { retryConfig: { maxAttempts: 3 } } }) };
+    const release = {
+      ...given,
+      publisher: failing(...Array.from({ length: failures }, () => isDown)),
+      options: { maxAttempts: 3 },
+    };
+    return {
+      statuses,
+      stack: await open({
+        delay: unentered,
+        parser,
+        release,
+        queue: { retryConfig: { maxAttempts: 3 } },
+      }),
+    };
   };
 
   test('publishes the message where it succeeds', async () => {
@@ -119,9 +174,21 @@ describe('the last of three attempts', () => {
     await scheduled(stack, attributes);
     await stack.pass(40 * day);
     expect([statuses, await stack.came(), stack.pending()]).toEqual([[503, 503, 200], [], []]);
-    const dead = { 'ptk-dead-reason': 'attempts', 'ptk-dead-detail': '3 dispatches failed, the last one: Pub/Sub is down' };
+    const dead = {
+      'ptk-dead-reason': 'attempts',
+      'ptk-dead-detail': '3 dispatches failed, the last one: Pub/Sub is down',
+    };
     expect((await stack.letters()).map((letter) => [`${letter.data}`, letter.attributes])).toEqual([
-      ['body', { ...attributes, ...dead, 'ptk-key': 'k', 'ptk-delay-count': '1', 'ptk-dead-source': stack.subscription }],
+      [
+        'body',
+        {
+          ...attributes,
+          ...dead,
+          'ptk-key': 'k',
+          'ptk-delay-count': '1',
+          'ptk-dead-source': stack.subscription,
+        },
+      ],
     ]);
   });
 
@@ -129,15 +196,23 @@ describe('the last of three attempts', () => {
     const { stack, statuses } = await openFailing(3);
     const dueAtMs = await scheduled(stack, { ...attributes, 'ptk-delay-id': 'order-7' });
     await stack.pass(40 * day);
-    expect([statuses, await outcomeOf(stack)]).toEqual([[503, 503, 200, 200], cameAt(dueAtMs + 300 + minute)]);
+    expect([statuses, await outcomeOf(stack)]).toEqual([
+      [503, 503, 200, 200],
+      cameAt(dueAtMs + 300 + minute),
+    ]);
   });
 
   test('loses nothing where its dead letter cannot be stored either', async () => {
     const down: Publisher = { publish: () => Promise.reject(isDown) };
-    const { stack, statuses } = await openFailing(3, { deadLetters: deadLetterTopic(down, 'dead') });
+    const { stack, statuses } = await openFailing(3, {
+      deadLetters: deadLetterTopic(down, 'dead'),
+    });
     const dueAtMs = await scheduled(stack, attributes);
     await stack.pass(40 * day);
-    expect([statuses, await outcomeOf(stack)]).toEqual([[503, 503, 200, 200], cameAt(dueAtMs + 300 + minute)]);
+    expect([statuses, await outcomeOf(stack)]).toEqual([
+      [503, 503, 200, 200],
+      cameAt(dueAtMs + 300 + minute),
+    ]);
   });
 });
 
@@ -154,11 +229,23 @@ describe('a call of the release', () => {
     expect(await post(body, { ...headers, 'X-AppEngine-QueueName': 'other' })).toBe(403);
     await stack.pass(minute);
     expect(await outcomeOf(stack)).toEqual({ ...cameAt(), tasks: 1 });
-    expect(['header', 'queue', 'token'].map((reason) => stack.meter.counts.get(`ptk.delay.forged ${reason}`))).toEqual([2, 1, undefined]);
+    expect(
+      ['header', 'queue', 'token'].map((reason) =>
+        stack.meter.counts.get(`ptk.delay.forged ${reason}`),
+      ),
+    ).toEqual([2, 1, undefined]);
   });
 
   const message = { data: Buffer.from('x').toString('base64'), attributes: { 'ptk-key': 'k' } };
-  const fields = { v: 1, source: 's', key: 'k', instruction: 'after 5', hop: 1, dueAtMs: 5, scheduledForMs: 5 };
+  const fields = {
+    v: 1,
+    source: 's',
+    key: 'k',
+    instruction: 'after 5',
+    hop: 1,
+    dueAtMs: 5,
+    scheduledForMs: 5,
+  };
   const whole = JSON.stringify({ ...fields, message });
   test.each([
     ['no field', '{}', 'the task body lacks a field of format 1'],
@@ -167,16 +254,27 @@ describe('a call of the release', () => {
       JSON.stringify({ ...fields, message: { ...message, data: 'x!' } }),
       'the data of the task body is missing or not valid base64',
     ],
-    ['base64 over the whole', Buffer.from(whole).toString('base64'), 'the task body is not a JSON object'],
+    [
+      'base64 over the whole',
+      Buffer.from(whole).toString('base64'),
+      'the task body is not a JSON object',
+    ],
     ['nothing', '', 'the task body is not a JSON object'],
   ])(
     'of a task with %s is 200 and one dead letter with its reason, also the second time, and publishes nothing',
     async (_, body, detail) => {
       const stack = await open();
       const post = await callsOf(stack.app);
-      expect([await post(body, headersOf(stack, 't1')), await post(body, headersOf(stack, 't1'))]).toEqual([200, 200]);
+      expect([
+        await post(body, headersOf(stack, 't1')),
+        await post(body, headersOf(stack, 't1')),
+      ]).toEqual([200, 200]);
       expect(
-        (await stack.letters()).map(({ attributes, data }) => [attributes['ptk-dead-reason'], attributes['ptk-dead-detail'], `${data}`]),
+        (await stack.letters()).map(({ attributes, data }) => [
+          attributes['ptk-dead-reason'],
+          attributes['ptk-dead-detail'],
+          `${data}`,
+        ]),
       ).toEqual([['malformed', detail, body]]);
       expect(await stack.came()).toEqual([]);
     },
@@ -185,7 +283,9 @@ describe('a call of the release', () => {
   test('of a task that is whole publishes, which shows that nothing else was wrong with the others', async () => {
     const stack = await open();
     expect(await (await callsOf(stack.app))(whole, headersOf(stack, 't1'))).toBe(200);
-    expect((await stack.came()).map(({ data, attributes }) => [`${data}`, attributes['ptk-key']])).toEqual([['x', 'k']]);
+    expect(
+      (await stack.came()).map(({ data, attributes }) => [`${data}`, attributes['ptk-key']]),
+    ).toEqual([['x', 'k']]);
   });
 
   test.each([
@@ -198,6 +298,9 @@ describe('a call of the release', () => {
     const data = Buffer.from([0x00, 0xff]);
     await stack.publish({ 'ptk-key': 'k', 'ptk-delay-ms': String(hour) }, data);
     await stack.pass(40 * day);
-    expect([(await stack.came()).map((came) => came.data), await stack.letters()]).toEqual([[data], []]);
+    expect([(await stack.came()).map((came) => came.data), await stack.letters()]).toEqual([
+      [data],
+      [],
+    ]);
   });
 });

@@ -5,9 +5,14 @@ import { type DelayStack, day, delayStacks, second } from '../support/emulator-d
 const { time, open } = await delayStacks();
 const instantsOf = async ({ came }: DelayStack) => (await came()).map(({ atMs }) => atMs);
 const lettersOf = async ({ letters }: DelayStack) =>
-  (await letters()).map(({ attributes }) => [attributes['ptk-dead-reason'], attributes['ptk-dead-detail']]);
-const badDelay = (text: string) => `ptk-delay-ms is "${text}"; it must be a whole number of ms from 0, or a duration such as PT15M`;
-const badInstant = (text: string) => `ptk-deliver-at is "${text}"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z`;
+  (await letters()).map(({ attributes }) => [
+    attributes['ptk-dead-reason'],
+    attributes['ptk-dead-detail'],
+  ]);
+const badDelay = (text: string) =>
+  `ptk-delay-ms is "${text}"; it must be a whole number of ms from 0, or a duration such as PT15M`;
+const badInstant = (text: string) =>
+  `ptk-deliver-at is "${text}"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z`;
 const draft = { data: Buffer.from('x'), key: 'k' };
 
 describe.each<[string, Record<string, string>]>([
@@ -30,23 +35,36 @@ describe.each<[string, Record<string, string>]>([
   });
 
   test.each([
-    ...['60.5', '-5', '1h', 'NaN', '', ' 60', '1e3'].map((text) => ['ptk-delay-ms', text, badDelay(text)] as const),
-    ...['2020-10-08', '1602169283', 'NaN'].map((text) => ['ptk-deliver-at', text, badInstant(text)] as const),
+    ...['60.5', '-5', '1h', 'NaN', '', ' 60', '1e3'].map(
+      (text) => ['ptk-delay-ms', text, badDelay(text)] as const,
+    ),
+    ...['2020-10-08', '1602169283', 'NaN'].map(
+      (text) => ['ptk-deliver-at', text, badInstant(text)] as const,
+    ),
     [
       'ptk-deliver-at',
       '2020-10-08T15:01:23',
       'ptk-deliver-at is "2020-10-08T15:01:23", which has no time zone; it must end in Z or an offset such as +01:00',
     ] as const,
-  ])('with %s %j it is one dead letter with its reason, and is not published', async (name, text, detail) => {
-    const stack = await open();
-    await stack.publish({ [name]: text, ...id });
-    await stack.pass(second);
-    expect([await instantsOf(stack), await lettersOf(stack), stack.pending()]).toEqual([[], [['malformed', detail]], []]);
-  });
+  ])(
+    'with %s %j it is one dead letter with its reason, and is not published',
+    async (name, text, detail) => {
+      const stack = await open();
+      await stack.publish({ [name]: text, ...id });
+      await stack.pass(second);
+      expect([await instantsOf(stack), await lettersOf(stack), stack.pending()]).toEqual([
+        [],
+        [['malformed', detail]],
+        [],
+      ]);
+    },
+  );
 });
 
 describe('an instant that is still to come', () => {
-  /** By the time of day, so many ms after midnight in Greenwich, and never one before that instant. */
+  /**
+   * By the time of day, so many ms after midnight in Greenwich, and never one before that instant.
+   */
   const named: [time: string, afterMs: number][] = [
     ['12:01:22.9Z', 43_282_900],
     ['15:01:23+02:00', 46_883_000],
@@ -60,13 +78,18 @@ describe('an instant that is still to come', () => {
   test.each([
     ['right', '2036-10-08', 2_107_036_800_000, 0],
     ['5 s behind', '2037-10-08', 2_138_572_800_000, -5 * second],
-  ])('with clocks of function and release that are %s each message comes then and no ms before', async (_, date, midnightMs, skewMs) => {
-    await time.advance(midnightMs - time.nowMs());
-    const { publish, pass, came } = await open({ skewMs });
-    for (const [text] of named) await publish({ 'ptk-deliver-at': `${date}T${text}` }, text);
-    await pass(day);
-    expect((await came()).map(({ data, atMs }) => [`${data}`, atMs - midnightMs]).sort()).toEqual(named.toSorted());
-  });
+  ])(
+    'with clocks of function and release that are %s each message comes then and no ms before',
+    async (_, date, midnightMs, skewMs) => {
+      await time.advance(midnightMs - time.nowMs());
+      const { publish, pass, came } = await open({ skewMs });
+      for (const [text] of named) await publish({ 'ptk-deliver-at': `${date}T${text}` }, text);
+      await pass(day);
+      expect((await came()).map(({ data, atMs }) => [`${data}`, atMs - midnightMs]).sort()).toEqual(
+        named.toSorted(),
+      );
+    },
+  );
 
   test('with a clock of the caller that is 5 s behind a delay of 10 s is 10 s by the clock of the service', async () => {
     const stack = await open({ skewMs: -5 * second });
@@ -75,7 +98,11 @@ describe('an instant that is still to come', () => {
     await stack.delays.schedule(draft, { inMs: 10_000 });
     await stack.delays.schedule(draft, { at: sentAtMs + 10_000 });
     await stack.pass(day);
-    expect(await instantsOf(stack)).toEqual([sentAtMs + 10_000, sentAtMs + 10_000, sentAtMs + 10_000]);
+    expect(await instantsOf(stack)).toEqual([
+      sentAtMs + 10_000,
+      sentAtMs + 10_000,
+      sentAtMs + 10_000,
+    ]);
   });
 });
 
@@ -105,8 +132,14 @@ describe('what a caller names', () => {
     ];
     for (const [key, when] of named) await stack.delays.schedule({ ...draft, key }, when);
     await stack.pass(day);
-    const came = (await stack.came()).map(({ attributes, atMs }) => [attributes['ptk-key'], atMs - midnightMs]);
-    expect([came, await stack.letters()]).toEqual([named.map(([key, , afterMs]) => [key, afterMs]), []]);
+    const came = (await stack.came()).map(({ attributes, atMs }) => [
+      attributes['ptk-key'],
+      atMs - midnightMs,
+    ]);
+    expect([came, await stack.letters()]).toEqual([
+      named.map(([key, , afterMs]) => [key, afterMs]),
+      [],
+    ]);
   });
 
   test.each<[string, When, string]>([
@@ -116,12 +149,23 @@ describe('what a caller names', () => {
       'at is 1000000000; it must be an instant in ms since 1970, and an instant before March 1973 is most likely in seconds',
     ],
     ['no number', { at: Number.NaN }, 'at is "NaN", which is not a valid time'],
-    ['an invalid date', { at: new Date('tomorrow') }, 'at is "Invalid Date", which is not a valid time'],
-    ['no number of ms from now', { inMs: Number.NaN }, 'inMs is "NaN"; it must be a number of ms from 0'],
+    [
+      'an invalid date',
+      { at: new Date('tomorrow') },
+      'at is "Invalid Date", which is not a valid time',
+    ],
+    [
+      'no number of ms from now',
+      { inMs: Number.NaN },
+      'inMs is "NaN"; it must be a number of ms from 0',
+    ],
     ['a time before now', { inMs: -5 }, 'inMs is "-5"; it must be a number of ms from 0'],
   ])('44: %s: it is refused, and nothing is scheduled', async (_, when, message) => {
     const stack = await open();
-    await expect(stack.delays.schedule(draft, when)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE', message });
+    await expect(stack.delays.schedule(draft, when)).rejects.toMatchObject({
+      code: 'MALFORMED_MESSAGE',
+      message,
+    });
     expect([stack.pending(), await stack.ledger.count('pending')]).toEqual([[], 0]);
   });
 });

@@ -4,7 +4,14 @@ import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { envelopeOf } from '../../src/shared/transports/push.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { oneMessage } from '../support/dispatches.ts';
-import { type DelayStack, day, delayStacks, hour, minute, second } from '../support/emulator-delay-layer.ts';
+import {
+  type DelayStack,
+  day,
+  delayStacks,
+  hour,
+  minute,
+  second,
+} from '../support/emulator-delay-layer.ts';
 import { unentered } from '../support/memory-delay-layer.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 
@@ -25,8 +32,12 @@ const bytesOf = (length: number) =>
     Uint8Array.from({ length: 251 }, (_, index) => index),
   );
 const lettersOf = async ({ letters }: DelayStack) =>
-  (await letters()).map(({ attributes }) => [attributes['ptk-dead-reason'], attributes['ptk-dead-detail']]);
-const instantsOf = async ({ came }: DelayStack, fromMs: number) => (await came()).map(({ atMs }) => atMs - fromMs);
+  (await letters()).map(({ attributes }) => [
+    attributes['ptk-dead-reason'],
+    attributes['ptk-dead-detail'],
+  ]);
+const instantsOf = async ({ came }: DelayStack, fromMs: number) =>
+  (await came()).map(({ atMs }) => atMs - fromMs);
 
 describe.each(ledgers)('far away, %s:', (_, id, delay) => {
   test.each([
@@ -41,7 +52,11 @@ describe.each(ledgers)('far away, %s:', (_, id, delay) => {
     await stack.pass(delayMs - 1);
     expect(await stack.came()).toEqual([]);
     await stack.pass(40 * day);
-    expect([await instantsOf(stack, sentAtMs), await stack.letters(), stack.pending()]).toEqual([[delayMs], [], []]);
+    expect([await instantsOf(stack, sentAtMs), await stack.letters(), stack.pending()]).toEqual([
+      [delayMs],
+      [],
+      [],
+    ]);
   });
 });
 
@@ -61,10 +76,16 @@ describe('large,', () => {
     await stack.publish({ ...id, 'ptk-delay-ms': String(hour) }, body);
     await stack.pass(hour - 1);
     expect(await stack.came()).toEqual([]);
-    expect(stack.pending().map((task) => carried in JSON.parse(task.body.toString()))).toEqual([true]);
+    expect(stack.pending().map((task) => carried in JSON.parse(task.body.toString()))).toEqual([
+      true,
+    ]);
     await stack.pass(40 * day);
     const [only] = await stack.came();
-    expect([await instantsOf(stack, sentAtMs), only?.data.equals(body), await stack.letters()]).toEqual([[hour], true, []]);
+    expect([
+      await instantsOf(stack, sentAtMs),
+      only?.data.equals(body),
+      await stack.letters(),
+    ]).toEqual([[hour], true, []]);
   });
 });
 
@@ -75,12 +96,17 @@ describe('without what it needs,', () => {
     await stack.publish({ 'ptk-key': 'b', 'ptk-delay-ms': String(hour) }, bytesOf(71_680));
     await stack.pass(40 * day);
     expect((await stack.came()).map(({ attributes }) => attributes['ptk-key'])).toEqual(['a']);
-    const detail = expect.stringMatching(/^the message takes 95\d{3} bytes in a task; at most 85000 fit without a payload store$/);
+    const detail = expect.stringMatching(
+      /^the message takes 95\d{3} bytes in a task; at most 85000 fit without a payload store$/,
+    );
     expect(await lettersOf(stack)).toEqual([['tooLarge', detail]]);
   });
 
   test('a task that publishes by itself waits 30 d; a message that is to wait 1 s longer is one dead letter with its reason', async () => {
-    const publishing = { url: `http://${emulator.pubsub.address}`, account: 'tasks@ptk-delays.iam.gserviceaccount.com' };
+    const publishing = {
+      url: `http://${emulator.pubsub.address}`,
+      account: 'tasks@ptk-delays.iam.gserviceaccount.com',
+    };
     const scheduler = cloudTasksScheduler({ client: tasks, release: {}, publishing, system });
     const stack = await open({ delay: { handlerless: true, scheduler } });
     const sentAtMs = time.nowMs();
@@ -89,7 +115,10 @@ describe('without what it needs,', () => {
     await stack.pass(90 * day);
     expect(await instantsOf(stack, sentAtMs)).toEqual([30 * day]);
     expect(await lettersOf(stack)).toEqual([
-      ['refused', 'the message is due 2592001000 ms after it was published; a handlerless task can wait at most 2592000000 ms'],
+      [
+        'refused',
+        'the message is due 2592001000 ms after it was published; a handlerless task can wait at most 2592000000 ms',
+      ],
     ]);
   });
 });
@@ -99,13 +128,26 @@ describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
     const stack = await open({ delay });
     const attributes = { ...id, 'ptk-key': 'k', 'ptk-delay-ms': String(hour) };
     const body = JSON.stringify(
-      envelopeOf(testMessage({ messageId: '77', attributes, publishTimeMs: time.nowMs(), subscription: stack.subscription })),
+      envelopeOf(
+        testMessage({
+          messageId: '77',
+          attributes,
+          publishTimeMs: time.nowMs(),
+          subscription: stack.subscription,
+        }),
+      ),
     );
     const deliver = async () => {
-      const response = await fetch(stack.functionUrl, { method: 'POST', body, headers: { 'content-type': 'application/json' } });
+      const response = await fetch(stack.functionUrl, {
+        method: 'POST',
+        body,
+        headers: { 'content-type': 'application/json' },
+      });
       return response.status;
     };
-    expect([await deliver(), ...(await Promise.all([deliver(), deliver()]))]).toEqual([204, 204, 204]);
+    expect([await deliver(), ...(await Promise.all([deliver(), deliver()]))]).toEqual([
+      204, 204, 204,
+    ]);
     expect(stack.pending().length).toBe(1);
     await stack.pass(40 * day);
     expect((await stack.came()).length).toBe(1);
@@ -114,26 +156,31 @@ describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
   test.each([
     ['by the same delay, as it came', String(minute), true],
     ['by another delay, under the same key alone', String(2 * minute), false],
-  ])('comes a second time where a consumer delays it again 5 minutes after it came, %s', async (_title, again, keepsAttributes) => {
-    const stack = await open({ delay });
-    const sentAtMs = time.nowMs();
-    await stack.publish({ ...id, 'ptk-key': 'k', 'ptk-delay-ms': String(minute) });
-    await stack.pass(6 * minute);
-    const [first] = await stack.came();
-    const kept = keepsAttributes ? first?.attributes : { 'ptk-key': first?.attributes['ptk-key'] ?? '' };
-    await stack.publish({ ...kept, ...id, 'ptk-delay-ms': again }, first?.data);
-    await stack.pass(40 * day);
-    const came = (await stack.came()).map(({ attributes, atMs }) => [
-      attributes['ptk-key'],
-      attributes['ptk-delay-count'],
-      atMs - sentAtMs,
-    ]);
-    expect(came).toEqual([
-      ['k', '1', minute],
-      ['k', keepsAttributes ? '2' : '1', 6 * minute + Number(again)],
-    ]);
-    expect([await stack.letters(), stack.pending()]).toEqual([[], []]);
-  });
+  ])(
+    'comes a second time where a consumer delays it again 5 minutes after it came, %s',
+    async (_title, again, keepsAttributes) => {
+      const stack = await open({ delay });
+      const sentAtMs = time.nowMs();
+      await stack.publish({ ...id, 'ptk-key': 'k', 'ptk-delay-ms': String(minute) });
+      await stack.pass(6 * minute);
+      const [first] = await stack.came();
+      const kept = keepsAttributes
+        ? first?.attributes
+        : { 'ptk-key': first?.attributes['ptk-key'] ?? '' };
+      await stack.publish({ ...kept, ...id, 'ptk-delay-ms': again }, first?.data);
+      await stack.pass(40 * day);
+      const came = (await stack.came()).map(({ attributes, atMs }) => [
+        attributes['ptk-key'],
+        attributes['ptk-delay-count'],
+        atMs - sentAtMs,
+      ]);
+      expect(came).toEqual([
+        ['k', '1', minute],
+        ['k', keepsAttributes ? '2' : '1', 6 * minute + Number(again)],
+      ]);
+      expect([await stack.letters(), stack.pending()]).toEqual([[], []]);
+    },
+  );
 
   test.each([
     ['with slashes', 'orders/7/../a//b'],
@@ -142,10 +189,16 @@ describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
   ])('comes once under a key and an id %s', async (_title, key) => {
     const stack = await open({ delay });
     const sentAtMs = time.nowMs();
-    await stack.publish({ 'ptk-key': key, 'ptk-delay-ms': String(hour), ...('ptk-delay-id' in id && { 'ptk-delay-id': key }) });
+    await stack.publish({
+      'ptk-key': key,
+      'ptk-delay-ms': String(hour),
+      ...('ptk-delay-id' in id && { 'ptk-delay-id': key }),
+    });
     await armed(stack, 1);
     await stack.pass(40 * day);
-    expect((await stack.came()).map(({ attributes, atMs }) => [attributes['ptk-key'], atMs - sentAtMs])).toEqual([[key, hour]]);
+    expect(
+      (await stack.came()).map(({ attributes, atMs }) => [attributes['ptk-key'], atMs - sentAtMs]),
+    ).toEqual([[key, hour]]);
     expect([await stack.letters(), stack.pending()]).toEqual([[], []]);
   });
 });

@@ -2,7 +2,13 @@ import type { RequestHandler } from 'express';
 import { describe, expect, test } from 'vitest';
 import { createRepair, type Repaired } from '../../src/shared/delay/repair.ts';
 import { cameAt, oneMessage, outcomeOf } from '../support/dispatches.ts';
-import { type DelayStack, day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
+import {
+  type DelayStack,
+  day,
+  delayStacks,
+  hour,
+  minute,
+} from '../support/emulator-delay-layer.ts';
 import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
@@ -11,16 +17,23 @@ const { scheduled } = oneMessage(stacks);
 
 const location = (queue: string) => queue.slice(0, queue.indexOf('/queues/'));
 const nothing = { checked: 0, rearmed: 0, overdue: 0, tooNew: 0, failed: 0 };
-const repaired = ({ queue }: DelayStack, state: Repaired['queues'][number]['state'], counts: Partial<Repaired> = {}) => ({
-  ...{ queues: [{ queue, state }], ...nothing },
+const repaired = (
+  { queue }: DelayStack,
+  state: Repaired['queues'][number]['state'],
+  counts: Partial<Repaired> = {},
+) => ({
+  queues: [{ queue, state }],
+  ...nothing,
   ...counts,
 });
-const sumOf = (counts: readonly Repaired[], what: keyof typeof nothing) => counts.reduce((sum, each) => sum + each[what], 0);
+const sumOf = (counts: readonly Repaired[], what: keyof typeof nothing) =>
+  counts.reduce((sum, each) => sum + each[what], 0);
 
 /** Stands in front of a release, and answers in its place while there is a status. */
 function gatedDispatches() {
   const answer: { status?: number | undefined } = {};
-  const parser: RequestHandler = (_, response, next) => void (answer.status === undefined ? next() : response.sendStatus(answer.status));
+  const parser: RequestHandler = (_, response, next) =>
+    void (answer.status === undefined ? next() : response.sendStatus(answer.status));
   return { answer, parser };
 }
 
@@ -147,8 +160,12 @@ describe.each([
     await tasks.deleteQueue({ name: queue });
     await stack.pass(minute);
     const reason = expect.stringMatching(/^Cloud Tasks: /);
-    const failures = [{ id: ledgerAll ? expect.stringMatching(/^[0-9a-f]{64}$/) : 'order-7', reason }];
-    expect(await repair()).toEqual(repaired(stack, 'missing', { checked: 1, failed: 1, failure: reason, failures }));
+    const failures = [
+      { id: ledgerAll ? expect.stringMatching(/^[0-9a-f]{64}$/) : 'order-7', reason },
+    ];
+    expect(await repair()).toEqual(
+      repaired(stack, 'missing', { checked: 1, failed: 1, failure: reason, failures }),
+    );
     expect(await repair()).toEqual(repaired(stack, 'missing', { checked: 1, tooNew: 1 }));
     // Its name is taken for 7 days.
     await stack.pass(7 * day);
@@ -173,6 +190,10 @@ describe.each([
     expect(other.pending().map((task) => task.dueAtMs)).toEqual([dueAtMs]);
     expect(await repair()).toEqual(repaired(other, 'running', { checked: 1 }));
     await other.pass(40 * day);
-    expect([await outcomeOf(stack), other.pending(), await other.letters()]).toEqual([cameAt(dueAtMs), [], []]);
+    expect([await outcomeOf(stack), other.pending(), await other.letters()]).toEqual([
+      cameAt(dueAtMs),
+      [],
+      [],
+    ]);
   });
 });

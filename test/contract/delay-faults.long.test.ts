@@ -2,7 +2,13 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Publisher } from '../../src/shared/core/ports.ts';
 import type { DelayParts } from '../../src/shared/delay/on-message.ts';
-import { callsOf, cameAt, oneMessage, outcomeOf, watchedDispatches } from '../support/dispatches.ts';
+import {
+  callsOf,
+  cameAt,
+  oneMessage,
+  outcomeOf,
+  watchedDispatches,
+} from '../support/dispatches.ts';
 import { day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
 import { unentered } from '../support/memory-delay-layer.ts';
 
@@ -13,7 +19,8 @@ const { faults } = emulator;
 afterEach(() => faults.reset());
 
 /** The answers to as many commits as come next. */
-const loseCommits = (times: number) => faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times });
+const loseCommits = (times: number) =>
+  faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times });
 /** More than a task carries. */
 const large = 'x'.repeat(100_000);
 
@@ -51,7 +58,10 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       const stack = await open({ delay, parser });
       const dueAtMs = await scheduled(stack, id);
       await stack.pass(40 * day);
-      expect([await outcomeOf(stack), statuses]).toEqual([cameAt(dueAtMs), Array.from({ length: lost + 1 }, () => 200)]);
+      expect([await outcomeOf(stack), statuses]).toEqual([
+        cameAt(dueAtMs),
+        Array.from({ length: lost + 1 }, () => 200),
+      ]);
     });
 
     test('its task is dispatched again 31 days after it was done', async () => {
@@ -59,7 +69,10 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       const dueAtMs = await scheduled(stack, id);
       const [task] = stack.pending();
       await stack.pass(hour + 31 * day);
-      const headers = { 'X-AppEngine-QueueName': stack.queueId, 'X-AppEngine-TaskName': task?.name.split('/').at(-1) ?? '' };
+      const headers = {
+        'X-AppEngine-QueueName': stack.queueId,
+        'X-AppEngine-TaskName': task?.name.split('/').at(-1) ?? '',
+      };
       expect(await (await callsOf(stack.app))(task?.body ?? '', headers)).toBe(200);
       await stack.pass(day);
       expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs));
@@ -81,7 +94,10 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
       const dueAtMs = await scheduled(stack, id);
       if (first > 0) loseCommits(first);
       await stack.pass(40 * day);
-      expect([await outcomeOf(stack), faults.counts()['answer-lost']]).toEqual([cameAt(dueAtMs), first + last]);
+      expect([await outcomeOf(stack), faults.counts()['answer-lost']]).toEqual([
+        cameAt(dueAtMs),
+        first + last,
+      ]);
     });
 
     test('the answer to each write of its way in was lost', async () => {
@@ -118,7 +134,12 @@ describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
   test('a message whose publish was applied and not answered comes twice, under one key and as the same message, and no more', async () => {
     const stack = await open({ delay });
     const dueAtMs = await scheduled(stack, id);
-    faults.add({ kind: 'answer-lost', rpc: 'Publisher.Publish', resource: stack.finalTopic, times: 1 });
+    faults.add({
+      kind: 'answer-lost',
+      rpc: 'Publisher.Publish',
+      resource: stack.finalTopic,
+      times: 1,
+    });
     await stack.pass(40 * day);
     expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs, dueAtMs));
     const [first, copy] = await stack.came();

@@ -2,10 +2,18 @@ import { readFileSync } from 'node:fs';
 import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
+import {
+  checkIndexes,
+  type IndexDefinitions,
+} from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { fired, neverScheduled, recurring } from '../../src/shared/delay/decide.ts';
-import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
+import {
+  type DelayLedger,
+  type DelayRecord,
+  endedKeepMs,
+  ledgerKeyOf,
+} from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
@@ -23,7 +31,8 @@ const queries: Record<string, (ledger: DelayLedger) => Promise<unknown>> = {
   'how many are overdue': (ledger) => ledger.count('pending', 5),
 };
 
-const isOurs = ({ collectionGroup }: { readonly collectionGroup: string }) => collectionGroup === 'ptk-delays';
+const isOurs = ({ collectionGroup }: { readonly collectionGroup: string }) =>
+  collectionGroup === 'ptk-delays';
 
 describe('terraform/firestore.indexes.json', () => {
   const closing: (() => Promise<void>)[] = [];
@@ -57,11 +66,17 @@ describe('terraform/firestore.indexes.json', () => {
   const databaseWithout = (field: string) =>
     databaseWith({
       ...shipped,
-      indexes: indexes.filter((one) => !isOurs(one) || one.fields.every(({ fieldPath }) => fieldPath !== field)),
+      indexes: indexes.filter(
+        (one) => !isOurs(one) || one.fields.every(({ fieldPath }) => fieldPath !== field),
+      ),
     });
 
   test('has two composite indexes of ptk-delays', () => {
-    expect(indexes.filter(isOurs).map(({ fields }) => fields.map(({ fieldPath, order }) => `${fieldPath} ${order}`))).toEqual([
+    expect(
+      indexes
+        .filter(isOurs)
+        .map(({ fields }) => fields.map(({ fieldPath, order }) => `${fieldPath} ${order}`)),
+    ).toEqual([
       ['state ASCENDING', 'shard ASCENDING', 'dueAt ASCENDING'],
       ['state ASCENDING', 'target ASCENDING'],
     ]);
@@ -71,16 +86,26 @@ describe('terraform/firestore.indexes.json', () => {
     expect(await refusedBy(await databaseWithout('dueAt'))).toEqual(Object.keys(queries));
   });
 
-  // Firestore could merge the single-field indexes for two equality filters, but both fields are exempt from those.
+  // Firestore could merge the single-field indexes for two equality filters, but both fields are
+  // exempt from those.
   test('needs the index by topic: without it the delayed messages of a topic are neither listed nor counted', async () => {
     const askedOf = async (db: Firestore) => {
       const { inspect } = firestoreStore(db, system.clock);
       const [list, count] = [inspect.begin(), inspect.begin()];
       await list.delaysOfTopic(['orders'], 10);
-      return { lacksIndex: list.summary().lacksIndex, counted: await count.countDelayed(10, { topics: ['orders'] }) };
+      return {
+        lacksIndex: list.summary().lacksIndex,
+        counted: await count.countDelayed(10, { topics: ['orders'] }),
+      };
     };
-    expect(await askedOf(await databaseWith(shipped))).toEqual({ lacksIndex: false, counted: { count: 0, isMore: false } });
-    expect(await askedOf(await databaseWithout('target'))).toEqual({ lacksIndex: true, counted: undefined });
+    expect(await askedOf(await databaseWith(shipped))).toEqual({
+      lacksIndex: false,
+      counted: { count: 0, isMore: false },
+    });
+    expect(await askedOf(await databaseWithout('target'))).toEqual({
+      lacksIndex: true,
+      counted: undefined,
+    });
   });
 
   test('indexes no field of ptk-delays by itself: one that only grows would cap its writes', async () => {
@@ -99,7 +124,10 @@ describe('terraform/firestore.indexes.json', () => {
       'expireAt',
       'owed',
     ];
-    for (const field of fields) await expect(db.collection('ptk-delays').orderBy(field).get()).rejects.toThrow(/requires an index/);
+    for (const field of fields)
+      await expect(db.collection('ptk-delays').orderBy(field).get()).rejects.toThrow(
+        /requires an index/,
+      );
   });
 
   test('lets what has ended go after 40 days and not before, and keeps what is pending again after it had fired', async () => {
@@ -111,16 +139,29 @@ describe('terraform/firestore.indexes.json', () => {
       await emulator.close();
     });
     const ledger = firestoreDelayLedger(db, time);
-    const pending = (id: string): DelayRecord => ({ ...neverScheduled(id, time.nowMs(), 'o', 'i'), state: 'pending' });
+    const pending = (id: string): DelayRecord => ({
+      ...neverScheduled(id, time.nowMs(), 'o', 'i'),
+      state: 'pending',
+    });
     const written = async (record: DelayRecord, expected: string, keepMs: number | 'forever') => {
       const put = await ledger.put(ledgerKeyOf(record.id), record, expected, keepMs);
       return 'version' in put ? put.version : expect.fail(`${record.id} has another version`);
     };
     for (const id of ['once', 'again']) {
-      const version = await written(fired(pending(id), '5'), await written(pending(id), 'absent', 'forever'), endedKeepMs);
-      if (id === 'again') await written(recurring(fired(pending(id), '5'), '5', time.nowMs() + 1), version, 'forever');
+      const version = await written(
+        fired(pending(id), '5'),
+        await written(pending(id), 'absent', 'forever'),
+        endedKeepMs,
+      );
+      if (id === 'again')
+        await written(
+          recurring(fired(pending(id), '5'), '5', time.nowMs() + 1),
+          version,
+          'forever',
+        );
     }
-    const there = async () => (await db.collection('ptk-delays').get()).docs.map((document) => document.get('id')).sort();
+    const there = async () =>
+      (await db.collection('ptk-delays').get()).docs.map((document) => document.get('id')).sort();
     await time.advance(40 * 86_400_000 - 1);
     expect([await emulator.firestore.sweep(), await there()]).toEqual([0, ['again', 'once']]);
     await time.advance(1);

@@ -15,10 +15,14 @@ const dueMs = 500;
 const turns = 300;
 
 /**
- * So many messages that become due while somebody calls; what each call was answered, and which messages came. In each batch, one call is
- * made before the release and one after it, so that both outcomes occur however the races end.
+ * So many messages that become due while somebody calls; what each call was answered, and which
+ * messages came. In each batch, one call is made before the release and one after it, so that both
+ * outcomes occur however the races end.
  */
-async function raced<Answer>(batches: number, call: (id: string, delays: Delays) => Promise<Answer>) {
+async function raced<Answer>(
+  batches: number,
+  call: (id: string, delays: Delays) => Promise<Answer>,
+) {
   const { delays, pass, came, quiet } = await open();
   const random = seededRandom(seed);
   const answers = new Map<string, Answer>();
@@ -28,7 +32,9 @@ async function raced<Answer>(batches: number, call: (id: string, delays: Delays)
   };
   for (let index = 0; index < batches; index++) {
     const ids = Array.from({ length: batch }, (_, message) => `${index}/${message}`);
-    await Promise.all(ids.map((id) => delays.schedule({ data: Buffer.from(id), key: id }, { id, inMs: dueMs })));
+    await Promise.all(
+      ids.map((id) => delays.schedule({ data: Buffer.from(id), key: id }, { id, inMs: dueMs })),
+    );
     const [before = '', after = '', ...racing] = ids;
     answers.set(before, await call(before, delays));
     await Promise.all([time.advance(dueMs), ...racing.map(late)]);
@@ -52,7 +58,9 @@ test(`of ${cancels} cancels against a release each has one outcome, and its answ
 });
 
 test(`of ${newTimes} new times against a release each has one outcome, and its answer says which`, async () => {
-  const { answers, inTime, all } = await raced(newTimes / batch, (id, delays) => delays.reschedule(id, time.nowMs() + hour));
+  const { answers, inTime, all } = await raced(newTimes / batch, (id, delays) =>
+    delays.reschedule(id, time.nowMs() + hour),
+  );
   const tooLate = [...answers].flatMap(([id, { outcome }]) => (outcome === 'tooLate' ? [id] : []));
   expect(inTime.toSorted()).toEqual(tooLate.toSorted());
   expect(all.toSorted()).toEqual([...answers.keys()].toSorted());

@@ -2,7 +2,12 @@ import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { keyHashOf, shardOf } from '../../src/shared/core/message.ts';
 import { created, fired, recurring } from '../../src/shared/delay/decide.ts';
-import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
+import {
+  type DelayLedger,
+  type DelayRecord,
+  endedKeepMs,
+  ledgerKeyOf,
+} from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
 import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
 import { memoryDelayLedger } from '../../src/testing/memory-delays.ts';
@@ -18,8 +23,17 @@ const dueAtMs = Date.UTC(2026, 6, 1);
 /** An entry as a message schedules it. */
 function entry(id: string, changes: Partial<DelayRecord> = {}): DelayRecord {
   const wanted = {
-    ...{ id, dueAtMs, target: 'final', key: 'k', queue: 'q', shard: shardOf(id), incarnation: 'i', opId: 'o' },
-    packed: { message: { data: Buffer.from([0, 255, 128]), attributes: { a: 'b' }, orderingKey: 'o' } },
+    id,
+    dueAtMs,
+    target: 'final',
+    key: 'k',
+    queue: 'q',
+    shard: shardOf(id),
+    incarnation: 'i',
+    opId: 'o',
+    packed: {
+      message: { data: Buffer.from([0, 255, 128]), attributes: { a: 'b' }, orderingKey: 'o' },
+    },
     seqRef: { stream: 's', epoch: 100, sequence: 7 },
     instr: { publishTimeMs: 1_767_225_600_123, messageId: '12', key: 'instruction' },
     recurrence: null,
@@ -35,13 +49,19 @@ async function put(ledger: DelayLedger, record: DelayRecord): Promise<string> {
 describe.each<[string, () => DelayLedger]>([
   ['memory', () => memoryDelayLedger(system.clock)],
   ['Firestore', () => firestoreDelayLedger(databases.open().client(), system.clock)],
-  ['Firestore, by a second copy of its client', () => firestoreDelayLedger(second.db, system.clock, `second-${++opened}-`)],
+  [
+    'Firestore, by a second copy of its client',
+    () => firestoreDelayLedger(second.db, system.clock, `second-${++opened}-`),
+  ],
 ])('DelayLedger in %s', (_, open) => delayLedgerContract({ test }, open));
 
 describe('ptk-delays in Firestore', () => {
   test('is as the wire contract says', async () => {
     const db = databases.open().client();
-    await put(firestoreDelayLedger(db, system.clock, 'x-'), entry('order/7', { recurrence: { everyMs: 60_000 } }));
+    await put(
+      firestoreDelayLedger(db, system.clock, 'x-'),
+      entry('order/7', { recurrence: { everyMs: 60_000 } }),
+    );
     const [document] = (await db.collection('x-ptk-delays').get()).docs;
     expect(document?.id).toBe(ledgerKeyOf('order/7'));
     const { dueAt, armedAt, instr, message, ...fields } = document?.data() ?? {};
@@ -51,11 +71,32 @@ describe('ptk-delays in Firestore', () => {
       1_767_225_600_123,
     ]);
     expect(instr).toMatchObject({ messageId: '12', key: 'instruction' });
-    expect(message).toEqual({ data: Buffer.from([0, 255, 128]), attributes: { a: 'b' }, orderingKey: 'o' });
+    expect(message).toEqual({
+      data: Buffer.from([0, 255, 128]),
+      attributes: { a: 'b' },
+      orderingKey: 'o',
+    });
     expect(fields).toEqual({
-      ...{ v: 1, id: 'order/7', state: 'pending', generation: 1, incarnation: 'i', target: 'final', key: 'k', queue: 'q', opId: 'o' },
-      ...{ seqRef: { stream: 's', epoch: 100, sequence: 7 }, seen: [], owed: [], payload: null, recurrence: { everyMs: 60_000 } },
-      ...{ rev: 1, runId: '', leaseMs: 0, shard: shardOf('order/7'), messageId: null, keyHash: keyHashOf('k') },
+      v: 1,
+      id: 'order/7',
+      state: 'pending',
+      generation: 1,
+      incarnation: 'i',
+      target: 'final',
+      key: 'k',
+      queue: 'q',
+      opId: 'o',
+      seqRef: { stream: 's', epoch: 100, sequence: 7 },
+      seen: [],
+      owed: [],
+      payload: null,
+      recurrence: { everyMs: 60_000 },
+      rev: 1,
+      runId: '',
+      leaseMs: 0,
+      shard: shardOf('order/7'),
+      messageId: null,
+      keyHash: keyHashOf('k'),
     });
   });
 
@@ -63,19 +104,32 @@ describe('ptk-delays in Firestore', () => {
     const time = manualTime(Date.now());
     const db = databases.open().client();
     const ledger = firestoreDelayLedger(db, time);
-    const kept = async (id: string) => (await db.doc(`ptk-delays/${ledgerKeyOf(id)}`).get()).get('expireAt') ?? 'for ever';
+    const kept = async (id: string) =>
+      (await db.doc(`ptk-delays/${ledgerKeyOf(id)}`).get()).get('expireAt') ?? 'for ever';
     const versions = new Map<string, string>();
     for (const id of ['once', 'again']) versions.set(id, await put(ledger, entry(id)));
     const write = async (record: DelayRecord, keepMs: number | 'forever') => {
-      const written = await ledger.put(ledgerKeyOf(record.id), record, versions.get(record.id) ?? 'absent', keepMs);
-      versions.set(record.id, 'version' in written ? written.version : expect.fail('the version is another'));
+      const written = await ledger.put(
+        ledgerKeyOf(record.id),
+        record,
+        versions.get(record.id) ?? 'absent',
+        keepMs,
+      );
+      versions.set(
+        record.id,
+        'version' in written ? written.version : expect.fail('the version is another'),
+      );
     };
     for (const id of ['once', 'again']) await write(fired(entry(id), '5'), endedKeepMs);
     const goesAtMs = time.nowMs() + 40 * 86_400_000;
     for (const id of ['once', 'again']) expect((await kept(id)).toMillis()).toBe(goesAtMs);
     await write(recurring(entry('again', { rev: 2 }), '5', dueAtMs + 1), 'forever');
     expect(await kept('again')).toBe('for ever');
-    expect((await ledger.get(ledgerKeyOf('again')))?.record).toMatchObject({ state: 'pending', generation: 2, dueAtMs: dueAtMs + 1 });
+    expect((await ledger.get(ledgerKeyOf('again')))?.record).toMatchObject({
+      state: 'pending',
+      generation: 2,
+      dueAtMs: dueAtMs + 1,
+    });
     expect((await kept('once')).toMillis()).toBe(goesAtMs);
   });
 });

@@ -1,7 +1,10 @@
 import type { Transaction } from '@google-cloud/firestore';
 import type { DelayTransactions } from '../../src/shared/delay/transactional.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
-import { type DelayTransactionsUnderTest, delayTransactionsContract } from '../../src/testing/contracts/delay-transactions.ts';
+import {
+  type DelayTransactionsUnderTest,
+  delayTransactionsContract,
+} from '../../src/testing/contracts/delay-transactions.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
@@ -13,7 +16,10 @@ const databases = await firestoreDatabases();
 
 /** `store.long.test.ts` runs the contract on the unbroken store. */
 function open(): UnderTest {
-  const { delays, delayTransactions, transaction } = firestoreStore(databases.open().client(), system.clock);
+  const { delays, delayTransactions, transaction } = firestoreStore(
+    databases.open().client(),
+    system.clock,
+  );
   return { delays, delayTransactions, transaction };
 }
 
@@ -27,24 +33,34 @@ const broken: Broken<UnderTest>[] = [
   [
     'entries come in another order',
     'lookWithin returns the entries in the order of the keys, and the store’s time for a missing entry',
-    breaking(({ lookWithin }) => ({ lookWithin: (transaction, keys) => lookWithin(transaction, keys.toReversed()) })),
+    breaking(({ lookWithin }) => ({
+      lookWithin: (transaction, keys) => lookWithin(transaction, keys.toReversed()),
+    })),
   ],
   [
     'writes bypass the transaction',
     'an entry and its mark commit with the transaction, or roll back with it',
-    breaking(({ setWithin }, { transaction }) => ({ setWithin: (_, ...args) => transaction(async (other) => setWithin(other, ...args)) })),
+    breaking(({ setWithin }, { transaction }) => ({
+      setWithin: (_, ...args) => transaction(async (other) => setWithin(other, ...args)),
+    })),
   ],
   [
     'a mark loses its release',
     'marks returns the due marks with their release, earliest first',
-    breaking(({ setWithin }) => ({ setWithin: (transaction, record, id, dueAtMs) => setWithin(transaction, record, id, dueAtMs) })),
+    breaking(({ setWithin }) => ({
+      setWithin: (transaction, record, id, dueAtMs) => setWithin(transaction, record, id, dueAtMs),
+    })),
   ],
   [
     'every claim wins',
     'one of two concurrent claims wins, which postpones the mark and counts an attempt',
     breaking(({ claim }) => ({ claim: (...args) => claim(...args).then(() => true) })),
   ],
-  ['a mark stays', 'unmark removes a mark, and accepts a missing mark', breaking(() => ({ unmark: async () => {} }))],
+  [
+    'a mark stays',
+    'unmark removes a mark, and accepts a missing mark',
+    breaking(() => ({ unmark: async () => {} })),
+  ],
   [
     'a watch reports marks before its start',
     'watch reports when the next mark is due, at once and after a change',

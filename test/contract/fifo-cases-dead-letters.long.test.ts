@@ -60,14 +60,22 @@ describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
   });
 
   test('2, 3, 4 are held: each waits in its first delivery, and none is a dead letter', async () => {
-    const { runs, received, parked, until, unacked, untilAcked, taken } = await withSlowHead({ options: { holdMs: 30_000 } });
-    await until(() => expect(unacked().map(({ deliveryAttempts }) => deliveryAttempts)).toEqual([1, 1, 1, 1]));
+    const { runs, received, parked, until, unacked, untilAcked, taken } = await withSlowHead({
+      options: { holdMs: 30_000 },
+    });
+    await until(() =>
+      expect(unacked().map(({ deliveryAttempts }) => deliveryAttempts)).toEqual([1, 1, 1, 1]),
+    );
     await until(() => expect(received).toEqual([4]));
     for (let second = 0; second < 20; second++) {
       expect(runs).toHaveLength(1);
       await time.advance(1_000);
     }
-    await until(() => expect(runs.map(({ seq, attempt }) => [seq, attempt])).toEqual([1, 2, 3, 4].map((seq) => [seq, 1])));
+    await until(() =>
+      expect(runs.map(({ seq, attempt }) => [seq, attempt])).toEqual(
+        [1, 2, 3, 4].map((seq) => [seq, 1]),
+      ),
+    );
     await untilAcked();
     expect([await parked(), taken()]).toEqual([[], []]);
   });
@@ -76,20 +84,34 @@ describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
     const { pubsub, subscription, seqs, until, taken } = await withSlowHead({ early: 'nack' });
     await until(() => expect(taken().toSorted()).toEqual([2, 3, 4]));
     expect(seqs()).toEqual([1]);
-    const check = checkedFifoSubscription(pubsub.subscription(subscription), { early: 'nack', leaseMs: 60_000, log: silentLog });
-    await expect(check).rejects.toThrow('a dead-letter policy after 5 attempts would dead-letter nacked early messages');
+    const check = checkedFifoSubscription(pubsub.subscription(subscription), {
+      early: 'nack',
+      leaseMs: 60_000,
+      log: silentLog,
+    });
+    await expect(check).rejects.toThrow(
+      'a dead-letter policy after 5 attempts would dead-letter nacked early messages',
+    );
   });
 });
 
 describe('the head fails as often as maxAttempts allows', () => {
-  /** Number 1 of stream `s` fails three times, 2 waits behind it, and another stream has two numbers. */
+  /**
+   * Number 1 of stream `s` fails three times, 2 waits behind it, and another stream has two
+   * numbers.
+   */
   async function withPoison(onPoison: 'block' | 'deadLetter') {
     const world = await withDeadLetters();
     const { sequencer, draft, subscription } = world;
     const handle: Handler = async ({ data }) => {
       if (Buffer.from(data).toString() === 'poison') throw new Error('no');
     };
-    const { sweep } = world.consumer({ subscription, handle, onPoison, options: { maxAttempts: 3 } });
+    const { sweep } = world.consumer({
+      subscription,
+      handle,
+      onPoison,
+      options: { maxAttempts: 3 },
+    });
     const { publish } = sequencer();
     for (const key of ['poison', 'k2']) await publish(draft(key));
     for (const key of ['t1', 't2']) await publish(draft(key, { stream: 't' }));
@@ -98,17 +120,40 @@ describe('the head fails as often as maxAttempts allows', () => {
   }
 
   test('its stream stands still: both are kept, it is reported, another stream goes on, and skip lets 2 go', async () => {
-    const { seqs, parked, until, untilAcked, taken, cursor, meter, logged, commands, sweep, deadLetters } = await withPoison('block');
+    const {
+      seqs,
+      parked,
+      until,
+      untilAcked,
+      taken,
+      cursor,
+      meter,
+      logged,
+      commands,
+      sweep,
+      deadLetters,
+    } = await withPoison('block');
     await until(async () => expect((await parked()).toSorted()).toEqual([1, 2]));
     await untilAcked();
-    expect(await cursor()).toMatchObject({ last: 0, runId: '', blocked: { seq: 1, reason: 'attempts' } });
-    expect([seqs(), taken(), meter.counts.get('ptk.fifo.blocked attempts')]).toEqual([[1, 1, 1], [], 1]);
+    expect(await cursor()).toMatchObject({
+      last: 0,
+      runId: '',
+      blocked: { seq: 1, reason: 'attempts' },
+    });
+    expect([seqs(), taken(), meter.counts.get('ptk.fifo.blocked attempts')]).toEqual([
+      [1, 1, 1],
+      [],
+      1,
+    ]);
     expect(logged).toContainEqual({
       level: 'error',
       text: 'stream blocked',
       fields: expect.objectContaining({ stream: 's', seq: 1, attempts: 3 }),
     });
-    expect(await commands(sweep).skip('s', 1)).toMatchObject({ kind: 'done', status: { state: 'idle', last: 2, parked: 0 } });
+    expect(await commands(sweep).skip('s', 1)).toMatchObject({
+      kind: 'done',
+      status: { state: 'idle', last: 2, parked: 0 },
+    });
     expect([seqs(), taken()]).toEqual([[1, 1, 1, 2], []]);
     expect(deadLetters.kept).toMatchObject([{ reason: 'skipped' }]);
   });
@@ -117,7 +162,9 @@ describe('the head fails as often as maxAttempts allows', () => {
     const { seqs, parked, until, untilAcked, taken, deadLetters } = await withPoison('deadLetter');
     await until(() => expect(seqs()).toEqual([1, 1, 1, 2]));
     await untilAcked();
-    expect(deadLetters.kept).toMatchObject([{ reason: 'attempts', detail: '3 runs of number 1 failed' }]);
+    expect(deadLetters.kept).toMatchObject([
+      { reason: 'attempts', detail: '3 runs of number 1 failed' },
+    ]);
     expect([await parked(), taken()]).toEqual([[], []]);
   });
 });

@@ -11,7 +11,10 @@ import { searchSize, seed } from '../support/seed.ts';
 const databases = await firestoreDatabases();
 const setUp = fifoTopics(databases);
 const messages = searchSize({ usual: 110, nightly: 500 });
-/** The most turns of the event loop that a handler takes: more than a store call, so that two runs could overlap. */
+/**
+ * The most turns of the event loop that a handler takes: more than a store call, so that two runs
+ * could overlap.
+ */
 const turns = 40;
 
 /** The same for the same seed. */
@@ -29,7 +32,11 @@ test(`${messages} messages of 3 streams, shuffled, each tenth twice, to two proc
   const recorded = recordingPublisher();
   const { publish } = sequencer({ publisher: recorded });
   const streams = Object.entries(lasts);
-  await Promise.all(streams.flatMap(([stream, last]) => upTo(last).map((n) => publish(draft(`${stream}${n}`, { stream })))));
+  await Promise.all(
+    streams.flatMap(([stream, last]) =>
+      upTo(last).map((n) => publish(draft(`${stream}${n}`, { stream }))),
+    ),
+  );
   const numbered = recorded.published.map(({ message }) => message);
   const copies = numbered.filter((_, index) => index % 10 === 0).map((message) => ({ ...message }));
 
@@ -45,15 +52,19 @@ test(`${messages} messages of 3 streams, shuffled, each tenth twice, to two proc
   };
   const subscription = await world.subscribe();
   const consumers = [1, 2].map(() => world.consumer({ subscription, handle }));
-  // Five streams each: else the first process may get nearly all before the second one has connected.
+  // Five streams each: else the first process may get nearly all before the second one has
+  // connected.
   await until(() => expect(databases.emulator.pubsub.openStreams()).toHaveLength(10));
   const all = shuffled([...numbered, ...copies], random);
-  for (let from = 0; from < all.length; from += 10) await publisher.publish(topic, all.slice(from, from + 10));
+  for (let from = 0; from < all.length; from += 10)
+    await publisher.publish(topic, all.slice(from, from + 10));
 
   await until(() => expect(world.runs).toHaveLength(messages));
   await untilAcked();
-  // A copy that one process parked while the other ran its message is the sweep's, which finds nothing to run.
-  for (const [stream] of streams) expect(await consumers[0]?.sweep(stream)).toMatchObject({ run: 0 });
+  // A copy that one process parked while the other ran its message is the sweep's, which finds
+  // nothing to run.
+  for (const [stream] of streams)
+    expect(await consumers[0]?.sweep(stream)).toMatchObject({ run: 0 });
   for (const [stream, last] of streams) expect(seqs(stream)).toEqual(upTo(last));
   expect([mostInFlight, all.length, await parked()]).toEqual([1, messages + messages / 10, []]);
   // Whoever holds a stream runs it on, so of the runs one process may have had all.

@@ -13,7 +13,11 @@ const setUp = fifoTopics(databases, time);
 type World = Awaited<ReturnType<typeof setUp>>;
 
 /** Publishes the next numbers of stream `s`, from a process of its own. */
-async function publishAll({ sequencer, draft }: World, numbers: readonly number[], publisher?: Publisher) {
+async function publishAll(
+  { sequencer, draft }: World,
+  numbers: readonly number[],
+  publisher?: Publisher,
+) {
   const { publish, flush } = sequencer(publisher && { publisher });
   const published = await Promise.all(numbers.map((n) => publish(draft(`k${n}`))));
   // Entries are marked in the background. A relay would publish an unmarked one again.
@@ -40,9 +44,15 @@ describe('a subscription that is created after number 7', () => {
     await publishAll(world, [8]);
     await world.until(() => expect(world.seqs()).toEqual([8]));
     await publishAll(world, [9, 10]);
-    await world.until(async () => expect(await world.cursor()).toMatchObject({ start: 8, last: 10, runId: '' }));
+    await world.until(async () =>
+      expect(await world.cursor()).toMatchObject({ start: 8, last: 10, runId: '' }),
+    );
     await world.untilAcked();
-    expect([world.seqs(), world.deadLetters.kept, await world.parked()]).toEqual([[8, 9, 10], [], []]);
+    expect([world.seqs(), world.deadLetters.kept, await world.parked()]).toEqual([
+      [8, 9, 10],
+      [],
+      [],
+    ]);
   });
 
   test('waits for 1 by default, which is reported after the gap time-out, and goes on with 8 once its position is set', async () => {
@@ -55,7 +65,10 @@ describe('a subscription that is created after number 7', () => {
     await time.advance(gapTimeoutMs);
     expect(await sweep()).toMatchObject({ run: 0, gaps: 1 });
     expect([seqs(), meter.counts.get('ptk.fifo.gaps'), logged]).toEqual([[], 1, [reported(1, 7)]]);
-    expect(await commands(sweep).reset('s', { to: 7 })).toMatchObject({ kind: 'done', status: { last: 8, parked: 0 } });
+    expect(await commands(sweep).reset('s', { to: 7 })).toMatchObject({
+      kind: 'done',
+      status: { last: 8, parked: 0 },
+    });
     expect(seqs()).toEqual([8]);
   });
 });
@@ -79,7 +92,10 @@ describe('number 4 is lost', () => {
     await time.advance(1);
     expect(await sweep('s')).toEqual({ run: 0, removed: 0, gaps: 1, blocked: 0 });
     expect([meter.counts.get('ptk.fifo.gaps'), logged]).toEqual([1, [reported(4, 1)]]);
-    expect(await commands(sweep).skip('s', 4)).toMatchObject({ kind: 'done', status: { state: 'idle', last: 6, skipped: 1, parked: 0 } });
+    expect(await commands(sweep).skip('s', 4)).toMatchObject({
+      kind: 'done',
+      status: { state: 'idle', last: 6, skipped: 1, parked: 0 },
+    });
     expect([seqs(), deadLetters.kept]).toEqual([[1, 2, 3, 5, 6], []]);
   });
 });
@@ -138,11 +154,14 @@ describe('a number that is committed and not published', () => {
     const { seqs, parked, until, relay, publisher, cursor, entries } = world;
     const refusing: Publisher = {
       publish(topic, messages) {
-        if (messages.some(({ data }) => Buffer.from(data).toString() === 'k5')) throw new ToolkitError('REFUSED', 'the message is no good');
+        if (messages.some(({ data }) => Buffer.from(data).toString() === 'k5'))
+          throw new ToolkitError('REFUSED', 'the message is no good');
         return publisher.publish(topic, messages);
       },
     };
-    await publishAll(world, [5], { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')) });
+    await publishAll(world, [5], {
+      publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')),
+    });
     await publishAll(world, [6]);
     await until(async () => expect(await parked()).toEqual([6]));
     await world.untilAcked();
@@ -160,7 +179,9 @@ describe('after number 100', () => {
     const world = await setUp();
     const { sweep } = world.consumer({ subscription: await world.subscribe() });
     await publishAll(world, upTo(100));
-    await world.until(async () => expect(await world.cursor()).toMatchObject({ last: 100, runId: '' }));
+    await world.until(async () =>
+      expect(await world.cursor()).toMatchObject({ last: 100, runId: '' }),
+    );
     await world.untilAcked();
     await time.advance(60_000);
     world.runs.length = 0;
@@ -178,11 +199,22 @@ describe('after number 100', () => {
     await world.untilAcked();
     const { epoch: before } = (await cursor()) ?? {};
     expect(fresh.epoch).toBeGreaterThan(before);
-    expect([runs, deadLetters.kept, meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([[], [], 1]);
+    expect([runs, deadLetters.kept, meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([
+      [],
+      [],
+      1,
+    ]);
     const text = 'stream blocked: its publisher numbers in a newer epoch';
-    expect(logged).toEqual([{ level: 'error', text, fields: { stream: 's', epoch: fresh.epoch, before, last: 100 } }]);
-    expect(await commands().blocked()).toMatchObject([{ stream: 's', state: 'blocked', last: 100, blocked: { reason: 'epoch' } }]);
-    expect(await commands(sweep).reset('s', {})).toMatchObject({ kind: 'done', status: { state: 'idle', epoch: fresh.epoch, last: 1 } });
+    expect(logged).toEqual([
+      { level: 'error', text, fields: { stream: 's', epoch: fresh.epoch, before, last: 100 } },
+    ]);
+    expect(await commands().blocked()).toMatchObject([
+      { stream: 's', state: 'blocked', last: 100, blocked: { reason: 'epoch' } },
+    ]);
+    expect(await commands(sweep).reset('s', {})).toMatchObject({
+      kind: 'done',
+      status: { state: 'idle', epoch: fresh.epoch, last: 1 },
+    });
     await publish(world.draft('newer'));
     await until(() =>
       expect(runs.map(({ seq, data }) => [seq, data])).toEqual([
@@ -197,7 +229,10 @@ describe('after number 100', () => {
     await db.doc('ptk-streams/s').update({ next: 1 });
     for (const key of ['new', 'newer']) await sequencer().publish(draft(key));
     await until(() => expect(deadLetters.kept).toHaveLength(2));
-    const letters = deadLetters.kept.map(({ reason, message }) => [reason, Buffer.from(message.data).toString()]);
+    const letters = deadLetters.kept.map(({ reason, message }) => [
+      reason,
+      Buffer.from(message.data).toString(),
+    ]);
     expect(letters.sort()).toEqual([
       ['sequenceReused', 'new'],
       ['sequenceReused', 'newer'],
@@ -215,8 +250,15 @@ describe('after number 100', () => {
     await time.advance(gapTimeoutMs);
     expect(await sweep()).toMatchObject({ run: 0, gaps: 1 });
     expect([runs, meter.counts.get('ptk.fifo.gaps'), logged]).toEqual([[], 1, [reported(1, 100)]]);
-    expect(await commands().status('s')).toMatchObject({ state: 'unknown', parked: 1, lowestParked: { seq: 101 } });
-    expect(await commands(sweep).reset('s', { to: 100 })).toMatchObject({ kind: 'done', status: { last: 101, parked: 0 } });
+    expect(await commands().status('s')).toMatchObject({
+      state: 'unknown',
+      parked: 1,
+      lowestParked: { seq: 101 },
+    });
+    expect(await commands(sweep).reset('s', { to: 100 })).toMatchObject({
+      kind: 'done',
+      status: { last: 101, parked: 0 },
+    });
     await publishAll(world, [102]);
     await until(() => expect(seqs()).toEqual([101, 102]));
   });

@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
 import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
-import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
+import {
+  checkIndexes,
+  type IndexDefinitions,
+} from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { type FifoStore, parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
@@ -16,10 +19,13 @@ const { indexes = [], fieldOverrides = [] } = shipped;
 
 /** Every query of the fifo layer. */
 const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
-  'what follows a place': (store) => store.ahead({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, 10),
+  'what follows a place': (store) =>
+    store.ahead({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, 10),
   'the lowest of a stream': (store) => store.lowest('c', 's'),
   'what is due': async (store) => {
-    await store.park(parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, testMessage(), 'early', 0, 0));
+    await store.park(
+      parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, testMessage(), 'early', 0, 0),
+    );
     return collected(store.due('c', 5));
   },
   'how many wait': (store) => store.waiting('c', 's'),
@@ -27,8 +33,13 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
 };
 
 /** `blocked.since` is for the console. */
-const isOurs = ({ collectionGroup, fieldPath }: { readonly collectionGroup: string; readonly fieldPath?: string }) =>
-  /^ptk-(parked|cursors)$/.test(collectionGroup) && fieldPath !== 'blocked.since';
+const isOurs = ({
+  collectionGroup,
+  fieldPath,
+}: {
+  readonly collectionGroup: string;
+  readonly fieldPath?: string;
+}) => /^ptk-(parked|cursors)$/.test(collectionGroup) && fieldPath !== 'blocked.since';
 /** Each index of the layer by its fields, with the file as it would be without it. */
 const without: readonly (readonly [string, IndexDefinitions])[] = [
   ...indexes.filter(isOurs).map((left) => {
@@ -37,7 +48,13 @@ const without: readonly (readonly [string, IndexDefinitions])[] = [
   }),
   ...fieldOverrides
     .filter((override) => isOurs(override) && override.indexes?.length)
-    .map((left) => [left.fieldPath, { ...shipped, fieldOverrides: fieldOverrides.filter((override) => override !== left) }] as const),
+    .map(
+      (left) =>
+        [
+          left.fieldPath,
+          { ...shipped, fieldOverrides: fieldOverrides.filter((override) => override !== left) },
+        ] as const,
+    ),
 ];
 
 describe('terraform/firestore.indexes.json', () => {
@@ -70,20 +87,36 @@ describe('terraform/firestore.indexes.json', () => {
   });
 
   test('holds nothing for show: without one of its indexes exactly the queries that it is for are refused', async () => {
-    const refused = await Promise.all(without.map(async ([name, left]) => [name, await refusedBy(await databaseWith(left))]));
+    const refused = await Promise.all(
+      without.map(async ([name, left]) => [name, await refusedBy(await databaseWith(left))]),
+    );
     expect(Object.fromEntries(refused)).toEqual({
       'consumer, dueAt': ['what is due'],
-      'consumer, stream, epoch, seq': ['what follows a place', 'the lowest of a stream', 'what is due', 'how many wait'],
+      'consumer, stream, epoch, seq': [
+        'what follows a place',
+        'the lowest of a stream',
+        'what is due',
+        'how many wait',
+      ],
       'blocked.seq': ['the streams that stand still'],
     });
   });
 
   test.each([
-    ['ptk-parked', ['consumer', 'stream', 'epoch', 'seq', 'dueAt', 'parkedAt', 'shard', 'reason', 'message']],
+    [
+      'ptk-parked',
+      ['consumer', 'stream', 'epoch', 'seq', 'dueAt', 'parkedAt', 'shard', 'reason', 'message'],
+    ],
     ['ptk-cursors', ['last', 'rev', 'runId', 'attempts', 'blocked', 'skipped', 'recent']],
     ['ptk-dedup', ['key', 'state', 'rev', 'firstSeenAt', 'expireAt', 'result']],
-  ])('indexes no field of %s by itself that no query asks for: one that only grows would cap its writes', async (collection, fields) => {
-    const db = await databaseWith(shipped);
-    for (const field of fields) await expect(db.collection(collection).orderBy(field).get()).rejects.toThrow(/requires an index/);
-  });
+  ])(
+    'indexes no field of %s by itself that no query asks for: one that only grows would cap its writes',
+    async (collection, fields) => {
+      const db = await databaseWith(shipped);
+      for (const field of fields)
+        await expect(db.collection(collection).orderBy(field).get()).rejects.toThrow(
+          /requires an index/,
+        );
+    },
+  );
 });

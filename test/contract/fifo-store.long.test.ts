@@ -17,7 +17,13 @@ let opened = 0;
 const blocked = { seq: 8, reason: 'attempts', sinceMs: 1_767_225_600_000 } as const;
 const cursor = (rev: number, changes: Partial<Cursor> = {}): Cursor => ({
   ...freshCursor(100, 1),
-  ...{ rev, last: 7, runId: `run-${rev}`, by: 8, started: 8, leaseMs: 500, attempts: 2 },
+  rev,
+  last: 7,
+  runId: `run-${rev}`,
+  by: 8,
+  started: 8,
+  leaseMs: 500,
+  attempts: 2,
   ...changes,
 });
 const key = cursorKeyOf('c', 's');
@@ -28,13 +34,21 @@ const at = (seq: number, changes: Partial<StreamPosition> = {}): StreamPosition 
   seq,
   ...changes,
 });
-const message = testMessage({ messageId: 'm', data: Buffer.from([0, 255, 128]), attributes: { 'ptk-key': 'k', at: 'noon' } });
-const parked = (place: StreamPosition, parkedAtMs = 1_000) => parkedFor(place, message, 'early', parkedAtMs, 60_000);
+const message = testMessage({
+  messageId: 'm',
+  data: Buffer.from([0, 255, 128]),
+  attributes: { 'ptk-key': 'k', at: 'noon' },
+});
+const parked = (place: StreamPosition, parkedAtMs = 1_000) =>
+  parkedFor(place, message, 'early', parkedAtMs, 60_000);
 
 describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],
   ['Firestore', () => firestoreFifoStore(databases.open().client(), system.clock)],
-  ['Firestore, by a second copy of its client', () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`)],
+  [
+    'Firestore, by a second copy of its client',
+    () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`),
+  ],
 ])('FifoStore in %s', (_, open) => fifoStoreContract({ test }, open));
 
 describe('ptk-parked in Firestore', () => {
@@ -74,7 +88,8 @@ describe('ptk-parked in Firestore', () => {
     const store = firestoreFifoStore(db, system.clock);
     const streams = Array.from({ length: 10 }, (_, index) => `s${index}`);
     const numbers = Array.from({ length: 30 }, (_, index) => 8 + 2 * index);
-    for (const stream of streams) await Promise.all(numbers.map((seq) => store.park(parked(at(seq, { stream })))));
+    for (const stream of streams)
+      await Promise.all(numbers.map((seq) => store.park(parked(at(seq, { stream })))));
     const get = vi.spyOn(Object.getPrototypeOf(db.collection('any').limit(1)), 'get');
     const read = async (work: Promise<unknown>) => {
       await work;
@@ -82,7 +97,9 @@ describe('ptk-parked in Firestore', () => {
       return found.reduce((count, { size }) => count + size, 0);
     };
     try {
-      expect(await read(collected(store.due('c', 61_000)))).toBeLessThanOrEqual(2 + 2 * streams.length);
+      expect(await read(collected(store.due('c', 61_000)))).toBeLessThanOrEqual(
+        2 + 2 * streams.length,
+      );
       expect(await read(store.ahead(at(8, { stream: 's0' }), 2))).toBe(1);
     } finally {
       get.mockRestore();
@@ -94,23 +111,45 @@ describe('ptk-parked in Firestore', () => {
     const store = firestoreFifoStore(db, system.clock);
     await store.put(key, cursor(1, { blocked }), 'absent', 'forever');
     const stored = (await db.doc(`ptk-cursors/${key}`).get()).get('blocked');
-    expect({ ...stored, since: stored.since.toMillis() }).toEqual({ seq: 8, reason: 'attempts', since: blocked.sinceMs });
+    expect({ ...stored, since: stored.since.toMillis() }).toEqual({
+      seq: 8,
+      reason: 'attempts',
+      since: blocked.sinceMs,
+    });
   });
 
   test('whatever a publisher numbers can be parked: a million bytes, its place, and what hops add', async () => {
     const store = firestoreFifoStore(databases.open().client(), system.clock);
-    const attributes = Object.fromEntries(Array.from({ length: 90 }, (_, index) => [`${index}`.padEnd(256, '"'), '"'.repeat(1_024)]));
+    const attributes = Object.fromEntries(
+      Array.from({ length: 90 }, (_, index) => [`${index}`.padEnd(256, '"'), '"'.repeat(1_024)]),
+    );
     const data = Buffer.alloc(1_040_000 - 90 * 1_280 - 1_024);
     const place = at(8, { consumer: 'c'.repeat(256), stream: 's'.repeat(1_024) });
-    await store.park(parkedFor(place, testMessage({ data, attributes, orderingKey: 's'.repeat(1_024) }), 'early', 1_000, 60_000));
+    await store.park(
+      parkedFor(
+        place,
+        testMessage({ data, attributes, orderingKey: 's'.repeat(1_024) }),
+        'early',
+        1_000,
+        60_000,
+      ),
+    );
     expect(await store.ahead(place, 1)).toMatchObject([{ attributes }]);
   });
 
   test('a message that a document cannot hold is refused before it is sent', async () => {
     const store = firestoreFifoStore(databases.open().client(), system.clock);
-    const large = parkedFor(at(8), testMessage({ data: Buffer.alloc(1_040_001) }), 'early', 1_000, 60_000);
+    const large = parkedFor(
+      at(8),
+      testMessage({ data: Buffer.alloc(1_040_001) }),
+      'early',
+      1_000,
+      60_000,
+    );
     await expect(store.park(large)).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
-    await expect(store.beside({ unpark: [], park: large }).put(key, cursor(1), 'absent', 'forever')).rejects.toMatchObject({
+    await expect(
+      store.beside({ unpark: [], park: large }).put(key, cursor(1), 'absent', 'forever'),
+    ).rejects.toMatchObject({
       code: 'MESSAGE_TOO_LARGE',
     });
   });

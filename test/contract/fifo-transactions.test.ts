@@ -3,7 +3,10 @@ import { describe, test } from 'vitest';
 import type { FifoTransactions, Step } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreFifoTransactions } from '../../src/shared/firestore/transactions.ts';
-import { type FifoTransactionsUnderTest, fifoTransactionsContract } from '../../src/testing/contracts/fifo-transactions.ts';
+import {
+  type FifoTransactionsUnderTest,
+  fifoTransactionsContract,
+} from '../../src/testing/contracts/fifo-transactions.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
@@ -26,7 +29,9 @@ function open(): UnderTest {
 
 const breaking =
   (breakIt: (transact: Transact, under: UnderTest) => Transact) =>
-  (under: UnderTest): Partial<UnderTest> => ({ transactions: { transact: breakIt(under.transactions.transact, under) } });
+  (under: UnderTest): Partial<UnderTest> => ({
+    transactions: { transact: breakIt(under.transactions.transact, under) },
+  });
 
 /** Each step goes through a change. */
 const stepping = (change: (step: Step<Transaction>) => Partial<Step<Transaction>>) =>
@@ -35,7 +40,8 @@ const stepping = (change: (step: Step<Transaction>) => Partial<Step<Transaction>
     return transact(key, (steps) => work({ begin: () => changed(steps.begin()) }));
   });
 
-const together = 'what the kept steps wrote, the cursor and the park change in one commit; a step that is not kept writes nothing';
+const together =
+  'what the kept steps wrote, the cursor and the park change in one commit; a step that is not kept writes nothing';
 
 const broken: Broken<UnderTest>[] = [
   [
@@ -51,7 +57,10 @@ const broken: Broken<UnderTest>[] = [
   [
     'the park stays as it was',
     together,
-    breaking((transact) => (key, work) => transact(key, async (steps) => ({ ...(await work(steps)), unpark: [] }))),
+    breaking(
+      (transact) => (key, work) =>
+        transact(key, async (steps) => ({ ...(await work(steps)), unpark: [] })),
+    ),
   ],
   [
     'the cursor is written whatever its version',
@@ -59,7 +68,10 @@ const broken: Broken<UnderTest>[] = [
     breaking(
       (transact, { store }) =>
         (key, work) =>
-          transact(key, async (steps) => ({ ...(await work(steps)), expected: (await store.get(key))?.version ?? '' })),
+          transact(key, async (steps) => ({
+            ...(await work(steps)),
+            expected: (await store.get(key))?.version ?? '',
+          })),
     ),
   ],
   [

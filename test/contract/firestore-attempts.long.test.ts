@@ -1,4 +1,7 @@
-/** Publishing in a Firestore transaction uses private members of the client, so it runs on the oldest and the newest supported one. */
+/**
+ * Publishing in a Firestore transaction uses private members of the client, so it runs on the
+ * oldest and the newest supported one.
+ */
 
 import { createRequire } from 'node:module';
 import type * as firestore from '@google-cloud/firestore';
@@ -19,7 +22,11 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
   const { Firestore }: typeof firestore = require(name);
 
   function setUp() {
-    const db = new Firestore({ projectId: newProjectId(), host: databases.emulator.firestore.address, ssl: false });
+    const db = new Firestore({
+      projectId: newProjectId(),
+      host: databases.emulator.firestore.address,
+      ssl: false,
+    });
     onTestFinished(() => db.terminate());
     const streams = firestoreStreamStore(db, system.clock);
     const outbox = createOutbox({ streams, system });
@@ -27,8 +34,10 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
       db,
       streams,
       order: db.doc('orders/17'),
-      add: (transaction: firestore.Transaction, key: string) => outbox.add(transaction, { topic: 't', stream: 's', key, data: key }),
-      stored: async () => (await streams.pending('s', 10)).map(({ entry }) => `${entry.key}:${entry.seq}`),
+      add: (transaction: firestore.Transaction, key: string) =>
+        outbox.add(transaction, { topic: 't', stream: 's', key, data: key }),
+      stored: async () =>
+        (await streams.pending('s', 10)).map(({ entry }) => `${entry.key}:${entry.seq}`),
     };
   }
 
@@ -41,7 +50,10 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
       await Promise.all(['b', 'a', 'c'].map((key) => add(transaction, key)));
       expect(() => transaction.get(order)).toThrow('all reads to be executed before all writes');
     });
-    expect([await stored(), (await order.get()).data()]).toEqual([['a:1', 'b:2', 'c:3'], { state: 'paid' }]);
+    expect([await stored(), (await order.get()).data()]).toEqual([
+      ['a:1', 'b:2', 'c:3'],
+      { state: 'paid' },
+    ]);
   });
 
   test('a retried transaction starts clean, also of calls that were pending when it failed', async () => {
@@ -74,8 +86,18 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
       await add(transaction, 'a');
       const failing = callsIn(streams, transaction).run(async () => {
         const { state } = await streams.lookWithin(transaction, 's', []);
-        const message = { stream: 's', key: 'b', topic: 't', plain: true, message: { data: Buffer.of(1), attributes: {} } };
-        streams.appendWithin(transaction, 's', planNumbers(state, [message], { nowMs: 0, handoffMs: 0 }));
+        const message = {
+          stream: 's',
+          key: 'b',
+          topic: 't',
+          plain: true,
+          message: { data: Buffer.of(1), attributes: {} },
+        };
+        streams.appendWithin(
+          transaction,
+          's',
+          planNumbers(state, [message], { nowMs: 0, handoffMs: 0 }),
+        );
         throw new Error('refused');
       });
       await expect(failing).rejects.toThrow('refused');
@@ -103,6 +125,8 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
 
   test('a read-only transaction is refused', async () => {
     const { db, add } = setUp();
-    await expect(db.runTransaction((transaction) => add(transaction, 'a'), { readOnly: true })).rejects.toThrow('read-only');
+    await expect(
+      db.runTransaction((transaction) => add(transaction, 'a'), { readOnly: true }),
+    ).rejects.toThrow('read-only');
   });
 });

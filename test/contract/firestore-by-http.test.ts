@@ -12,8 +12,17 @@ let server: Awaited<ReturnType<typeof startFirestoreByHttp>>;
 let db: Firestore;
 beforeAll(async () => {
   const name = 'projects/p/databases/(default)/documents/orders/o';
-  server = await startFirestoreByHttp(name, { rev: { integerValue: '1' }, runId: { stringValue: 'first' } });
-  db = new Firestore({ projectId: 'p', host: server.host, ssl: false, preferRest: true, authClient: new PassThroughClient() });
+  server = await startFirestoreByHttp(name, {
+    rev: { integerValue: '1' },
+    runId: { stringValue: 'first' },
+  });
+  db = new Firestore({
+    projectId: 'p',
+    host: server.host,
+    ssl: false,
+    preferRest: true,
+    authClient: new PassThroughClient(),
+  });
 });
 afterAll(async () => {
   await db.terminate();
@@ -21,17 +30,34 @@ afterAll(async () => {
 });
 
 test.each<[string, () => Promise<unknown>, unknown]>([
-  ['createOnce', () => createOnce(db.doc('orders/o'), { rev: 1, runId: 'first' }), ack('duplicate')],
+  [
+    'createOnce',
+    () => createOnce(db.doc('orders/o'), { rev: 1, runId: 'first' }),
+    ack('duplicate'),
+  ],
   [
     'the first claim of a process',
-    () => firestoreRecordStore(db, system.clock, 'orders').put('o', { rev: 1, runId: 'second' }, 'absent', 60_000),
+    () =>
+      firestoreRecordStore(db, system.clock, 'orders').put(
+        'o',
+        { rev: 1, runId: 'second' },
+        'absent',
+        60_000,
+      ),
     { conflict: { record: { rev: 1, runId: 'first' } } },
   ],
-  ['a versioned document', () => firestoreVersionedDocuments(db, 'orders').save('o', { total: 1 }, 'absent'), 'conflict'],
-])('%s takes one commit to learn that the document is there, from a client that is told so by HTTP alone', async (_, write, outcome) => {
-  const before = server.commits();
-  const answer = await write();
-  if (typeof outcome === 'string') expect(answer).toBe(outcome);
-  else expect(answer).toMatchObject(outcome as object);
-  expect(server.commits() - before).toBe(1);
-});
+  [
+    'a versioned document',
+    () => firestoreVersionedDocuments(db, 'orders').save('o', { total: 1 }, 'absent'),
+    'conflict',
+  ],
+])(
+  '%s takes one commit to learn that the document is there, from a client that is told so by HTTP alone',
+  async (_, write, outcome) => {
+    const before = server.commits();
+    const answer = await write();
+    if (typeof outcome === 'string') expect(answer).toBe(outcome);
+    else expect(answer).toMatchObject(outcome as object);
+    expect(server.commits() - before).toBe(1);
+  },
+);

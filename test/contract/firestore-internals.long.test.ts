@@ -1,4 +1,7 @@
-/** Each workaround of `internals.ts` on the installed client. If an assertion about the unpatched client fails, remove that workaround. */
+/**
+ * Each workaround of `internals.ts` on the installed client. If an assertion about the unpatched
+ * client fails, remove that workaround.
+ */
 
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -6,7 +9,12 @@ import { promisify } from 'node:util';
 import { type Firestore, type Settings, Timestamp } from '@google-cloud/firestore';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { realTime } from '../../src/emulator/core/time.ts';
-import { commitOnce, hasReturned, sampleTimestampOf, withWorkarounds } from '../../src/shared/firestore/internals.ts';
+import {
+  commitOnce,
+  hasReturned,
+  sampleTimestampOf,
+  withWorkarounds,
+} from '../../src/shared/firestore/internals.ts';
 import { embeddedFirestore } from '../emulator/firestore-targets.ts';
 import { breakStreams } from '../support/broken-streams.ts';
 import { firestoreDatabases } from '../support/databases.ts';
@@ -31,7 +39,11 @@ test('_settings: with gaxServerStreamingRetries alone a broken query returns dup
   const { db, projectId } = unpatched({ gaxServerStreamingRetries: true });
   for (const id of ['a', 'b', 'c']) await db.doc(`lines/${id}`).set({});
   const readBroken = async () => {
-    const stop = breakStreams(emulator.faults, { projectId }, ({ call, sent }) => call === 0 && sent === 2);
+    const stop = breakStreams(
+      emulator.faults,
+      { projectId },
+      ({ call, sent }) => call === 0 && sent === 2,
+    );
     const { docs } = await db.collection('lines').get();
     expect(stop()).toBe(1);
     return docs.map(({ id }) => id);
@@ -48,9 +60,16 @@ test('_clientPool: a read that is retried on a closed client ends the process', 
   const projectId = newProjectId();
   onTestFinished(emulator.faults.add({ kind: 'fail-before', resource: projectId }));
   const close = (client: string) =>
-    promisify(execFile)(process.execPath, ['--no-warnings', '--conditions=source', script, client, projectId], { env });
+    promisify(execFile)(
+      process.execPath,
+      ['--no-warnings', '--conditions=source', script, client, projectId],
+      { env },
+    );
   await Promise.all([
-    expect(close('unpatched')).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining('already been terminated') }),
+    expect(close('unpatched')).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('already been terminated'),
+    }),
     expect(close('own')).resolves.toEqual({ stdout: 'closed\n', stderr: '' }),
   ]);
 });
@@ -66,7 +85,10 @@ test('_commit: WriteBatch.commit retries an aborted commit', async () => {
   await locked.opened;
   const roll = vi.spyOn(emulator.faults, 'roll');
   onTestFinished(() => roll.mockRestore());
-  const commits = () => roll.mock.calls.filter(([kind, { rpc }]) => kind === 'fail-before' && rpc === 'Firestore.Commit').length;
+  const commits = () =>
+    roll.mock.calls.filter(
+      ([kind, { rpc }]) => kind === 'fail-before' && rpc === 'Firestore.Commit',
+    ).length;
   const batch = () => db.batch().set(db.doc('orders/o'), {});
 
   await expect(commitOnce(batch())).rejects.toMatchObject({ code: 10 });
@@ -79,19 +101,26 @@ test('_commit: WriteBatch.commit retries an aborted commit', async () => {
 
 test('_writeBatch, commit: a transaction refuses a read after a write, and has no public hook for its commit or its next attempt', async () => {
   const { db } = unpatched();
-  const reviewed = `constructor get getAll execute create set update delete commit rollback runTransaction runTransactionOnce
+  const reviewed =
+    `constructor get getAll execute create set update delete commit rollback runTransaction runTransactionOnce
     withLazyStartedTransaction getSingleFn getBatchFn getQueryFn executePipelineFn`.split(/\s+/);
   await db.runTransaction(async (transaction) => {
     transaction.set(db.doc('orders/o'), {});
-    expect(() => transaction.getAll(db.doc('orders/o'))).toThrow('all reads to be executed before all writes');
-    const members = [transaction, Object.getPrototypeOf(transaction)].flatMap((object) => Object.getOwnPropertyNames(object));
+    expect(() => transaction.getAll(db.doc('orders/o'))).toThrow(
+      'all reads to be executed before all writes',
+    );
+    const members = [transaction, Object.getPrototypeOf(transaction)].flatMap((object) =>
+      Object.getOwnPropertyNames(object),
+    );
     expect(members.filter((name) => !name.startsWith('_') && !reviewed.includes(name))).toEqual([]);
   });
 });
 
 test('_committed, runTransaction: only a transaction that sent a commit shows that it has ended', async () => {
   const { db } = unpatched();
-  expect(hasReturned(await db.runTransaction(async (written) => written.set(db.doc('orders/o'), {})))).toBe(true);
+  expect(
+    hasReturned(await db.runTransaction(async (written) => written.set(db.doc('orders/o'), {}))),
+  ).toBe(true);
   const ended = () => db.runTransaction(async (transaction) => transaction);
   const transaction = await ended();
   expect(hasReturned(transaction)).toBe(false);
@@ -107,7 +136,8 @@ test('snapshot_: a precondition needs the client’s own Timestamp class, which 
       return typeof member === 'function' ? member.bind(target) : member;
     },
   });
-  const update = (lastUpdateTime?: Timestamp) => () => db.batch().update(db.doc('orders/o'), { a: 1 }, { lastUpdateTime } as object);
+  const update = (lastUpdateTime?: Timestamp) => () =>
+    db.batch().update(db.doc('orders/o'), { a: 1 }, { lastUpdateTime } as object);
   expect(update(new Timestamp(1, 0))).toThrow('Timestamp');
   expect(db.constructor).not.toHaveProperty('Timestamp');
   const sample = sampleTimestampOf(db);

@@ -14,12 +14,20 @@ test.each([-1, 1])(
   'flush publishes and ends in a busy stream, after a transaction with an epoch off by %i was rolled back',
   async (offset) => {
     const { store, publisher } = open();
-    const parts = { system, log: silentLog, streams: store.streams, leases: store.relayLeases, publisher };
-    const commit = (key: string) => store.transaction((transaction) => createOutbox(parts).add(transaction, draft(key)));
+    const parts = {
+      system,
+      log: silentLog,
+      streams: store.streams,
+      leases: store.relayLeases,
+      publisher,
+    };
+    const commit = (key: string) =>
+      store.transaction((transaction) => createOutbox(parts).add(transaction, draft(key)));
     await commit('own');
     const own = createOwnWrites();
     for (const { entry } of await store.streams.pending('s', 1))
-      for (const epoch of [entry.epoch, entry.epoch + offset]) own.addNumbered('s', [{ ...entry, epoch }]);
+      for (const epoch of [entry.epoch, entry.epoch + offset])
+        own.addNumbered('s', [{ ...entry, epoch }]);
 
     // Another process commits a message whenever the flush checks what is left.
     let others = 0;
@@ -27,7 +35,10 @@ test.each([-1, 1])(
       if (limit === 1 && others < 20) await commit(`other${others++}`);
       return store.streams.pending(stream, limit);
     };
-    await createOutboxFlush({ ...parts, streams: { ...store.streams, pending } }, own.entries).all(new AbortController().signal, () => {});
+    await createOutboxFlush({ ...parts, streams: { ...store.streams, pending } }, own.entries).all(
+      new AbortController().signal,
+      () => {},
+    );
     expect(publisher.published[0]?.message.attributes['ptk-key']).toBe('own');
     expect(others).toBeLessThan(20);
   },

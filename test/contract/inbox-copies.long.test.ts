@@ -59,7 +59,9 @@ const delegating = (db: Firestore, attempted: (times: number) => void = () => {}
     },
   }) as unknown as Firestore;
 
-async function withAccount(client: () => Firestore): Promise<{ readonly db: Firestore; balance(): Promise<unknown> }> {
+async function withAccount(
+  client: () => Firestore,
+): Promise<{ readonly db: Firestore; balance(): Promise<unknown> }> {
   const db = client();
   await db.doc('accounts/a').set({ balance: 5 });
   return { db, balance: async () => (await db.doc('accounts/a').get()).get('balance') };
@@ -94,35 +96,48 @@ describe('copies of one message at the inbox', () => {
         { system: watched },
       )(paying(db)),
     );
-    const verdicts = await Promise.all(inboxes.map((deliver) => deliver(message, context()).finally(won.open)));
+    const verdicts = await Promise.all(
+      inboxes.map((deliver) => deliver(message, context()).finally(won.open)),
+    );
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 49, all: 50 });
     expect(await balance()).toBe(15);
     expect(pausesMs.length).toBeGreaterThan(0);
     expect(pausesMs.length).toBeLessThanOrEqual(49);
     expect(Math.max(...pausesMs)).toBeLessThanOrEqual(200);
-    // The client's own back-off, of a second and more, begins with its second attempt at a transaction.
+    // The client's own back-off, of a second and more, begins with its second attempt at a
+    // transaction.
     expect(Math.max(...attempts)).toBe(1);
   });
 
   test('20 at once on a record whose time is over: one of them takes it over', async () => {
     const { client } = timed.open();
     const { db, balance } = await withAccount(client);
-    const parts = (own: Firestore) => ({ store: firestoreInbox(own, manual.clock, 'ptk-dedup'), options: { ttlSeconds: 60 } });
+    const parts = (own: Firestore) => ({
+      store: firestoreInbox(own, manual.clock, 'ptk-dedup'),
+      options: { ttlSeconds: 60 },
+    });
     expect(await inboxOn(db, parts(db))(paying(db))(message, context())).toEqual(ack('processed'));
     await manual.time.advance(60_000);
     const verdicts = await Promise.all(
-      Array.from({ length: 20 }, client).map((own) => inboxOn(own, parts(own))(paying(own))(message, context())),
+      Array.from({ length: 20 }, client).map((own) =>
+        inboxOn(own, parts(own))(paying(own))(message, context()),
+      ),
     );
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 19, all: 20 });
     expect(await balance()).toBe(25);
-    expect((await db.doc(`ptk-dedup/c~${hash('k')}`).get()).data()).toMatchObject({ rev: expect.any(Number), state: 'done' });
+    expect((await db.doc(`ptk-dedup/c~${hash('k')}`).get()).data()).toMatchObject({
+      rev: expect.any(Number),
+      state: 'done',
+    });
   });
 
   test('each duplicate is given the first result, and so is one that met the first run', async () => {
     const { client } = databases.open();
     const { db, balance } = await withAccount(client);
     const replayed: unknown[] = [];
-    const inbox = inboxOn(db, { replay: async (_, { isKept, value }) => void replayed.push([isKept, value]) })(paying(db));
+    const inbox = inboxOn(db, {
+      replay: async (_, { isKept, value }) => void replayed.push([isKept, value]),
+    })(paying(db));
     const verdicts = await Promise.all([inbox(message, context()), inbox(message, context())]);
     expect(verdicts).toEqual([ack('processed'), ack('duplicate')]);
     expect(await inbox(message, context())).toEqual(ack('duplicate'));
@@ -133,8 +148,13 @@ describe('copies of one message at the inbox', () => {
   test('a result that is no JSON is not kept, and its duplicate is acked all the same', async () => {
     const db = databases.open().client();
     const replayed: unknown[] = [];
-    const inbox = inboxOn(db, { replay: async (_, first) => void replayed.push([first.isKept, first.value]) })(async () => 7n);
-    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([ack('processed'), ack('duplicate')]);
+    const inbox = inboxOn(db, {
+      replay: async (_, first) => void replayed.push([first.isKept, first.value]),
+    })(async () => 7n);
+    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
+      ack('processed'),
+      ack('duplicate'),
+    ]);
     expect(replayed).toEqual([[false, undefined]]);
   });
 });
@@ -143,7 +163,10 @@ describe('the inbox with other clients', () => {
   test('one of a second copy of the package', async () => {
     const { db, balance } = await withAccount(() => second.db);
     const inbox = inboxOn(db)(paying(db));
-    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([ack('processed'), ack('duplicate')]);
+    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
+      ack('processed'),
+      ack('duplicate'),
+    ]);
     expect(await balance()).toBe(15);
     const marker = await db.doc(`ptk-dedup/c~${hash('k')}`).get();
     expect(marker.get('expireAt')).toBeInstanceOf(second.copy.Timestamp);
@@ -153,7 +176,10 @@ describe('the inbox with other clients', () => {
   test('one that only delegates', async () => {
     const { db, balance } = await withAccount(databases.open().client);
     const inbox = inboxOn(delegating(db))(paying(db));
-    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([ack('processed'), ack('duplicate')]);
+    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
+      ack('processed'),
+      ack('duplicate'),
+    ]);
     expect(await balance()).toBe(15);
   });
 });

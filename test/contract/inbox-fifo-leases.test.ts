@@ -4,7 +4,13 @@ import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { withoutPauses } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
-import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
+import {
+  deliverAll,
+  type InboxHandler,
+  inboxFifo,
+  summing,
+  writing,
+} from '../support/emulator-inbox-fifo.ts';
 import { gate, manualSystem } from '../support/manual-system.ts';
 
 const { time, ...manual } = manualSystem();
@@ -52,16 +58,23 @@ test('renewals while its transactions run, with their answers lost, never take t
   };
   const renewing: InboxHandler = async (message, own) => {
     await summing(over)(message, own);
-    // One renewal in each transaction: during its first number, which follows the committed position.
+    // One renewal in each transaction: during its first number, which follows the committed
+    // position.
     if ((await cursor())?.last !== Number(message.attributes['ptk-seq']) - 1) return;
     renewed = gate();
     await time.advance(renewEveryMs);
     await renewed.opened;
   };
   const lasts: number[] = [];
-  onTestFinished(over.doc('ptk-cursors/c~s').onSnapshot((snapshot) => lasts.push(snapshot.get('last') ?? 0)));
+  onTestFinished(
+    over.doc('ptk-cursors/c~s').onSnapshot((snapshot) => lasts.push(snapshot.get('last') ?? 0)),
+  );
   const handle = process(renewing, { store: { ...store, put }, options: { leaseMs } }, over);
   expect(await deliverAll(handle, [5, 4, 3, 2, 1])).toEqual(processed(5));
   await expect.poll(() => lasts.at(-1)).toBe(5);
-  expect([lasts.toSorted((a, b) => a - b), puts > 5, (await cursor())?.runId]).toEqual([lasts, true, '']);
+  expect([lasts.toSorted((a, b) => a - b), puts > 5, (await cursor())?.runId]).toEqual([
+    lasts,
+    true,
+    '',
+  ]);
 });

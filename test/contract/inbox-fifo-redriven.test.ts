@@ -18,17 +18,27 @@ test('inboxFifo sends what a message says that an operator let run in place of a
     keys.push(idempotencyKey);
     await send({ topic: 't', stream: 'sent', data });
   });
-  const of = (sequence: number, data: string) => ({ ...numbered(sequence, { 'ptk-key': 'k' }), data: Buffer.from(data) });
+  const of = (sequence: number, data: string) => ({
+    ...numbered(sequence, { 'ptk-key': 'k' }),
+    data: Buffer.from(data),
+  });
   expect(await handle(of(1, 'payment'), context())).toEqual(ack('processed'));
   const records = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
   const id = `c~${hash('k')}`;
   const stored = await records.get(id);
   const refund = of(2, 'refund');
-  const decision = decideRedrive(stored, { fingerprint: dataFingerprintOf(refund), runId: 'operator', as: 'accept-new' });
+  const decision = decideRedrive(stored, {
+    fingerprint: dataFingerprintOf(refund),
+    runId: 'operator',
+    as: 'accept-new',
+  });
   if (decision.kind !== 'write') throw new Error('nothing is decided');
   await records.put(id, decision.write, stored?.version ?? 'absent', 60_000);
   expect(await handle(refund, context())).toEqual(ack('processed'));
   await relay()();
-  expect(publisher.published.map(({ message }) => `${message.data}`)).toEqual(['payment', 'refund']);
+  expect(publisher.published.map(({ message }) => `${message.data}`)).toEqual([
+    'payment',
+    'refund',
+  ]);
   expect(keys).toEqual(['k', expect.stringMatching(/^k~[\da-f]{16}$/)]);
 });

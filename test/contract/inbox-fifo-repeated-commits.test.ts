@@ -23,10 +23,18 @@ const renewEveryMs = leaseMs / 3;
 const storeTimeoutMs = 5_000;
 
 /** A consumer whose handler writes one record and then calls `finish`. */
-async function consumer(finish: (seq: number) => unknown, intercept = (cursors: FifoStore) => cursors) {
+async function consumer(
+  finish: (seq: number) => unknown,
+  intercept = (cursors: FifoStore) => cursors,
+) {
   const { projectId, client } = databases.open();
   const firestore = client();
-  const { store, records, ready, close } = storeUnderTest({ projectId, system: patientSystem, firestore: () => firestore, time });
+  const { store, records, ready, close } = storeUnderTest({
+    projectId,
+    system: patientSystem,
+    firestore: () => firestore,
+    time,
+  });
   onTestFinished(close);
   await ready();
   const data = userData({ projectId, firestore });
@@ -49,13 +57,21 @@ async function consumer(finish: (seq: number) => unknown, intercept = (cursors: 
   const state = async () => {
     const written = await Promise.all([...new Set(runs)].map((seq) => data.get(`effects/${seq}`)));
     const [cursor] = await records('ptk-cursors');
-    return { runs, effects: written.flatMap((effect) => effect?.seq ?? []), cursor, parked: await records('ptk-parked') };
+    return {
+      runs,
+      effects: written.flatMap((effect) => effect?.seq ?? []),
+      cursor,
+      parked: await records('ptk-parked'),
+    };
   };
   return { handle, runs, state };
 }
 
 /** A renewal times out during the first handler call, and is applied before the commit. */
-async function withLateRenewal(numbers: readonly number[], finish: (seq: number) => unknown = () => {}) {
+async function withLateRenewal(
+  numbers: readonly number[],
+  finish: (seq: number) => unknown = () => {},
+) {
   const [late, landed] = [gate(), gate()];
   let puts = 0;
   const { handle, runs, state } = await consumer(
@@ -90,16 +106,29 @@ test('a late renewal that fails the commit uses no attempt: the handler runs aga
 
 test.for([
   ['failed', () => Promise.reject(new Error('down')), nack('failed'), { last: 1, attempts: 1 }],
-  ['asked for a retry', () => retry({ delayMs: 60_000 }), ack('parked'), { last: 1, attempts: 0, wait: { seq: 2 } }],
-  ['returned a dead letter', () => deadLetter('refused', 'no'), ack('skipped'), { last: 2, attempts: 0 }],
-] as const)('after a late renewal, a handler that %s is not called again', async ([, finish, verdict, cursor]) => {
-  expect(await withLateRenewal([1, 2], (seq) => seq === 2 && finish())).toMatchObject({
-    verdicts: [ack('processed'), verdict],
-    runs: [1, 2, 1],
-    effects: [1],
-    cursor,
-  });
-});
+  [
+    'asked for a retry',
+    () => retry({ delayMs: 60_000 }),
+    ack('parked'),
+    { last: 1, attempts: 0, wait: { seq: 2 } },
+  ],
+  [
+    'returned a dead letter',
+    () => deadLetter('refused', 'no'),
+    ack('skipped'),
+    { last: 2, attempts: 0 },
+  ],
+] as const)(
+  'after a late renewal, a handler that %s is not called again',
+  async ([, finish, verdict, cursor]) => {
+    expect(await withLateRenewal([1, 2], (seq) => seq === 2 && finish())).toMatchObject({
+      verdicts: [ack('processed'), verdict],
+      runs: [1, 2, 1],
+      effects: [1],
+      cursor,
+    });
+  },
+);
 
 // Postgres can park a message of any size.
 if (onFirestore)

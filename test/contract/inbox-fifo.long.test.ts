@@ -6,7 +6,13 @@ import type { Message } from '../../src/shared/core/message.ts';
 import { firestoreFifoTransactions } from '../../src/shared/firestore/transactions.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
-import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
+import {
+  deliverAll,
+  type InboxHandler,
+  inboxFifo,
+  summing,
+  writing,
+} from '../support/emulator-inbox-fifo.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
 import { losing } from '../support/losing-client.ts';
 import { context, numbered } from '../support/memory-fifo-processes.ts';
@@ -16,8 +22,11 @@ const databases = await firestoreDatabases();
 const processed = (count: number) => Array(count).fill(ack('processed'));
 /** The number of commits that wrote the dedup records and the latest cursor. */
 async function commitsIn(db: Firestore) {
-  const found = await Promise.all(['ptk-dedup', 'ptk-cursors'].map((name) => db.collection(name).get()));
-  return new Set(found.flatMap(({ docs }) => docs.map(({ updateTime }) => updateTime.valueOf()))).size;
+  const found = await Promise.all(
+    ['ptk-dedup', 'ptk-cursors'].map((name) => db.collection(name).get()),
+  );
+  return new Set(found.flatMap(({ docs }) => docs.map(({ updateTime }) => updateTime.valueOf())))
+    .size;
 }
 
 describe('inboxFifo', () => {
@@ -52,7 +61,9 @@ describe('inboxFifo', () => {
       await deliverAll(process(writing(db)), [2]);
       return answer;
     };
-    expect(await deliverAll(process(writing(db), { transactions: { transact } }), [1])).toEqual(processed(1));
+    expect(await deliverAll(process(writing(db), { transactions: { transact } }), [1])).toEqual(
+      processed(1),
+    );
   });
 
   test('begins another transaction where a number reads what one before it writes, so each sees all before it', async () => {
@@ -82,10 +93,19 @@ describe('inboxFifo', () => {
     });
     const verdicts = await deliverAll(handle, [2, 3, 1]);
     expect(verdicts).toEqual([ack('processed'), nack('failed'), ack('processed')]);
-    expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 2, attempts: 1, runId: '' }, 2]);
+    expect([await cursor(), (await effects()).length]).toMatchObject([
+      { last: 2, attempts: 1, runId: '' },
+      2,
+    ]);
     const failed = await db.collection('ptk-dedup').where('state', '==', 'failed').get();
-    const failure = { name: 'Error', code: '', place: expect.stringContaining('inbox-fifo.long.test.ts:') };
-    expect(failed.docs.map((document) => document.data())).toMatchObject([{ attempts: 1, seqRef: { sequence: 3 }, failure }]);
+    const failure = {
+      name: 'Error',
+      code: '',
+      place: expect.stringContaining('inbox-fifo.long.test.ts:'),
+    };
+    expect(failed.docs.map((document) => document.data())).toMatchObject([
+      { attempts: 1, seqRef: { sequence: 3 }, failure },
+    ]);
     expect(await deliverAll(handle, [3])).toEqual(processed(1));
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 3, attempts: 0 }, 3]);
   });
@@ -96,9 +116,17 @@ describe('inboxFifo', () => {
       const { db, client, process, cursor, deadLetters } = inboxFifo(databases);
       const over = client();
       const transactions = firestoreFifoTransactions(losing(over, 2, code), system.clock);
-      const handle = process(summing(over), { transactions, onPoison: 'deadLetter', options: { maxAttempts: 1 } });
+      const handle = process(summing(over), {
+        transactions,
+        onPoison: 'deadLetter',
+        options: { maxAttempts: 1 },
+      });
       expect(await deliverAll(handle, [1])).toEqual(processed(1));
-      expect([deadLetters.kept, (await db.doc('sums/s').get()).get('had'), await cursor()]).toMatchObject([[], '1 ', { last: 1 }]);
+      expect([
+        deadLetters.kept,
+        (await db.doc('sums/s').get()).get('had'),
+        await cursor(),
+      ]).toMatchObject([[], '1 ', { last: 1 }]);
     },
   );
 
@@ -115,7 +143,11 @@ describe('inboxFifo', () => {
       { onPoison: 'deadLetter', options: { maxAttempts: 1 } },
     );
     expect(await deliverAll(handle, [2, 1])).toEqual(processed(2));
-    expect([deadLetters.kept, (await opened.get()).data(), await cursor()]).toMatchObject([[], { balance: 2 }, { last: 2 }]);
+    expect([deadLetters.kept, (await opened.get()).data(), await cursor()]).toMatchObject([
+      [],
+      { balance: 2 },
+      { last: 2 },
+    ]);
   });
 
   test.each<[string, InboxHandler]>([
@@ -127,22 +159,40 @@ describe('inboxFifo', () => {
       await writing(db)(message, own);
       if (message.attributes['ptk-seq'] === '2') return ends(message, own);
     };
-    await deliverAll(process(handle, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }), [2, 3, 1]);
-    expect([(await cursor())?.last, (await effects()).map(({ seq }) => seq), deadLetters.kept.length]).toEqual([3, [1, 3], 1]);
+    await deliverAll(
+      process(handle, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }),
+      [2, 3, 1],
+    );
+    expect([
+      (await cursor())?.last,
+      (await effects()).map(({ seq }) => seq),
+      deadLetters.kept.length,
+    ]).toEqual([3, [1, 3], 1]);
   });
 
   test('a number whose write is refused at the commit fails alone', async () => {
     const { db, process, cursor, effects } = inboxFifo(databases);
     await db.doc('effects/2').create({ seq: 0 });
-    const verdicts = await deliverAll(process(writing(db), { options: { maxAttempts: 2 } }), [2, 3, 1]);
-    expect(verdicts.slice(0, 1).concat(verdicts.slice(2))).toEqual([nack('failed'), ack('processed')]);
-    expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 1, attempts: 1, runId: '' }, 2]);
+    const verdicts = await deliverAll(
+      process(writing(db), { options: { maxAttempts: 2 } }),
+      [2, 3, 1],
+    );
+    expect(verdicts.slice(0, 1).concat(verdicts.slice(2))).toEqual([
+      nack('failed'),
+      ack('processed'),
+    ]);
+    expect([await cursor(), (await effects()).length]).toMatchObject([
+      { last: 1, attempts: 1, runId: '' },
+      2,
+    ]);
   });
 
   test('a number whose write Firestore can never take counts as failed, and holds its stream for no outage', async () => {
     const { db, process, cursor } = inboxFifo(databases);
     const handle: InboxHandler = async ({ attributes }, { transaction }) => {
-      transaction.set(db.doc(`effects/${attributes['ptk-seq']}`), { text: attributes['ptk-seq'] === '2' ? 'x'.repeat(1_100_000) : '' });
+      transaction.set(db.doc(`effects/${attributes['ptk-seq']}`), {
+        text: attributes['ptk-seq'] === '2' ? 'x'.repeat(1_100_000) : '',
+      });
     };
     const verdicts = await deliverAll(process(handle, { options: { maxAttempts: 2 } }), [2, 1]);
     expect(verdicts).toEqual([nack('failed'), ack('processed')]);
@@ -157,15 +207,23 @@ describe('inboxFifo', () => {
     };
     const handle = process(poisoned, { options: { maxAttempts: 1 } });
     expect((await deliverAll(handle, [2, 1])).map(({ kind }) => kind)).toEqual(['ack', 'ack']);
-    expect([await cursor(), await count('ptk-parked')]).toMatchObject([{ last: 1, blocked: { seq: 2, reason: 'attempts' } }, 1]);
+    expect([await cursor(), await count('ptk-parked')]).toMatchObject([
+      { last: 1, blocked: { seq: 2, reason: 'attempts' } },
+      1,
+    ]);
   });
 
   test('one that is too large to be parked stops its stream too, and stays with its topic', async () => {
     const { process, cursor, count } = inboxFifo(databases);
-    const poisoned = process(() => Promise.reject(new Error('poison')), { options: { maxAttempts: 1 } });
+    const poisoned = process(() => Promise.reject(new Error('poison')), {
+      options: { maxAttempts: 1 },
+    });
     const large = { ...numbered(1), data: Buffer.alloc(1_040_001) };
     expect(await poisoned(large, context())).toEqual(nack('blocked'));
-    expect([await cursor(), await count('ptk-parked')]).toMatchObject([{ last: 0, runId: '', blocked: { seq: 1 } }, 0]);
+    expect([await cursor(), await count('ptk-parked')]).toMatchObject([
+      { last: 0, runId: '', blocked: { seq: 1 } },
+      0,
+    ]);
   });
 
   test('a key that has two numbers runs once, and both pass', async () => {
@@ -177,19 +235,24 @@ describe('inboxFifo', () => {
     expect([await cursor(), await effects()]).toMatchObject([{ last: 2 }, [{ seq: 1 }]]);
   });
 
-  test.each(['answer-lost', 'fail-before'] as const)('a commit that suffers %s has its effects once', async (kind) => {
-    const { db, process, cursor, effects, fail } = inboxFifo(databases);
-    const handle = process(writing(db));
-    await deliverAll(handle, [1]);
-    fail(kind);
-    const verdicts = await deliverAll(handle, [3, 2]);
-    const again = await deliverAll(
-      handle,
-      verdicts.flatMap(({ kind: verdict }, index) => (verdict === 'nack' ? [[3, 2][index] ?? 0] : [])),
-    );
-    expect([...verdicts, ...again].filter((verdict) => verdict.kind === 'ack')).toHaveLength(2);
-    expect([(await cursor())?.last, (await effects()).length]).toEqual([3, 3]);
-  });
+  test.each(['answer-lost', 'fail-before'] as const)(
+    'a commit that suffers %s has its effects once',
+    async (kind) => {
+      const { db, process, cursor, effects, fail } = inboxFifo(databases);
+      const handle = process(writing(db));
+      await deliverAll(handle, [1]);
+      fail(kind);
+      const verdicts = await deliverAll(handle, [3, 2]);
+      const again = await deliverAll(
+        handle,
+        verdicts.flatMap(({ kind: verdict }, index) =>
+          verdict === 'nack' ? [[3, 2][index] ?? 0] : [],
+        ),
+      );
+      expect([...verdicts, ...again].filter((verdict) => verdict.kind === 'ack')).toHaveLength(2);
+      expect([(await cursor())?.last, (await effects()).length]).toEqual([3, 3]);
+    },
+  );
 
   test('a commit whose answer is lost for good is looked up, and its numbers are not run again', async () => {
     const { db, client, process, cursor } = inboxFifo(databases);
@@ -219,19 +282,33 @@ describe('inboxFifo', () => {
   test('what was parked is run in the same transactions, and leaves the park', async () => {
     const { db, process, cursor, count } = inboxFifo(databases);
     const handle = process(summing(db), { options: { holdMs: 0 } });
-    expect((await deliverAll(handle, [3, 4, 2])).map(({ reason }) => reason)).toEqual(Array(3).fill('parked'));
+    expect((await deliverAll(handle, [3, 4, 2])).map(({ reason }) => reason)).toEqual(
+      Array(3).fill('parked'),
+    );
     expect(await deliverAll(handle, [1])).toEqual(processed(1));
-    expect([(await db.doc('sums/s').get()).get('had'), await count('ptk-parked'), (await cursor())?.last]).toEqual(['1 2 3 4 ', 0, 4]);
+    expect([
+      (await db.doc('sums/s').get()).get('had'),
+      await count('ptk-parked'),
+      (await cursor())?.last,
+    ]).toEqual(['1 2 3 4 ', 0, 4]);
   });
 
   test('what a handler sends goes out with its commit, once', async () => {
     const { process, relay, publisher } = inboxFifo(databases);
     const sending: InboxHandler = async ({ attributes }, { send }) => {
-      await send({ topic: 't', data: Buffer.from(`after ${attributes['ptk-seq']}`), stream: 'out' });
+      await send({
+        topic: 't',
+        data: Buffer.from(`after ${attributes['ptk-seq']}`),
+        stream: 'out',
+      });
     };
     await deliverAll(process(sending), [2, 3, 1]);
     await relay()();
-    expect(publisher.published.map(({ message: { data } }) => `${data}`)).toEqual(['after 1', 'after 2', 'after 3']);
+    expect(publisher.published.map(({ message: { data } }) => `${data}`)).toEqual([
+      'after 1',
+      'after 2',
+      'after 3',
+    ]);
   });
 
   test('a message without a stream goes through the inbox', async () => {
@@ -240,19 +317,27 @@ describe('inboxFifo', () => {
       transaction.create(db.doc('effects/free'), { seq: 0 });
     });
     const free = testMessage({ attributes: { 'ptk-key': 'free' } });
-    expect([await handle(free, context()), await handle(free, context())]).toEqual([ack('processed'), ack('duplicate')]);
+    expect([await handle(free, context()), await handle(free, context())]).toEqual([
+      ack('processed'),
+      ack('duplicate'),
+    ]);
     expect(await effects()).toEqual([{ seq: 0 }]);
   });
 
   test('of three processes with all numbers at once, shuffled, each number has its effect once and in order', async () => {
     const { db, process, cursor } = inboxFifo(databases);
     let waiting = [5, 3, 1, 4, 2, 8, 7, 6];
-    const processes = [1, 2, 3].map(() => process(summing(db), { options: { commitEvery: 3, holdMs: 300 } }));
+    const processes = [1, 2, 3].map(() =>
+      process(summing(db), { options: { commitEvery: 3, holdMs: 300 } }),
+    );
     for (let rounds = 0; waiting.length > 0 && rounds < 40; rounds++) {
       const verdicts = await Promise.all(processes.map((handle) => deliverAll(handle, waiting)));
       waiting = waiting.filter((_, index) => verdicts.every((of) => of[index]?.kind === 'nack'));
     }
     await Promise.all(processes.map((handle) => handle.sweep('s')));
-    expect([(await db.doc('sums/s').get()).get('had'), (await cursor())?.last]).toEqual(['1 2 3 4 5 6 7 8 ', 8]);
+    expect([(await db.doc('sums/s').get()).get('had'), (await cursor())?.last]).toEqual([
+      '1 2 3 4 5 6 7 8 ',
+      8,
+    ]);
   });
 });

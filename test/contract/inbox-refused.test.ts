@@ -14,25 +14,36 @@ const timed = await firestoreDatabases(manual.time);
 
 const inboxOf = (db: Firestore, handle: (transaction: Transaction) => unknown) => {
   const store = firestoreInbox(db, system.clock, 'ptk-dedup');
-  const deliver = createInbox<Transaction>({ consumer: 'c', store, system, log: silentLog })(async (_, { transaction }) => {
-    await handle(transaction);
-  });
-  return () => deliver(testMessage({ attributes: { 'ptk-key': 'k' } }), { signal: new AbortController().signal });
+  const deliver = createInbox<Transaction>({ consumer: 'c', store, system, log: silentLog })(
+    async (_, { transaction }) => {
+      await handle(transaction);
+    },
+  );
+  return () =>
+    deliver(testMessage({ attributes: { 'ptk-key': 'k' } }), {
+      signal: new AbortController().signal,
+    });
 };
 
 describe('an inbox handler that writes what Firestore can never hold', () => {
   test.each<[string, (db: Firestore, transaction: Transaction) => unknown]>([
-    ['a document over 1 MiB', (db, transaction) => transaction.set(db.doc('orders/17'), { picture: 'x'.repeat(1_048_577) })],
+    [
+      'a document over 1 MiB',
+      (db, transaction) => transaction.set(db.doc('orders/17'), { picture: 'x'.repeat(1_048_577) }),
+    ],
     ['a reserved id', (db, transaction) => transaction.set(db.doc('orders/__17__'), { total: 1 })],
-  ])('%s: the message is a dead letter at once, and nothing of the handler is stored', async (_, write) => {
-    const db = databases.open().client();
-    const deliver = inboxOf(db, (transaction) => {
-      transaction.set(db.doc('accounts/a'), { balance: 1 });
-      write(db, transaction);
-    });
-    expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'refused' });
-    expect((await db.listCollections()).map(({ id }) => id)).toEqual(['ptk-dedup']);
-  });
+  ])(
+    '%s: the message is a dead letter at once, and nothing of the handler is stored',
+    async (_, write) => {
+      const db = databases.open().client();
+      const deliver = inboxOf(db, (transaction) => {
+        transaction.set(db.doc('accounts/a'), { balance: 1 });
+        write(db, transaction);
+      });
+      expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'refused' });
+      expect((await db.listCollections()).map(({ id }) => id)).toEqual(['ptk-dedup']);
+    },
+  );
 });
 
 test('an inbox handler that took too long for its transaction is no dead letter, and has its effect the next time', async () => {

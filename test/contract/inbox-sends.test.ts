@@ -15,14 +15,19 @@ import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const message = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'payment' });
-const deliver = (handle: (of: typeof message, context: { signal: AbortSignal }) => Promise<unknown>, of = message) =>
-  handle(of, { signal: new AbortController().signal });
+const deliver = (
+  handle: (of: typeof message, context: { signal: AbortSignal }) => Promise<unknown>,
+  of = message,
+) => handle(of, { signal: new AbortController().signal });
 
 function setUp() {
   const parts = sequencing(databases, system);
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (fields) => warnings.push(JSON.stringify(fields)) };
-  const inbox = (handle: Handler<InboxContext<Transaction>>, more: Partial<InboxParts<Transaction>> = {}) =>
+  const inbox = (
+    handle: Handler<InboxContext<Transaction>>,
+    more: Partial<InboxParts<Transaction>> = {},
+  ) =>
     createInbox({
       consumer: 'c',
       store: firestoreInbox(parts.db, system.clock, 'ptk-dedup'),
@@ -31,7 +36,12 @@ function setUp() {
       log,
       ...more,
     })(handle);
-  const sent = () => parts.publisher.published.map(({ topic, message: { data, attributes } }) => [topic, `${data}`, attributes]);
+  const sent = () =>
+    parts.publisher.published.map(({ topic, message: { data, attributes } }) => [
+      topic,
+      `${data}`,
+      attributes,
+    ]);
   return { ...parts, warnings, inbox, sent };
 }
 
@@ -45,12 +55,17 @@ describe.concurrent('what an inbox handler sends', () => {
       await send(out('receipt', { attributes: { colour: 'red' } }));
       if (++runs < 3) throw new Error('not yet');
     });
-    expect([await deliver(handle), await deliver(handle)]).toEqual([nack('failed'), nack('failed')]);
+    expect([await deliver(handle), await deliver(handle)]).toEqual([
+      nack('failed'),
+      nack('failed'),
+    ]);
     expect([await entries(), await relay()()]).toMatchObject([[], { published: 0 }]);
     expect(await deliver(handle)).toEqual(ack('processed'));
     expect(await deliver(handle)).toEqual(ack('duplicate'));
     expect([await relay()(), await relay()()]).toMatchObject([{ published: 1 }, { published: 0 }]);
-    expect(sent()).toEqual([['t', 'receipt', { 'ptk-sender': 'c@test', 'ptk-key': 'k>0', colour: 'red' }]]);
+    expect(sent()).toEqual([
+      ['t', 'receipt', { 'ptk-sender': 'c@test', 'ptk-key': 'k>0', colour: 'red' }],
+    ]);
   });
 
   test('has keys by its place among what is sent, and may come after the handler’s writes', async () => {
@@ -99,7 +114,8 @@ describe.concurrent('what an inbox handler sends', () => {
 
   test('of two consumers of one message is sent by both, though the keys are the same', async () => {
     const { inbox, relay, sent } = setUp();
-    for (const consumer of ['a', 'b']) await deliver(inbox(async (_, { send }) => void (await send(out(consumer))), { consumer }));
+    for (const consumer of ['a', 'b'])
+      await deliver(inbox(async (_, { send }) => void (await send(out(consumer))), { consumer }));
     await relay()();
     expect(
       sent()
@@ -114,12 +130,19 @@ describe.concurrent('what an inbox handler sends', () => {
       for (const more of [{ stream: 's' }, {}]) await send(out(`${Buffer.from(data)}`, more));
     });
     const refund = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'refund' });
-    expect([await deliver(handle), await deliver(handle, refund)]).toMatchObject([ack('processed'), { reason: 'conflict' }]);
+    expect([await deliver(handle), await deliver(handle, refund)]).toMatchObject([
+      ack('processed'),
+      { reason: 'conflict' },
+    ]);
     await relay()();
     const records = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
     const id = `c~${hash('k')}`;
     const stored = await records.get(id);
-    const decision = decideRedrive(stored, { fingerprint: fingerprintOf(refund), runId: 'operator', as: 'accept-new' });
+    const decision = decideRedrive(stored, {
+      fingerprint: fingerprintOf(refund),
+      runId: 'operator',
+      as: 'accept-new',
+    });
     if (decision.kind !== 'write') throw new Error('nothing is decided');
     await records.put(id, decision.write, stored?.version ?? 'absent', 60_000);
     expect(await deliver(handle, refund)).toEqual(ack('processed'));
@@ -138,14 +161,22 @@ describe.concurrent('what an inbox handler sends', () => {
       ),
     ).toEqual(ack('processed'));
     await relay()();
-    expect(sent()).toEqual([['t', 'x', { 'ptk-sender': 'c@test', 'ptk-key': expect.stringMatching(/^sha256:[\da-f]{64}$/) }]]);
+    expect(sent()).toEqual([
+      [
+        't',
+        'x',
+        { 'ptk-sender': 'c@test', 'ptk-key': expect.stringMatching(/^sha256:[\da-f]{64}$/) },
+      ],
+    ]);
   });
 
   test('needs an outbox, which is told', async () => {
     const { db, warnings } = setUp();
     const parts = { consumer: 'c', store: firestoreInbox(db, system.clock, 'ptk-dedup'), system };
     const log: Log = { ...silentLog, warn: (fields) => warnings.push(JSON.stringify(fields)) };
-    const handle = createInbox<Transaction>({ ...parts, log })(async (_, { send }) => void (await send(out('x'))));
+    const handle = createInbox<Transaction>({ ...parts, log })(
+      async (_, { send }) => void (await send(out('x'))),
+    );
     expect(await deliver(handle)).toEqual(nack('failed'));
     expect(warnings).toEqual([expect.stringContaining('needs an inbox with an outbox')]);
   });
@@ -160,7 +191,11 @@ test('an inbox handler may choose the key of what it sends', async () => {
 
 test('two inboxes that send the same data to one stream get a key each', async () => {
   const { inbox, relay, sent } = setUp();
-  for (const consumer of ['billing', 'stock']) await deliver(inbox((_, { send }) => send(out('same', { stream: 's' })), { consumer }));
+  for (const consumer of ['billing', 'stock'])
+    await deliver(inbox((_, { send }) => send(out('same', { stream: 's' })), { consumer }));
   await relay()();
-  expect(sent().map(([, , attributes]) => attributes)).toMatchObject([{ 'ptk-key': 'k>0' }, { 'ptk-key': 'stock/k>0' }]);
+  expect(sent().map(([, , attributes]) => attributes)).toMatchObject([
+    { 'ptk-key': 'k>0' },
+    { 'ptk-key': 'stock/k>0' },
+  ]);
 });

@@ -2,7 +2,10 @@ import type { Transaction } from '@google-cloud/firestore';
 import { describe, test } from 'vitest';
 import type { InboxStore } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
-import { type InboxUnderTest, inboxStoreContract } from '../../src/testing/contracts/inbox-store.ts';
+import {
+  type InboxUnderTest,
+  inboxStoreContract,
+} from '../../src/testing/contracts/inbox-store.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
@@ -23,7 +26,9 @@ function open(): UnderTest {
 
 const breaking =
   (transact: (inbox: InboxStore<Transaction>) => InboxStore<Transaction>['transact']) =>
-  ({ inbox }: UnderTest): Partial<UnderTest> => ({ inbox: { ...inbox, transact: transact(inbox) } });
+  ({ inbox }: UnderTest): Partial<UnderTest> => ({
+    inbox: { ...inbox, transact: transact(inbox) },
+  });
 
 const broken: Broken<UnderTest>[] = [
   [

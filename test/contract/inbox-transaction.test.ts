@@ -25,8 +25,18 @@ function setUp() {
     warnings,
     account: db.doc('accounts/a'),
     inbox: (client: Firestore = db, options: InboxParts<Transaction>['options'] = {}) =>
-      createInbox<Transaction>({ consumer: 'c', store: firestoreInbox(client, system.clock, 'ptk-dedup'), system, log, options }),
-    documents: async () => (await db.collection('accounts').get()).docs.map((snapshot) => [snapshot.id, snapshot.data()]),
+      createInbox<Transaction>({
+        consumer: 'c',
+        store: firestoreInbox(client, system.clock, 'ptk-dedup'),
+        system,
+        log,
+        options,
+      }),
+    documents: async () =>
+      (await db.collection('accounts').get()).docs.map((snapshot) => [
+        snapshot.id,
+        snapshot.data(),
+      ]),
   };
 }
 
@@ -37,7 +47,9 @@ describe.concurrent('the transaction of an inbox handler', () => {
     const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
       const [first] = await transaction.getAll(account, db.doc('accounts/b'));
       const found = await transaction.get(db.collection('accounts'));
-      transaction.update(account, { balance: first?.get('balance') + found.size }).create(db.doc('accounts/c'), { balance: 1 });
+      transaction
+        .update(account, { balance: first?.get('balance') + found.size })
+        .create(db.doc('accounts/c'), { balance: 1 });
       transaction.set(db.doc('accounts/d'), {}).delete(db.doc('accounts/d'));
     };
     expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
@@ -48,19 +60,34 @@ describe.concurrent('the transaction of an inbox handler', () => {
   });
 
   test.each<[string, (transaction: Transaction, db: Firestore) => Promise<unknown>, string]>([
-    ['a document', (transaction, db) => transaction.get(db.doc('accounts/b')), 'accounts/b is read after accounts/a was written'],
-    ['several', (transaction, db) => transaction.getAll(db.doc('accounts/b')), 'accounts/b is read after accounts/a was written'],
-    ['a query', (transaction, db) => transaction.get(db.collection('accounts').limit(1)), 'a query is read after accounts/a was written'],
-  ])('a read of %s after a write is an error that names both, and nothing of the handler is committed', async (_, read, reason) => {
-    const { db, account, warnings, inbox, documents } = setUp();
-    const late: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
-      transaction.set(account, { balance: 99 }).set(db.doc('accounts/c'), {});
-      await read(transaction, db);
-    };
-    expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
-    expect(warnings).toEqual([expect.stringContaining(reason)]);
-    expect(await documents()).toEqual([]);
-  });
+    [
+      'a document',
+      (transaction, db) => transaction.get(db.doc('accounts/b')),
+      'accounts/b is read after accounts/a was written',
+    ],
+    [
+      'several',
+      (transaction, db) => transaction.getAll(db.doc('accounts/b')),
+      'accounts/b is read after accounts/a was written',
+    ],
+    [
+      'a query',
+      (transaction, db) => transaction.get(db.collection('accounts').limit(1)),
+      'a query is read after accounts/a was written',
+    ],
+  ])(
+    'a read of %s after a write is an error that names both, and nothing of the handler is committed',
+    async (_, read, reason) => {
+      const { db, account, warnings, inbox, documents } = setUp();
+      const late: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+        transaction.set(account, { balance: 99 }).set(db.doc('accounts/c'), {});
+        await read(transaction, db);
+      };
+      expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
+      expect(warnings).toEqual([expect.stringContaining(reason)]);
+      expect(await documents()).toEqual([]);
+    },
+  );
 
   type Read = (read: Promise<unknown>) => Promise<unknown>;
   test.each<[string, Read]>([
@@ -75,32 +102,41 @@ describe.concurrent('the transaction of an inbox handler', () => {
           () => nack('early'),
         ),
     ],
-  ])('a read that lost is tried again at once, though the handler passes on its error %s', async (_, read) => {
-    const { db, account, warnings, inbox, documents } = setUp();
-    let runs = 0;
-    const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
-      runs += 1;
-      const found = await read(transaction.get(account));
-      transaction.set(account, { balance: runs });
-      return found;
-    };
-    expect(await inbox(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
-    expect([runs, await documents(), warnings]).toEqual([3, [['a', { balance: 3 }]], []]);
-  });
+  ])(
+    'a read that lost is tried again at once, though the handler passes on its error %s',
+    async (_, read) => {
+      const { db, account, warnings, inbox, documents } = setUp();
+      let runs = 0;
+      const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+        runs += 1;
+        const found = await read(transaction.get(account));
+        transaction.set(account, { balance: runs });
+        return found;
+      };
+      expect(await inbox(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
+      expect([runs, await documents(), warnings]).toEqual([3, [['a', { balance: 3 }]], []]);
+    },
+  );
 
-  test.each([8, 13, 14])('a read that Firestore breaks off by status %i is tried again at once, and uses up no attempt', async (code) => {
-    const { db, account, warnings, inbox, documents } = setUp();
-    const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
-      const before = await transaction.get(account);
-      transaction.set(account, { balance: (before.get('balance') ?? 0) + 1 });
-    };
-    expect(await inbox(losing(db, 2, code), { maxAttempts: 1 })(handler)(message, context())).toEqual(ack('processed'));
-    expect([await documents(), warnings]).toEqual([[['a', { balance: 1 }]], []]);
-  });
+  test.each([8, 13, 14])(
+    'a read that Firestore breaks off by status %i is tried again at once, and uses up no attempt',
+    async (code) => {
+      const { db, account, warnings, inbox, documents } = setUp();
+      const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+        const before = await transaction.get(account);
+        transaction.set(account, { balance: (before.get('balance') ?? 0) + 1 });
+      };
+      expect(
+        await inbox(losing(db, 2, code), { maxAttempts: 1 })(handler)(message, context()),
+      ).toEqual(ack('processed'));
+      expect([await documents(), warnings]).toEqual([[['a', { balance: 1 }]], []]);
+    },
+  );
 
   test('an error of another code is the handler’s failure', async () => {
     const { db, inbox, documents } = setUp();
-    const failing: Handler<InboxContext<Transaction>> = async () => Promise.reject(Object.assign(new Error('no'), { code: 9 }));
+    const failing: Handler<InboxContext<Transaction>> = async () =>
+      Promise.reject(Object.assign(new Error('no'), { code: 9 }));
     expect(await inbox(losing(db, 0))(failing)(message, context())).toEqual(nack('failed'));
     expect(await documents()).toEqual([]);
   });
@@ -114,9 +150,17 @@ test('a client made with firestoreSettings passes a lost read on at once, though
     calls += 1;
     call.emit('error', { code: 10, details: 'too much contention' });
   };
-  server.register('/google.firestore.v1.Firestore/BatchGetDocuments', lost, raw, raw, 'serverStream');
+  server.register(
+    '/google.firestore.v1.Firestore/BatchGetDocuments',
+    lost,
+    raw,
+    raw,
+    'serverStream',
+  );
   const port = await new Promise<number>((resolve, reject) =>
-    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) => (error ? reject(error) : resolve(bound))),
+    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) =>
+      error ? reject(error) : resolve(bound),
+    ),
   );
   const db = firestoreClient(`127.0.0.1:${port}`, 'p', firestoreSettings());
   onTestFinished(async () => {

@@ -24,7 +24,8 @@ function setUp() {
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (fields) => warnings.push(JSON.stringify(fields)) };
   const store = (client = db) => firestoreInbox(client, system.clock, 'ptk-dedup');
-  const inbox = (over: InboxStore<Transaction> = store()) => createInbox({ consumer: 'c', store: over, system, log });
+  const inbox = (over: InboxStore<Transaction> = store()) =>
+    createInbox({ consumer: 'c', store: over, system, log });
   const account = db.doc('accounts/a');
   const handler = Object.assign(
     async (_: unknown, { transaction }: InboxContext<Transaction>) => {
@@ -45,7 +46,12 @@ function setUp() {
     balance: async () => (await account.get()).get('balance'),
     marker: async () => (await db.doc(`ptk-dedup/c~${hash('k')}`).get()).data(),
     failCommits: (kind: 'answer-lost' | 'fail-before' | 'abort-transaction', times: number) =>
-      databases.emulator.faults.add({ kind, rpc: 'Firestore.Commit', resource: database.projectId, times }),
+      databases.emulator.faults.add({
+        kind,
+        rpc: 'Firestore.Commit',
+        resource: database.projectId,
+        times,
+      }),
   };
 }
 
@@ -54,7 +60,13 @@ describe('inbox on firestore', () => {
     const { db, inbox, account, handler, balance, marker } = setUp();
     expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
     expect(await balance()).toBe(10);
-    expect(await marker()).toMatchObject({ v: 1, rev: expect.any(Number), state: 'done', key: 'k', expireAt: expect.anything() });
+    expect(await marker()).toMatchObject({
+      v: 1,
+      rev: expect.any(Number),
+      state: 'done',
+      key: 'k',
+      expireAt: expect.anything(),
+    });
     const [effect, done] = await db.getAll(account, db.doc(`ptk-dedup/c~${hash('k')}`));
     expect(effect?.updateTime).toEqual(done?.updateTime);
   });
@@ -70,7 +82,9 @@ describe('inbox on firestore', () => {
   test('20 copies at once in five processes have one effect, and none is acked without it', async () => {
     const { client, store, inbox, handler, balance } = setUp();
     const processes = Array.from({ length: 5 }, () => inbox(store(client()))(handler));
-    const deliveries = processes.flatMap((deliver) => Array.from({ length: 4 }, () => deliver(message, context())));
+    const deliveries = processes.flatMap((deliver) =>
+      Array.from({ length: 4 }, () => deliver(message, context())),
+    );
     const seen = await Promise.all(
       deliveries.map(async (delivery) => {
         const { kind, reason } = await delivery;
@@ -88,7 +102,13 @@ describe('inbox on firestore', () => {
     'a handler that throws leaves nothing but why, and the next delivery runs (%i attempts allowed)',
     async (maxAttempts) => {
       const { store, account, handler, balance, marker } = setUp();
-      const inbox = createInbox({ consumer: 'c', store: store(), system, log: silentLog, options: { maxAttempts } });
+      const inbox = createInbox({
+        consumer: 'c',
+        store: store(),
+        system,
+        log: silentLog,
+        options: { maxAttempts },
+      });
       const failing: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
         transaction.set(account, { balance: 99 });
         throw new RangeError('boom');
@@ -101,10 +121,16 @@ describe('inbox on firestore', () => {
           place: expect.stringContaining('inbox.long.test.ts:'),
           failedAt: expect.anything(),
         };
-        expect([await balance(), await marker()]).toEqual([undefined, expect.objectContaining({ state: 'failed', attempts, failure })]);
+        expect([await balance(), await marker()]).toEqual([
+          undefined,
+          expect.objectContaining({ state: 'failed', attempts, failure }),
+        ]);
       }
       expect(await inbox(handler)(message, context())).toEqual(ack('processed'));
-      expect([await balance(), await marker()]).toEqual([10, expect.objectContaining({ state: 'done' })]);
+      expect([await balance(), await marker()]).toEqual([
+        10,
+        expect.objectContaining({ state: 'done' }),
+      ]);
     },
   );
 
@@ -191,9 +217,13 @@ describe('inbox on firestore', () => {
   test("the handler's own create of what exists is its failure", async () => {
     const { inbox, account, balance, marker } = setUp();
     await account.set({ balance: 5 });
-    const creating: Handler<InboxContext<Transaction>> = async (_, { transaction }) => void transaction.create(account, { balance: 10 });
+    const creating: Handler<InboxContext<Transaction>> = async (_, { transaction }) =>
+      void transaction.create(account, { balance: 10 });
     expect(await inbox()(creating)(message, context())).toEqual(nack('failed'));
-    expect([await balance(), await marker()]).toEqual([5, expect.objectContaining({ state: 'failed', attempts: 1 })]);
+    expect([await balance(), await marker()]).toEqual([
+      5,
+      expect.objectContaining({ state: 'failed', attempts: 1 }),
+    ]);
   });
 
   test('a read after a write is refused in clear words, and nothing is committed', async () => {
@@ -203,7 +233,8 @@ describe('inbox on firestore', () => {
       await transaction.get(account);
     };
     expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
-    const reason = 'accounts/a is read after accounts/a was written: in a transaction all reads come before all writes';
+    const reason =
+      'accounts/a is read after accounts/a was written: in a transaction all reads come before all writes';
     expect(warnings).toEqual([expect.stringContaining(reason)]);
     expect([await balance(), (await marker())?.state]).toEqual([undefined, 'failed']);
   });
@@ -212,7 +243,10 @@ describe('inbox on firestore', () => {
     const { inbox, handler, balance } = setUp();
     await inbox()(handler)(message, context());
     const other = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'refund' });
-    expect(await inbox()(handler)(other, context())).toMatchObject({ kind: 'deadLetter', reason: 'conflict' });
+    expect(await inbox()(handler)(other, context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'conflict',
+    });
     expect(await balance()).toBe(10);
   });
 });
@@ -221,7 +255,13 @@ describe('inbox on firestore: time', () => {
   test('a finished key counts until its time is over by the clock of the store, though its record stays', async () => {
     const db = timed.open().client();
     const store = firestoreInbox(db, manual.clock, 'ptk-dedup');
-    const inbox = createInbox({ consumer: 'c', store, system: manual, log: silentLog, options: { ttlSeconds: 60 } });
+    const inbox = createInbox({
+      consumer: 'c',
+      store,
+      system: manual,
+      log: silentLog,
+      options: { ttlSeconds: 60 },
+    });
     const effects = db.collection('effects');
     const deliver = inbox(async (_, { transaction }) => void transaction.create(effects.doc(), {}));
     expect(await deliver(message, context())).toEqual(ack('processed'));
@@ -230,6 +270,9 @@ describe('inbox on firestore: time', () => {
     await manual.time.advance(1);
     expect(await deliver(message, context())).toEqual(ack('processed'));
     expect((await effects.get()).size).toBe(2);
-    expect((await db.doc(`ptk-dedup/c~${hash('k')}`).get()).data()).toMatchObject({ rev: expect.any(Number), state: 'done' });
+    expect((await db.doc(`ptk-dedup/c~${hash('k')}`).get()).data()).toMatchObject({
+      rev: expect.any(Number),
+      state: 'done',
+    });
   });
 });

@@ -16,7 +16,8 @@ afterAll(() => cluster.close());
 
 const clients = {
   ioredis: () => new Redis(inject('redisUrl')),
-  'ioredis cluster': () => new Cluster(cluster.nodes.map(({ port }) => ({ host: '127.0.0.1', port }))),
+  'ioredis cluster': () =>
+    new Cluster(cluster.nodes.map(({ port }) => ({ host: '127.0.0.1', port }))),
 };
 
 for (const [name, connect] of Object.entries(clients)) {
@@ -49,5 +50,9 @@ test('a cluster behind ioredis has keys on every node', async () => {
   const store = redisRecordStore<Note>(ioredisClient(client), 'ptk:spread:');
   const before = await cluster.sizes();
   for (let key = 0; key < 30; key++) await store.put(`billing~${key}`, note('r'), 'absent', hourMs);
-  expect((await cluster.sizes()).map((keys, node) => keys > (before[node] ?? 0))).toEqual([true, true, true]);
+  expect((await cluster.sizes()).map((keys, node) => keys > (before[node] ?? 0))).toEqual([
+    true,
+    true,
+    true,
+  ]);
 });

@@ -20,13 +20,20 @@ const five = Date.parse('2026-01-01T05:00:00Z');
 describe.each<[string, () => LatenessStore]>([
   ['memory', memoryLatenessStore],
   ['Firestore', () => firestoreLatenessStore(databases.open().client())],
-  ['Firestore, by a second copy of its client', () => firestoreLatenessStore(second.db, `second-${++opened}-`)],
+  [
+    'Firestore, by a second copy of its client',
+    () => firestoreLatenessStore(second.db, `second-${++opened}-`),
+  ],
 ])('LatenessStore in %s', (_, open) => latenessStoreContract({ test }, open));
 
 describe('ptk-lateness in Firestore', () => {
   test('is as the wire contract says', async () => {
     const db = databases.open().client();
-    await firestoreLatenessStore(db, 'x-').put({ counter: 'a.1', hourAtMs: five, counts: { 20: 2 } });
+    await firestoreLatenessStore(db, 'x-').put({
+      counter: 'a.1',
+      hourAtMs: five,
+      counts: { 20: 2 },
+    });
     const { docs } = await db.collection('x-ptk-lateness').get();
     expect(docs.map(({ id }) => id)).toEqual(['a%2E1~2026-01-01T05']);
     const { hourAt, expireAt, ...fields } = docs[0]?.data() ?? {};
@@ -44,7 +51,10 @@ describe('ptk-lateness in Firestore', () => {
     await db.doc('ptk-lateness/b').set({ hourAt: new Date(five), counts: 'many' });
     await db.doc('ptk-lateness/c').set({ hourAt: new Date(five), counts: { 20: 'two', 50: 1 } });
     await db.doc('ptk-lateness/d').set({ counts: { 20: 2 } });
-    expect((await store.since(0)).filter((counts) => Object.keys(counts).length > 0)).toEqual([{ 20: 2 }, { 50: 1 }]);
+    expect((await store.since(0)).filter((counts) => Object.keys(counts).length > 0)).toEqual([
+      { 20: 2 },
+      { 50: 1 },
+    ]);
   });
 
   test('a store that is down is STORE_UNAVAILABLE', async () => {
@@ -54,7 +64,9 @@ describe('ptk-lateness in Firestore', () => {
     const collection = () => ({ doc: () => ({ set: down }), where: () => ({ get: down }) });
     const store = firestoreLatenessStore({ collection } as unknown as Firestore);
     const unavailable = { code: 'STORE_UNAVAILABLE', message: 'Firestore: refused' };
-    await expect(store.put({ counter: 'a', hourAtMs: five, counts: {} })).rejects.toMatchObject(unavailable);
+    await expect(store.put({ counter: 'a', hourAtMs: five, counts: {} })).rejects.toMatchObject(
+      unavailable,
+    );
     await expect(store.since(0)).rejects.toMatchObject(unavailable);
   });
 });
@@ -65,10 +77,18 @@ describe('terraform/firestore.indexes.json', () => {
   const closing: (() => Promise<void>)[] = [];
   afterAll(() => Promise.all(closing.map((close) => close())));
 
-  async function databaseWith({ indexes, fieldOverrides = [] }: typeof shipped, without: (fieldPath: string) => boolean = () => false) {
+  async function databaseWith(
+    { indexes, fieldOverrides = [] }: typeof shipped,
+    without: (fieldPath: string) => boolean = () => false,
+  ) {
     const time = manualTime(five);
-    const kept = fieldOverrides.filter(({ collectionGroup, fieldPath }) => collectionGroup !== 'ptk-lateness' || !without(fieldPath));
-    const emulator = await startEmulator({ time, firestore: { indexes: { ...(indexes && { indexes }), fieldOverrides: kept } } });
+    const kept = fieldOverrides.filter(
+      ({ collectionGroup, fieldPath }) => collectionGroup !== 'ptk-lateness' || !without(fieldPath),
+    );
+    const emulator = await startEmulator({
+      time,
+      firestore: { indexes: { ...(indexes && { indexes }), fieldOverrides: kept } },
+    });
     const db = firestoreClient(emulator.firestore.address, 'ptk-lateness-indexes');
     closing.push(async () => {
       await db.terminate();
@@ -81,7 +101,9 @@ describe('terraform/firestore.indexes.json', () => {
     const { db, store } = await databaseWith(shipped);
     expect(await store.since(five)).toEqual([]);
     for (const field of ['counts', 'expireAt'])
-      await expect(db.collection('ptk-lateness').orderBy(field).get()).rejects.toThrow(/requires an index/);
+      await expect(db.collection('ptk-lateness').orderBy(field).get()).rejects.toThrow(
+        /requires an index/,
+      );
   });
 
   test('without its index the query is refused', async () => {

@@ -16,14 +16,25 @@ describe('what a later version stored of delays is left as it is', () => {
     const db = databases.open().client();
     const ledger = firestoreDelayLedger(db, clock);
     const warned: object[] = [];
-    const log = { ...silentLog, warn: (fields: object, text: string) => void warned.push({ ...fields, text }) };
-    const { delays, delay, dispatched, task, topics } = setUpDelay({ ledger }, { ledger }, { ledger, log });
-    for (const id of ['a', 'b', 'c']) await delays.schedule({ data: Buffer.from(id), key: id }, { id, inMs: 0 });
+    const log = {
+      ...silentLog,
+      warn: (fields: object, text: string) => void warned.push({ ...fields, text }),
+    };
+    const { delays, delay, dispatched, task, topics } = setUpDelay(
+      { ledger },
+      { ledger },
+      { ledger, log },
+    );
+    for (const id of ['a', 'b', 'c'])
+      await delays.schedule({ data: Buffer.from(id), key: id }, { id, inMs: 0 });
     const { docs } = await db.collection('ptk-delays').where('key', 'in', ['a', 'b']).get();
     await Promise.all(docs.map(({ ref }) => ref.update({ v: 2 })));
-    const stored = async () => (await db.collection('ptk-delays').get()).docs.map((document) => document.data());
+    const stored = async () =>
+      (await db.collection('ptk-delays').get()).docs.map((document) => document.data());
     const before = await stored();
-    const again = testMessage({ attributes: { 'ptk-delay-id': 'a', 'ptk-delay-ms': '5000', 'ptk-key': 'x' } });
+    const again = testMessage({
+      attributes: { 'ptk-delay-id': 'a', 'ptk-delay-ms': '5000', 'ptk-key': 'x' },
+    });
     expect(await delay(again, context())).toEqual({ kind: 'nack', reason: 'storeUnavailable' });
     const calls = [
       () => delays.cancel('a'),
@@ -32,7 +43,9 @@ describe('what a later version stored of delays is left as it is', () => {
     ];
     for (const call of calls) await expect(call()).rejects.toMatchObject(unreadable);
     expect((await collected(delays.list())).map(({ id }) => id)).toEqual(['c']);
-    expect(warned).toEqual([{ state: 'pending', left: 2, text: 'entries of a later version are not listed' }]);
+    expect(warned).toEqual([
+      { state: 'pending', left: 2, text: 'entries of a later version are not listed' },
+    ]);
     expect(topics).toEqual([]);
     expect(await stored()).toEqual(before);
   });

@@ -21,13 +21,26 @@ function setUp(parts: Partial<FifoParts> = {}) {
   const told: { reason?: string; text: string }[] = [];
   const tell = (fields: object, text: string) => void told.push({ ...fields, text });
   const log = { ...silentLog, warn: tell, error: tell };
-  const shared = { consumer: 'c', store: firestoreFifoStore(db, system.clock), system, log, deadLetters: keptDeadLetters() };
+  const shared = {
+    consumer: 'c',
+    store: firestoreFifoStore(db, system.clock),
+    system,
+    log,
+    deadLetters: keptDeadLetters(),
+  };
   const runs: string[] = [];
   const handler: Handler = async ({ attributes }) => void runs.push(`${attributes['ptk-seq']}`);
-  const fifo = createFifo({ ...shared, options: { holdMs: 0, sweepAfterMs: 1_000 }, ...parts })(handler);
-  const documents = async (collection: string) => (await db.collection(collection).get()).docs.map((document) => document.data());
+  const fifo = createFifo({ ...shared, options: { holdMs: 0, sweepAfterMs: 1_000 }, ...parts })(
+    handler,
+  );
+  const documents = async (collection: string) =>
+    (await db.collection(collection).get()).docs.map((document) => document.data());
   return {
-    ...{ db, told, runs, fifo, documents },
+    db,
+    told,
+    runs,
+    fifo,
+    documents,
     deliver: (seq: number) => fifo(numbered(seq), context()),
     commands: createFifoCommands(shared),
     /** Makes what stands in a collection that of a later version, and due long ago. */
@@ -46,13 +59,19 @@ describe.concurrent('a cursor that a later version stored', () => {
     const cursors = await later('ptk-cursors');
     for (const seq of [1, 2, 3]) expect(await deliver(seq)).toEqual(givenBack);
     expect(told.map(({ reason }) => reason)).toEqual([why, why, why]);
-    expect([runs, await documents('ptk-cursors'), await documents('ptk-parked')]).toEqual([['1'], cursors, []]);
+    expect([runs, await documents('ptk-cursors'), await documents('ptk-parked')]).toEqual([
+      ['1'],
+      cursors,
+      [],
+    ]);
   });
 
   test('is changed by no command, not even by force, and listed by none', async () => {
     const { deliver, later, documents, commands, told, db } = setUp();
     await deliver(1);
-    await db.doc(`ptk-cursors/${cursorKeyOf('c', 's')}`).update({ blocked: { seq: 2, reason: 'attempts', since: new Date(0) } });
+    await db
+      .doc(`ptk-cursors/${cursorKeyOf('c', 's')}`)
+      .update({ blocked: { seq: 2, reason: 'attempts', since: new Date(0) } });
     expect(await commands.blocked()).toHaveLength(1);
     const cursors = await later('ptk-cursors');
     const unreadable = { code: 'RECORD_UNREADABLE', message: why };

@@ -7,7 +7,10 @@ import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const idOf = (key: string, stream = 's') => `ptk-outbox/${hash(stream)}~${hash(key)}`;
-const unreadable = { code: 'RECORD_UNREADABLE', message: expect.stringContaining('is of format 2; this version reads format 1') };
+const unreadable = {
+  code: 'RECORD_UNREADABLE',
+  message: expect.stringContaining('is of format 2; this version reads format 1'),
+};
 
 function setUp() {
   const parts = sequencing(databases, system);
@@ -43,7 +46,9 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     const again = expect(publish(draft('k1'))).rejects.toMatchObject(unreadable);
     expect(await publish(draft('k2'))).toMatchObject({ sequence: 2 });
     await again;
-    await expect(db.runTransaction((transaction) => publishWithin(transaction, draft('k1')))).rejects.toMatchObject(unreadable);
+    await expect(
+      db.runTransaction((transaction) => publishWithin(transaction, draft('k1'))),
+    ).rejects.toMatchObject(unreadable);
     expect(await read(idOf('k1'))).toEqual(entry);
   });
 
@@ -76,11 +81,16 @@ describe.concurrent('what a later version stored of the outbox is left as it is'
     const due = await streams().dueUnordered(system.clock.nowMs(), 2);
     expect(due.map(({ entry }) => entry.key)).toEqual(['d', 'e']);
     await relayed();
-    expect(publisher.published.map(({ message }) => message.attributes['ptk-key'])).toEqual(['d', 'e']);
+    expect(publisher.published.map(({ message }) => message.attributes['ptk-key'])).toEqual([
+      'd',
+      'e',
+    ]);
     await relayed();
     expect(warned).toMatchObject([{ stream: '', reason: unreadable.message }]);
     const left = await db.collection('ptk-outbox').where('state', '==', 'pending').get();
-    expect(left.docs.map((document) => [document.get('v'), document.get('attempts')])).toEqual([1, 2, 3].map(() => [2, 0]));
+    expect(left.docs.map((document) => [document.get('v'), document.get('attempts')])).toEqual(
+      [1, 2, 3].map(() => [2, 0]),
+    );
   });
 
   test('the lease of a relay: its stream is left to the one that holds it', async () => {

@@ -14,12 +14,16 @@ const [minuteMs, hourMs] = [60_000, 3_600_000];
 type Open = (
   db: Firestore,
   clock: { nowMs(): number },
-) => { add(id: string, dueAtMs: number): Promise<unknown>; due(untilMs: number): Promise<string[]> };
+) => {
+  add(id: string, dueAtMs: number): Promise<unknown>;
+  due(untilMs: number): Promise<string[]>;
+};
 
 const marks: Open = (db, clock) => {
   const store = firestoreDelayTransactions(db, clock);
   return {
-    add: (id, dueAtMs) => db.doc(`ptk-untasked/${id}`).set({ v: 1, entry: id, dueAt: new Date(dueAtMs), attempts: 0 }),
+    add: (id, dueAtMs) =>
+      db.doc(`ptk-untasked/${id}`).set({ v: 1, entry: id, dueAt: new Date(dueAtMs), attempts: 0 }),
     due: async (untilMs) => (await store.marks(untilMs, 10)).map(({ id }) => id),
   };
 };
@@ -27,7 +31,10 @@ const marks: Open = (db, clock) => {
 const parked: Open = (db, clock) => {
   const [store, other] = [firestoreFifoStore(db, clock), firestoreFifoStore(db, clock)];
   return {
-    add: (stream, dueAtMs) => other.park(parkedFor({ consumer: 'c', stream, epoch: 1, seq: 2 }, testMessage(), 'early', dueAtMs, 0)),
+    add: (stream, dueAtMs) =>
+      other.park(
+        parkedFor({ consumer: 'c', stream, epoch: 1, seq: 2 }, testMessage(), 'early', dueAtMs, 0),
+      ),
     async due(untilMs) {
       // A pass for another consumer tells nothing about this one.
       await collected(store.due('other', untilMs));
@@ -42,14 +49,17 @@ describe.each(Object.entries({ marks, parked }))('passes over %s', (_, open) => 
     return { time, ...open(databases.open().client(), time) };
   };
 
-  test.each([10 * minuteMs, -1])('skip what lies far below the last one, until the clock has moved by %i ms', async (movedMs) => {
-    const { time, add, due } = begin();
-    expect(await due(time.atMs)).toEqual([]);
-    await add('old', time.atMs - hourMs);
-    expect([await due(time.atMs), await due(time.atMs)]).toEqual([[], []]);
-    time.atMs += movedMs;
-    expect([await due(time.atMs), await due(time.atMs)]).toEqual([['old'], ['old']]);
-  });
+  test.each([10 * minuteMs, -1])(
+    'skip what lies far below the last one, until the clock has moved by %i ms',
+    async (movedMs) => {
+      const { time, add, due } = begin();
+      expect(await due(time.atMs)).toEqual([]);
+      await add('old', time.atMs - hourMs);
+      expect([await due(time.atMs), await due(time.atMs)]).toEqual([[], []]);
+      time.atMs += movedMs;
+      expect([await due(time.atMs), await due(time.atMs)]).toEqual([['old'], ['old']]);
+    },
+  );
 
   test('make a full pass in time, however many come between', async () => {
     const { time, add, due } = begin();

@@ -6,7 +6,12 @@ import type { ManualTime } from '../../src/emulator/core/time.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { takeOverSystemTimers } from '../support/patient-system.ts';
 import { startRedisCluster } from '../support/redis-cluster.ts';
-import { addressAuthority, startRedisServer, startSecureRedisServer, testAuthority } from '../support/redis-server.ts';
+import {
+  addressAuthority,
+  startRedisServer,
+  startSecureRedisServer,
+  testAuthority,
+} from '../support/redis-server.ts';
 import { claimedWith } from './opened-stores.ts';
 
 let time: ManualTime;
@@ -17,11 +22,17 @@ beforeEach(() => {
 describe('the store that a deployable opens', () => {
   test('is a Redis cluster with REDIS_CLUSTER=on', async () => {
     const cluster = await startRedisCluster();
-    await claimedWith({ REDIS_CLUSTER: 'on', REDIS_URL: cluster.nodes[0]?.url }).finally(() => cluster.close());
+    await claimedWith({ REDIS_CLUSTER: 'on', REDIS_URL: cluster.nodes[0]?.url }).finally(() =>
+      cluster.close(),
+    );
   });
 
   describe('is a Redis behind TLS', () => {
-    const behindTls = async (certificate: 'server' | 'address', authority: Buffer, use: (url: string, file: string) => Promise<void>) => {
+    const behindTls = async (
+      certificate: 'server' | 'address',
+      authority: Buffer,
+      use: (url: string, file: string) => Promise<void>,
+    ) => {
       const server = await startSecureRedisServer('dedup', 'pass/word', certificate);
       const folder = await mkdtemp(join(tmpdir(), 'shell-stores-'));
       const file = join(folder, 'ca.pem');
@@ -37,7 +48,9 @@ describe('the store that a deployable opens', () => {
     const expectCertificateRefused = async (environment: Environment) => {
       const warnings: object[] = [];
       const outcome = claimedWith(environment, warnings).catch((error: unknown) => error);
-      await expect.poll(() => warnings).toContainEqual({ reason: expect.stringContaining('certificate') });
+      await expect
+        .poll(() => warnings)
+        .toContainEqual({ reason: expect.stringContaining('certificate') });
       await time.advance(5_000);
       expect(await outcome).toMatchObject({ code: 'INVALID_SETTINGS' });
     };
@@ -50,7 +63,10 @@ describe('the store that a deployable opens', () => {
 
     test('whose certificate names its address in the subject alone, by that address and by no other name', () =>
       behindTls('address', addressAuthority, async (url, file) => {
-        await claimedWith({ REDIS_URL: url.replace('localhost', '127.0.0.1'), REDIS_CA_FILE: file });
+        await claimedWith({
+          REDIS_URL: url.replace('localhost', '127.0.0.1'),
+          REDIS_CA_FILE: file,
+        });
         await expectCertificateRefused({ REDIS_URL: url, REDIS_CA_FILE: file });
       }));
   });
@@ -60,6 +76,8 @@ describe('the store that a deployable opens', () => {
     ['volatile-lru', [{ policy: 'volatile-lru' }]],
   ])('with maxmemory-policy %s is warned about by %j', async (policy, warnings) => {
     const server = await startRedisServer('--maxmemory-policy', policy);
-    expect(await claimedWith({ REDIS_URL: server.url }).finally(() => server.kill())).toEqual(warnings);
+    expect(await claimedWith({ REDIS_URL: server.url }).finally(() => server.kill())).toEqual(
+      warnings,
+    );
   });
 });

@@ -7,14 +7,23 @@ import { dedupRecord } from '../support/dedup-records.ts';
 
 /** Opens the store that the settings name, as a deployable does, and claims a key in it. */
 export async function claimedWith(environment: Environment, warnings: object[] = []) {
-  const config = configOf('redrive', { GOOGLE_CLOUD_PROJECT: 'ptk-stores', STORE: 'redis', ...environment });
-  const { records, close } = openRuntime(config, { log: { ...silentLog, warn: (fields) => void warnings.push(fields) } });
+  const config = configOf('redrive', {
+    GOOGLE_CLOUD_PROJECT: 'ptk-stores',
+    STORE: 'redis',
+    ...environment,
+  });
+  const { records, close } = openRuntime(config, {
+    log: { ...silentLog, warn: (fields) => void warnings.push(fields) },
+  });
   try {
     const store = await records();
     const record = dedupRecord();
     await store.put('c~k', record, 'absent', 60_000);
     // This record is a renewed claim, which the runtime marks as a long run.
-    const marks = { renewedAtMs: expect.any(Number), process: expect.stringContaining(`pid ${process.pid}`) };
+    const marks = {
+      renewedAtMs: expect.any(Number),
+      process: expect.stringContaining(`pid ${process.pid}`),
+    };
     expect((await store.get('c~k'))?.record).toEqual({ ...record, ...marks });
   } finally {
     await close();

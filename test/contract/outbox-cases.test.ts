@@ -31,7 +31,9 @@ describe('outbox and publishers', () => {
     expect(new Set(received.map(({ key, seq }) => `${key} ${seq}`))).toEqual(new Set(['k 1']));
     let runs = 0;
     const store = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
-    const handle = createDedup({ consumer: 'c', store, system, log: silentLog })(async () => void runs++);
+    const handle = createDedup({ consumer: 'c', store, system, log: silentLog })(
+      async () => void runs++,
+    );
     for (const { messageId, key, data } of received) {
       const message = testMessage({ messageId, attributes: { 'ptk-key': key }, data });
       await handle(message, { signal: new AbortController().signal });
@@ -40,7 +42,9 @@ describe('outbox and publishers', () => {
   });
 
   test('a failed publish pauses no ordering key: 1 fails once, then 1, 2, 3 come in order, and later ones too', async () => {
-    const { sequencer, relay, publisher, draft, seqs } = await setUp({ enableMessageOrdering: true });
+    const { sequencer, relay, publisher, draft, seqs } = await setUp({
+      enableMessageOrdering: true,
+    });
     const { publish } = sequencer({ topicOrder: 'strict', orderingKey: 'stream' });
     const pass = relay({ publisher: failing(publisher, 1) });
     await publish(draft('k1'));
@@ -127,10 +131,14 @@ describe('outbox and publishers', () => {
     });
     const message = testMessage({ attributes: { 'ptk-key': 'k' } });
     for (const verdict of ['failed', 'failed', 'processed', 'duplicate']) {
-      expect(await handle(message, { signal: new AbortController().signal })).toMatchObject({ reason: verdict });
+      expect(await handle(message, { signal: new AbortController().signal })).toMatchObject({
+        reason: verdict,
+      });
       await relay()();
     }
-    await expect.poll(() => received.map(({ key, data }) => [key, data])).toEqual([['k>0', 'receipt']]);
+    await expect
+      .poll(() => received.map(({ key, data }) => [key, data]))
+      .toEqual([['k>0', 'receipt']]);
   });
 
   test('a publish is told only once the service has the message, however long that takes', async () => {

@@ -18,7 +18,10 @@ const queries: [string, Query][] = [
   ['pending entries of a stream', (streams) => streams.pending('s', 10)],
   ['due entries without a stream', (streams) => streams.dueUnordered(5, 10)],
   ['the entry of a number', (streams) => streams.find('s', 1, 2)],
-  ['the entries of a range', async (streams) => streams.history?.({ stream: 's', epoch: 1, from: 2, to: 9 }, 10)],
+  [
+    'the entries of a range',
+    async (streams) => streams.history?.({ stream: 's', epoch: 1, from: 2, to: 9 }, 10),
+  ],
   ['the entry that is due next', (streams) => watched(streams)],
 ];
 
@@ -49,7 +52,11 @@ describe('terraform/firestore.indexes.json', () => {
   beforeAll(async () => {
     [served, bare] = [
       await storeOf(indexes),
-      await storeOf({ ...indexes, indexes: [], fieldOverrides: [{ collectionGroup: 'ptk-outbox', fieldPath: '*', indexes: [] }] }),
+      await storeOf({
+        ...indexes,
+        indexes: [],
+        fieldOverrides: [{ collectionGroup: 'ptk-outbox', fieldPath: '*', indexes: [] }],
+      }),
     ];
   });
   afterAll(async () => {
@@ -61,7 +68,10 @@ describe('terraform/firestore.indexes.json', () => {
     await expect(query(served)).resolves.not.toThrow();
   });
 
-  test.each(queries)('holds nothing for show: without it the query for %s is refused', async (_, query) => {
-    await expect(query(bare)).rejects.toThrow(/index/);
-  });
+  test.each(queries)(
+    'holds nothing for show: without it the query for %s is refused',
+    async (_, query) => {
+      await expect(query(bare)).rejects.toThrow(/index/);
+    },
+  );
 });

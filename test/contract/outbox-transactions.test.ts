@@ -41,7 +41,11 @@ describe.concurrent('publishWithin', () => {
     expect([await orderedAt(), publisher.numbers()]).toEqual(['ordered', [1]]);
     expect(await relay()()).toMatchObject({ published: 2, streams: 1 });
     expect(publisher.numbers()).toEqual([1, 2, 3]);
-    expect((await entries()).map(({ state }) => state)).toEqual(['published', 'published', 'published']);
+    expect((await entries()).map(({ state }) => state)).toEqual([
+      'published',
+      'published',
+      'published',
+    ]);
     expect(await publish(draft('k4'))).toMatchObject({ sequence: 4 });
   });
 
@@ -63,7 +67,9 @@ describe.concurrent('publishWithin', () => {
     expect(await counter()).toMatchObject({ next: 2, rev: 1 });
     const mixed = await within('k1', 'k2');
     expect(mixed.map(({ sequence }) => sequence)).toEqual([1, 2]);
-    expect(await db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k2')))).toMatchObject({ key: 'k2', sequence: 2 });
+    expect(
+      await db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k2'))),
+    ).toMatchObject({ key: 'k2', sequence: 2 });
   });
 
   test('and a publisher at the same time give each message a number of its own, whoever is first', async () => {
@@ -89,7 +95,9 @@ describe.concurrent('publishWithin', () => {
   test('numbers concurrent calls for one stream in the order of the calls', async () => {
     const { db, sequencer, within, counter } = setUp();
     await within('k1');
-    const concurrent = db.runTransaction((tx) => Promise.all(['k2', 'k3'].map((key) => sequencer().publishWithin(tx, draft(key)))));
+    const concurrent = db.runTransaction((tx) =>
+      Promise.all(['k2', 'k3'].map((key) => sequencer().publishWithin(tx, draft(key)))),
+    );
     expect(await concurrent).toMatchObject([{ sequence: 2 }, { sequence: 3 }]);
     expect(await counter()).toMatchObject({ next: 4 });
   });
@@ -102,15 +110,30 @@ describe.concurrent('publishWithin', () => {
   });
 
   test.each([
-    ['without a key of its own', draft('k', { key: undefined } as never), 'the transaction may run more than once'],
-    ['for another topic than its stream', draft('k', { topic: 'u' }), 'stream s is numbered for topic t, not u'],
+    [
+      'without a key of its own',
+      draft('k', { key: undefined } as never),
+      'the transaction may run more than once',
+    ],
+    [
+      'for another topic than its stream',
+      draft('k', { topic: 'u' }),
+      'stream s is numbered for topic t, not u',
+    ],
     ['with an empty stream', draft('k', { stream: '' }), 'ptk-stream is empty'],
-    ['with a stream of 2,000 characters', draft('k', { stream: 'x'.repeat(2_000) }), 'a document id of 2000 bytes is needed'],
+    [
+      'with a stream of 2,000 characters',
+      draft('k', { stream: 'x'.repeat(2_000) }),
+      'a document id of 2000 bytes is needed',
+    ],
   ])('a message %s is MALFORMED_MESSAGE, and nothing is committed', async (_, wrong, why) => {
     const { db, sequencer, counter } = setUp();
     await sequencer().publish(draft('k0'));
     const numbering = db.runTransaction((tx) => sequencer().publishWithin(tx, wrong));
-    await expect(numbering).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining(why) });
+    await expect(numbering).rejects.toMatchObject({
+      code: 'MALFORMED_MESSAGE',
+      message: expect.stringContaining(why),
+    });
     expect(await counter()).toMatchObject({ next: 2 });
   });
 
@@ -139,7 +162,9 @@ describe.concurrent('publishWithin', () => {
     await sequencer({ leases }).flush('s');
     expect(publisher.numbers()).toEqual([1, 2]);
     await within('k3');
-    const held = await leases.get('043a718774c572bd8a25adbeb1bfcd5c0256ae11cecf9f9c3f925d0e52beaf89');
+    const held = await leases.get(
+      '043a718774c572bd8a25adbeb1bfcd5c0256ae11cecf9f9c3f925d0e52beaf89',
+    );
     await leases.put(
       `043a718774c572bd8a25adbeb1bfcd5c0256ae11cecf9f9c3f925d0e52beaf89`,
       { rev: 9, runId: 'other', leaseMs: 600_000 },
@@ -156,7 +181,9 @@ describe.concurrent('outbox', () => {
   test('with a stream it publishes in the order in which it was added, over all transactions, and no number goes out', async () => {
     const { db, outbox, relay, publisher, entries } = setUp();
     for (const n of upTo(3)) {
-      await db.runTransaction((tx) => outbox().add(tx, [draft(`${n}a`, { topic: n === 2 ? 'u' : 't' }), draft(`${n}b`)]));
+      await db.runTransaction((tx) =>
+        outbox().add(tx, [draft(`${n}a`, { topic: n === 2 ? 'u' : 't' }), draft(`${n}b`)]),
+      );
     }
     expect(await relay()()).toMatchObject({ published: 6 });
     expect(publisher.published.map(({ topic, message }) => [topic, message.attributes])).toEqual([
@@ -177,23 +204,37 @@ describe.concurrent('outbox', () => {
       await outbox().add(tx, { topic: 't', key: 'k', data: Buffer.from('x') });
     });
     expect(await relay()()).toMatchObject({ published: 1 });
-    expect(publisher.published[0]?.message).toEqual({ data: Buffer.from('x'), attributes: { 'ptk-key': 'k' } });
-    expect([await counter(), (await db.collection('ptk-relays').get()).size]).toEqual([undefined, 0]);
+    expect(publisher.published[0]?.message).toEqual({
+      data: Buffer.from('x'),
+      attributes: { 'ptk-key': 'k' },
+    });
+    expect([await counter(), (await db.collection('ptk-relays').get()).size]).toEqual([
+      undefined,
+      0,
+    ]);
   });
 
   test('a message needs an explicit key', async () => {
     const { db, outbox } = setUp();
-    const keyless = db.runTransaction((tx) => outbox().add(tx, { topic: 't', data: Buffer.from('x') }));
-    await expect(keyless).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining('needs an explicit key') });
+    const keyless = db.runTransaction((tx) =>
+      outbox().add(tx, { topic: 't', data: Buffer.from('x') }),
+    );
+    await expect(keyless).rejects.toMatchObject({
+      code: 'MALFORMED_MESSAGE',
+      message: expect.stringContaining('needs an explicit key'),
+    });
   });
 
   test('what a stream refuses for good is dead without a tombstone, since no number went out', async () => {
     const { db, outbox, relay, publisher, entry } = setUp();
     await db.runTransaction((tx) => outbox().add(tx, [draft('k1'), draft('k2')]));
     const refused = Object.assign(new Error('refused'), { code: 'REFUSED' });
-    publisher.refusal = (_, messages) => (messages.some(({ attributes }) => attributes['ptk-key'] === 'k1') ? refused : undefined);
+    publisher.refusal = (_, messages) =>
+      messages.some(({ attributes }) => attributes['ptk-key'] === 'k1') ? refused : undefined;
     expect(await relay()()).toMatchObject({ published: 1, dead: 1 });
-    expect(publisher.published.map(({ message }) => message.attributes)).toEqual([{ 'ptk-key': 'k2' }]);
+    expect(publisher.published.map(({ message }) => message.attributes)).toEqual([
+      { 'ptk-key': 'k2' },
+    ]);
     expect(await entry('k1')).toMatchObject({ state: 'dead', nextAttemptAt: null });
   });
 
@@ -206,10 +247,14 @@ describe.concurrent('outbox', () => {
     await publish(draft('k2'));
     await flush();
     await db.runTransaction((tx) =>
-      parts.outbox(db).add(tx, [draft('k3', { stream: 'plain' }), { topic: 't', key: 'k', data: Buffer.of() }]),
+      parts
+        .outbox(db)
+        .add(tx, [draft('k3', { stream: 'plain' }), { topic: 't', key: 'k', data: Buffer.of() }]),
     );
     expect(await parts.relay({ streams })()).toMatchObject({ published: 2 });
-    const states = (await db.collection('ptk-outbox').get()).docs.map((document) => document.get('state'));
+    const states = (await db.collection('ptk-outbox').get()).docs.map((document) =>
+      document.get('state'),
+    );
     expect(states).toEqual(['published', 'published', 'published', 'published']);
   });
 });

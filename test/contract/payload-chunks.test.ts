@@ -11,7 +11,8 @@ const ref = payloadRef('ab', bytes);
 
 function setUp() {
   const db = databases.open().client();
-  const stored = async () => (await db.collection('ptk-payloads').get()).docs.map((document) => document.data());
+  const stored = async () =>
+    (await db.collection('ptk-payloads').get()).docs.map((document) => document.data());
   /** As a version with chunks of another size writes it. */
   const cut = async (chunkBytes: number, chunks: (index: number) => boolean = () => true) => {
     const of = Math.ceil(bytes.length / chunkBytes);
@@ -25,25 +26,33 @@ function setUp() {
 }
 
 describe('a payload in chunks of another size', () => {
-  test.each([150_000, 1_000_001])('of %i bytes is read by what its chunks say, kept longer, and removed whole', async (chunkBytes) => {
-    const { store, stored, cut } = setUp();
-    await cut(chunkBytes);
-    expect(bytes.equals((await store.get(ref)) ?? Buffer.alloc(0))).toBe(true);
-    const before = await stored();
-    await store.put(ref, bytes, 60_000);
-    const after = await stored();
-    expect(after.map(({ bytes: part, of }) => [part.length, of])).toEqual(before.map(({ bytes: part, of }) => [part.length, of]));
-    for (const { expireAt } of after) expect(expireAt.toMillis()).toBeGreaterThan(system.clock.nowMs());
-    await store.remove(ref);
-    expect(await stored()).toEqual([]);
-  });
+  test.each([150_000, 1_000_001])(
+    'of %i bytes is read by what its chunks say, kept longer, and removed whole',
+    async (chunkBytes) => {
+      const { store, stored, cut } = setUp();
+      await cut(chunkBytes);
+      expect(bytes.equals((await store.get(ref)) ?? Buffer.alloc(0))).toBe(true);
+      const before = await stored();
+      await store.put(ref, bytes, 60_000);
+      const after = await stored();
+      expect(after.map(({ bytes: part, of }) => [part.length, of])).toEqual(
+        before.map(({ bytes: part, of }) => [part.length, of]),
+      );
+      for (const { expireAt } of after)
+        expect(expireAt.toMillis()).toBeGreaterThan(system.clock.nowMs());
+      await store.remove(ref);
+      expect(await stored()).toEqual([]);
+    },
+  );
 
   test('is made whole in chunks of that size, where only a part of it is there', async () => {
     const { store, stored, cut } = setUp();
     await cut(400_000, (index) => index !== 1);
     expect(await store.get(ref)).toBeUndefined();
     await store.put(ref, bytes, 60_000);
-    expect((await stored()).map(({ bytes: part }) => part.length)).toEqual([400_000, 400_000, 200_001]);
+    expect((await stored()).map(({ bytes: part }) => part.length)).toEqual([
+      400_000, 400_000, 200_001,
+    ]);
     expect(bytes.equals((await store.get(ref)) ?? Buffer.alloc(0))).toBe(true);
   });
 });
@@ -53,7 +62,10 @@ test('a payload of a later format is neither read, written nor removed', async (
   await store.put(ref, bytes, 60_000);
   await Promise.all([0, 1].map((chunk) => db.doc(`ptk-payloads/ab~${chunk}`).update({ v: 2 })));
   const before = await stored();
-  const unreadable = { code: 'RECORD_UNREADABLE', message: expect.stringContaining('is of format 2; this version reads format 1') };
+  const unreadable = {
+    code: 'RECORD_UNREADABLE',
+    message: expect.stringContaining('is of format 2; this version reads format 1'),
+  };
   await expect(store.get(ref)).rejects.toMatchObject(unreadable);
   await expect(store.put(ref, bytes, 90_000)).rejects.toMatchObject(unreadable);
   await store.remove(ref);

@@ -19,7 +19,10 @@ let opened = 0;
 describe.each<[string, () => PayloadStore]>([
   ['memory', memoryPayloadStore],
   ['Firestore', () => firestorePayloadStore(databases.open().client(), system.clock)],
-  ['Firestore, by a second copy of its client', () => firestorePayloadStore(second.db, system.clock, `second-${++opened}-`)],
+  [
+    'Firestore, by a second copy of its client',
+    () => firestorePayloadStore(second.db, system.clock, `second-${++opened}-`),
+  ],
 ])('PayloadStore: %s', (_, open) => {
   payloadStoreContract({ test }, open);
 
@@ -81,7 +84,12 @@ describe('ptk-payloads in Firestore', () => {
     const { db, store } = setUp();
     await store.put(payloadRef('ab', new Uint8Array()), new Uint8Array(), 60_000);
     const [document, ...more] = (await db.collection('ptk-payloads').get()).docs;
-    expect([document?.id, document?.get('bytes').length, document?.get('of'), more]).toEqual(['ab~0', 0, 1, []]);
+    expect([document?.id, document?.get('bytes').length, document?.get('of'), more]).toEqual([
+      'ab~0',
+      0,
+      1,
+      [],
+    ]);
     expect(document?.get('sha256')).toBe(hash(''));
   });
 
@@ -154,7 +162,11 @@ describe('a payload of which not all is there', () => {
   );
 
   test.each<[string, string, object]>([
-    ['a flipped bit in the first chunk', 'ab~0', { bytes: flipped(bytes.subarray(0, 1_000_000), 499_999) }],
+    [
+      'a flipped bit in the first chunk',
+      'ab~0',
+      { bytes: flipped(bytes.subarray(0, 1_000_000), 499_999) },
+    ],
     ['a flipped bit in the last byte', 'ab~2', { bytes: flipped(bytes.subarray(2_000_000), 0) }],
     ['a chunk without its last byte', 'ab~1', { bytes: bytes.subarray(1_000_000, 1_999_999) }],
     ['a chunk of another payload', 'ab~1', { sha256: hash('other') }],
@@ -200,34 +212,57 @@ describe('when Firestore does not say', () => {
     expect(await keptUntil()).toEqual([]);
   });
 
-  /** A client whose calls are all refused with a code, but for a read of a document with these fields. */
+  /**
+   * A client whose calls are all refused with a code, but for a read of a document with these
+   * fields.
+   */
   function refusing(code: number, fields: Record<string, unknown> = {}): Firestore {
     const refuse = async () => {
       throw Object.assign(new Error('refused'), { code });
     };
     const there = { get: (field: string) => fields[field], updateTime: {} };
-    const document = { path: 'ptk-payloads/ab~0', create: refuse, update: refuse, delete: refuse, get: async () => there };
+    const document = {
+      path: 'ptk-payloads/ab~0',
+      create: refuse,
+      update: refuse,
+      delete: refuse,
+      get: async () => there,
+    };
     return { collection: () => ({ doc: () => document }), getAll: refuse } as unknown as Firestore;
   }
 
-  test.each([4, 7, 8, 13, 14])('each call is STORE_UNAVAILABLE when it is refused with the code %i', async (code) => {
-    const store = firestorePayloadStore(refusing(code), system.clock);
-    const unavailable = { code: 'STORE_UNAVAILABLE', message: expect.stringMatching(/^Firestore: refused/) };
-    await expect(store.put(small, part, 60_000)).rejects.toMatchObject(unavailable);
-    await expect(store.get(small)).rejects.toMatchObject(unavailable);
-    await expect(store.remove(small)).rejects.toMatchObject(unavailable);
-  });
+  test.each([4, 7, 8, 13, 14])(
+    'each call is STORE_UNAVAILABLE when it is refused with the code %i',
+    async (code) => {
+      const store = firestorePayloadStore(refusing(code), system.clock);
+      const unavailable = {
+        code: 'STORE_UNAVAILABLE',
+        message: expect.stringMatching(/^Firestore: refused/),
+      };
+      await expect(store.put(small, part, 60_000)).rejects.toMatchObject(unavailable);
+      await expect(store.get(small)).rejects.toMatchObject(unavailable);
+      await expect(store.remove(small)).rejects.toMatchObject(unavailable);
+    },
+  );
 
   test.each([
     [60_000, 'stored'],
     [60_001, 'STORE_UNAVAILABLE'],
-  ])('a chunk that is there for 60000 ms is not written again for %i ms, or it is: %s', async (keepMs, ended) => {
-    const time = manualTime();
-    const untilMs = time.nowMs() + 60_000;
-    const db = refusing(6, { bytes: part, sha256: small.sha256, of: 1, expireAt: { toMillis: () => untilMs } });
-    const put = firestorePayloadStore(db, time).put(small, part, keepMs);
-    expect(await put.then(() => 'stored', errorCodeOf)).toBe(ended);
-  });
+  ])(
+    'a chunk that is there for 60000 ms is not written again for %i ms, or it is: %s',
+    async (keepMs, ended) => {
+      const time = manualTime();
+      const untilMs = time.nowMs() + 60_000;
+      const db = refusing(6, {
+        bytes: part,
+        sha256: small.sha256,
+        of: 1,
+        expireAt: { toMillis: () => untilMs },
+      });
+      const put = firestorePayloadStore(db, time).put(small, part, keepMs);
+      expect(await put.then(() => 'stored', errorCodeOf)).toBe(ended);
+    },
+  );
 
   test('a chunk that others change all the time is given up', async () => {
     const store = firestorePayloadStore(refusing(10), system.clock);
@@ -248,9 +283,16 @@ function slowReader(db: Firestore, others: () => Promise<void>): Firestore {
       if (++reads === 1) await others();
       return snapshot;
     };
-    return { path, get, create: document.create.bind(document), update: document.update.bind(document) };
+    return {
+      path,
+      get,
+      create: document.create.bind(document),
+      update: document.update.bind(document),
+    };
   };
-  return { collection: (name: string) => ({ doc: (id: string) => documentOf(`${name}/${id}`) }) } as unknown as Firestore;
+  return {
+    collection: (name: string) => ({ doc: (id: string) => documentOf(`${name}/${id}`) }),
+  } as unknown as Firestore;
 }
 
 function flipped(part: Buffer, at: number): Buffer {

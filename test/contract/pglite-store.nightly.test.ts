@@ -12,7 +12,10 @@ let schemas = 0;
 describe('Store on PGlite', () =>
   storeContract({ test }, async () => {
     const schema = `store_${++schemas}`;
-    const store = postgres(db, { schema, pollMs: 20 }).openStore({ system: patientSystem, log: silentLog });
+    const store = postgres(db, { schema, pollMs: 20 }).openStore({
+      system: patientSystem,
+      log: silentLog,
+    });
     onTestFinished(async () => {
       await store.close();
       await db.exec(`drop schema ${schema} cascade`);
@@ -21,7 +24,9 @@ describe('Store on PGlite', () =>
     await db.exec(`create table ${schema}.effects (id text primary key)`);
     return {
       store,
-      write: (transaction, id) => transaction.query(`insert into ${schema}.effects values ($1)`, [id]),
-      isWritten: async (id) => (await db.query(`select from ${schema}.effects where id = $1`, [id])).rows.length === 1,
+      write: (transaction, id) =>
+        transaction.query(`insert into ${schema}.effects values ($1)`, [id]),
+      isWritten: async (id) =>
+        (await db.query(`select from ${schema}.effects where id = $1`, [id])).rows.length === 1,
     };
   }));

@@ -1,5 +1,15 @@
 import { PGlite, type Transaction } from '@electric-sql/pglite';
-import { afterAll, afterEach, beforeAll, describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  describe,
+  expect,
+  expectTypeOf,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../src/entry/postgres.ts';
@@ -11,13 +21,17 @@ afterAll(() => db.close());
 const connected = clientConnections();
 let schemas = 0;
 const newDatabase = () => postgres(db, { schema: `shop_${++schemas}` });
-const column = async (text: string) => (await db.query<unknown[]>(text, [], { rowMode: 'array' })).rows.flat();
+const column = async (text: string) =>
+  (await db.query<unknown[]>(text, [], { rowMode: 'array' })).rows.flat();
 
 const hourMs = 3_600_000;
 const declined = new Error('declined');
 const rolledBack = (transaction: Promise<unknown>) => expect(transaction).rejects.toBe(declined);
 
-type Begin = (ptk: Toolkit<Transaction>, work: (transaction: Transaction) => Promise<void>) => Promise<unknown>;
+type Begin = (
+  ptk: Toolkit<Transaction>,
+  work: (transaction: Transaction) => Promise<void>,
+) => Promise<unknown>;
 
 describe.each<[string, Begin]>([
   ['db.transaction', (_, work) => db.transaction(work)],
@@ -32,7 +46,9 @@ describe.each<[string, Begin]>([
       await ptk.publish('orders', { key: 'large', data, delayMs: 1 }, { transaction });
     });
     await expect.poll(async () => (await handled.keys()).sort()).toEqual(['large', 'ordered']);
-    expect((await handled.messages()).find(({ key }) => key === 'large')?.data.equals(data)).toBe(true);
+    expect((await handled.messages()).find(({ key }) => key === 'large')?.data.equals(data)).toBe(
+      true,
+    );
   });
 
   test('the relay and other readers see nothing of it', async () => {
@@ -67,21 +83,34 @@ describe.each<[string, Begin]>([
         await transaction.exec('savepoint mine');
         if (end === 'is aborted') await transaction.exec('select 1 / 0').catch(() => {});
         expect(await ptk.delays.cancel('call')).toBe('cancelled');
-        if (end !== 'is aborted') await ptk.publish('orders', { key: 'later', id: 'later', delayMs: hourMs, text: 'x' });
+        if (end !== 'is aborted')
+          await ptk.publish('orders', { key: 'later', id: 'later', delayMs: hourMs, text: 'x' });
         await ptk.publish('orders', { key: 'outside', stream: 's', text: 'x' });
         if (end === 'rolls back to a savepoint') await transaction.exec('rollback to mine');
         if (end === 'rolls back') throw declined;
       }).then(
         () => 'committed',
-        (error) => (error === declined || error.code === '25P02' || /aborted/.test(error.message) ? 'failed' : error),
+        (error) =>
+          error === declined || error.code === '25P02' || /aborted/.test(error.message)
+            ? 'failed'
+            : error,
       );
       // Queued behind the first, so it begins before anything else can repair the rollback.
       const second = begin(ptk, async (transaction) => {
-        expect(await ptk.publish('orders', { key: 'next', stream: 's', text: 'x' }, { transaction })).toMatchObject({ sequence: 2 });
+        expect(
+          await ptk.publish('orders', { key: 'next', stream: 's', text: 'x' }, { transaction }),
+        ).toMatchObject({ sequence: 2 });
       });
       const isCommitted = end === 'commits' || end === 'rolls back to a savepoint';
-      expect(await Promise.all([first, second])).toEqual([isCommitted ? 'committed' : 'failed', undefined]);
-      expect((await handled.keys()).sort()).toEqual([...(isCommitted ? ['inside'] : []), 'next', 'outside']);
+      expect(await Promise.all([first, second])).toEqual([
+        isCommitted ? 'committed' : 'failed',
+        undefined,
+      ]);
+      expect((await handled.keys()).sort()).toEqual([
+        ...(isCommitted ? ['inside'] : []),
+        'next',
+        'outside',
+      ]);
       expect((await ptk.delays.get('call'))?.state).toBe('cancelled');
       if (end !== 'is aborted') expect((await ptk.delays.get('later'))?.state).toBe('pending');
     },
@@ -115,7 +144,8 @@ test('the lease of one handler is renewed while the transaction of another is op
   let seen = 0;
   await rolledBack(
     db.transaction(async (transaction) => {
-      const read = async () => (seen = Number((await transaction.query<{ rev: number }>(revision)).rows[0]?.rev));
+      const read = async () =>
+        (seen = Number((await transaction.query<{ rev: number }>(revision)).rows[0]?.rev));
       const first = await read();
       await expect.poll(read).toBeGreaterThan(first);
       throw declined;
@@ -130,7 +160,8 @@ test('a message whose statement fails becomes a dead letter, and its stream goes
   await db.exec('create table amounts (amount int)');
   await ptk.subscribe(
     'ledger',
-    (message, { transaction }) => transaction.query('insert into amounts values ($1::text::int)', [message.text()]),
+    (message, { transaction }) =>
+      transaction.query('insert into amounts values ($1::text::int)', [message.text()]),
     {
       topic: 'orders',
       transaction: true,
@@ -151,13 +182,17 @@ test('a commit is published without a poll', async () => {
   const handle = vi.fn();
   await ptk.subscribe('billing', handle, { topic: 'orders' });
   await ptk.settled();
-  await db.transaction((transaction) => ptk.publish('orders', { key: 'a', text: 'x' }, { transaction }));
+  await db.transaction((transaction) =>
+    ptk.publish('orders', { key: 'a', text: 'x' }, { transaction }),
+  );
   await expect.poll(() => handle.mock.calls.length).toBe(1);
 });
 
 test('the PGlite itself is refused as the transaction', async () => {
   const ptk = await connected(newDatabase());
-  const publishing = db.transaction(() => ptk.publish('orders', { key: 'a', text: 'x' }, { transaction: db }));
+  const publishing = db.transaction(() =>
+    ptk.publish('orders', { key: 'a', text: 'x' }, { transaction: db }),
+  );
   await expect(publishing).rejects.toThrow('pass the tx of db.transaction');
 });
 
@@ -166,7 +201,9 @@ test('options that need a server get a warning, and handlers have the type of it
   const database = postgres(db, { schema: 'warned', connections: 3 });
   expectTypeOf(database).toEqualTypeOf<Database<Transaction>>();
   await connected(database, { log: { ...silentLog, warn } });
-  expect(warn.mock.calls).toEqual([[{ options: ['connections'] }, 'these options have no effect on PGlite; remove them']]);
+  expect(warn.mock.calls).toEqual([
+    [{ options: ['connections'] }, 'these options have no effect on PGlite; remove them'],
+  ]);
 });
 
 const schemasOfTests = () => column("select nspname from pg_namespace where nspname like 'users%'");
@@ -175,32 +212,44 @@ describe('useEmulator', () => {
   const connect = { database: postgres(db, { schema: 'users' }), log: silentLog };
   const emulator = useEmulator({ beforeAll, afterEach, afterAll }, { time: manualTime(), connect });
 
-  test.each([1, 2])('test %i has an empty store, also after a rollback as its first step, and manual time', async () => {
-    expect(await schemasOfTests()).toEqual([]);
-    const { ptk, time } = emulator();
-    await rolledBack(
-      db.transaction((transaction) => ptk.publish('orders', { key: 'a', text: 'x' }, { transaction }).then(() => Promise.reject(declined))),
-    );
-    const handled = await handledOrders(ptk);
-    await ptk.publish('orders', [
-      { key: 'now', text: 'x' },
-      { key: 'later', delayMs: hourMs, text: 'x' },
-    ]);
-    await time.advance(hourMs - 1);
-    expect(await handled.keys()).toEqual(['now']);
-    await time.advance(1);
-    expect(await handled.keys()).toEqual(['now', 'later']);
-  });
+  test.each([1, 2])(
+    'test %i has an empty store, also after a rollback as its first step, and manual time',
+    async () => {
+      expect(await schemasOfTests()).toEqual([]);
+      const { ptk, time } = emulator();
+      await rolledBack(
+        db.transaction((transaction) =>
+          ptk
+            .publish('orders', { key: 'a', text: 'x' }, { transaction })
+            .then(() => Promise.reject(declined)),
+        ),
+      );
+      const handled = await handledOrders(ptk);
+      await ptk.publish('orders', [
+        { key: 'now', text: 'x' },
+        { key: 'later', delayMs: hourMs, text: 'x' },
+      ]);
+      await time.advance(hourMs - 1);
+      expect(await handled.keys()).toEqual(['now']);
+      await time.advance(1);
+      expect(await handled.keys()).toEqual(['now', 'later']);
+    },
+  );
 });
 
 test('underFaults: each seed has an empty store, and a stream has its effects once and in order', async () => {
   await underFaults(
     async (ptk) => {
       await db.exec('drop table if exists steps; create table steps (line serial, step text)');
-      await ptk.subscribe('ledger', ({ key }, { transaction }) => transaction.query('insert into steps (step) values ($1)', [key]), {
-        topic: 'orders',
-        transaction: true,
-      });
+      await ptk.subscribe(
+        'ledger',
+        ({ key }, { transaction }) =>
+          transaction.query('insert into steps (step) values ($1)', [key]),
+        {
+          topic: 'orders',
+          transaction: true,
+        },
+      );
       await ptk.publish(
         'orders',
         ['a', 'b', 'c'].map((key) => ({ key, stream: 's', text: 'x' })),

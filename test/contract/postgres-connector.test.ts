@@ -8,7 +8,10 @@ import { newSchema } from '../support/postgres-stores.ts';
 afterAll(dropSchemas);
 const connected = clientConnections();
 
-/** As that of Cloud SQL's connector: the socket is already connecting, and ignores the host and port that `pg` passes to it. */
+/**
+ * As that of Cloud SQL's connector: the socket is already connecting, and ignores the host and port
+ * that `pg` passes to it.
+ */
 function connectorSocket({ hostname, port }: URL): Socket {
   const socket = connect(Number(port || 5432), hostname);
   return Object.assign(socket, { connect: () => socket });
@@ -19,20 +22,35 @@ test('all connections of the toolkit use the stream function and the password fu
   const schema = newSchema();
   const sockets: Socket[] = [];
   const pool = newPool({
-    ...{ connectionString: undefined, application_name: schema, idleTimeoutMillis: 0 },
-    // The test's own server, so a connection without the stream function succeeds and is counted below.
-    ...{ host: url.hostname, port: Number(url.port || 5432), user: decodeURIComponent(url.username), database: url.pathname.slice(1) },
+    connectionString: undefined,
+    application_name: schema,
+    idleTimeoutMillis: 0,
+    // The test's own server, so a connection without the stream function succeeds and is counted
+    // below.
+    host: url.hostname,
+    port: Number(url.port || 5432),
+    user: decodeURIComponent(url.username),
+    database: url.pathname.slice(1),
     password: async () => decodeURIComponent(url.password),
     stream: () => sockets[sockets.push(connectorSocket(url)) - 1],
   });
   const ptk = await connected(postgres(pool, { schema }));
   const handled = await handledOrders(ptk);
-  await ptk.transaction((transaction) => ptk.publish('orders', { key: 'a', stream: 's', text: 'x' }, { transaction }));
+  await ptk.transaction((transaction) =>
+    ptk.publish('orders', { key: 'a', stream: 's', text: 'x' }, { transaction }),
+  );
   expect(await handled.keys()).toEqual(['a']);
 
   const sessions = async () =>
-    (await testPool().query('select client_port, query from pg_stat_activity where application_name = $1', [schema])).rows;
-  await expect.poll(async () => (await sessions()).some(({ query }) => /^listen/i.test(query))).toBe(true);
+    (
+      await testPool().query(
+        'select client_port, query from pg_stat_activity where application_name = $1',
+        [schema],
+      )
+    ).rows;
+  await expect
+    .poll(async () => (await sessions()).some(({ query }) => /^listen/i.test(query)))
+    .toBe(true);
   const ports = (await sessions()).map((session) => session.client_port);
   expect(ports.length).toBeGreaterThan(pool.totalCount + 1);
   expect(sockets.map(({ localPort }) => localPort)).toEqual(expect.arrayContaining(ports));

@@ -30,19 +30,32 @@ afterAll(async () => {
 });
 
 /** An open transaction of an ORM. */
-type Open = { readonly own: object; adapted(): AdaptedTransaction; insert(id: string): PromiseLike<unknown> };
+type Open = {
+  readonly own: object;
+  adapted(): AdaptedTransaction;
+  insert(id: string): PromiseLike<unknown>;
+};
 
 type Orm = {
   readonly adapter: string;
   readonly client: Queryable;
   database(schema: string): Database<Queryable>;
-  on(schema: string): { outside(): AdaptedTransaction; transaction<T>(work: (open: Open) => Promise<T>): Promise<T> };
+  on(schema: string): {
+    outside(): AdaptedTransaction;
+    transaction<T>(work: (open: Open) => Promise<T>): Promise<T>;
+  };
 };
 
-const onServer = { client: testPool(), database: (schema: string) => postgres(testPool(), { schema }) };
+const onServer = {
+  client: testPool(),
+  database: (schema: string) => postgres(testPool(), { schema }),
+};
 const ordersIn = (schema: string) => pgSchema(schema).table('orders', { id: text() });
 const kyselyOn = (pool: ConstructorParameters<typeof PostgresDialect>[0]['pool']) =>
-  new Kysely<{ orders: { id: string } }>({ dialect: new PostgresDialect({ pool }), plugins: [new CamelCasePlugin()] });
+  new Kysely<{ orders: { id: string } }>({
+    dialect: new PostgresDialect({ pool }),
+    plugins: [new CamelCasePlugin()],
+  });
 
 const withDrizzle =
   (db: Pick<ReturnType<typeof drizzle>, 'transaction' | 'execute'>): Orm['on'] =>
@@ -50,12 +63,20 @@ const withDrizzle =
     outside: () => fromDrizzle(db, sql),
     transaction: (work) =>
       db.transaction((tx) =>
-        work({ own: tx, adapted: () => fromDrizzle(tx, sql), insert: (id) => tx.insert(ordersIn(schema)).values({ id }) }),
+        work({
+          own: tx,
+          adapted: () => fromDrizzle(tx, sql),
+          insert: (id) => tx.insert(ordersIn(schema)).values({ id }),
+        }),
       ),
   });
 
 const orms: Record<string, Orm> = {
-  Drizzle: { ...onServer, adapter: 'fromDrizzle(tx, sql)', on: withDrizzle(drizzle({ client: testPool() })) },
+  Drizzle: {
+    ...onServer,
+    adapter: 'fromDrizzle(tx, sql)',
+    on: withDrizzle(drizzle({ client: testPool() })),
+  },
   'Drizzle on PGlite': {
     adapter: 'fromDrizzle(tx, sql)',
     client: pglite,
@@ -70,11 +91,13 @@ const orms: Record<string, Orm> = {
       return {
         outside: () => fromKysely(db),
         transaction: (work) =>
-          db
-            .transaction()
-            .execute((trx) =>
-              work({ own: trx, adapted: () => fromKysely(trx), insert: (id) => trx.insertInto('orders').values({ id }).execute() }),
-            ),
+          db.transaction().execute((trx) =>
+            work({
+              own: trx,
+              adapted: () => fromKysely(trx),
+              insert: (id) => trx.insertInto('orders').values({ id }).execute(),
+            }),
+          ),
       };
     },
   },
@@ -88,7 +111,12 @@ const orms: Record<string, Orm> = {
         outside: () => fromPrisma(db),
         transaction: (work) =>
           db.$transaction(
-            (tx) => work({ own: tx, adapted: () => fromPrisma(tx), insert: (id) => tx.order.create({ data: { id } }) }),
+            (tx) =>
+              work({
+                own: tx,
+                adapted: () => fromPrisma(tx),
+                insert: (id) => tx.order.create({ data: { id } }),
+              }),
             limits,
           ),
       };
@@ -97,11 +125,17 @@ const orms: Record<string, Orm> = {
 };
 
 /** A connection, and a table `orders` in its schema. */
-async function shop<Transaction>(client: Queryable, database: (schema: string) => Database<Transaction>) {
+async function shop<Transaction>(
+  client: Queryable,
+  database: (schema: string) => Database<Transaction>,
+) {
   const schema = newSchema();
   const ptk = await connected(database(schema));
   await client.query(`create table ${schema}.orders (id text primary key)`, []);
-  const orders = async () => (await client.query(`select id from ${schema}.orders order by id`, [])).rows.map((row) => Object(row).id);
+  const orders = async () =>
+    (await client.query(`select id from ${schema}.orders order by id`, [])).rows.map(
+      (row) => Object(row).id,
+    );
   return { ptk, schema, orders };
 }
 
@@ -116,11 +150,23 @@ describe.each(Object.entries(orms))('publish in a transaction of %s', (_, orm) =
     const place = (id: string, end = () => {}) =>
       transaction(async ({ adapted, insert }) => {
         expect(adapted()).toBe(adapted());
-        const first = await ptk.publish('orders', { key: `${id}1`, stream: 's', text: 'x' }, { transaction: adapted() });
+        const first = await ptk.publish(
+          'orders',
+          { key: `${id}1`, stream: 's', text: 'x' },
+          { transaction: adapted() },
+        );
         await insert(id);
-        const second = await ptk.publish('orders', { key: `${id}2`, stream: 's', text: 'x' }, { transaction: adapted() });
+        const second = await ptk.publish(
+          'orders',
+          { key: `${id}2`, stream: 's', text: 'x' },
+          { transaction: adapted() },
+        );
         await ptk.publish('orders', { key: `${id}3`, text: 'x' }, { transaction: adapted() });
-        await ptk.publish('orders', { key: `${id}4`, id, delayMs: 3_600_000, text: 'x' }, { transaction: adapted() });
+        await ptk.publish(
+          'orders',
+          { key: `${id}4`, id, delayMs: 3_600_000, text: 'x' },
+          { transaction: adapted() },
+        );
         end();
         return [first.sequence, second.sequence];
       });
@@ -132,7 +178,10 @@ describe.each(Object.entries(orms))('publish in a transaction of %s', (_, orm) =
     expect(keys.filter((key) => !key?.endsWith('3'))).toEqual(['a1', 'a2', 'c1', 'c2']);
     expect(keys.filter((key) => key?.endsWith('3')).sort()).toEqual(['a3', 'c3']);
     expect(await orders()).toEqual(['a', 'c']);
-    expect([(await ptk.delays.get('a'))?.state, await ptk.delays.get('b')]).toEqual(['pending', undefined]);
+    expect([(await ptk.delays.get('a'))?.state, await ptk.delays.get('b')]).toEqual([
+      'pending',
+      undefined,
+    ]);
 
     await ptk.delays.reschedule('a', { delayMs: 0 });
     await expect.poll(handled.keys).toContain('a4');
@@ -141,20 +190,29 @@ describe.each(Object.entries(orms))('publish in a transaction of %s', (_, orm) =
   test('keeps NUL bytes, quotes and text that looks like a parameter or a date', async () => {
     const { ptk, handled, transaction } = await start();
     const names = ['a\0b', `'"\\ $1 $2 ? {x,NULL} 𝒳`, '2026-01-01T00:00:00.000Z'];
-    const messages = names.map((name) => ({ key: name, stream: name, data: Buffer.from([0, 255, ...Buffer.from(name)]) }));
+    const messages = names.map((name) => ({
+      key: name,
+      stream: name,
+      data: Buffer.from([0, 255, ...Buffer.from(name)]),
+    }));
     await transaction(({ adapted }) => ptk.publish('orders', messages, { transaction: adapted() }));
     expect(new Set(await handled.messages())).toEqual(new Set(messages));
   });
 
   test('without the adapter, or outside a transaction, it names the fix and publishes nothing', async () => {
     const { ptk, handled, transaction, outside } = await start();
-    const refusal = (text: string) => ({ code: 'INVALID_SETTINGS', message: expect.stringContaining(text) });
-    const unadapted = transaction(({ own }) => ptk.publish('orders', { key: 'a', text: 'x' }, { transaction: own as never }));
+    const refusal = (text: string) => ({
+      code: 'INVALID_SETTINGS',
+      message: expect.stringContaining(text),
+    });
+    const unadapted = transaction(({ own }) =>
+      ptk.publish('orders', { key: 'a', text: 'x' }, { transaction: own as never }),
+    );
     await expect(unadapted).rejects.toMatchObject(refusal(orm.adapter));
     for (const more of [{}, { stream: 's' }, { delayMs: 1 }])
-      await expect(ptk.publish('orders', { key: 'b', ...more, text: 'x' }, { transaction: outside() })).rejects.toMatchObject(
-        refusal('the transaction of your ORM'),
-      );
+      await expect(
+        ptk.publish('orders', { key: 'b', ...more, text: 'x' }, { transaction: outside() }),
+      ).rejects.toMatchObject(refusal('the transaction of your ORM'));
     expect(await handled.keys()).toEqual([]);
   });
 
@@ -164,9 +222,16 @@ describe.each(Object.entries(orms))('publish in a transaction of %s', (_, orm) =
       `create function ${schema}.conflict() returns trigger language plpgsql as $$ begin raise serialization_failure; end $$`,
       [],
     );
-    await orm.client.query(`create trigger conflict before insert on ${schema}.outbox execute function ${schema}.conflict()`, []);
+    await orm.client.query(
+      `create trigger conflict before insert on ${schema}.outbox execute function ${schema}.conflict()`,
+      [],
+    );
     const failing = transaction(({ adapted }) =>
-      ptk.publish('orders', { key: 'a', text: 'x', attributes: { card: 'secret' } }, { transaction: adapted() }),
+      ptk.publish(
+        'orders',
+        { key: 'a', text: 'x', attributes: { card: 'secret' } },
+        { transaction: adapted() },
+      ),
     );
     const error = await failing.catch((thrown) => thrown);
     expect(inspect(error, { depth: 5 })).toContain('40001');
@@ -182,7 +247,9 @@ test('a savepoint of Drizzle that rolls back takes its messages and their sequen
   const last = await drizzle({ client: testPool() }).transaction(async (tx) => {
     await publish('a', tx);
     await tx.transaction((inner) => publish('b', inner));
-    await tx.transaction((inner) => publish('c', inner).then(() => inner.rollback())).catch(() => {});
+    await tx
+      .transaction((inner) => publish('c', inner).then(() => inner.rollback()))
+      .catch(() => {});
     return publish('d', tx);
   });
   expect([last.sequence, await handled.keys()]).toEqual([3, ['a', 'b', 'd']]);
@@ -219,7 +286,10 @@ describe('a handler with transaction: true', () => {
   }
 
   test.each<[string, (client: PoolClient, schema: string, id: string) => PromiseLike<unknown>]>([
-    ['Drizzle', (client, schema, id) => drizzle({ client }).insert(ordersIn(schema)).values({ id })],
+    [
+      'Drizzle',
+      (client, schema, id) => drizzle({ client }).insert(ordersIn(schema)).values({ id }),
+    ],
     [
       'Kysely',
       (client, schema, id) =>
@@ -229,7 +299,9 @@ describe('a handler with transaction: true', () => {
           .values({ id })
           .execute(),
     ],
-  ])('writes with %s on its client', async (_, insert) => insertsOnce(await shop(onServer.client, onServer.database), insert));
+  ])('writes with %s on its client', async (_, insert) =>
+    insertsOnce(await shop(onServer.client, onServer.database), insert),
+  );
 
   test('writes with Drizzle on the transaction of PGlite', async () =>
     insertsOnce(await shop(pglite, (schema) => postgres(pglite, { schema })), (tx, schema, id) =>
@@ -241,6 +313,8 @@ describe('a handler with transaction: true', () => {
   test('a transaction of the ORM on that client is refused: its COMMIT would end the transaction of the toolkit', async () => {
     const { ptk } = await shop(onServer.client, onServer.database);
     const nested = ptk.transaction((client) => drizzle({ client }).transaction(async () => {}));
-    await expect(nested).rejects.toMatchObject({ cause: { message: expect.stringContaining('use SAVEPOINT') } });
+    await expect(nested).rejects.toMatchObject({
+      cause: { message: expect.stringContaining('use SAVEPOINT') },
+    });
   });
 });

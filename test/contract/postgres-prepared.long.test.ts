@@ -12,21 +12,32 @@ async function subscribed(options: { prepare?: boolean }, stream?: string) {
   const warnings: string[] = [];
   const attempts: number[] = [];
   const warn = (_: object, text: string) => void warnings.push(text);
-  const { ptk, pool, effects, rows } = await begin({ options, pool: { max: 1, idleTimeoutMillis: 0 }, connect: { log: { ...log, warn } } });
+  const { ptk, pool, effects, rows } = await begin({
+    options,
+    pool: { max: 1, idleTimeoutMillis: 0 },
+    connect: { log: { ...log, warn } },
+  });
   await ptk.subscribe(
     'billing',
     async ({ key }, { transaction, attempt }) => {
       attempts.push(attempt);
-      await transaction.query(`insert into ${effects} as e (id) values ($1) on conflict (id) do update set n = e.n + 1`, [key]);
+      await transaction.query(
+        `insert into ${effects} as e (id) values ($1) on conflict (id) do update set n = e.n + 1`,
+        [key],
+      );
     },
     { topic: 'orders', transaction: true },
   );
   return {
-    ...{ pool, warnings, attempts },
+    pool,
+    warnings,
+    attempts,
     preparedCount: async () => (await pool.query('select from pg_prepared_statements')).rowCount,
     async handle(key: string) {
       await ptk.publish('orders', { key, text: '', stream });
-      await expect.poll(() => rows(`select n from ${effects} where id = '${key}'`)).toEqual([{ n: 1 }]);
+      await expect
+        .poll(() => rows(`select n from ${effects} where id = '${key}'`))
+        .toEqual([{ n: 1 }]);
     },
   };
 }
@@ -34,20 +45,26 @@ async function subscribed(options: { prepare?: boolean }, stream?: string) {
 test.each([
   [{}, 2],
   [{ prepare: false }, 0],
-])('with the options %j, the connection of a handler has %i prepared statements', async (options, count) => {
-  const { handle, preparedCount } = await subscribed(options);
-  for (const key of ['a', 'b', 'c']) await handle(key);
-  expect(await preparedCount()).toBe(count);
-});
+])(
+  'with the options %j, the connection of a handler has %i prepared statements',
+  async (options, count) => {
+    const { handle, preparedCount } = await subscribed(options);
+    for (const key of ['a', 'b', 'c']) await handle(key);
+    expect(await preparedCount()).toBe(count);
+  },
+);
 
-test.each([undefined, 'account'])('after DISCARD ALL, a message (stream: %s) takes effect once and loses no attempt', async (stream) => {
-  const { handle, pool, warnings, attempts } = await subscribed({}, stream);
-  await handle('a');
-  await pool.query('discard all');
-  await handle('b');
-  expect(warnings.filter((text) => text.includes('set prepare: false'))).toHaveLength(1);
-  expect(attempts).toEqual([1, 1]);
-});
+test.each([undefined, 'account'])(
+  'after DISCARD ALL, a message (stream: %s) takes effect once and loses no attempt',
+  async (stream) => {
+    const { handle, pool, warnings, attempts } = await subscribed({}, stream);
+    await handle('a');
+    await pool.query('discard all');
+    await handle('b');
+    expect(warnings.filter((text) => text.includes('set prepare: false'))).toHaveLength(1);
+    expect(attempts).toEqual([1, 1]);
+  },
+);
 
 test('a plan that was made for a small table is replaced after the table has grown', async () => {
   let nowMs = 0;
@@ -58,10 +75,16 @@ test('a plan that was made for a small table is replaced after the table has gro
   const pool = new pg.Pool({ connectionString: server.url }).on('error', () => {});
   onTestFinished(() => pool.end().finally(() => server.stop()));
   const { client, rollback } = await begun(pool);
-  const lookUp = () => execute(client, { text: 'select from keys where id = $1', values: ['1'], isPrepared: true });
-  const scans = async () => Number((await client.query("select pg_stat_get_xact_numscans('keys'::regclass) as n")).rows[0].n);
+  const lookUp = () =>
+    execute(client, { text: 'select from keys where id = $1', values: ['1'], isPrepared: true });
+  const scans = async () =>
+    Number(
+      (await client.query("select pg_stat_get_xact_numscans('keys'::regclass) as n")).rows[0].n,
+    );
   try {
-    await client.query("create temp table keys (id text primary key); insert into keys values ('1'); analyze keys");
+    await client.query(
+      "create temp table keys (id text primary key); insert into keys values ('1'); analyze keys",
+    );
     // Postgres keeps a plan from the sixth run on.
     for (let run = 0; run < 6; run++) await lookUp();
     await client.query('insert into keys select generate_series(2, 20000)');

@@ -27,25 +27,38 @@ describe('the schema', () => {
   test('is created once when ten processes start at once, also where SERIALIZABLE is the default', async () => {
     const schema = newSchema();
     const pool = () => newPool({ options: '-c default_transaction_isolation=serializable' });
-    await Promise.all(Array.from({ length: 10 }, () => unmigratedStore({ schema }, pool()).migrate?.()));
-    expect(await rows(`select count(*)::int from ${schema}.schema_versions`)).toEqual([{ count: latestVersion }]);
+    await Promise.all(
+      Array.from({ length: 10 }, () => unmigratedStore({ schema }, pool()).migrate?.()),
+    );
+    expect(await rows(`select count(*)::int from ${schema}.schema_versions`)).toEqual([
+      { count: latestVersion },
+    ]);
   });
 
-  test.each([{}, { relay: false }])('that is missing fails connect with the command, and leaves no connection: %o', async (more) => {
-    const [schema, name] = [newSchema(), randomUUID()];
-    const pool = newPool({ application_name: name, idleTimeoutMillis: 0 });
-    await expect(on(schema, { create: false, ...more }, pool)).rejects.toMatchObject({
-      code: 'INVALID_SETTINGS',
-      message: expect.stringContaining(`pubsub-toolkit migrate --database-url URL --database-schema ${schema}`),
-    });
-    await expect.poll(() => rows(`select pid from pg_stat_activity where application_name = '${name}'`)).toEqual([]);
-    expect(pool.listenerCount('error')).toBe(0);
-  });
+  test.each([{}, { relay: false }])(
+    'that is missing fails connect with the command, and leaves no connection: %o',
+    async (more) => {
+      const [schema, name] = [newSchema(), randomUUID()];
+      const pool = newPool({ application_name: name, idleTimeoutMillis: 0 });
+      await expect(on(schema, { create: false, ...more }, pool)).rejects.toMatchObject({
+        code: 'INVALID_SETTINGS',
+        message: expect.stringContaining(
+          `pubsub-toolkit migrate --database-url URL --database-schema ${schema}`,
+        ),
+      });
+      await expect
+        .poll(() => rows(`select pid from pg_stat_activity where application_name = '${name}'`))
+        .toEqual([]);
+      expect(pool.listenerCount('error')).toBe(0);
+    },
+  );
 
   test.each([true, false])('that is newer fails connect, with create: %s', async (create) => {
     const { schema } = await emptyStore();
     await rows(`insert into ${schema}.schema_versions values (${latestVersion + 1})`);
-    await expect(on(schema, { create })).rejects.toThrow(/has version \d+, which a newer "pubsub-toolkit migrate".*npm install/);
+    await expect(on(schema, { create })).rejects.toThrow(
+      /has version \d+, which a newer "pubsub-toolkit migrate".*npm install/,
+    );
   });
 
   test.each(['connect', 'dedup'] as const)(
@@ -53,9 +66,17 @@ describe('the schema', () => {
     async (program) => {
       const { schema } = await emptyStore();
       const database = postgres(testPool(), { schema });
-      const environment = { GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'billing', SINK: 'log', DEAD_LETTER_TOPIC: 'dead' };
+      const environment = {
+        GOOGLE_CLOUD_PROJECT: 'shop',
+        CONSUMER: 'billing',
+        SINK: 'log',
+        DEAD_LETTER_TOPIC: 'dead',
+      };
       // Opening the store loads no client of Google's.
-      const inCloud = openRuntime(configOf(program, environment, { database, relay: false }), { log: silentLog, database });
+      const inCloud = openRuntime(configOf(program, environment, { database, relay: false }), {
+        log: silentLog,
+        database,
+      });
       await inCloud.store().finally(inCloud.close);
       await expect(on(schema)).rejects.toThrow(`serves the project shop on Google Cloud`);
       await rows(`DELETE FROM ${schema}.cloud_projects`);
@@ -91,24 +112,43 @@ describe('the schema', () => {
     await until(1);
     await before.settled();
     await subscription.close();
-    await before.publish('orders', { key: 'later', id: 'later', stream: 's', text: 'later', delayMs: 3_600_000 });
+    await before.publish('orders', {
+      key: 'later',
+      id: 'later',
+      stream: 's',
+      text: 'later',
+      delayMs: 3_600_000,
+    });
     await before.close();
 
     // The same rows, in the tables and columns that version 1 has.
     await rows(migrationScript(schema, 1));
-    const tables = await rows(`select table_name::text as name, string_agg(column_name, ', ') as columns from information_schema.columns
+    const tables =
+      await rows(`select table_name::text as name, string_agg(column_name, ', ') as columns from information_schema.columns
       where table_schema = '${schema}' and table_name <> 'schema_versions' group by table_name`);
     for (const { name, columns } of tables)
-      await rows(`insert into ${schema}.${name} (${columns}) select ${columns} from ${source}.${name}`);
-    const dump = () => Promise.all(tables.map(({ name, columns }) => rows(`select ${columns} from ${schema}.${name} order by id`)));
+      await rows(
+        `insert into ${schema}.${name} (${columns}) select ${columns} from ${source}.${name}`,
+      );
+    const dump = () =>
+      Promise.all(
+        tables.map(({ name, columns }) =>
+          rows(`select ${columns} from ${schema}.${name} order by id`),
+        ),
+      );
     const stored = await dump();
     expect(stored.flat().length).toBeGreaterThan(5);
     [url.username, url.password] = [schema, 'secret'];
     await rows(`create role ${schema} login password 'secret'; grant usage on schema ${schema} to ${schema};
       grant select, insert, update, delete on all tables in schema ${schema} to ${schema}`);
     const connecting = (more: object) =>
-      connected({ database: postgres(newPool({ connectionString: url.href }), { schema }), ...more } as never);
-    await expect(connecting({ create: false })).rejects.toThrow('has version 1, and this package needs');
+      connected({
+        database: postgres(newPool({ connectionString: url.href }), { schema }),
+        ...more,
+      } as never);
+    await expect(connecting({ create: false })).rejects.toThrow(
+      'has version 1, and this package needs',
+    );
 
     const store = unmigratedStore({ schema });
     await store.migrate?.();
@@ -120,22 +160,32 @@ describe('the schema', () => {
     await until(2);
     await after.settled();
     expect(got).toEqual(['done', 'later']);
-    await expect.poll(async () => (await readRegistry(store)).subscriptions).toMatchObject([{ name: 'orders' }]);
+    await expect
+      .poll(async () => (await readRegistry(store)).subscriptions)
+      .toMatchObject([{ name: 'orders' }]);
   });
 
   test.each([
     [{ serverVersion: 120_019, encoding: 'UTF8' }, 'is Postgres 12; the toolkit needs 13'],
     [{ serverVersion: 150_000, encoding: 'LATIN1' }, 'has the encoding LATIN1'],
-  ])('cannot be on the server %o', (server, text) => expect(serverFault({ ...server, version: 0 }, 's', 1)).toContain(text));
+  ])('cannot be on the server %o', (server, text) =>
+    expect(serverFault({ ...server, version: 0 }, 's', 1)).toContain(text),
+  );
 });
 
 describe('options', () => {
   test.each([
-    [() => postgres('postgres://me:secret@db/shop' as never), /the pool is "postgres:\/\/…@db\/shop"; it must be a Pool/],
+    [
+      () => postgres('postgres://me:secret@db/shop' as never),
+      /the pool is "postgres:\/\/…@db\/shop"; it must be a Pool/,
+    ],
     [() => postgres(new pg.Client() as never), /the pool is an instance of Client/],
     [() => postgres(testPool(), { schema: 'a"; drop' }), /schema is .* lower-case letters/],
     [() => postgres(testPool(), { schema: 'public' }), /neither public/],
-    [() => postgres(testPool(), { connections: 1 }), /connections is 1; it must be a whole number from 2 to 100/],
+    [
+      () => postgres(testPool(), { connections: 1 }),
+      /connections is 1; it must be a whole number from 2 to 100/,
+    ],
     [() => postgres(testPool(), { create: true } as never), /It is an option of connect/],
   ])('postgres refuses %s', (call, text) => expect(call).toThrow(text));
 
@@ -145,7 +195,9 @@ describe('options', () => {
     [{ numbering: 'compact' }, 'only Firestore supports'],
     [{ database: new pg.Pool() }, 'it must be postgres(pool)'],
     [{ database: undefined, store: 'postgres' }, 'needs database: postgres(pool)'],
-  ])('connect refuses case %#', (more, text) => expect(on(newSchema(), more as ConnectOptions)).rejects.toThrow(text));
+  ])('connect refuses case %#', (more, text) =>
+    expect(on(newSchema(), more as ConnectOptions)).rejects.toThrow(text),
+  );
 
   test('the toolkit has no Firestore client, and can still be copied', async () => {
     const ptk = await on(newSchema());
@@ -154,23 +206,33 @@ describe('options', () => {
   });
 
   test('the toolkit’s own connections run the connect listeners of the pool', async () => {
-    const pool = newPool().on('connect', (client) => void client.query('set default_transaction_read_only = on'));
+    const pool = newPool().on(
+      'connect',
+      (client) => void client.query('set default_transaction_read_only = on'),
+    );
     const { schema } = await emptyStore();
-    await expect(unmigratedStore({ schema }, pool).records.put('a', dedupRecordOf('a', 1), 'absent', 1)).rejects.toThrow('read-only');
+    await expect(
+      unmigratedStore({ schema }, pool).records.put('a', dedupRecordOf('a', 1), 'absent', 1),
+    ).rejects.toThrow('read-only');
   });
 });
 
 test('the server’s clock dates records and makes retries due, whatever this machine’s clock says', async () => {
   const { schema } = await emptyStore();
   const dayMs = 86_400_000;
-  const ahead = { ...patientSystem, clock: { ...patientSystem.clock, nowMs: () => patientSystem.clock.nowMs() + 10 * dayMs } };
+  const ahead = {
+    ...patientSystem,
+    clock: { ...patientSystem.clock, nowMs: () => patientSystem.clock.nowMs() + 10 * dayMs },
+  };
   const store = unmigratedStore({ schema }, testPool(), ahead);
   await store.checkSchema?.();
   await store.records.put('a', dedupRecordOf('a', 1), 'absent', dayMs);
   await store.expire?.();
   const [{ ms }] = await rows('select (extract(epoch from now()) * 1000)::float8 as ms');
   const stored = await store.records.get('a');
-  const days = [stored?.writtenAtMs, stored?.nowMs, store.retries.nowMs()].map((atMs) => Math.round(Math.abs(Number(atMs) - ms) / dayMs));
+  const days = [stored?.writtenAtMs, stored?.nowMs, store.retries.nowMs()].map((atMs) =>
+    Math.round(Math.abs(Number(atMs) - ms) / dayMs),
+  );
   expect(days).toEqual([0, 0, 0]);
 });
 
@@ -184,7 +246,11 @@ test('expiry deletes in batches, and leaves what is not expired or is locked', a
   onTestFinished(async () => void (await holder.rollback()));
   await holder.client.query(`select from ${schema}.dedup where id = '1' for update`);
   expect([await store.expire?.(), await store.expire?.()]).toEqual([true, false]);
-  expect((await rows(`select id from ${schema}.dedup order by id`)).map(({ id }) => id)).toEqual(['1', 'forever', 'young']);
+  expect((await rows(`select id from ${schema}.dedup order by id`)).map(({ id }) => id)).toEqual([
+    '1',
+    'forever',
+    'young',
+  ]);
 });
 
 test('a delayed message is released from the table by a process that has not published it, without a task', async () => {

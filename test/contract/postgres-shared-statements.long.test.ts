@@ -21,10 +21,15 @@ async function opened() {
   const { store, schema } = await emptyStore({}, newPool({ Client: Recording }));
   const append = async (stream: string, key: string, seen = store.streams.look(stream, [])) => {
     const message = { data: Buffer.from(key), attributes: {} };
-    const numbering = planNumbers((await seen).state, [{ stream, key, topic: 'orders', message } as never], { nowMs: 1, handoffMs: 1 });
+    const numbering = planNumbers(
+      (await seen).state,
+      [{ stream, key, topic: 'orders', message } as never],
+      { nowMs: 1, handoffMs: 1 },
+    );
     return store.streams.append(stream, numbering);
   };
-  const pendingKeys = async (stream: string) => (await store.streams.pending(stream, 10)).map(({ entry }) => entry.key);
+  const pendingKeys = async (stream: string) =>
+    (await store.streams.pending(stream, 10)).map(({ entry }) => entry.key);
   /** The number of statements since the last call. */
   const statements = () => sent.splice(0).length;
   statements();
@@ -37,17 +42,23 @@ const applied = { version: expect.any(String) };
 
 test('150 puts take two statements, and so do 150 reads', async () => {
   const { leases, statements } = await opened();
-  const puts = await Promise.all(keys(150).map((key) => leases.put(key, lease(key), 'absent', 'forever')));
+  const puts = await Promise.all(
+    keys(150).map((key) => leases.put(key, lease(key), 'absent', 'forever')),
+  );
   expect(statements()).toBe(2);
   const found = await Promise.all(keys(150).map((key) => leases.get(key)));
   expect(statements()).toBe(2);
-  expect(found.map((one) => [one?.record.runId, { version: one?.version }])).toEqual(keys(150).map((key, at) => [key, puts[at]]));
+  expect(found.map((one) => [one?.record.runId, { version: one?.version }])).toEqual(
+    keys(150).map((key, at) => [key, puts[at]]),
+  );
 });
 
 test('inserts and updates share a statement, and a conflict fails no other write', async () => {
   const { leases } = await opened();
   const [old, current] = await Promise.all(
-    ['changed', 'current', 'taken'].map((key) => leases.put(key, lease('first'), 'absent', 'forever')),
+    ['changed', 'current', 'taken'].map((key) =>
+      leases.put(key, lease('first'), 'absent', 'forever'),
+    ),
   );
   await leases.put('changed', lease('second', 2), Object(old).version, 'forever');
   const results = await Promise.all([
@@ -62,14 +73,25 @@ test('inserts and updates share a statement, and a conflict fails no other write
 
 test('of two writes to one key at the same moment, one is applied', async () => {
   const { leases } = await opened();
-  const results = await Promise.all(['one', 'two'].map((runId) => leases.put('k', lease(runId), 'absent', 'forever')));
-  expect(results.flatMap((result) => Object.keys(result)).toSorted()).toEqual(['conflict', 'version']);
+  const results = await Promise.all(
+    ['one', 'two'].map((runId) => leases.put('k', lease(runId), 'absent', 'forever')),
+  );
+  expect(results.flatMap((result) => Object.keys(result)).toSorted()).toEqual([
+    'conflict',
+    'version',
+  ]);
 });
 
 test('a record that cannot be encoded fails no other write', async () => {
   const { leases } = await opened();
-  const puts = keys(3).map((key) => leases.put(key, { ...lease(key), ...(key === 'k1' && { count: 1n }) }, 'absent', 'forever'));
-  expect(await Promise.allSettled(puts)).toMatchObject([{ value: applied }, { reason: expect.any(TypeError) }, { value: applied }]);
+  const puts = keys(3).map((key) =>
+    leases.put(key, { ...lease(key), ...(key === 'k1' && { count: 1n }) }, 'absent', 'forever'),
+  );
+  expect(await Promise.allSettled(puts)).toMatchObject([
+    { value: applied },
+    { reason: expect.any(TypeError) },
+    { value: applied },
+  ]);
 });
 
 test('a missing table fails a shared statement once, without bisecting it', async () => {
@@ -82,12 +104,20 @@ test('a missing table fails a shared statement once, without bisecting it', asyn
 
 test('a locked row fails no other write of its statement', async () => {
   const { leases, schema } = await opened();
-  const puts = await Promise.all(keys(3).map((key) => leases.put(key, lease('first'), 'absent', 'forever')));
+  const puts = await Promise.all(
+    keys(3).map((key) => leases.put(key, lease('first'), 'absent', 'forever')),
+  );
   const { client, rollback } = await begun();
   await client.query(`select from ${schema}.relays where id = 'k1' for update`);
-  const updates = keys(3).map((key, at) => leases.put(key, lease('next', 2), Object(puts[at]).version, 'forever'));
+  const updates = keys(3).map((key, at) =>
+    leases.put(key, lease('next', 2), Object(puts[at]).version, 'forever'),
+  );
   const results = await Promise.allSettled(updates).finally(rollback);
-  expect(results).toMatchObject([{ value: applied }, { reason: { code: 'STORE_UNAVAILABLE' } }, { value: applied }]);
+  expect(results).toMatchObject([
+    { value: applied },
+    { reason: { code: 'STORE_UNAVAILABLE' } },
+    { value: applied },
+  ]);
 });
 
 test('an unreadable row fails no other read, and equal ids of two tables are told apart', async () => {
@@ -96,7 +126,14 @@ test('an unreadable row fails no other read, and equal ids of two tables are tol
   await store.cursors.put('k0', { ...freshCursor(1, 1), runId: 'cursor' }, 'absent', 'forever');
   await testPool().query(`update ${schema}.relays set record = 'x' where id = 'k1'`);
   statements();
-  expect(await Promise.allSettled([leases.get('k0'), leases.get('k1'), store.cursors.get('k0'), store.cursors.get('k1')])).toMatchObject([
+  expect(
+    await Promise.allSettled([
+      leases.get('k0'),
+      leases.get('k1'),
+      store.cursors.get('k0'),
+      store.cursors.get('k1'),
+    ]),
+  ).toMatchObject([
     { value: { record: { runId: 'k0' } } },
     { reason: { code: 'RECORD_UNREADABLE' } },
     { value: { record: { runId: 'cursor' } } },
@@ -119,16 +156,22 @@ test('streams share an append, and a stream whose counter has moved writes no en
   ]);
   expect(statements()).toBe(1);
   expect(results).toMatchObject([applied, undefined, applied]);
-  expect(await Promise.all(['old', 'moved', 'new'].map(pendingKeys))).toEqual([['first', 'second'], ['first'], ['first']]);
+  expect(await Promise.all(['old', 'moved', 'new'].map(pendingKeys))).toEqual([
+    ['first', 'second'],
+    ['first'],
+    ['first'],
+  ]);
 });
 
 test('a key that has its number already fails no other stream of an append', async () => {
   const { append, pendingKeys } = await opened();
   await append('again', 'first');
-  expect(await Promise.all([append('a', 'first'), append('again', 'first'), append('b', 'first')])).toMatchObject([
-    applied,
-    undefined,
-    applied,
+  expect(
+    await Promise.all([append('a', 'first'), append('again', 'first'), append('b', 'first')]),
+  ).toMatchObject([applied, undefined, applied]);
+  expect(await Promise.all(['a', 'again', 'b'].map(pendingKeys))).toEqual([
+    ['first'],
+    ['first'],
+    ['first'],
   ]);
-  expect(await Promise.all(['a', 'again', 'b'].map(pendingKeys))).toEqual([['first'], ['first'], ['first']]);
 });

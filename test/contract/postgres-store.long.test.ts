@@ -16,7 +16,13 @@ test('a transaction that waits for the connection of another handler does not ti
   const { store } = await emptyStore({}, newPool({ max: 1 }));
   const time = manualTime();
   const transact = (key: string, work: () => Promise<undefined>) =>
-    timedTransaction(time, 10_000, (timed: typeof work) => store.inbox.transact(key, timed, 1), work, store.inbox);
+    timedTransaction(
+      time,
+      10_000,
+      (timed: typeof work) => store.inbox.transact(key, timed, 1),
+      work,
+      store.inbox,
+    );
   const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<undefined>()];
   const first = transact('a', () => {
     begun.resolve();
@@ -34,7 +40,10 @@ test('a closed store refuses calls with an error that callers do not retry, and 
   const stream = () => sockets[sockets.push(new Socket()) - 1];
   const { schema } = await emptyStore();
   const clock = manualTime();
-  const store = postgres(newPool({ stream }), { schema }).openStore({ system: { ...patientSystem, clock }, log: console });
+  const store = postgres(newPool({ stream }), { schema }).openStore({
+    system: { ...patientSystem, clock },
+    log: console,
+  });
   await store.ready();
   // Neither the goodbye nor the end of the stream reaches the server.
   for (const socket of sockets) Object.assign(socket, { write: () => true, end: () => socket });
@@ -50,6 +59,8 @@ afterAll(() => void refusing.close());
 
 describe('Store on a Postgres that closes every connection', () =>
   storeOutageContract({ test }, () => {
-    const pool = newPool({ connectionString: `postgres://nobody@127.0.0.1:${Object(refusing.address()).port}/none` });
+    const pool = newPool({
+      connectionString: `postgres://nobody@127.0.0.1:${Object(refusing.address()).port}/none`,
+    });
     return { store: unmigratedStore({}, pool), ...effectsIn('none') };
   }));

@@ -9,7 +9,8 @@ const { begin, backlog } = postgresConnections();
 
 const serializable = { options: '-c default_transaction_isolation=serializable' };
 const range = (length: number) => Array.from({ length }, (_, index) => index + 1);
-const adding = (table: string) => `insert into ${table} as e values ($1) on conflict (id) do update set n = e.n + 1`;
+const adding = (table: string) =>
+  `insert into ${table} as e values ($1) on conflict (id) do update set n = e.n + 1`;
 const twice = { attempts: 2, minMs: 1 };
 const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -22,7 +23,15 @@ describe('the user’s own BEGIN … COMMIT', () => {
     for (const end of ['rollback', 'commit'] as const) {
       const { client: transaction, [end]: finish } = await begun();
       for (const key of ['a', 'b'])
-        sequences.push((await ptk.publish('orders', { key, stream: 's', text: `${end} ${key}` }, { transaction })).sequence);
+        sequences.push(
+          (
+            await ptk.publish(
+              'orders',
+              { key, stream: 's', text: `${end} ${key}` },
+              { transaction },
+            )
+          ).sequence,
+        );
       await finish();
     }
     await until(2);
@@ -43,34 +52,41 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const late = await begun();
     await ptk.publish('orders', { key: 'late', text: 'late' }, { transaction: late.client });
     await late.client.query(`update ${schema}.outbox set due_at = due_at - interval '1 hour'`);
-    await ptk.transaction((transaction) => ptk.publish('orders', { key: 'early', text: 'early' }, { transaction }));
+    await ptk.transaction((transaction) =>
+      ptk.publish('orders', { key: 'early', text: 'early' }, { transaction }),
+    );
     await until(1);
     await ptk.settled();
     await late.commit();
     await until(2);
     expect(got).toEqual(['early', 'late']);
-    await expect.poll(() => rows(`select id from ${schema}.outbox where state = 'pending'`)).toEqual([]);
+    await expect
+      .poll(() => rows(`select id from ${schema}.outbox where state = 'pending'`))
+      .toEqual([]);
   });
 
-  test.each([1, 150])('one that stays open after it has published %i pending keys again holds up no other message', async (count) => {
-    const { ptk, another } = await begin({ connect: { relay: false } });
-    const { got, handle } = recorder();
-    await ptk.subscribe('orders', handle);
-    const again = range(count).map((n) => ({ key: `k${n}`, text: 'again' }));
-    for (const messages of [again, [{ key: 'other', text: 'other' }]]) {
-      const { client: transaction, commit } = await begun();
-      await ptk.publish('orders', messages, { transaction }).finally(commit);
-    }
-    const { client: transaction, rollback } = await begun();
-    try {
-      await ptk.publish('orders', again, { transaction });
-      await another({});
-      await expect.poll(() => got).toEqual(['other']);
-    } finally {
-      await rollback();
-    }
-    await expect.poll(() => got.length).toBe(count + 1);
-  });
+  test.each([1, 150])(
+    'one that stays open after it has published %i pending keys again holds up no other message',
+    async (count) => {
+      const { ptk, another } = await begin({ connect: { relay: false } });
+      const { got, handle } = recorder();
+      await ptk.subscribe('orders', handle);
+      const again = range(count).map((n) => ({ key: `k${n}`, text: 'again' }));
+      for (const messages of [again, [{ key: 'other', text: 'other' }]]) {
+        const { client: transaction, commit } = await begun();
+        await ptk.publish('orders', messages, { transaction }).finally(commit);
+      }
+      const { client: transaction, rollback } = await begun();
+      try {
+        await ptk.publish('orders', again, { transaction });
+        await another({});
+        await expect.poll(() => got).toEqual(['other']);
+      } finally {
+        await rollback();
+      }
+      await expect.poll(() => got.length).toBe(count + 1);
+    },
+  );
 
   test('one that replaces an entry while it is being published keeps no other entry from being marked', async () => {
     const { ptk, schema, rows } = await begin({ connect: { relay: false } });
@@ -78,11 +94,18 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const messages = ['a', 'b'].map((key) => ({ key, text: '' }));
     const first = await begun();
     await ptk.publish('orders', messages, { transaction: first.client }).finally(first.commit);
-    const marks = (await streams.dueUnordered(Number.POSITIVE_INFINITY, 10)).map((pending) => ({ ...pending, messageId: 'm' }));
+    const marks = (await streams.dueUnordered(Number.POSITIVE_INFINITY, 10)).map((pending) => ({
+      ...pending,
+      messageId: 'm',
+    }));
     const { client: transaction, rollback } = await begun();
     await ptk.publish('orders', messages.slice(0, 1), { transaction });
     await streams.markPublished(marks, 60_000).finally(rollback);
-    expect(await rows(`select record::json ->> 'key' as key from ${schema}.outbox where state = 'pending'`)).toEqual([{ key: 'a' }]);
+    expect(
+      await rows(
+        `select record::json ->> 'key' as key from ${schema}.outbox where state = 'pending'`,
+      ),
+    ).toEqual([{ key: 'a' }]);
   });
 
   test('of two that lock streams in opposite order, Postgres aborts one with 40P01, and its retry leaves no gap', async () => {
@@ -90,14 +113,20 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
     const publish = (transaction: pg.PoolClient, name: string, stream: string) =>
-      ptk.publish('orders', { key: `${name}${stream}`, stream, text: `${name} ${stream}` }, { transaction });
+      ptk.publish(
+        'orders',
+        { key: `${name}${stream}`, stream, text: `${name} ${stream}` },
+        { transaction },
+      );
     const sides = await Promise.all(
-      [['one', 'a', 'b'] as const, ['two', 'b', 'a'] as const].map(async ([name, first, second]) => {
-        const open = await begun();
-        await open.client.query("set local deadlock_timeout = '10ms'");
-        await publish(open.client, name, first);
-        return { ...open, name, second };
-      }),
+      [['one', 'a', 'b'] as const, ['two', 'b', 'a'] as const].map(
+        async ([name, first, second]) => {
+          const open = await begun();
+          await open.client.query("set local deadlock_timeout = '10ms'");
+          await publish(open.client, name, first);
+          return { ...open, name, second };
+        },
+      ),
     );
     const ends = sides.map(({ client, name, second, commit, rollback }) =>
       publish(client, name, second).then(
@@ -120,7 +149,8 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const sequences = await Promise.all(
       ['ab', 'ba'].map((order, side) =>
         ptk.transaction(async (transaction) => {
-          const publish = (stream = '') => ptk.publish('orders', { key: `${order}${stream}`, stream, text: '' }, { transaction });
+          const publish = (stream = '') =>
+            ptk.publish('orders', { key: `${order}${stream}`, stream, text: '' }, { transaction });
           const first = await publish(order[0]);
           locked[side]?.resolve();
           await Promise.all(locked.map(({ promise }) => promise));
@@ -136,7 +166,11 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const streams = range(20).map(String);
     const publishAll = async (round: number) => {
       const { client: transaction, commit } = await begun();
-      const messages = (round % 2 ? streams : streams.toReversed()).map((stream) => ({ key: `${round} ${stream}`, stream, text: '' }));
+      const messages = (round % 2 ? streams : streams.toReversed()).map((stream) => ({
+        key: `${round} ${stream}`,
+        stream,
+        text: '',
+      }));
       const published = await ptk.publish('orders', messages, { transaction }).finally(commit);
       return [...new Set(published.map(({ sequence }) => sequence))];
     };
@@ -148,9 +182,13 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const client = await pool.connect();
     for (const message of [{}, { stream: 's' }, { delayMs: 1 }])
       for (const transaction of [pool, client])
-        await expect(ptk.publish('orders', { key: 'a', text: '', ...message }, { transaction })).rejects.toThrow('is not open');
+        await expect(
+          ptk.publish('orders', { key: 'a', text: '', ...message }, { transaction }),
+        ).rejects.toThrow('is not open');
     client.release();
-    await expect(ptk.publish('orders', { key: 'a', text: '' }, { transaction: { execute() {} } as never })).rejects.toThrow('fromDrizzle');
+    await expect(
+      ptk.publish('orders', { key: 'a', text: '' }, { transaction: { execute() {} } as never }),
+    ).rejects.toThrow('fromDrizzle');
     const stored = ['outbox', 'streams', 'delays', 'task_marks'].map(
       (table) => `select id from ${schema}.${table} where record is not null`,
     );
@@ -167,7 +205,9 @@ describe('the user’s own BEGIN … COMMIT', () => {
         return client.query(text, values);
       },
     };
-    await expect(ptk.publish('orders', { key: 'a', text: '' }, { transaction })).rejects.toThrow('await publish before COMMIT');
+    await expect(ptk.publish('orders', { key: 'a', text: '' }, { transaction })).rejects.toThrow(
+      'await publish before COMMIT',
+    );
     await commit();
     expect(await rows(`select id from ${schema}.outbox`)).toEqual([]);
   });
@@ -183,17 +223,24 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const own = ptk.publish('orders', { key: 'next', text: '' }, { transaction });
     await Promise.allSettled(publishing);
     await own.finally(commit);
-    expect(await rows(`select record::json ->> 'key' as key from ${schema}.outbox`)).toEqual([{ key: 'next' }]);
+    expect(await rows(`select record::json ->> 'key' as key from ${schema}.outbox`)).toEqual([
+      { key: 'next' },
+    ]);
   });
 
   test('nor does a publish that waits behind another when the transaction ends', async () => {
     const { ptk, schema, rows } = await begin();
     const { client: transaction, commit } = await begun();
-    const calls = Promise.allSettled(['a', 'b'].map((key) => ptk.publish('orders', { key, text: '' }, { transaction })));
+    const calls = Promise.allSettled(
+      ['a', 'b'].map((key) => ptk.publish('orders', { key, text: '' }, { transaction })),
+    );
     await transaction.query('rollback; begin');
     const statuses = (await calls).map(({ status }) => status);
     await commit();
-    expect([statuses, await rows(`select id from ${schema}.outbox`)]).toEqual([['rejected', 'rejected'], []]);
+    expect([statuses, await rows(`select id from ${schema}.outbox`)]).toEqual([
+      ['rejected', 'rejected'],
+      [],
+    ]);
   });
 
   test('a savepoint that is rolled back takes its messages and their numbers with it', async () => {
@@ -201,7 +248,8 @@ describe('the user’s own BEGIN … COMMIT', () => {
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
     const { client: transaction, commit } = await begun();
-    const publish = (key: string) => ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
+    const publish = (key: string) =>
+      ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
     await publish('a');
     await transaction.query('savepoint mine');
     await publish('b');
@@ -238,10 +286,16 @@ describe.each([
       );
     for (const round of [1, 2]) {
       const copies = range(12).map((n) => ({ key: `k${n}`, text: '', ...place }));
-      if (round === 1) await Promise.all([ptk.publish('orders', copies), testPool().query(adding(effects), ['total'])]);
+      if (round === 1)
+        await Promise.all([
+          ptk.publish('orders', copies),
+          testPool().query(adding(effects), ['total']),
+        ]);
       else await ptk.publish('orders', copies);
     }
-    await expect.poll(() => rows(`select n from ${effects} where id = 'total'`)).toEqual([{ n: 13 }]);
+    await expect
+      .poll(() => rows(`select n from ${effects} where id = 'total'`))
+      .toEqual([{ n: 13 }]);
     await ptk.settled();
     expect(await rows(`select n, count(*)::int from ${effects} group by n order by n`)).toEqual([
       { n: 1, count: 12 },
@@ -250,16 +304,34 @@ describe.each([
   });
 
   test.each([
-    ['swallows the error of a statement', (client: pg.PoolClient) => client.query('select 1 / 0').catch(() => {})],
-    ['passes too few parameters', (client: pg.PoolClient) => client.query('select $1::int, $2::int', [1])],
-    ['gets an internal error, as of PostGIS', (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate 'XX000'; end $$")],
-    ['takes a role without privileges', (client: pg.PoolClient) => client.query('set local role pg_signal_backend')],
+    [
+      'swallows the error of a statement',
+      (client: pg.PoolClient) => client.query('select 1 / 0').catch(() => {}),
+    ],
+    [
+      'passes too few parameters',
+      (client: pg.PoolClient) => client.query('select $1::int, $2::int', [1]),
+    ],
+    [
+      'gets an internal error, as of PostGIS',
+      (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate 'XX000'; end $$"),
+    ],
+    [
+      'takes a role without privileges',
+      (client: pg.PoolClient) => client.query('set local role pg_signal_backend'),
+    ],
     ['commits by itself', (client: pg.PoolClient) => client.query(' Commit')],
-    ['runs into its statement timeout', (client: pg.PoolClient) => client.query('set local statement_timeout = 1; select pg_sleep(60)')],
+    [
+      'runs into its statement timeout',
+      (client: pg.PoolClient) =>
+        client.query('set local statement_timeout = 1; select pg_sleep(60)'),
+    ],
     [
       'breaks a deferred constraint',
       (client: pg.PoolClient) =>
-        client.query('create temp table d (id int unique deferrable initially deferred); insert into d values (1), (1)'),
+        client.query(
+          'create temp table d (id int unique deferrable initially deferred); insert into d values (1), (1)',
+        ),
     ],
   ])('fails, and has no effect, if the handler %s', async (_, fail) => {
     const { ptk, effects, rows } = await begin({ connect: { log: quiet } });
@@ -301,12 +373,19 @@ describe.each([
   });
 
   test('gives up a connection whose server has become read-only', async () => {
-    const { ptk, pool, effects, rows } = await begin({ pool: { max: 1, idleTimeoutMillis: 0 }, connect: { log: quiet } });
-    await pool.query('set default_transaction_read_only = on');
-    await ptk.subscribe('orders', ({ key }, { transaction }) => transaction.query(adding(effects), [key]), {
-      ...options,
-      fifo: { ...options.fifo, leaseMs: 1_000 },
+    const { ptk, pool, effects, rows } = await begin({
+      pool: { max: 1, idleTimeoutMillis: 0 },
+      connect: { log: quiet },
     });
+    await pool.query('set default_transaction_read_only = on');
+    await ptk.subscribe(
+      'orders',
+      ({ key }, { transaction }) => transaction.query(adding(effects), [key]),
+      {
+        ...options,
+        fifo: { ...options.fifo, leaseMs: 1_000 },
+      },
+    );
     await ptk.publish('orders', { key: 'a', text: '', ...place });
     await expect.poll(() => rows(`select * from ${effects}`)).toEqual([{ id: 'a', n: 1 }]);
   });
@@ -340,29 +419,41 @@ describe.each([
 test.each([
   ['a handler', {}],
   ['the handler of a batch', { batch: { size: 2, waitMs: 1_000 } }],
-])('at SERIALIZABLE, %s commits although the lease of its stream is renewed meanwhile', async (_, batch) => {
-  const { ptk, effects, schema, rows } = await begin({ pool: serializable });
-  const version = async () => (await rows(`select version from ${schema}.cursors`))[0]?.version;
-  const handle = async (given: unknown, { transaction }: { transaction: pg.PoolClient }) => {
-    for (const { key } of [given].flat() as { key: string }[]) await transaction.query(adding(effects), [key]);
-    const before = await version();
-    await vi.waitUntil(async () => (await version()) !== before, { timeout: 60_000 });
-  };
-  await ptk.subscribe('orders', handle, { transaction: true, fifo: { leaseMs: 900 }, ...batch } as never);
-  await ptk.publish(
-    'orders',
-    ['a', 'b'].map((key) => ({ key, stream: 's', text: '' })),
-  );
-  await expect.poll(async () => (await ptk.streams.status('orders', 's')).last).toBe(2);
-  expect(await rows(`select n from ${effects}`)).toEqual([{ n: 1 }, { n: 1 }]);
-});
+])(
+  'at SERIALIZABLE, %s commits although the lease of its stream is renewed meanwhile',
+  async (_, batch) => {
+    const { ptk, effects, schema, rows } = await begin({ pool: serializable });
+    const version = async () => (await rows(`select version from ${schema}.cursors`))[0]?.version;
+    const handle = async (given: unknown, { transaction }: { transaction: pg.PoolClient }) => {
+      for (const { key } of [given].flat() as { key: string }[])
+        await transaction.query(adding(effects), [key]);
+      const before = await version();
+      await vi.waitUntil(async () => (await version()) !== before, { timeout: 60_000 });
+    };
+    await ptk.subscribe('orders', handle, {
+      transaction: true,
+      fifo: { leaseMs: 900 },
+      ...batch,
+    } as never);
+    await ptk.publish(
+      'orders',
+      ['a', 'b'].map((key) => ({ key, stream: 's', text: '' })),
+    );
+    await expect.poll(async () => (await ptk.streams.status('orders', 's')).last).toBe(2);
+    expect(await rows(`select n from ${effects}`)).toEqual([{ n: 1 }, { n: 1 }]);
+  },
+);
 
 test('a group of a stream commits its earlier messages instead of waiting for a lock with theirs held', async () => {
   const { ptk, effects, rows } = await begin();
-  const subscription = await ptk.subscribe('orders', ({ key }, { transaction }) => transaction.query(adding(effects), [key]), {
-    transaction: true,
-    fifo: { commitEvery: 10 },
-  });
+  const subscription = await ptk.subscribe(
+    'orders',
+    ({ key }, { transaction }) => transaction.query(adding(effects), [key]),
+    {
+      transaction: true,
+      fifo: { commitEvery: 10 },
+    },
+  );
   subscription.pause();
   const holder = await begun();
   await holder.client.query(adding(effects), ['c']);
@@ -371,7 +462,9 @@ test('a group of a stream commits its earlier messages instead of waiting for a 
     ['a', 'b', 'c'].map((key) => ({ key, stream: 's', text: '' })),
   );
   subscription.resume();
-  await expect.poll(() => rows(`select id from ${effects} order by id`)).toEqual([{ id: 'a' }, { id: 'b' }]);
+  await expect
+    .poll(() => rows(`select id from ${effects} order by id`))
+    .toEqual([{ id: 'a' }, { id: 'b' }]);
   await holder.commit();
   await expect.poll(() => rows(`select n from ${effects} where id = 'c'`)).toEqual([{ n: 2 }]);
 });
@@ -387,7 +480,11 @@ test('a handler that runs into the idle timeout costs the earlier messages of it
       await transaction.query('set local idle_in_transaction_session_timeout = 10');
       await ended;
     },
-    { transaction: true, retry: { attempts: 1 }, fifo: { onPoison: 'deadLetter', commitEvery: 10 } },
+    {
+      transaction: true,
+      retry: { attempts: 1 },
+      fifo: { onPoison: 'deadLetter', commitEvery: 10 },
+    },
   );
   subscription.pause();
   await ptk.publish(
@@ -396,13 +493,18 @@ test('a handler that runs into the idle timeout costs the earlier messages of it
   );
   subscription.resume();
   await expect.poll(() => rows(`select from ${effects} where id = 'after'`)).toHaveLength(1);
-  expect(await rows(`select id from ${effects} order by id`)).toEqual([{ id: 'after' }, { id: 'before' }]);
+  expect(await rows(`select id from ${effects} order by id`)).toEqual([
+    { id: 'after' },
+    { id: 'before' },
+  ]);
 });
 
 describe('ptk.transaction', () => {
   test('rejects when its function has swallowed an error that aborted the transaction', async () => {
     const { ptk } = await begin();
-    const swallowing = ptk.transaction((client) => client.query('select 1 / 0').catch(() => 'fine'));
+    const swallowing = ptk.transaction((client) =>
+      client.query('select 1 / 0').catch(() => 'fine'),
+    );
     await expect(swallowing).rejects.toMatchObject({
       message: expect.stringContaining('aborted the transaction'),
       cause: { code: '22012' },
@@ -418,15 +520,22 @@ describe('ptk.transaction', () => {
       "-- it's a tag\nrollback",
       "select '\\', $a$ $$ $a$ as a$b$;end; select $b$ $b$",
     ];
-    for (const text of hidden) await expect(running(text)).rejects.toThrow('the toolkit begins and ends this transaction');
+    for (const text of hidden)
+      await expect(running(text)).rejects.toThrow('the toolkit begins and ends this transaction');
     await running(`select '; commit' as "; end", e'''\\'; commit' /* ; commit */ -- ; commit`);
     await running('do $$ begin perform 1; end $$; savepoint a; rollback /* only */ to a');
-    await running('create function pg_temp.one() returns int as $body$ begin return 1; end $body$ language plpgsql');
+    await running(
+      'create function pg_temp.one() returns int as $body$ begin return 1; end $body$ language plpgsql',
+    );
   });
 
   test('has the isolation level and idle timeout of the options, and leaves neither on the connection', async () => {
-    const { ptk, pool } = await begin({ pool: { max: 1 }, options: { isolation: 'serializable', idleTransactionTimeoutMs: 123_000 } });
-    const show = "select current_setting('transaction_isolation') || ' ' || current_setting('idle_in_transaction_session_timeout') as s";
+    const { ptk, pool } = await begin({
+      pool: { max: 1 },
+      options: { isolation: 'serializable', idleTransactionTimeoutMs: 123_000 },
+    });
+    const show =
+      "select current_setting('transaction_isolation') || ' ' || current_setting('idle_in_transaction_session_timeout') as s";
     const shown = [await ptk.transaction((client) => client.query(show)), await pool.query(show)];
     expect(shown.map(({ rows }) => rows[0].s)).toEqual(['serializable 123s', 'read committed 0']);
   });
@@ -437,7 +546,11 @@ test('publishing, streams and delays go on while the user holds the only connect
   const { got, handle, until } = recorder();
   const { client: transaction, commit } = await begun(pool);
   await ptk.subscribe('orders', handle);
-  await ptk.publish('orders', { key: 'large', data: Buffer.alloc(2_000_000), delayMs: 3_600_000 }, { transaction });
+  await ptk.publish(
+    'orders',
+    { key: 'large', data: Buffer.alloc(2_000_000), delayMs: 3_600_000 },
+    { transaction },
+  );
   await ptk.publish('orders', [
     { key: 'a', stream: 's', text: 'a' },
     { key: 'b', text: 'b', delayMs: 1 },
@@ -447,8 +560,13 @@ test('publishing, streams and delays go on while the user holds the only connect
 });
 
 test('handlers that also query the pool leave it a connection', async () => {
-  const { ptk, pool, effects, rows } = await begin({ pool: { max: 3 }, options: { idleTransactionTimeoutMs: 0 } });
-  await ptk.subscribe('orders', ({ key }) => pool.query(adding(effects), [key]), { transaction: true });
+  const { ptk, pool, effects, rows } = await begin({
+    pool: { max: 3 },
+    options: { idleTransactionTimeoutMs: 0 },
+  });
+  await ptk.subscribe('orders', ({ key }) => pool.query(adding(effects), [key]), {
+    transaction: true,
+  });
   await ptk.publish(
     'orders',
     range(20).map((n) => ({ key: `k${n}`, text: '' })),
@@ -460,7 +578,10 @@ test('a handler that waits for the pool whose only connection it holds fails at 
   const { ptk, pool } = await begin({ pool: { max: 1 }, connect: { log: quiet } });
   await ptk.subscribe(
     'orders',
-    (_, { transaction }) => transaction.query('set local idle_in_transaction_session_timeout = 10').then(() => pool.query('select 1')),
+    (_, { transaction }) =>
+      transaction
+        .query('set local idle_in_transaction_session_timeout = 10')
+        .then(() => pool.query('select 1')),
     { transaction: true, retry: twice },
   );
   await ptk.publish('orders', { key: 'a', text: '' });
@@ -469,16 +590,29 @@ test('a handler that waits for the pool whose only connection it holds fails at 
 
 test('a message that gets no connection of the pool in time uses up no attempt', async () => {
   const warn = vi.fn();
-  const { ptk, pool, schema, rows } = await begin({ pool: { max: 1 }, connect: { log: { ...quiet, warn } } });
+  const { ptk, pool, schema, rows } = await begin({
+    pool: { max: 1 },
+    connect: { log: { ...quiet, warn } },
+  });
   const handle = vi.fn();
-  await ptk.subscribe('orders', handle, { transaction: true, retry: twice, dedup: { storeTimeoutMs: 3_000 } });
+  await ptk.subscribe('orders', handle, {
+    transaction: true,
+    retry: twice,
+    dedup: { storeTimeoutMs: 3_000 },
+  });
   // The application takes the connection once the attempt has been counted on it.
-  const taken = new Promise<pg.PoolClient>((resolve) => pool.once('acquire', () => resolve(pool.connect())));
+  const taken = new Promise<pg.PoolClient>((resolve) =>
+    pool.once('acquire', () => resolve(pool.connect())),
+  );
   await ptk.publish('orders', { key: 'a', text: '' });
   const client = await taken;
   try {
-    await expect.poll(() => warn.mock.calls.map(([, text]) => text)).toContain('delivery not handled');
-    await expect.poll(() => rows(`select id from ${schema}.dedup where record::json ->> 'attempts' <> '0'`)).toEqual([]);
+    await expect
+      .poll(() => warn.mock.calls.map(([, text]) => text))
+      .toContain('delivery not handled');
+    await expect
+      .poll(() => rows(`select id from ${schema}.dedup where record::json ->> 'attempts' <> '0'`))
+      .toEqual([]);
     expect(handle).not.toHaveBeenCalled();
   } finally {
     client.release();
@@ -487,24 +621,46 @@ test('a message that gets no connection of the pool in time uses up no attempt',
 
 test('the loss of every idle connection ends no process, and the next message is handled', async () => {
   const name = `lost-${process.pid}`;
-  const { ptk, effects, rows } = await begin({ pool: { application_name: name, idleTimeoutMillis: 0 } });
-  await ptk.subscribe('orders', ({ key }, { transaction }) => transaction.query(adding(effects), [key]), { transaction: true });
+  const { ptk, effects, rows } = await begin({
+    pool: { application_name: name, idleTimeoutMillis: 0 },
+  });
+  await ptk.subscribe(
+    'orders',
+    ({ key }, { transaction }) => transaction.query(adding(effects), [key]),
+    { transaction: true },
+  );
   for (const [index, key] of ['a', 'b'].entries()) {
-    const ended = await rows(`select pid, pg_terminate_backend(pid) from pg_stat_activity where application_name = '${name}'`);
+    const ended = await rows(
+      `select pid, pg_terminate_backend(pid) from pg_stat_activity where application_name = '${name}'`,
+    );
     expect(ended).not.toEqual([]);
-    // `pg_terminate_backend` only sends a signal. A backend reports the error to its client before it exits.
-    await expect.poll(() => rows(`select pid from pg_stat_activity where pid in (${ended.map(({ pid }) => pid)})`)).toEqual([]);
+    // `pg_terminate_backend` only sends a signal. A backend reports the error to its client before
+    // it exits.
+    await expect
+      .poll(() =>
+        rows(`select pid from pg_stat_activity where pid in (${ended.map(({ pid }) => pid)})`),
+      )
+      .toEqual([]);
     // The pools have read those errors by the end of another round trip.
     await rows('select 1');
     await ptk.publish('orders', { key, stream: 's', text: '' });
-    await expect.poll(() => rows(`select n from ${effects}`)).toEqual(range(index + 1).map(() => ({ n: 1 })));
+    await expect
+      .poll(() => rows(`select n from ${effects}`))
+      .toEqual(range(index + 1).map(() => ({ n: 1 })));
   }
 });
 
 test('keys, streams, consumers, attributes and bodies arrive unchanged, and are never part of SQL text', async () => {
   const pool = newPool();
   const texts: string[] = [];
-  const odd = ['nul\0byte', "quote'); drop table x; --", 'back\\slash "{a,b}" NULL $1', '\x01\x01\x02', 'ünï😀\u2028', 'NULL'];
+  const odd = [
+    'nul\0byte',
+    "quote'); drop table x; --",
+    'back\\slash "{a,b}" NULL $1',
+    '\x01\x01\x02',
+    'ünï😀\u2028',
+    'NULL',
+  ];
   const { ptk, another } = await begin({ connect: { log: quiet } });
   await another();
   const got: unknown[] = [];
@@ -517,18 +673,27 @@ test('keys, streams, consumers, attributes and bodies arrive unchanged, and are 
     { transaction: true, consumer: odd.join(), retry: { attempts: 1 } },
   );
   const { client, commit } = await begun(pool);
-  const transaction = { query: (text: string, values: unknown[]) => client.query(texts[texts.push(text) - 1] ?? '', values) };
+  const transaction = {
+    query: (text: string, values: unknown[]) =>
+      client.query(texts[texts.push(text) - 1] ?? '', values),
+  };
   for (const one of odd) {
     const message = { text: one, attributes: { odd: one } };
     // The second message is parked until the first is released.
-    await ptk.publish('orders', { ...message, key: `1${one}`, stream: one, delayMs: 200, id: `1${one}` }, { transaction });
+    await ptk.publish(
+      'orders',
+      { ...message, key: `1${one}`, stream: one, delayMs: 200, id: `1${one}` },
+      { transaction },
+    );
     await ptk.publish('orders', { ...message, key: `2${one}`, stream: one }, { transaction });
     await ptk.publish('orders', { ...message, key: `dead${one}` }, { transaction });
   }
   await commit();
   await expect.poll(() => got.length).toBe(2 * odd.length);
   for (const one of odd) {
-    expect(got.filter((seen) => Object(seen)[1] === one)).toEqual([1, 2].map((n) => [`${n}${one}`, one, one, one]));
+    expect(got.filter((seen) => Object(seen)[1] === one)).toEqual(
+      [1, 2].map((n) => [`${n}${one}`, one, one, one]),
+    );
     await expect.poll(() => ptk.deadLetters.count({ key: `dead${one}` })).toBe(1);
   }
   expect(texts.filter((text) => /byte'|drop table|slash|😀/.test(text))).toEqual([]);

@@ -20,12 +20,18 @@ const numbered = (n: number): Delivered => ({
   messageId: `m${n}`,
   data: Buffer.from(`body ${n}`),
   attributes: {
-    ...{ 'ptk-stream': stream, 'ptk-seq': `${n}`, 'ptk-epoch': `${epoch}`, 'ptk-key': `k${n}` },
+    'ptk-stream': stream,
+    'ptk-seq': `${n}`,
+    'ptk-epoch': `${epoch}`,
+    'ptk-key': `k${n}`,
     'ptk-origin-time': new Date(1_000 + n).toISOString(),
   },
 });
 
-/** One consumer: a process of the toolkit, which may die once its claim is there, and a subscriber by hand, each with a client of its own. */
+/**
+ * One consumer: a process of the toolkit, which may die once its claim is there, and a subscriber
+ * by hand, each with a client of its own.
+ */
 function setUp(options: FifoParts['options'] = {}, dies = false) {
   const { client } = databases.open();
   const db = client();
@@ -33,8 +39,17 @@ function setUp(options: FifoParts['options'] = {}, dies = false) {
   const hand = subscriberByHand(client(), consumer, stream, epoch, leaseMs);
   const alive = firestoreFifoStore(db, manual.clock);
   let puts = 0;
-  const store: FifoStore = { ...alive, put: (...args) => (dies && ++puts > 1 ? new Promise(() => {}) : alive.put(...args)) };
-  const shared = { consumer, store, system: manual, log: silentLog, deadLetters: keptDeadLetters() };
+  const store: FifoStore = {
+    ...alive,
+    put: (...args) => (dies && ++puts > 1 ? new Promise(() => {}) : alive.put(...args)),
+  };
+  const shared = {
+    consumer,
+    store,
+    system: manual,
+    log: silentLog,
+    deadLetters: keptDeadLetters(),
+  };
   const noted = (who: string, { attributes, data }: Pick<Message, 'attributes' | 'data'>) =>
     void runs.push(`${who} ${attributes['ptk-seq']}: ${Buffer.from(data)}`);
   /** The toolkit's runs of a number wait for its gate. */
@@ -46,7 +61,8 @@ function setUp(options: FifoParts['options'] = {}, dies = false) {
     if (failing.has(n)) throw new Error('cannot');
     await gates.get(n)?.opened;
   });
-  const parkedSeqs = async () => (await db.collection('ptk-parked').get()).docs.map((document) => document.get('seq') as number);
+  const parkedSeqs = async () =>
+    (await db.collection('ptk-parked').get()).docs.map((document) => document.get('seq') as number);
   return {
     hand,
     runs,
@@ -55,10 +71,13 @@ function setUp(options: FifoParts['options'] = {}, dies = false) {
     commands: createFifoCommands(shared),
     sweep: fifo.sweep,
     byToolkit: async (n: number) => {
-      const { kind, reason } = await fifo(testMessage(numbered(n)), { signal: new AbortController().signal });
+      const { kind, reason } = await fifo(testMessage(numbered(n)), {
+        signal: new AbortController().signal,
+      });
       return `${kind} ${reason}`;
     },
-    byHand: (n: number) => hand.deliver(numbered(n), (message) => noted('hand', message), manual.clock.nowMs()),
+    byHand: (n: number) =>
+      hand.deliver(numbered(n), (message) => noted('hand', message), manual.clock.nowMs()),
     lookBehindByHand: (by: number) => hand.lookBehind(by, (message) => noted('hand', message)),
     cursor: async () => (await hand.read()).cursor,
     parkedSeqs,
@@ -74,10 +93,25 @@ describe('a subscriber by hand', () => {
       'ack',
       'ack processed',
     ]);
-    expect([await byToolkit(3), await byHand(2), await byToolkit(1), await byHand(4)]).toEqual(['ack old', 'ack', 'ack old', 'ack']);
-    expect(runs).toEqual(['hand 1: body 1', 'toolkit 2: body 2', 'hand 3: body 3', 'toolkit 4: body 4']);
+    expect([await byToolkit(3), await byHand(2), await byToolkit(1), await byHand(4)]).toEqual([
+      'ack old',
+      'ack',
+      'ack old',
+      'ack',
+    ]);
+    expect(runs).toEqual([
+      'hand 1: body 1',
+      'toolkit 2: body 2',
+      'hand 3: body 3',
+      'toolkit 4: body 4',
+    ]);
     expect(await cursor()).toMatchObject({ last: 4, runId: '', by: 0, attempts: 0, epoch: 100 });
-    expect((await cursor()).recent.map(({ seq, originMs }: { seq: number; originMs: number }) => [seq, originMs])).toEqual([
+    expect(
+      (await cursor()).recent.map(({ seq, originMs }: { seq: number; originMs: number }) => [
+        seq,
+        originMs,
+      ]),
+    ).toEqual([
       [1, 1_001],
       [2, 1_002],
       [3, 1_003],
@@ -137,7 +171,10 @@ describe('a lease', () => {
     await hand.claim(await hand.read(), 1);
     await manual.time.advance(leaseMs);
     expect(await byToolkit(1)).toBe('ack parked');
-    expect([runs, await cursor()]).toMatchObject([[], { last: 0, blocked: { seq: 1, reason: 'attempts' } }]);
+    expect([runs, await cursor()]).toMatchObject([
+      [],
+      { last: 0, blocked: { seq: 1, reason: 'attempts' } },
+    ]);
   });
 
   test('that the hand keeps for another delivery has the toolkit park the head, which the hand then finds', async () => {
@@ -147,7 +184,10 @@ describe('a lease', () => {
     expect(await byToolkit(2)).toBe('ack parked');
     expect(await parkedSeqs()).toEqual([2]);
     if (!kept) throw new Error('the lease was lost');
-    await hand.ref.update({ rev: FieldValue.increment(1), runId: '', by: 0 }, { lastUpdateTime: kept.version });
+    await hand.ref.update(
+      { rev: FieldValue.increment(1), runId: '', by: 0 },
+      { lastUpdateTime: kept.version },
+    );
     expect(await lookBehindByHand(1)).toBe('ack');
     expect(runs).toEqual(['hand 2: body 2']);
   });
@@ -187,7 +227,12 @@ describe('a blocked stream', () => {
     const parts = setUp({ maxAttempts: 1 });
     parts.failing.add(1);
     expect(await parts.byToolkit(1)).toBe('ack parked');
-    expect(await parts.cursor()).toMatchObject({ last: 0, runId: '', attempts: 1, blocked: { seq: 1, reason: 'attempts' } });
+    expect(await parts.cursor()).toMatchObject({
+      last: 0,
+      runId: '',
+      attempts: 1,
+      blocked: { seq: 1, reason: 'attempts' },
+    });
     expect([await parts.byHand(2), await parts.parkedSeqs()]).toEqual(['ack', [1, 2]]);
     parts.failing.clear();
     return parts;

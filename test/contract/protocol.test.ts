@@ -12,10 +12,16 @@ const databases = await firestoreDatabases();
 const clients: PubSub[] = [];
 afterAll(() => Promise.all(clients.map((client) => client.close())));
 
-/** A publisher without the toolkit, and the toolkit's publishers and relays beside it, each with clients of its own. */
+/**
+ * A publisher without the toolkit, and the toolkit's publishers and relays beside it, each with
+ * clients of its own.
+ */
 async function setUp(stream = 's') {
   const parts = sequencing(databases, system);
-  const pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: databases.emulator.pubsub.address });
+  const pubsub = new PubSub({
+    projectId: newProjectId(),
+    apiEndpoint: databases.emulator.pubsub.address,
+  });
   clients.push(pubsub);
   const topic = 'orders';
   await pubsub.createTopic(topic);
@@ -35,7 +41,9 @@ async function setUp(stream = 's') {
     relay: parts.relay({ publisher }),
     /** Number and key of what came to the topic, in its order. */
     received: async (count: number) =>
-      (await inbox.count(count)).map(({ attributes, data }) => `${attributes['ptk-seq']} ${attributes['ptk-key']}: ${data}`),
+      (await inbox.count(count)).map(
+        ({ attributes, data }) => `${attributes['ptk-seq']} ${attributes['ptk-key']}: ${data}`,
+      ),
   };
 }
 
@@ -48,7 +56,11 @@ describe('a publisher by hand', () => {
     const [first] = await hand.number(['k1', 'k2', 'k3'], due);
     await hand.markPublished('k1', await send('k1', first?.attributes ?? {}));
     expect(await relay()).toEqual({ streams: 1, published: 2, failed: 0, dead: 0 });
-    expect((await received(3)).sort()).toEqual(['1 k1: body of k1', '2 k2: body of k2', '3 k3: body of k3']);
+    expect((await received(3)).sort()).toEqual([
+      '1 k1: body of k1',
+      '2 k2: body of k2',
+      '3 k3: body of k3',
+    ]);
     const attributes = inbox.messages.map((message) => message.attributes);
     const shared = {
       'ptk-stream': 'order/17.a_b',
@@ -57,7 +69,13 @@ describe('a publisher by hand', () => {
     };
     expect(attributes).toContainEqual({ ...shared, 'ptk-key': 'k2', 'ptk-seq': '2' });
     const messageId = inbox.messages.find((message) => message.attributes['ptk-seq'] === '2')?.id;
-    expect(await hand.entry('k2')).toMatchObject({ state: 'published', message: null, messageId, epoch: first?.epoch, seq: 2 });
+    expect(await hand.entry('k2')).toMatchObject({
+      state: 'published',
+      message: null,
+      messageId,
+      epoch: first?.epoch,
+      seq: 2,
+    });
     expect(await hand.entry('k2')).not.toHaveProperty('nextAttemptAt');
     expect(await relay()).toMatchObject({ published: 0 });
   });
@@ -91,7 +109,12 @@ describe('a publisher by hand', () => {
     ]);
     expect(await publish('k4')).toMatchObject({ epoch, sequence: 4 });
     expect(await relay()).toMatchObject({ published: 2 });
-    expect((await received(4)).sort()).toEqual(['1 k1: k1', '2 k2: body of k2', '3 k3: body of k3', '4 k4: k4']);
+    expect((await received(4)).sort()).toEqual([
+      '1 k1: k1',
+      '2 k2: body of k2',
+      '3 k3: body of k3',
+      '4 k4: k4',
+    ]);
   });
 
   test('beside the toolkit, both at once, leaves no gap and gives no number twice', async () => {

@@ -43,8 +43,12 @@ describe('Publisher on Pub/Sub', () => {
     await pubsub.createTopic('strict');
     const publisher = pubsubPublisher(pubsub);
     const message = { data: Buffer.from('x'), attributes: {} };
-    await expect(publisher.publish('nowhere', [message])).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
-    await expect(publisher.publish('strict', [{ data: Buffer.alloc(0), attributes: {} }])).rejects.toMatchObject({ code: 'REFUSED' });
+    await expect(publisher.publish('nowhere', [message])).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+    });
+    await expect(
+      publisher.publish('strict', [{ data: Buffer.alloc(0), attributes: {} }]),
+    ).rejects.toMatchObject({ code: 'REFUSED' });
     const full = `projects/${projectId}/topics/strict`;
     expect(await publisher.publish(full, [message])).toHaveLength(1);
   });
@@ -52,13 +56,21 @@ describe('Publisher on Pub/Sub', () => {
   test('a text, a value and a part of an array arrive as they were given', async () => {
     await pubsub.createTopic('bodies');
     const inbox = await listenTo(pubsub, 'bodies');
-    const publish = createPublisher({ publisher: pubsubPublisher(pubsub), topic: 'bodies', system });
+    const publish = createPublisher({
+      publisher: pubsubPublisher(pubsub),
+      topic: 'bodies',
+      system,
+    });
     await Promise.all([
       publish({ data: 'order123' }),
       publish({ json: { id: 17 } }),
       publish({ data: Uint16Array.of(1, 0x6261).subarray(1) }),
     ]);
-    expect((await inbox.count(3)).map(({ data }) => `${data}`).sort()).toEqual(['ab', 'order123', '{"id":17}']);
+    expect((await inbox.count(3)).map(({ data }) => `${data}`).sort()).toEqual([
+      'ab',
+      'order123',
+      '{"id":17}',
+    ]);
     await inbox.close();
   });
 
@@ -66,7 +78,9 @@ describe('Publisher on Pub/Sub', () => {
     await pubsub.createTopic('strict');
     const closed = new PubSub({ projectId, apiEndpoint: backend.pubsub.address });
     await closed.close();
-    const publishing = pubsubPublisher(closed).publish('strict', [{ data: Buffer.from('x'), attributes: {} }]);
+    const publishing = pubsubPublisher(closed).publish('strict', [
+      { data: Buffer.from('x'), attributes: {} },
+    ]);
     await expect(publishing).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
   });
 });

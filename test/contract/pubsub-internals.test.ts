@@ -1,11 +1,18 @@
-/** Each workaround of `pubsub-internals.ts` on the installed client. If an assertion about the client fails, remove that workaround. */
+/**
+ * Each workaround of `pubsub-internals.ts` on the installed client. If an assertion about the
+ * client fails, remove that workaround.
+ */
 
 import { inspect } from 'node:util';
 import { type Message, PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { onExtensionRefused, outstandingOf, publisherClientOf } from '../../src/shared/google/pubsub-internals.ts';
+import {
+  onExtensionRefused,
+  outstandingOf,
+  publisherClientOf,
+} from '../../src/shared/google/pubsub-internals.ts';
 import { listenTo } from '../support/received.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
@@ -14,28 +21,44 @@ afterAll(() => emulator.close());
 
 let pubsub: PubSub;
 beforeEach(() => {
-  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  pubsub = new PubSub({
+    projectId: newProjectId(),
+    apiEndpoint: emulator.pubsub.address,
+    emulatorMode: true,
+  });
   return () => pubsub.close();
 });
 
 test('getClientAsync_: the public way to publish replaces {{projectId}} in attributes', async () => {
   const [topic] = await pubsub.createTopic('templates');
   const inbox = await listenTo(pubsub, 'templates');
-  const message = (way: string) => ({ data: Buffer.from('x'), attributes: { way, text: '{{projectId}}' } });
+  const message = (way: string) => ({
+    data: Buffer.from('x'),
+    attributes: { way, text: '{{projectId}}' },
+  });
   await topic.publishMessage(message('public'));
-  await (await publisherClientOf(pubsub)).publish({ topic: topic.name, messages: [message('private')] });
-  const texts = Object.fromEntries((await inbox.count(2)).map(({ attributes }) => [attributes.way, attributes.text]));
+  await (await publisherClientOf(pubsub)).publish({
+    topic: topic.name,
+    messages: [message('private')],
+  });
+  const texts = Object.fromEntries(
+    (await inbox.count(2)).map(({ attributes }) => [attributes.way, attributes.text]),
+  );
   await inbox.close();
   expect(texts).toEqual({ public: pubsub.projectId, private: '{{projectId}}' });
 });
 
 test('_subscriber: no public member of a subscription returns its flow control limits', () => {
-  const subscription = pubsub.subscription('limited', { flowControl: { maxMessages: 7, maxBytes: 9_000 } });
+  const subscription = pubsub.subscription('limited', {
+    flowControl: { maxMessages: 7, maxBytes: 9_000 },
+  });
   expect(outstandingOf(subscription)).toEqual({ messages: 7, bytes: 9_000 });
   const reviewed =
     `pubsub iam topic metadata request constructor name isOpen projectId close create createSnapshot delete detached exists get
     getMetadata modifyPushConfig open seek setMetadata setOptions snapshot`.split(/\s+/);
-  const members = [subscription, Object.getPrototypeOf(subscription)].flatMap((object) => Object.getOwnPropertyNames(object));
+  const members = [subscription, Object.getPrototypeOf(subscription)].flatMap((object) =>
+    Object.getOwnPropertyNames(object),
+  );
   expect(members.filter((name) => !/^_|_$/.test(name) && !reviewed.includes(name))).toEqual([]);
 });
 
@@ -43,7 +66,10 @@ test('modAckWithResponse: the client extends deadlines through it, and no event 
   const [topic] = await pubsub.createTopic('refused');
   // Time stands still, so the nacked message is not redelivered.
   const retryPolicy = { minimumBackoff: { seconds: 10 } };
-  const [subscription] = await topic.createSubscription('refused', { enableExactlyOnceDelivery: true, retryPolicy });
+  const [subscription] = await topic.createSubscription('refused', {
+    enableExactlyOnceDelivery: true,
+    retryPolicy,
+  });
   onTestFinished(() => subscription.close());
   await topic.publishMessage({ data: Buffer.from('x') });
   const message = await new Promise<Message>((resolve) => subscription.on('message', resolve));
@@ -51,14 +77,28 @@ test('modAckWithResponse: the client extends deadlines through it, and no event 
   subscription.on('debug', () => {});
   const emit = vi.spyOn(subscription, 'emit');
   // Nacked past the client, which therefore does not know that its ack id is stale.
-  const reqOpts = { subscription: subscription.name, ackIds: [message.ackId], ackDeadlineSeconds: 0 };
-  await new Promise((resolve) => subscription.request({ client: 'SubscriberClient', method: 'modifyAckDeadline', reqOpts }, resolve));
+  const reqOpts = {
+    subscription: subscription.name,
+    ackIds: [message.ackId],
+    ackDeadlineSeconds: 0,
+  };
+  await new Promise((resolve) =>
+    subscription.request(
+      { client: 'SubscriberClient', method: 'modifyAckDeadline', reqOpts },
+      resolve,
+    ),
+  );
 
   // What the client's timer calls, up to 54 s later.
   const leases = Reflect.get(subscription, '_subscriber')._inventory;
   leases._extendDeadlines();
   expect(await refused).toMatchObject({ errorCode: 'INVALID' });
   await expect.poll(() => leases.size).toBe(0);
-  const events = emit.mock.calls.map(([name, payload]) => [name, payload?.message ?? inspect(payload)]);
-  expect(events.filter(([name, text]) => name !== 'debug' || text.includes(message.ackId))).toEqual([]);
+  const events = emit.mock.calls.map(([name, payload]) => [
+    name,
+    payload?.message ?? inspect(payload),
+  ]);
+  expect(events.filter(([name, text]) => name !== 'debug' || text.includes(message.ackId))).toEqual(
+    [],
+  );
 });

@@ -23,7 +23,11 @@ beforeAll(async () => {
 });
 
 beforeEach(() => {
-  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  pubsub = new PubSub({
+    projectId: newProjectId(),
+    apiEndpoint: emulator.pubsub.address,
+    emulatorMode: true,
+  });
   return () => pubsub.close();
 });
 
@@ -76,7 +80,11 @@ test('with the real client, a message whose handler ends during close is acked a
 test('with the real client, a pull that is refused at first receives once it is let in', async () => {
   const [refused, received] = [gate(), gate()];
   // Seconds pass at once.
-  const clock = { ...system.clock, after: (delayMs: number, run: () => void) => system.clock.after(delayMs > 10_000 ? delayMs : 1, run) };
+  const clock = {
+    ...system.clock,
+    after: (delayMs: number, run: () => void) =>
+      system.clock.after(delayMs > 10_000 ? delayMs : 1, run),
+  };
   const pull = startPull({
     subscription: pubsub.subscription('late-pull'),
     handle: async () => {
@@ -116,7 +124,10 @@ test('of 20 messages of which 2 run, close gives 18 to another subscriber while 
   const { store, states } = visibleStore();
   const dedup = createDedup({ consumer: 'c', store, system, log: silentLog });
   const warned: string[] = [];
-  const log = { ...silentLog, warn: (fields: object, text: string) => void warned.push(`${text}: ${JSON.stringify(fields)}`) };
+  const log = {
+    ...silentLog,
+    warn: (fields: object, text: string) => void warned.push(`${text}: ${JSON.stringify(fields)}`),
+  };
   const parts = { deadLetters: keptDeadLetters(), system, log };
   const hold = gate();
   const runs: string[] = [];
@@ -130,7 +141,9 @@ test('of 20 messages of which 2 run, close gives 18 to another subscriber while 
   subscription.on('message', () => {
     received += 1;
   });
-  await Promise.all(Array.from({ length: 20 }, (_, at) => topic.publishMessage({ data: Buffer.from(String(at)) })));
+  await Promise.all(
+    Array.from({ length: 20 }, (_, at) => topic.publishMessage({ data: Buffer.from(String(at)) })),
+  );
   await expect.poll(() => received).toBe(20);
   expect(runs).toHaveLength(2);
   expect(states()).toEqual(['running', 'running']);

@@ -27,7 +27,11 @@ beforeAll(async () => {
 
 beforeEach(() => {
   emulator.faults.replace([]);
-  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  pubsub = new PubSub({
+    projectId: newProjectId(),
+    apiEndpoint: emulator.pubsub.address,
+    emulatorMode: true,
+  });
   return () => pubsub.close();
 });
 
@@ -36,17 +40,28 @@ afterAll(async () => {
   process.off('unhandledRejection', keepUnhandled);
 });
 
-/** Later than what the client sends for the delivery before: one request for both would fail for both. */
+/**
+ * Later than what the client sends for the delivery before: one request for both would fail for
+ * both.
+ */
 const retryPolicy = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 1 } };
 
 /** A pull under dedup from an exactly-once subscription, and what the client received for it. */
 async function pulled(name: string, handler: Handler) {
   const [topic] = await pubsub.createTopic(name);
-  const [subscription] = await topic.createSubscription(name, { enableExactlyOnceDelivery: true, retryPolicy });
+  const [subscription] = await topic.createSubscription(name, {
+    enableExactlyOnceDelivery: true,
+    retryPolicy,
+  });
   subscription.setOptions(neverExtending);
   const deliveries: PubsubMessage[] = [];
   const counted: string[] = [];
-  const dedup = createDedup({ consumer: name, store: memoryRecordStore<DedupRecord>(system.clock), system, log: silentLog });
+  const dedup = createDedup({
+    consumer: name,
+    store: memoryRecordStore<DedupRecord>(system.clock),
+    system,
+    log: silentLog,
+  });
   const pull = startPull({
     subscription,
     handle: dedup(handler),
@@ -81,20 +96,34 @@ describe('with exactly-once delivery and the real client', () => {
     const hold = gate();
     let runs = 0;
     let signal: AbortSignal | undefined;
-    const { pull, subscription, deliveries, counted } = await pulled('extension', async (_, context) => {
-      runs += 1;
-      signal = context.signal;
-      started.open();
-      await hold.opened;
-    });
+    const { pull, subscription, deliveries, counted } = await pulled(
+      'extension',
+      async (_, context) => {
+        runs += 1;
+        signal = context.signal;
+        started.open();
+        await hold.opened;
+      },
+    );
     await started.opened;
     const [first] = deliveries;
     // From elsewhere, so that the client does not know that its ack id is stale.
-    const reqOpts = { subscription: subscription.name, ackIds: [first?.ackId], ackDeadlineSeconds: 0 };
-    await new Promise((resolve) => subscription.request({ client: 'SubscriberClient', method: 'modifyAckDeadline', reqOpts }, resolve));
+    const reqOpts = {
+      subscription: subscription.name,
+      ackIds: [first?.ackId],
+      ackDeadlineSeconds: 0,
+    };
+    await new Promise((resolve) =>
+      subscription.request(
+        { client: 'SubscriberClient', method: 'modifyAckDeadline', reqOpts },
+        resolve,
+      ),
+    );
     // What the client itself calls, up to 54 s later.
     await expect(first?.modAckWithResponse(60)).rejects.toThrow('INVALID');
-    expect(signal?.reason).toMatchObject({ message: expect.stringContaining('Pub/Sub refused to extend the delivery: INVALID') });
+    expect(signal?.reason).toMatchObject({
+      message: expect.stringContaining('Pub/Sub refused to extend the delivery: INVALID'),
+    });
     await time.advance(1_000);
     await expect.poll(() => deliveries.length).toBe(2);
     hold.open();

@@ -14,21 +14,31 @@ beforeAll(async () => {
 });
 
 beforeEach(() => {
-  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  pubsub = new PubSub({
+    projectId: newProjectId(),
+    apiEndpoint: emulator.pubsub.address,
+    emulatorMode: true,
+  });
   return () => pubsub.close();
 });
 
 afterAll(() => emulator.close());
 
 test('what a subscription says of itself is read', async () => {
-  const [topic] = await pubsub.createTopic({ name: 'orders', messageRetentionDuration: { seconds: 1_209_600 } });
+  const [topic] = await pubsub.createTopic({
+    name: 'orders',
+    messageRetentionDuration: { seconds: 1_209_600 },
+  });
   const [dead] = await pubsub.createTopic('dead');
   const [subscription] = await topic.createSubscription('all', {
     ackDeadlineSeconds: 90,
     messageRetentionDuration: { seconds: 86_400 },
     retainAckedMessages: true,
     deadLetterPolicy: { deadLetterTopic: dead.name, maxDeliveryAttempts: 7 },
-    retryPolicy: { minimumBackoff: { seconds: 1, nanos: 500_000_000 }, maximumBackoff: { seconds: 60 } },
+    retryPolicy: {
+      minimumBackoff: { seconds: 1, nanos: 500_000_000 },
+      maximumBackoff: { seconds: 60 },
+    },
     enableExactlyOnceDelivery: true,
     enableMessageOrdering: true,
   });
@@ -49,7 +59,10 @@ test('what a subscription says of itself is read', async () => {
 test('a subscription that was given nothing has the defaults', async () => {
   const [topic] = await pubsub.createTopic('plain');
   const [pull] = await topic.createSubscription('plain');
-  const [push] = await topic.createSubscription('pushed', { pushConfig: { pushEndpoint: 'http://127.0.0.1:9/' }, retryPolicy: {} });
+  const [push] = await topic.createSubscription('pushed', {
+    pushConfig: { pushEndpoint: 'http://127.0.0.1:9/' },
+    retryPolicy: {},
+  });
   const plain = {
     ackDeadlineSeconds: 10,
     retentionSeconds: 604_800,
@@ -62,12 +75,18 @@ test('a subscription that was given nothing has the defaults', async () => {
     isPush: false,
   };
   expect(await subscriptionOf(pull)).toEqual(plain);
-  expect(await subscriptionOf(push)).toEqual({ ...plain, isPush: true, retryPolicy: { minimumSeconds: 10, maximumSeconds: 600 } });
+  expect(await subscriptionOf(push)).toEqual({
+    ...plain,
+    isPush: true,
+    retryPolicy: { minimumSeconds: 10, maximumSeconds: 600 },
+  });
 });
 
 test('one that is not there is warned about and does not hinder the start', async () => {
   const warned: object[] = [];
   const log = { ...silentLog, warn: (fields: object) => void warned.push(fields) };
   expect(await checkedSubscription(pubsub.subscription('missing'), { log })).toBeUndefined();
-  expect(warned).toMatchObject([{ subscription: `projects/${pubsub.projectId}/subscriptions/missing` }]);
+  expect(warned).toMatchObject([
+    { subscription: `projects/${pubsub.projectId}/subscriptions/missing` },
+  ]);
 });

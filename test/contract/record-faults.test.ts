@@ -21,22 +21,40 @@ const db = databases.open().client();
 const secret = 'payload-1234';
 const context = () => ({ signal: new AbortController().signal });
 const keyed = (key: string) => testMessage({ attributes: { 'ptk-key': key } });
-const ended = (changes: object = {}) => ({ ...dedupRecord({ state: 'done', rev: 1, runId: 'r', result: secret }), ...changes });
+const ended = (changes: object = {}) => ({
+  ...dedupRecord({ state: 'done', rev: 1, runId: 'r', result: secret }),
+  ...changes,
+});
 
-/** Neither acked nor run, at once and not after retries, and the error names what stands there without showing it. */
-async function expectUnreadable(store: RecordStore<DedupRecord>, key: string, named: string): Promise<void> {
+/**
+ * Neither acked nor run, at once and not after retries, and the error names what stands there
+ * without showing it.
+ */
+async function expectUnreadable(
+  store: RecordStore<DedupRecord>,
+  key: string,
+  named: string,
+): Promise<void> {
   const reasons: unknown[] = [];
-  const log: Log = { ...silentLog, warn: (fields) => void reasons.push((fields as { reason?: unknown }).reason) };
+  const log: Log = {
+    ...silentLog,
+    warn: (fields) => void reasons.push((fields as { reason?: unknown }).reason),
+  };
   let runs = 0;
   const work = async () => {
     runs += 1;
   };
   const parts = { consumer: 'c', store, system, log, options: { storeTimeoutMs: 60_000 } };
-  expect(await createDedup(parts)(work)(keyed(key), context())).toMatchObject({ kind: 'nack', reason: 'storeUnavailable' });
+  expect(await createDedup(parts)(work)(keyed(key), context())).toMatchObject({
+    kind: 'nack',
+    reason: 'storeUnavailable',
+  });
   expect(runs).toBe(0);
   expect(String(reasons)).toContain(named);
   expect(String(reasons)).not.toContain(secret);
-  await expect(createIdempotent(parts)(key, work)).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
+  await expect(createIdempotent(parts)(key, work)).rejects.toMatchObject({
+    code: 'RECORD_UNREADABLE',
+  });
   expect(runs).toBe(0);
 }
 
@@ -50,7 +68,8 @@ describe('a Redis key that is no record', () => {
   });
   afterAll(() => client.close());
 
-  const value = (record: unknown, version = '1.r') => `${version}\n1769853000123\n${JSON.stringify(record)}`;
+  const value = (record: unknown, version = '1.r') =>
+    `${version}\n1769853000123\n${JSON.stringify(record)}`;
   test.each([
     ['a text', secret],
     ['an empty text', ''],
@@ -76,8 +95,14 @@ describe('a Redis key that is no record', () => {
 
   test('a list is told by its type', async () => {
     await client.lPush(nameOf('list'), secret);
-    await expectUnreadable(redisRecordStore(client, prefix), 'list', `${nameOf('list')} holds a list`);
-    await expect(redisRecordStore(client, prefix).get(`c~${hash('list')}`)).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
+    await expectUnreadable(
+      redisRecordStore(client, prefix),
+      'list',
+      `${nameOf('list')} holds a list`,
+    );
+    await expect(redisRecordStore(client, prefix).get(`c~${hash('list')}`)).rejects.toMatchObject({
+      code: 'RECORD_UNREADABLE',
+    });
     await client.del(nameOf('list'));
   });
 });
@@ -96,7 +121,10 @@ test.each([
   };
   const client: RedisClient = { isOpen: true, eval: refuse, evalSha: refuse };
   const claim = redisRecordStore(client, 'ptk:dedup:').put('k', ended(), 'absent', 1_000);
-  await expect(claim).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE', message: `Redis: ${text}` });
+  await expect(claim).rejects.toMatchObject({
+    code: 'STORE_UNAVAILABLE',
+    message: `Redis: ${text}`,
+  });
 });
 
 describe('a record that Firestore does not hold', () => {
@@ -107,15 +135,26 @@ describe('a record that Firestore does not hold', () => {
     ['with an instant after the year 9999', { firstSeenAtMs: 253_402_300_800_000 }],
     ['with a field that is undefined', { result: undefined }],
   ])('%s is refused for good, and not tried for ever', async (name, changes) => {
-    await expect(store.put(name, ended(changes), 'absent', 'forever')).rejects.toMatchObject({ code: 'REFUSED' });
-    const { version } = (await store.put(name, ended(), 'absent', 'forever')) as { version: string };
-    await expect(store.put(name, ended(changes), version, 'forever')).rejects.toMatchObject({ code: 'REFUSED' });
+    await expect(store.put(name, ended(changes), 'absent', 'forever')).rejects.toMatchObject({
+      code: 'REFUSED',
+    });
+    const { version } = (await store.put(name, ended(), 'absent', 'forever')) as {
+      version: string;
+    };
+    await expect(store.put(name, ended(changes), version, 'forever')).rejects.toMatchObject({
+      code: 'REFUSED',
+    });
   });
 
   test('a client that was closed says nothing about the record: that may pass', async () => {
     const closed = databases.open().client();
     await closed.terminate();
-    const put = firestoreRecordStore<DedupRecord>(closed, system.clock, 'ptk-refused').put('k', ended(), 'absent', 'forever');
+    const put = firestoreRecordStore<DedupRecord>(closed, system.clock, 'ptk-refused').put(
+      'k',
+      ended(),
+      'absent',
+      'forever',
+    );
     await expect(put).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
   });
 });
@@ -142,7 +181,10 @@ describe('a document that is no record', () => {
   test.each(documents.slice(0, 4))('%s: a read says which document it is', async (name, fields) => {
     await db.collection('ptk-other').doc(name).set(fields);
     const read = firestoreRecordStore(db, system.clock, 'ptk-other').get(name);
-    await expect(read).rejects.toMatchObject({ code: 'RECORD_UNREADABLE', message: expect.stringContaining(`ptk-other/${name}`) });
+    await expect(read).rejects.toMatchObject({
+      code: 'RECORD_UNREADABLE',
+      message: expect.stringContaining(`ptk-other/${name}`),
+    });
     await expect(read).rejects.not.toThrow(secret);
   });
 
@@ -154,7 +196,10 @@ describe('a document that is no record', () => {
     const deliver = createInbox({ consumer: 'inbox', store, system, log: silentLog })(async () => {
       runs += 1;
     });
-    expect(await deliver(keyed(name), context())).toMatchObject({ kind: 'nack', reason: 'storeUnavailable' });
+    expect(await deliver(keyed(name), context())).toMatchObject({
+      kind: 'nack',
+      reason: 'storeUnavailable',
+    });
     expect(runs).toBe(0);
     expect((await document.get()).data()).toEqual(fields);
   });

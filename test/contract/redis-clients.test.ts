@@ -38,11 +38,19 @@ describe('a client that is none', () => {
     ['ioredisClient', null, 'null'],
     ['ioredisClient', {}, 'object'],
     ['ioredisClient', node, 'pass it to redisRecordStore as it is'],
-  ] as const)('is refused at once by %s, which says what to pass (%#)', async (taker, client, told) => {
-    const take = async () => takers[taker](client);
-    await expect(take()).rejects.toMatchObject({ code: 'INVALID_SETTINGS', message: expect.stringContaining(told) });
-    await expect(take()).rejects.toThrow(`${taker === 'checkRedis' ? 'redisRecordStore' : taker} takes a`);
-  });
+  ] as const)(
+    'is refused at once by %s, which says what to pass (%#)',
+    async (taker, client, told) => {
+      const take = async () => takers[taker](client);
+      await expect(take()).rejects.toMatchObject({
+        code: 'INVALID_SETTINGS',
+        message: expect.stringContaining(told),
+      });
+      await expect(take()).rejects.toThrow(
+        `${taker === 'checkRedis' ? 'redisRecordStore' : taker} takes a`,
+      );
+    },
+  );
 
   test('of ioredis that is closed for good is refused', async () => {
     const ended = new Redis(url);
@@ -58,16 +66,31 @@ describe('what a client makes of an answer', () => {
   test.each([
     ['RESP 2', () => createClient({ url, RESP: 2 }).connect()],
     ['RESP 3', () => createClient({ url, RESP: 3 }).connect()],
-    ['RESP 2 and Buffers', () => createClient({ url, RESP: 2, commandOptions: { typeMapping } }).connect()],
-    ['RESP 3 and Buffers', () => createClient({ url, RESP: 3, commandOptions: { typeMapping } }).connect()],
-    ['numbers as text', () => createClient({ url, commandOptions: { typeMapping: { [RESP_TYPES.NUMBER]: String } } }).connect()],
+    [
+      'RESP 2 and Buffers',
+      () => createClient({ url, RESP: 2, commandOptions: { typeMapping } }).connect(),
+    ],
+    [
+      'RESP 3 and Buffers',
+      () => createClient({ url, RESP: 3, commandOptions: { typeMapping } }).connect(),
+    ],
+    [
+      'numbers as text',
+      () =>
+        createClient({
+          url,
+          commandOptions: { typeMapping: { [RESP_TYPES.NUMBER]: String } },
+        }).connect(),
+    ],
   ])('%s: won, lost, read, absent, evicted', async (name, connect) => {
     const client = await connect();
     const prefix = newKeyPrefix();
     const store = redisRecordStore<ReturnType<typeof note>>(client, prefix);
     const key = `c~${name}`;
     expect(await store.get(key)).toBeUndefined();
-    expect(await store.put(key, note('a', 1, 'grüße'), 'absent', 60_000)).toEqual({ version: '1.a' });
+    expect(await store.put(key, note('a', 1, 'grüße'), 'absent', 60_000)).toEqual({
+      version: '1.a',
+    });
     expect(await store.put(key, note('b'), 'absent', 60_000)).toMatchObject({
       conflict: { record: note('a', 1, 'grüße'), version: '1.a' },
     });
@@ -82,13 +105,23 @@ describe('what a client makes of an answer', () => {
     const pool = createClientPool({ url });
     await pool.connect();
     const store = redisRecordStore<ReturnType<typeof note>>(pool, newKeyPrefix());
-    const results = await Promise.all(Array.from({ length: 20 }, (_, run) => store.put('c~k', note(`r${run}`), 'absent', 60_000)));
+    const results = await Promise.all(
+      Array.from({ length: 20 }, (_, run) => store.put('c~k', note(`r${run}`), 'absent', 60_000)),
+    );
     expect(results.filter((result) => 'version' in result)).toHaveLength(1);
     await pool.close();
   });
 
-  test.each([null, 'OK', undefined, 1, []])('%j for a script is an error, and no claim', async (answer) => {
-    const store = redisRecordStore({ isOpen: true, eval: async () => answer, evalSha: async () => answer }, 'ptk:odd:');
-    await expect(store.put('k', note('r'), 'absent', 60_000)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
-  });
+  test.each([null, 'OK', undefined, 1, []])(
+    '%j for a script is an error, and no claim',
+    async (answer) => {
+      const store = redisRecordStore(
+        { isOpen: true, eval: async () => answer, evalSha: async () => answer },
+        'ptk:odd:',
+      );
+      await expect(store.put('k', note('r'), 'absent', 60_000)).rejects.toMatchObject({
+        code: 'STORE_UNAVAILABLE',
+      });
+    },
+  );
 });

@@ -5,7 +5,8 @@ import { type RedisCluster, startRedisCluster } from '../support/redis-cluster.t
 import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 let redis: RedisCluster;
-const connect = () => createCluster({ rootNodes: redis.nodes.map(({ url }) => ({ url })) }).connect();
+const connect = () =>
+  createCluster({ rootNodes: redis.nodes.map(({ url }) => ({ url })) }).connect();
 beforeAll(async () => {
   redis = await startRedisCluster();
 });
@@ -23,7 +24,8 @@ describe('redisRecordStore on a cluster', () => {
   test('has its keys on every node', async () => {
     const cluster = await connect();
     const store = redisRecordStore<Note>(cluster, 'ptk:spread:');
-    for (let index = 0; index < 20; index++) await store.put(`c~${index}`, note('r'), 'absent', 3_600_000);
+    for (let index = 0; index < 20; index++)
+      await store.put(`c~${index}`, note('r'), 'absent', 3_600_000);
     expect((await redis.sizes()).map((keys) => keys > 0)).toEqual([true, true, true]);
     await cluster.close();
   });
@@ -34,7 +36,8 @@ describe('redisRecordStore on a cluster', () => {
     const keys = Array.from({ length: 20 }, (_, index) => `c~${index}`);
     for (const key of keys) await store.put(key, note('r'), 'absent', 3_600_000);
     await redis.forgetScripts();
-    for (const key of keys) expect(await store.put(key, note('r', 2), '1.r', 3_600_000)).toEqual({ version: '2.r' });
+    for (const key of keys)
+      expect(await store.put(key, note('r', 2), '1.r', 3_600_000)).toEqual({ version: '2.r' });
     await cluster.close();
   });
 

@@ -28,8 +28,17 @@ function worker(client: Client, storeTimeoutMs = 60_000) {
   const store = redisRecordStore<DedupRecord>(client, 'ptk:dedup:');
   const runs: string[] = [];
   const handle = async ({ attributes }: Message) => void runs.push(attributes['ptk-key'] ?? '');
-  const dedup = createDedup({ consumer: 'c', store, system, log: silentLog, options: { storeTimeoutMs } })(handle);
-  const deliver = (key: string) => dedup(testMessage({ attributes: { 'ptk-key': key } }), { signal: new AbortController().signal });
+  const dedup = createDedup({
+    consumer: 'c',
+    store,
+    system,
+    log: silentLog,
+    options: { storeTimeoutMs },
+  })(handle);
+  const deliver = (key: string) =>
+    dedup(testMessage({ attributes: { 'ptk-key': key } }), {
+      signal: new AbortController().signal,
+    });
   return { runs, deliver };
 }
 
@@ -48,7 +57,9 @@ describe('Redis, a primary and a replica', () => {
   test('G96: of 100 that set one key with NX and PX at once, one wins, and NX with GET tells the others the owner', async () => {
     const clients = await Promise.all(Array.from({ length: 10 }, () => connect(redis.url)));
     const tokens = Array.from({ length: 100 }, (_, index) => `token-${index}`);
-    const owners = await Promise.all(tokens.map((token, index) => claim(clients[index % 10] ?? client, 'raced', token)));
+    const owners = await Promise.all(
+      tokens.map((token, index) => claim(clients[index % 10] ?? client, 'raced', token)),
+    );
     const winners = tokens.filter((_, index) => owners[index] === null);
     expect(winners).toHaveLength(1);
     expect(owners.filter((owner) => owner === winners[0])).toHaveLength(99);
@@ -63,7 +74,11 @@ describe('Redis, a primary and a replica', () => {
     };
     const takenAtMs = await serverMs();
     expect(await claim(client, 'expiring', 'first', 100)).toBeNull();
-    for (let owner = await claim(client, 'expiring', 'second'); owner !== null; owner = await claim(client, 'expiring', 'second'))
+    for (
+      let owner = await claim(client, 'expiring', 'second');
+      owner !== null;
+      owner = await claim(client, 'expiring', 'second')
+    )
       expect(owner).toBe('first');
     expect((await serverMs()) - takenAtMs).toBeGreaterThanOrEqual(99);
     expect(await client.get('expiring')).toBe('second');
@@ -88,7 +103,9 @@ describe('Redis, a primary and a replica', () => {
       redis.loseNextAnswer();
     });
     const message = testMessage({ attributes: { 'ptk-key': 'ended' } });
-    expect(await ended(message, { signal: new AbortController().signal })).toEqual(ack('processed'));
+    expect(await ended(message, { signal: new AbortController().signal })).toEqual(
+      ack('processed'),
+    );
     expect(await deliver('ended')).toEqual(ack('duplicate'));
     expect(runs).toEqual(['claimed', 'ended']);
   });
@@ -102,7 +119,8 @@ describe('Redis, a primary and a replica', () => {
     await redis.failOver();
     await ready;
     const verdicts = [];
-    for (const key of ['before', 'last-1', 'last-2', 'last-1']) verdicts.push((await deliver(key)).reason);
+    for (const key of ['before', 'last-1', 'last-2', 'last-1'])
+      verdicts.push((await deliver(key)).reason);
     expect(verdicts).toEqual(['duplicate', 'processed', 'processed', 'duplicate']);
     expect(runs).toEqual(['before', 'last-1', 'last-2', 'last-1', 'last-2']);
   });
@@ -123,14 +141,24 @@ describe('Redis, out of memory', () => {
 
   test('G96: volatile-lru evicts what has a time to live, dedup’s records among it, and a message that comes again runs again', async () => {
     const used = Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
-    await client.configSet({ 'maxmemory-policy': 'volatile-lru', maxmemory: String(used + 1024 * 1024) });
+    await client.configSet({
+      'maxmemory-policy': 'volatile-lru',
+      maxmemory: String(used + 1024 * 1024),
+    });
     const { runs, deliver } = worker(client);
     await deliver('evicted');
-    await redisRecordStore<Revised>(client, 'kept:').put('k', { rev: 1, runId: 'r' }, 'absent', 'forever');
+    await redisRecordStore<Revised>(client, 'kept:').put(
+      'k',
+      { rev: 1, runId: 'r' },
+      'absent',
+      'forever',
+    );
     const [recordKey = ''] = await client.keys('ptk:dedup:*');
     expect(recordKey).not.toBe('');
     for (let filler = 0; (await client.exists(recordKey)) === 1; filler++) {
-      await client.set(`filler-${filler}`, kilobytes10, { expiration: { type: 'EX', value: 3_600 } });
+      await client.set(`filler-${filler}`, kilobytes10, {
+        expiration: { type: 'EX', value: 3_600 },
+      });
     }
     expect(await client.exists('kept:k')).toBe(1);
     expect(await deliver('evicted')).toEqual(ack('processed'));

@@ -1,3 +1,9 @@
 import { lateClaimSuite } from './redis-late.ts';
 
-lateClaimSuite(['a pool', 'a cluster', 'a sentinel', 'ioredis that never gives a command up', 'a cluster of ioredis']);
+lateClaimSuite([
+  'a pool',
+  'a cluster',
+  'a sentinel',
+  'ioredis that never gives a command up',
+  'a cluster of ioredis',
+]);

@@ -18,33 +18,59 @@ const quiet = <C extends { on(event: 'error', listener: () => void): unknown }>(
   client.on('error', () => undefined);
   return client;
 };
-const ofIoredis = (client: Redis | Cluster): Open => ({ client: ioredisClient(quiet(client)), destroy: () => client.disconnect() });
-const ofRedis = async (client: RedisClient & { connect(): Promise<unknown>; destroy(): unknown }): Promise<Open> => {
+const ofIoredis = (client: Redis | Cluster): Open => ({
+  client: ioredisClient(quiet(client)),
+  destroy: () => client.disconnect(),
+});
+const ofRedis = async (
+  client: RedisClient & { connect(): Promise<unknown>; destroy(): unknown },
+): Promise<Open> => {
   await client.connect();
   return { client, destroy: () => client.destroy() };
 };
 
-const servers: Record<'single' | 'cluster', { readonly network: Network; readonly server: RedisServer }> = {} as never;
+const servers: Record<
+  'single' | 'cluster',
+  { readonly network: Network; readonly server: RedisServer }
+> = {} as never;
 
 const port = (kind: keyof typeof servers) => servers[kind].network.port;
 const url = (kind: keyof typeof servers) => `redis://127.0.0.1:${port(kind)}`;
 type Connect = readonly [keyof typeof servers, () => Open | Promise<Open>];
 const clients = {
-  'one connection': ['single', () => ofRedis(quiet(createClient({ url: url('single'), commandOptions, socket })))],
-  'a pool': ['single', () => ofRedis(quiet(createClientPool({ url: url('single'), commandOptions, socket })))],
-  'a cluster': ['cluster', () => ofRedis(quiet(createCluster({ rootNodes: [{ url: url('cluster') }], defaults: { socket } })))],
+  'one connection': [
+    'single',
+    () => ofRedis(quiet(createClient({ url: url('single'), commandOptions, socket }))),
+  ],
+  'a pool': [
+    'single',
+    () => ofRedis(quiet(createClientPool({ url: url('single'), commandOptions, socket }))),
+  ],
+  'a cluster': [
+    'cluster',
+    () =>
+      ofRedis(quiet(createCluster({ rootNodes: [{ url: url('cluster') }], defaults: { socket } }))),
+  ],
   'a sentinel': [
     'single',
     async () => {
       const sentinel = await startSentinel(port('single'));
       onTestFinished(sentinel.kill);
       const sentinelRootNodes = [{ host: '127.0.0.1', port: sentinel.port }];
-      return ofRedis(quiet(createSentinel({ name: 'main', sentinelRootNodes, nodeClientOptions: { socket } })));
+      return ofRedis(
+        quiet(createSentinel({ name: 'main', sentinelRootNodes, nodeClientOptions: { socket } })),
+      );
     },
   ],
   ioredis: ['single', () => ofIoredis(new Redis(port('single')))],
-  'ioredis that never gives a command up': ['single', () => ofIoredis(new Redis(port('single'), { maxRetriesPerRequest: null }))],
-  'a cluster of ioredis': ['cluster', () => ofIoredis(new Cluster([{ host: '127.0.0.1', port: port('cluster') }]))],
+  'ioredis that never gives a command up': [
+    'single',
+    () => ofIoredis(new Redis(port('single'), { maxRetriesPerRequest: null })),
+  ],
+  'a cluster of ioredis': [
+    'cluster',
+    () => ofIoredis(new Cluster([{ host: '127.0.0.1', port: port('cluster') }])),
+  ],
 } satisfies Record<string, Connect>;
 
 async function claiming([kind, open]: Connect) {
@@ -53,14 +79,16 @@ async function claiming([kind, open]: Connect) {
   const store = redisRecordStore<Note>(client, prefix, { patienceMs });
   const claim = (key: string) => store.put(key, note('r'), 'absent', 3_600_000);
   /** A claim has only `patienceMs`, which a client that is still connecting may exceed. */
-  const untilClaimed = (key: string) => expect.poll(() => claim(key).catch(() => undefined)).toBeDefined();
+  const untilClaimed = (key: string) =>
+    expect.poll(() => claim(key).catch(() => undefined)).toBeDefined();
   await untilClaimed('before');
   const admin = await quiet(createClient({ url: servers[kind].server.url })).connect();
   return {
     network: servers[kind].network,
     claim,
     untilClaimed,
-    keys: async () => (await admin.keys(`${prefix}*`)).sort().map((key) => key.slice(prefix.length)),
+    keys: async () =>
+      (await admin.keys(`${prefix}*`)).sort().map((key) => key.slice(prefix.length)),
     async close() {
       await destroy();
       admin.destroy();
@@ -81,7 +109,8 @@ export function lateClaimSuite(tried: readonly (keyof typeof clients)[]): void {
     }
   });
   afterAll(async () => {
-    for (const kind of kinds) await Promise.all([servers[kind].network.close(), servers[kind].server.kill()]);
+    for (const kind of kinds)
+      await Promise.all([servers[kind].network.close(), servers[kind].server.kill()]);
   });
 
   describe('a claim that Redis was not told in time is refused, and not made later', () => {

@@ -29,20 +29,37 @@ const isReady = (client: { once(event: 'ready', listener: () => void): unknown }
   new Promise<void>((resolve) => client.once('ready', resolve));
 
 /** A worker that remembers nothing itself, and what it tells the world. */
-function worker(client: RedisClient, meanwhile: () => Promise<unknown>, machine: System = system, storeTimeoutMs = 60_000) {
+function worker(
+  client: RedisClient,
+  meanwhile: () => Promise<unknown>,
+  machine: System = system,
+  storeTimeoutMs = 60_000,
+) {
   const [told, counted, runs]: [string[], string[], string[]] = [[], [], []];
   const tell = (fields: object) => void told.push(JSON.stringify(fields));
   const log: Log = { ...silentLog, warn: tell, error: tell };
   const meter = { record: (name: string) => void counted.push(name) };
   const store = redisRecordStore<DedupRecord>(client, prefix);
-  const dedup = createDedup({ consumer: 'c', store, system: machine, log, meter, options: { storeTimeoutMs } });
+  const dedup = createDedup({
+    consumer: 'c',
+    store,
+    system: machine,
+    log,
+    meter,
+    options: { storeTimeoutMs },
+  });
   const deliver = dedup(async ({ attributes }) => {
     runs.push(attributes['ptk-key'] ?? '');
     await meanwhile();
   });
   return {
-    ...{ told, counted, runs },
-    deliver: (key: string) => deliver(testMessage({ attributes: { 'ptk-key': key } }), { signal: new AbortController().signal }),
+    told,
+    counted,
+    runs,
+    deliver: (key: string) =>
+      deliver(testMessage({ attributes: { 'ptk-key': key } }), {
+        signal: new AbortController().signal,
+      }),
   };
 }
 
@@ -64,14 +81,21 @@ describe('Redis that cannot be asked', () => {
     ['waits for the connection', node],
     ['fails while there is none', (port: number) => node(port, { disableOfflineQueue: true })],
     ['is one of ioredis', io],
-  ])('at a closed port, by a client that %s: nothing runs and nothing is acked', async (_, connect) => {
-    const { client, destroy } = connect(await freePort());
-    const { runs, told, deliver } = hastyWorker(client);
-    expect(await Promise.all(['a', 'b', 'c'].map(deliver))).toMatchObject([unavailable, unavailable, unavailable]);
-    expect(runs).toEqual([]);
-    expect(told).toHaveLength(3);
-    destroy();
-  });
+  ])(
+    'at a closed port, by a client that %s: nothing runs and nothing is acked',
+    async (_, connect) => {
+      const { client, destroy } = connect(await freePort());
+      const { runs, told, deliver } = hastyWorker(client);
+      expect(await Promise.all(['a', 'b', 'c'].map(deliver))).toMatchObject([
+        unavailable,
+        unavailable,
+        unavailable,
+      ]);
+      expect(runs).toEqual([]);
+      expect(told).toHaveLength(3);
+      destroy();
+    },
+  );
 
   test('while a claim waits for the connection: it ends by the client’s own timeout, and is not sent later', async () => {
     const server = await startRedisServer();
@@ -80,12 +104,16 @@ describe('Redis that cannot be asked', () => {
     const lost = new Promise((resolve) => client.once('reconnecting', resolve));
     await server.kill();
     await lost;
-    await expect(store.put('c~late', { rev: 1, runId: 'r' }, 'absent', 60_000)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(
+      store.put('c~late', { rev: 1, runId: 'r' }, 'absent', 60_000),
+    ).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
     const ready = isReady(client);
     await server.restart();
     await ready;
     // The read has the same short timeout, which a busy machine can outlast.
-    await expect.poll(() => store.get('c~late').then((stored) => stored ?? 'absent')).toBe('absent');
+    await expect
+      .poll(() => store.get('c~late').then((stored) => stored ?? 'absent'))
+      .toBe('absent');
     client.destroy();
     await server.kill();
   });
@@ -113,7 +141,9 @@ describe('Redis that cannot be asked', () => {
     const { runs, deliver } = hastyWorker(client);
     expect(await deliver('a')).toMatchObject(unavailable);
     expect(runs).toEqual([]);
-    await expect(redisRecordStore(client, prefix).put('k', { rev: 1, runId: 'r' }, 'absent', 1_000)).rejects.toThrow('READONLY');
+    await expect(
+      redisRecordStore(client, prefix).put('k', { rev: 1, runId: 'r' }, 'absent', 1_000),
+    ).rejects.toThrow('READONLY');
     client.destroy();
     await Promise.all([replica.kill(), primary.kill()]);
   });
@@ -153,32 +183,38 @@ describe('Redis that loses a claim while its handler runs', () => {
     ['failed', 'fails', 'failed'],
     ['running', 'ends', 'leaseLost'],
     ['running', 'fails', 'failed'],
-  ] as const)('evicted, then claimed by another whose record is %s: the first one %s, and changes nothing', async (state, how, reason) => {
-    const key = `${state} ${how}`;
-    const hold = gate();
-    const found: unknown[] = [];
-    const look = async () => void found.push(await records());
-    const second = worker(client, async () => {
-      if (state === 'failed') throw new Error('the second fails');
-      if (state === 'running') await hold.opened;
-    });
-    let copy: Promise<unknown> = Promise.resolve();
-    const first = worker(client, async () => {
-      await evict();
-      copy = second.deliver(key);
-      if (state === 'running') await expect.poll(() => second.runs).toHaveLength(1);
-      else await copy;
+  ] as const)(
+    'evicted, then claimed by another whose record is %s: the first one %s, and changes nothing',
+    async (state, how, reason) => {
+      const key = `${state} ${how}`;
+      const hold = gate();
+      const found: unknown[] = [];
+      const look = async () => void found.push(await records());
+      const second = worker(client, async () => {
+        if (state === 'failed') throw new Error('the second fails');
+        if (state === 'running') await hold.opened;
+      });
+      let copy: Promise<unknown> = Promise.resolve();
+      const first = worker(client, async () => {
+        await evict();
+        copy = second.deliver(key);
+        if (state === 'running') await expect.poll(() => second.runs).toHaveLength(1);
+        else await copy;
+        await look();
+        if (how === 'fails') throw new Error('the first fails');
+      });
+      expect(await first.deliver(key)).toMatchObject({ kind: 'nack', reason });
       await look();
-      if (how === 'fails') throw new Error('the first fails');
-    });
-    expect(await first.deliver(key)).toMatchObject({ kind: 'nack', reason });
-    await look();
-    expect(found).toMatchObject([[expect.stringContaining(`"state":"${state}"`)], [expect.any(String)]]);
-    expect(found[1]).toEqual(found[0]);
-    expect(first.counted.includes('ptk.dedup.lease_lost')).toBe(how === 'ends');
-    hold.open();
-    await copy;
-  });
+      expect(found).toMatchObject([
+        [expect.stringContaining(`"state":"${state}"`)],
+        [expect.any(String)],
+      ]);
+      expect(found[1]).toEqual(found[0]);
+      expect(first.counted.includes('ptk.dedup.lease_lost')).toBe(how === 'ends');
+      hold.open();
+      await copy;
+    },
+  );
 
   test('killed before the end is written: reported and not acked; empty again, the message runs once more', async () => {
     const machine = manualSystem();

@@ -1,7 +1,12 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
-import { type RedisServer, startRedisServer, startSecureRedisServer, testAuthority } from '../support/redis-server.ts';
+import {
+  type RedisServer,
+  startRedisServer,
+  startSecureRedisServer,
+  testAuthority,
+} from '../support/redis-server.ts';
 import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 let server: RedisServer;
@@ -10,7 +15,8 @@ beforeAll(async () => {
 });
 afterAll(() => server.kill());
 
-const client = (url = server.url) => createClient({ url, socket: { tls: true, ca: testAuthority, reconnectStrategy: false } });
+const client = (url = server.url) =>
+  createClient({ url, socket: { tls: true, ca: testAuthority, reconnectStrategy: false } });
 
 recordStoreSuite('redis over TLS as a user of its own', async () => {
   const connected = await client().connect();
@@ -28,7 +34,10 @@ describe('Redis over TLS', () => {
   });
 
   test('refuses a client without the authority, and one with another password', async () => {
-    const stranger = createClient({ url: server.url, socket: { tls: true, reconnectStrategy: false } });
+    const stranger = createClient({
+      url: server.url,
+      socket: { tls: true, reconnectStrategy: false },
+    });
     await expect(stranger.on('error', () => undefined).connect()).rejects.toThrow(/certificate/);
     const guesser = client(server.url.replace('pass%20word', 'guess')).on('error', () => undefined);
     await expect(guesser.connect()).rejects.toThrow('WRONGPASS');

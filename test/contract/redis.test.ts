@@ -26,7 +26,10 @@ function contractOn(name: string, url: () => string): void {
 
 contractOn('redis', () => inject('redisUrl'));
 if (valkey) contractOn('valkey', () => valkey.url);
-else console.log('RecordStore on Valkey is not run: no valkey-server on PATH, and apt offers no package of it.');
+else
+  console.log(
+    'RecordStore on Valkey is not run: no valkey-server on PATH, and apt offers no package of it.',
+  );
 
 describe('redisRecordStore', () => {
   let client: Awaited<ReturnType<typeof connect>>;
@@ -60,7 +63,13 @@ describe('redisRecordStore', () => {
       },
     };
     const system = manualSystem();
-    const parts = { consumer: 'c', store: watched, system, log: silentLog, options: { leaseMs: 3_000, ttlSeconds: 3_600 } };
+    const parts = {
+      consumer: 'c',
+      store: watched,
+      system,
+      log: silentLog,
+      options: { leaseMs: 3_000, ttlSeconds: 3_600 },
+    };
     const context = { signal: new AbortController().signal };
     const deliver = createDedup(parts)(async ({ attributes }) => {
       const claimed = left.length;
@@ -68,7 +77,8 @@ describe('redisRecordStore', () => {
       await expect.poll(() => left.length).toBeGreaterThan(claimed);
       if (attributes['ptk-key'] === 'fails') throw new Error('the handler fails');
     });
-    for (const key of ['ends', 'fails']) await deliver(testMessage({ attributes: { 'ptk-key': key } }), context);
+    for (const key of ['ends', 'fails'])
+      await deliver(testMessage({ attributes: { 'ptk-key': key } }), context);
     expect(left).toHaveLength(6);
     for (const ttlMs of left) expect(ttlMs).toBeGreaterThan(3_000_000);
   });
@@ -108,7 +118,9 @@ test('a record whose time to live somebody took away is unreadable: its age cann
     code: 'RECORD_UNREADABLE',
     message: expect.stringContaining(`${prefix}k holds a value whose age is unknown`),
   });
-  await expect(store.put('k', note('s'), 'absent', 60_000)).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
+  await expect(store.put('k', note('s'), 'absent', 60_000)).rejects.toMatchObject({
+    code: 'RECORD_UNREADABLE',
+  });
   await client.del(`${prefix}k`);
   await client.close();
 });

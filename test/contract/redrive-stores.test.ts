@@ -31,7 +31,13 @@ async function consumersStore(kind: string, projectId: string, prefix: string) {
   const stores = {
     firestore: () => truth,
     redis: () => redisRecordStore<DedupRecord>(redis, `${prefix}ptk:dedup:`),
-    'two-tier': () => twoTierRecordStore<DedupRecord>({ fast: redisDoneCache(redis, `${prefix}ptk:done:`), truth, system, log: silentLog }),
+    'two-tier': () =>
+      twoTierRecordStore<DedupRecord>({
+        fast: redisDoneCache(redis, `${prefix}ptk:done:`),
+        truth,
+        system,
+        log: silentLog,
+      }),
   };
   const close = async () => {
     redis.destroy();
@@ -41,19 +47,39 @@ async function consumersStore(kind: string, projectId: string, prefix: string) {
 }
 
 describe('redrive on the store that the settings name', () => {
-  test.each(['firestore', 'redis', 'two-tier'])('%s lets the new content run once, and the old one be a duplicate', async (STORE) => {
-    stretchSystemTimeouts();
-    const [projectId, prefix] = [newProjectId(), newKeyPrefix()];
-    const consumers = await consumersStore(STORE, projectId, prefix);
-    const { ask, deliver, deliverPublished, ran } = await withConflict({ store: consumers.store });
-    const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK: 'topic:none', COLLECTION_PREFIX: prefix };
-    const variables = { ...emulator.env, ...environment, STORE, REDIS_URL: inject('redisUrl'), PROBE_TIMEOUT_MS: '60000' };
-    const opened = openRuntime(configOf('redrive', variables), { log: silentLog });
-    expect(await ask('accept-new', { store: await opened.records(), system })).toEqual({ accepted: 1, kept: 0, left: 0 });
-    await opened.close();
-    expect(await deliverPublished()).toEqual(['processed']);
-    expect(await deliver(keyed('m9', 'old'))).toBe('duplicate');
-    expect(ran).toEqual(['old', 'new']);
-    await consumers.close();
-  });
+  test.each(['firestore', 'redis', 'two-tier'])(
+    '%s lets the new content run once, and the old one be a duplicate',
+    async (STORE) => {
+      stretchSystemTimeouts();
+      const [projectId, prefix] = [newProjectId(), newKeyPrefix()];
+      const consumers = await consumersStore(STORE, projectId, prefix);
+      const { ask, deliver, deliverPublished, ran } = await withConflict({
+        store: consumers.store,
+      });
+      const environment = {
+        GOOGLE_CLOUD_PROJECT: projectId,
+        CONSUMER: 'c',
+        SINK: 'topic:none',
+        COLLECTION_PREFIX: prefix,
+      };
+      const variables = {
+        ...emulator.env,
+        ...environment,
+        STORE,
+        REDIS_URL: inject('redisUrl'),
+        PROBE_TIMEOUT_MS: '60000',
+      };
+      const opened = openRuntime(configOf('redrive', variables), { log: silentLog });
+      expect(await ask('accept-new', { store: await opened.records(), system })).toEqual({
+        accepted: 1,
+        kept: 0,
+        left: 0,
+      });
+      await opened.close();
+      expect(await deliverPublished()).toEqual(['processed']);
+      expect(await deliver(keyed('m9', 'old'))).toBe('duplicate');
+      expect(ran).toEqual(['old', 'new']);
+      await consumers.close();
+    },
+  );
 });

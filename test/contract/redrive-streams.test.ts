@@ -7,7 +7,10 @@ import { redrivenStream } from '../support/emulator-redriven-stream.ts';
 const databases = await firestoreDatabases();
 const decided = { accepted: 1, kept: 0, left: 0 };
 
-/** The first of two numbers stopped the stream, and was skipped by an operator; what was wrong with it is mended. */
+/**
+ * The first of two numbers stopped the stream, and was skipped by an operator; what was wrong with
+ * it is mended.
+ */
 async function withSkipped() {
   const broken = new Set(['k1']);
   const stream = redrivenStream(databases, broken);
@@ -51,7 +54,10 @@ describe('redrive of a message whose number its stream has passed', () => {
         {
           'before it is published': { publisher: { publish: killed } },
           'once it is published': {
-            publisher: { publish: (...args: Parameters<typeof publisher.publish>) => publisher.publish(...args).then(killed) },
+            publisher: {
+              publish: (...args: Parameters<typeof publisher.publish>) =>
+                publisher.publish(...args).then(killed),
+            },
           },
           'before the ack': { deadLetters: { ...letters, ack: killed } },
         }[point] ?? {};
@@ -69,42 +75,70 @@ describe('redrive of a message whose number its stream has passed', () => {
       let pulls = 0;
       return { ...letters, pull: async () => (pulls++ === 0 && letter ? [letter] : []) };
     };
-    expect(await Promise.all([redrive({ deadLetters: box() }), redrive({ deadLetters: box() })])).toEqual([decided, decided]);
+    expect(
+      await Promise.all([redrive({ deadLetters: box() }), redrive({ deadLetters: box() })]),
+    ).toEqual([decided, decided]);
     await deliver();
     expect([ran, (await counter())?.next]).toEqual([['k2', 'k1'], 4]);
   });
 
   test('that its topic refuses leaves the letter and no gap, and gives it another number once it is taken', async () => {
     const { redrive, publisher, deliver, ran, told } = await withSkipped();
-    publisher.refusal = (_, [message]) => (message?.data.length ? new ToolkitError('REFUSED', 'it does not fit the schema') : undefined);
+    publisher.refusal = (_, [message]) =>
+      message?.data.length ? new ToolkitError('REFUSED', 'it does not fit the schema') : undefined;
     expect(await redrive()).toEqual({ accepted: 0, kept: 0, left: 1 });
     expect([told, await deliver()]).toEqual([['left: it does not fit the schema'], ['tombstone']]);
     publisher.refusal = () => undefined;
     expect(await redrive()).toEqual(decided);
-    expect([told.at(-1), await deliver(), ran]).toEqual(['accepted, as sequence number 4 of stream s', ['processed'], ['k2', 'k1']]);
+    expect([told.at(-1), await deliver(), ran]).toEqual([
+      'accepted, as sequence number 4 of stream s',
+      ['processed'],
+      ['k2', 'k1'],
+    ]);
   });
 
   test('to a topic that the numbers of its stream do not go to runs it without one, and says so', async () => {
     const { redrive, publisher, told, counter } = await withSkipped();
     expect(await redrive({ topic: 'other' })).toEqual(decided);
-    expect(told).toEqual([expect.stringMatching(/^accepted, without its sequence number: stream s is numbered for topic .*, not other: /)]);
-    expect([publisher.published[0]?.message.attributes['ptk-stream'], (await counter())?.next]).toEqual([undefined, 3]);
+    expect(told).toEqual([
+      expect.stringMatching(
+        /^accepted, without its sequence number: stream s is numbered for topic .*, not other: /,
+      ),
+    ]);
+    expect([
+      publisher.published[0]?.message.attributes['ptk-stream'],
+      (await counter())?.next,
+    ]).toEqual([undefined, 3]);
   });
 
   test('of a stream that is not numbered here runs it without a number, and makes no counter', async () => {
     const { redrive, letters, told, counter, publisher } = redrivenStream(databases, new Set());
     const place = { 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' };
-    const why = { 'ptk-dead-reason': 'skipped', 'ptk-dead-source': 'projects/test/subscriptions/test' };
-    await letters.topic.publish('dead', [{ data: Buffer.from('a'), attributes: { 'ptk-key': 'k', ...place, ...why } }]);
+    const why = {
+      'ptk-dead-reason': 'skipped',
+      'ptk-dead-source': 'projects/test/subscriptions/test',
+    };
+    await letters.topic.publish('dead', [
+      { data: Buffer.from('a'), attributes: { 'ptk-key': 'k', ...place, ...why } },
+    ]);
     expect(await redrive()).toEqual(decided);
-    expect([told, await counter()]).toEqual([['accepted, without its sequence number: stream s has no counter here'], undefined]);
-    expect(Object.keys(publisher.published[0]?.message.attributes ?? {})).toEqual(['ptk-key', 'ptk-origin-id']);
+    expect([told, await counter()]).toEqual([
+      ['accepted, without its sequence number: stream s has no counter here'],
+      undefined,
+    ]);
+    expect(Object.keys(publisher.published[0]?.message.attributes ?? {})).toEqual([
+      'ptk-key',
+      'ptk-origin-id',
+    ]);
   });
 });
 
 test('redrive of several messages of a stream gives them numbers in the order that they had', async () => {
   const broken = new Set(['k1', 'k2', 'k3']);
-  const { publish, publisher, deliver, skip, redrive, letters, ran } = redrivenStream(databases, broken);
+  const { publish, publisher, deliver, skip, redrive, letters, ran } = redrivenStream(
+    databases,
+    broken,
+  );
   await publish('k1', 'k2', 'k3');
   for (const [index, message] of publisher.published.splice(0).entries()) {
     publisher.published.push(message);
@@ -112,7 +146,9 @@ test('redrive of several messages of a stream gives them numbers in the order th
     await skip(index + 1);
   }
   broken.clear();
-  await redrive({ deadLetters: { ...letters, pull: async (most) => (await letters.pull(most)).toReversed() } });
+  await redrive({
+    deadLetters: { ...letters, pull: async (most) => (await letters.pull(most)).toReversed() },
+  });
   expect([await deliver(), ran]).toEqual([
     ['processed', 'processed', 'processed'],
     ['k1', 'k2', 'k3'],

@@ -18,7 +18,9 @@ const never = () => new Promise<never>(() => {});
 /** As many entries as asked for, due, of a publisher that died before it published them. */
 async function setUp(entries: number) {
   const parts = sequencing(databases, manual);
-  const { publish } = parts.sequencer({ publisher: { publish: () => Promise.reject(new Error('dead')) } });
+  const { publish } = parts.sequencer({
+    publisher: { publish: () => Promise.reject(new Error('dead')) },
+  });
   await Promise.all(upTo(entries).map((n) => publish(draft(`k${n}`))));
   await manual.time.advance(30_000);
   const leases = firestoreRecordStore<RelayLease>(parts.db, manual.clock, 'ptk-relays');
@@ -45,7 +47,10 @@ describe('relays on firestore, one beside the other', () => {
         return ids;
       },
     };
-    const passes = await Promise.all([relay({ publisher: watched })(), relay({ publisher: watched, streams: streams(client()) })()]);
+    const passes = await Promise.all([
+      relay({ publisher: watched })(),
+      relay({ publisher: watched, streams: streams(client()) })(),
+    ]);
     expect(publisher.numbers()).toEqual(upTo(120));
     expect(passes.map(({ published }) => published).sort((a, b) => a - b)).toEqual([0, 120]);
     expect(mostAtWork).toBe(1);
@@ -105,7 +110,11 @@ describe('relays on firestore, one beside the other', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3, 1, 2, 3]);
     const [first, , , copy] = publisher.published;
     expect(copy?.message).toEqual(first?.message);
-    expect((await entries()).map(({ state }) => state)).toEqual(['published', 'published', 'published']);
+    expect((await entries()).map(({ state }) => state)).toEqual([
+      'published',
+      'published',
+      'published',
+    ]);
   });
 
   test('one that outlived its lease publishes no more than the request that it was at', async () => {
@@ -118,7 +127,11 @@ describe('relays on firestore, one beside the other', () => {
         return publisher.publish(...args);
       },
     };
-    const outlived = relay({ leases: cutOffAfter(1), publisher: slow, options: { ...options, storeTimeoutMs: 100 } })();
+    const outlived = relay({
+      leases: cutOffAfter(1),
+      publisher: slow,
+      options: { ...options, storeTimeoutMs: 100 },
+    })();
     const ended = outlived.catch((error: unknown) => error);
     await entered.opened;
     await manual.time.advance(relayLeaseMs);
@@ -147,8 +160,15 @@ describe('relays on firestore, one beside the other', () => {
     // It can claim and be told that its lease is gone, and cannot renew meanwhile.
     const { put, get } = cutOffAfter(1);
     let isBack = false;
-    const leases: RecordStore<RelayLease> = { get, put: (...args) => (isBack ? relayLeases.put(...args) : put(...args)) };
-    const outlived = relay({ leases, publisher: slow, options: { ...options, storeTimeoutMs: 100 } })();
+    const leases: RecordStore<RelayLease> = {
+      get,
+      put: (...args) => (isBack ? relayLeases.put(...args) : put(...args)),
+    };
+    const outlived = relay({
+      leases,
+      publisher: slow,
+      options: { ...options, storeTimeoutMs: 100 },
+    })();
     await entered.opened;
     await manual.time.advance(relayLeaseMs);
     const hanging = {
@@ -167,7 +187,10 @@ describe('relays on firestore, one beside the other', () => {
 
   test('a mark that fails sets nothing back, and the next pass publishes copies', async () => {
     const { relay, publisher, streams, entry } = await setUp(2);
-    const failing = { ...streams(), markPublished: () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down')) };
+    const failing = {
+      ...streams(),
+      markPublished: () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down')),
+    };
     expect(await relay({ streams: failing })()).toMatchObject({ published: 0 });
     expect(await entry('k1')).toMatchObject({ state: 'pending', attempts: 1 });
     await manual.time.advance(1_000);

@@ -22,7 +22,8 @@ function setUp() {
         keys.map((key) => ({ topic: 't', key, data: Buffer.from(key), ...more })),
       ),
     );
-  const keys = () => parts.publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
+  const keys = () =>
+    parts.publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
   return { ...parts, add, keys };
 }
 const names = (count: number) => upTo(count).map((n) => `k${100 + n}`);
@@ -72,7 +73,9 @@ describe('entries without a stream', () => {
     };
     abandoned(relay({ publisher: hanging, options })());
     await entered.opened;
-    expect(await entries()).toMatchObject(Array(3).fill({ attempts: 1, nextAttemptAt: Timestamp.fromMillis(nowMs + 5_000) }));
+    expect(await entries()).toMatchObject(
+      Array(3).fill({ attempts: 1, nextAttemptAt: Timestamp.fromMillis(nowMs + 5_000) }),
+    );
     await manual.time.advance(4_999);
     expect(await relay({ options })()).toMatchObject({ published: 0 });
     await manual.time.advance(1);
@@ -113,12 +116,18 @@ describe('entries without a stream', () => {
     publisher.refusal = (topic) => (topic === 'down' ? down : undefined);
     expect(await relay()()).toMatchObject({ published: 1, failed: 1 });
     const failed = async () => (await entries()).find(({ key }) => key === 'bad');
-    expect(await failed()).toMatchObject({ attempts: 1, nextAttemptAt: Timestamp.fromMillis(manual.clock.nowMs() + 1_000) });
+    expect(await failed()).toMatchObject({
+      attempts: 1,
+      nextAttemptAt: Timestamp.fromMillis(manual.clock.nowMs() + 1_000),
+    });
     await manual.time.advance(999);
     expect(await relay()()).toMatchObject({ published: 0, failed: 0 });
     await manual.time.advance(1);
     expect(await relay()()).toMatchObject({ failed: 1 });
-    expect(await failed()).toMatchObject({ attempts: 2, nextAttemptAt: Timestamp.fromMillis(manual.clock.nowMs() + 2_000) });
+    expect(await failed()).toMatchObject({
+      attempts: 2,
+      nextAttemptAt: Timestamp.fromMillis(manual.clock.nowMs() + 2_000),
+    });
     publisher.refusal = () => undefined;
     await manual.time.advance(2_000);
     expect(await relay()()).toMatchObject({ published: 1 });
@@ -131,12 +140,17 @@ describe('entries without a stream', () => {
     let requests = 0;
     publisher.refusal = (_, messages) => {
       requests += 1;
-      return messages.some(({ attributes }) => attributes['ptk-key'] === 'k102') ? new ToolkitError('REFUSED', 'no') : undefined;
+      return messages.some(({ attributes }) => attributes['ptk-key'] === 'k102')
+        ? new ToolkitError('REFUSED', 'no')
+        : undefined;
     };
     expect(await relay()()).toMatchObject({ published: 98, dead: 1, failed: 0 });
     expect(keys()).toEqual(names(99).filter((key) => key !== 'k102'));
     expect(requests).toBeLessThanOrEqual(16);
-    expect((await entries()).find(({ key }) => key === 'k102')).toMatchObject({ state: 'dead', nextAttemptAt: null });
+    expect((await entries()).find(({ key }) => key === 'k102')).toMatchObject({
+      state: 'dead',
+      nextAttemptAt: null,
+    });
     expect(await relay()()).toMatchObject({ published: 0, dead: 0 });
   });
 });
@@ -145,7 +159,9 @@ describe('a stream that is stuck', () => {
   test('is looked at once in its back-off: its entries are not read again, and other streams go on', async () => {
     const { sequencer, streams, relay, publisher, keys } = setUp();
     const { publish } = sequencer({ topicOrder: 'strict' });
-    await Promise.all(upTo(120).map((n) => publish(draft(`k${n}`, { stream: 'stuck', topic: 'down' }))));
+    await Promise.all(
+      upTo(120).map((n) => publish(draft(`k${n}`, { stream: 'stuck', topic: 'down' }))),
+    );
     publisher.refusal = (topic) => (topic === 'down' ? down : undefined);
     const read: string[] = [];
     const store = streams();
@@ -175,8 +191,15 @@ describe('a stream that is stuck', () => {
     for (const stream of ['a', 'b', 'c']) await publish(draft('k', { stream }));
     const store = streams();
     const pending = (stream: string, limit: number) =>
-      stream === 'b' ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down')) : store.pending(stream, limit);
-    expect(await relay({ streams: { ...store, pending } })()).toEqual({ published: 2, failed: 1, dead: 0, streams: 3 });
+      stream === 'b'
+        ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down'))
+        : store.pending(stream, limit);
+    expect(await relay({ streams: { ...store, pending } })()).toEqual({
+      published: 2,
+      failed: 1,
+      dead: 0,
+      streams: 3,
+    });
     expect(publisher.numbers('b')).toEqual([]);
   });
 });

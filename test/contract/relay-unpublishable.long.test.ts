@@ -16,7 +16,9 @@ async function setUp(fields: object, count = 3) {
   const down = { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')) };
   const { publish } = parts.sequencer({ publisher: down, topicOrder: 'strict' });
   await Promise.all(upTo(count).map((n) => publish(draft(`k${n}`))));
-  await parts.db.doc(`ptk-outbox/${hash('s')}~${hash('k2')}`).update({ keepBody: false, ...fields });
+  await parts.db
+    .doc(`ptk-outbox/${hash('s')}~${hash('k2')}`)
+    .update({ keepBody: false, ...fields });
   const errors: [object, string][] = [];
   const log: Log = { ...silentLog, error: (...line) => void errors.push(line) };
   return { ...parts, errors, log };
@@ -25,10 +27,22 @@ async function setUp(fields: object, count = 3) {
 const unpublishable: [string, object, string][] = [
   ['an object for a body', { 'message.data': { id: 17 } }, 'data is of type Object'],
   ['a number for a body', { 'message.data': 17 }, 'data is of type number'],
-  ['an attribute that is null', { 'message.attributes.total': null }, 'attributes.total is of type null'],
-  ['an attribute that is a number', { 'message.attributes.total': 17 }, 'attributes.total is of type number'],
+  [
+    'an attribute that is null',
+    { 'message.attributes.total': null },
+    'attributes.total is of type null',
+  ],
+  [
+    'an attribute that is a number',
+    { 'message.attributes.total': 17 },
+    'attributes.total is of type number',
+  ],
   ['attributes that are a text', { 'message.attributes': 'a=1' }, 'attributes is of type string'],
-  ['an ordering key that is a number', { 'message.orderingKey': 17 }, 'orderingKey is of type number'],
+  [
+    'an ordering key that is a number',
+    { 'message.orderingKey': 17 },
+    'orderingKey is of type number',
+  ],
   ['no message', { message: null }, 'the message is of type null'],
 ];
 
@@ -41,11 +55,19 @@ describe('an entry that can never be published', () => {
       expect(publisher.numbers()).toEqual([1, 2, 3]);
       expect(publisher.published[1]?.message).toMatchObject({
         data: new Uint8Array(),
-        attributes: { 'ptk-key': 'k2', 'ptk-stream': 's', 'ptk-seq': '2', 'ptk-tombstone': 'refused' },
+        attributes: {
+          'ptk-key': 'k2',
+          'ptk-stream': 's',
+          'ptk-seq': '2',
+          'ptk-tombstone': 'refused',
+        },
       });
       expect(await entry('k2')).toMatchObject({ state: 'dead', nextAttemptAt: null });
       expect(errors).toEqual([
-        [expect.objectContaining({ stream: 's', seq: 2, reason: expect.stringContaining(reason) }), 'entry can never be published'],
+        [
+          expect.objectContaining({ stream: 's', seq: 2, reason: expect.stringContaining(reason) }),
+          'entry can never be published',
+        ],
       ]);
       expect(await relay()()).toMatchObject({ published: 0, dead: 0 });
     },
@@ -53,7 +75,8 @@ describe('an entry that can never be published', () => {
 
   test('is dead where its topic is no text: nobody can take its tombstone either, and its stream goes on', async () => {
     const { relay, publisher, entry } = await setUp({ topic: 17 });
-    publisher.refusal = (topic) => (topic === 't' ? undefined : new ToolkitError('MALFORMED_MESSAGE', 'topic is of type number'));
+    publisher.refusal = (topic) =>
+      topic === 't' ? undefined : new ToolkitError('MALFORMED_MESSAGE', 'topic is of type number');
     expect(await relay()()).toMatchObject({ published: 2, dead: 1 });
     expect([publisher.numbers(), await entry('k2')]).toMatchObject([[1, 3], { state: 'dead' }]);
   });
@@ -66,13 +89,21 @@ describe('an entry that can never be published', () => {
     expect(requests).toEqual([1, 1, 88]);
   });
 
-  test.each(['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'] as const)('is one whose publisher throws %s', async (code) => {
-    const { relay, publisher, entry } = await setUp({});
-    publisher.refusal = (_, messages) =>
-      messages.some(({ attributes, data }) => attributes['ptk-key'] === 'k2' && data.length > 0) ? new ToolkitError(code, 'no') : undefined;
-    expect(await relay()()).toMatchObject({ published: 2, dead: 1 });
-    expect([publisher.numbers(), await entry('k2')]).toMatchObject([[1, 2, 3], { state: 'dead' }]);
-  });
+  test.each(['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'] as const)(
+    'is one whose publisher throws %s',
+    async (code) => {
+      const { relay, publisher, entry } = await setUp({});
+      publisher.refusal = (_, messages) =>
+        messages.some(({ attributes, data }) => attributes['ptk-key'] === 'k2' && data.length > 0)
+          ? new ToolkitError(code, 'no')
+          : undefined;
+      expect(await relay()()).toMatchObject({ published: 2, dead: 1 });
+      expect([publisher.numbers(), await entry('k2')]).toMatchObject([
+        [1, 2, 3],
+        { state: 'dead' },
+      ]);
+    },
+  );
 
   test('without a stream is dead alone, and those that are due with it go out', async () => {
     const { relay, publisher, outbox, db, entries } = sequencing(databases, manual);
@@ -86,7 +117,10 @@ describe('an entry that can never be published', () => {
     await db.doc(`ptk-outbox/~${hash('t ')}~${hash('b')}`).update({ 'message.data': { id: 17 } });
     expect(await relay()()).toMatchObject({ published: 2, dead: 1, failed: 0 });
     expect(publisher.published.map(({ message }) => `${message.data}`).sort()).toEqual(['a', 'c']);
-    expect((await entries()).find(({ key }) => key === 'b')).toMatchObject({ state: 'dead', nextAttemptAt: null });
+    expect((await entries()).find(({ key }) => key === 'b')).toMatchObject({
+      state: 'dead',
+      nextAttemptAt: null,
+    });
   });
 });
 
@@ -103,14 +137,22 @@ test('where numbers do not go out, a dead entry leaves no tombstone, and what wa
 test('a message that is in its topic is never taken for one that was refused, whatever the store says to its mark', async () => {
   const { relay, publisher, streams, entry } = await setUp({});
   const store = streams();
-  const markPublished = () => Promise.reject(new ToolkitError('REFUSED', 'the document is too large'));
-  expect(await relay({ streams: { ...store, markPublished } })()).toMatchObject({ dead: 0, failed: 1 });
-  expect(publisher.published.filter(({ message }) => message.attributes['ptk-tombstone'])).toEqual([]);
+  const markPublished = () =>
+    Promise.reject(new ToolkitError('REFUSED', 'the document is too large'));
+  expect(await relay({ streams: { ...store, markPublished } })()).toMatchObject({
+    dead: 0,
+    failed: 1,
+  });
+  expect(publisher.published.filter(({ message }) => message.attributes['ptk-tombstone'])).toEqual(
+    [],
+  );
   expect(await entry('k1')).toMatchObject({ state: 'pending', attempts: 1 });
 });
 
 test('a text that an earlier version stored as a body is published as that text', async () => {
   const { relay, publisher } = await setUp({ 'message.data': 'order 17' });
   expect(await relay()()).toMatchObject({ published: 3, dead: 0 });
-  expect(publisher.published.map(({ message }) => message.data)).toEqual(['k1', 'order 17', 'k3'].map((text) => Buffer.from(text)));
+  expect(publisher.published.map(({ message }) => message.data)).toEqual(
+    ['k1', 'order 17', 'k3'].map((text) => Buffer.from(text)),
+  );
 });

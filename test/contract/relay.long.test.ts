@@ -23,21 +23,40 @@ function setUp() {
   return { ...parts, abandoned };
 }
 
-const keys = ({ published }: RecordingPublisher) => published.map(({ message }) => message.attributes['ptk-key']);
+const keys = ({ published }: RecordingPublisher) =>
+  published.map(({ message }) => message.attributes['ptk-key']);
 
 describe('relay on firestore', () => {
   test('publishes what a dead publisher left, in order, once its time is over and not before', async () => {
     const { abandoned, relay, publisher, entry, db } = setUp();
-    const [first] = await abandoned(draft('k1', { attributes: { colour: 'red' }, orderingKey: 'o' }), draft('k2'), draft('k3'));
+    const [first] = await abandoned(
+      draft('k1', { attributes: { colour: 'red' }, orderingKey: 'o' }),
+      draft('k2'),
+      draft('k3'),
+    );
     await manual.time.advance(handoffMs - 1);
     expect(await relay()()).toMatchObject({ published: 0 });
     await manual.time.advance(1);
     expect(await relay()()).toMatchObject({ published: 3 });
     expect(publisher.numbers()).toEqual([1, 2, 3]);
-    const attributes = { 'ptk-key': 'k1', 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': `${first?.epoch}`, colour: 'red' };
-    expect(publisher.published[0]).toMatchObject({ topic: 't', message: { data: Buffer.from('k1'), attributes, orderingKey: 'o' } });
+    const attributes = {
+      'ptk-key': 'k1',
+      'ptk-stream': 's',
+      'ptk-seq': '1',
+      'ptk-epoch': `${first?.epoch}`,
+      colour: 'red',
+    };
+    expect(publisher.published[0]).toMatchObject({
+      topic: 't',
+      message: { data: Buffer.from('k1'), attributes, orderingKey: 'o' },
+    });
     const nowMs = manual.clock.nowMs();
-    const stub = { state: 'published', message: null, messageId: 'm1', expireAt: Timestamp.fromMillis(nowMs + 691_200_000) };
+    const stub = {
+      state: 'published',
+      message: null,
+      messageId: 'm1',
+      expireAt: Timestamp.fromMillis(nowMs + 691_200_000),
+    };
     expect(await entry('k1')).toMatchObject(stub);
     expect(await entry('k1')).not.toHaveProperty('nextAttemptAt');
     const [lease] = (await db.collection('ptk-relays').get()).docs;
@@ -78,7 +97,9 @@ describe('relay on firestore', () => {
       },
     };
     expect(await relay({ publisher: slow })()).toMatchObject({ published: 200 });
-    expect(await relay({ publisher: slow })({ signal: new AbortController().signal })).toMatchObject({ published: 150 });
+    expect(
+      await relay({ publisher: slow })({ signal: new AbortController().signal }),
+    ).toMatchObject({ published: 150 });
     expect(publisher.numbers()).toEqual(upTo(350));
   });
 
@@ -109,7 +130,9 @@ describe('relay on firestore', () => {
     const { abandoned, relay, publisher } = setUp();
     const requests: number[] = [];
     publisher.refusal = (_, messages) => void requests.push(messages.length);
-    await abandoned(...['o', 'o', 'p', 'o'].map((orderingKey, index) => draft(`k${index + 1}`, { orderingKey })));
+    await abandoned(
+      ...['o', 'o', 'p', 'o'].map((orderingKey, index) => draft(`k${index + 1}`, { orderingKey })),
+    );
     await manual.time.advance(handoffMs);
     await relay()();
     expect(requests).toEqual([2, 1, 1]);
@@ -138,7 +161,10 @@ describe('relay on firestore: a topic that fails', () => {
       [2, 2_000],
     ] as const) {
       expect(await relay()()).toMatchObject({ published: 0 });
-      expect(await entry('k1')).toMatchObject({ attempts, nextAttemptAt: Timestamp.fromMillis(manual.clock.nowMs() + waitMs) });
+      expect(await entry('k1')).toMatchObject({
+        attempts,
+        nextAttemptAt: Timestamp.fromMillis(manual.clock.nowMs() + waitMs),
+      });
       await manual.time.advance(waitMs - 1);
       await relay()();
       expect(await entry('k1')).toMatchObject({ attempts });
@@ -164,12 +190,21 @@ describe('relay on firestore: a topic that fails', () => {
 describe('relay on firestore: a message that is refused', () => {
   const refusing = (publisher: RecordingPublisher, key: string) => {
     publisher.refusal = (_, messages) =>
-      messages.some(({ attributes }) => attributes['ptk-key'] === key && attributes['ptk-tombstone'] === undefined) ? refused : undefined;
+      messages.some(
+        ({ attributes }) =>
+          attributes['ptk-key'] === key && attributes['ptk-tombstone'] === undefined,
+      )
+        ? refused
+        : undefined;
   };
 
   test('is dead; a tombstone goes out under its number, and the rest follows', async () => {
     const { abandoned, relay, publisher, entry } = setUp();
-    const [, second] = await abandoned(draft('k1'), draft('k2', { attributes: { colour: 'red' } }), draft('k3'));
+    const [, second] = await abandoned(
+      draft('k1'),
+      draft('k2', { attributes: { colour: 'red' } }),
+      draft('k3'),
+    );
     refusing(publisher, 'k2');
     await manual.time.advance(handoffMs);
     expect(await relay()()).toMatchObject({ published: 2 });
@@ -178,42 +213,52 @@ describe('relay on firestore: a message that is refused', () => {
     expect(publisher.published[1]).toEqual({
       topic: 't',
       messageId: 'm2',
-      message: { data: new Uint8Array(), attributes: { ...place, colour: 'red', 'ptk-key': 'k2', 'ptk-tombstone': 'refused' } },
+      message: {
+        data: new Uint8Array(),
+        attributes: { ...place, colour: 'red', 'ptk-key': 'k2', 'ptk-tombstone': 'refused' },
+      },
     });
     expect(await entry('k2')).toMatchObject({ state: 'dead', seq: 2 });
     expect(await entry('k3')).toMatchObject({ state: 'published' });
     expect(await relay()()).toMatchObject({ published: 0 });
   });
 
-  test.each([1, 50, 100])('is found by halves as number %d of 100: few requests, one read, and the order stays', async (n) => {
-    const { abandoned, relay, publisher, streams, entry } = setUp();
-    await abandoned(...upTo(100).map((one) => draft(`k${one}`)));
-    refusing(publisher, `k${n}`);
-    let requests = 0;
-    const counted = {
-      publish(...args: Parameters<typeof publisher.publish>) {
-        requests += 1;
-        return publisher.publish(...args);
-      },
-    };
-    const store = streams();
-    let read = 0;
-    const pending: typeof store.pending = async (...args) => {
-      const found = await store.pending(...args);
-      read += found.length;
-      return found;
-    };
-    await manual.time.advance(handoffMs);
-    expect(await relay({ publisher: counted, streams: { ...store, pending } })()).toMatchObject({ published: 99, dead: 1 });
-    expect(publisher.numbers()).toEqual(upTo(100));
-    expect([requests <= 16, read]).toEqual([true, 100]);
-    expect(await entry(`k${n}`)).toMatchObject({ state: 'dead' });
-  });
+  test.each([1, 50, 100])(
+    'is found by halves as number %d of 100: few requests, one read, and the order stays',
+    async (n) => {
+      const { abandoned, relay, publisher, streams, entry } = setUp();
+      await abandoned(...upTo(100).map((one) => draft(`k${one}`)));
+      refusing(publisher, `k${n}`);
+      let requests = 0;
+      const counted = {
+        publish(...args: Parameters<typeof publisher.publish>) {
+          requests += 1;
+          return publisher.publish(...args);
+        },
+      };
+      const store = streams();
+      let read = 0;
+      const pending: typeof store.pending = async (...args) => {
+        const found = await store.pending(...args);
+        read += found.length;
+        return found;
+      };
+      await manual.time.advance(handoffMs);
+      expect(await relay({ publisher: counted, streams: { ...store, pending } })()).toMatchObject({
+        published: 99,
+        dead: 1,
+      });
+      expect(publisher.numbers()).toEqual(upTo(100));
+      expect([requests <= 16, read]).toEqual([true, 100]);
+      expect(await entry(`k${n}`)).toMatchObject({ state: 'dead' });
+    },
+  );
 
   test('is dead though its topic has a schema and refuses the tombstone too: what follows is published', async () => {
     const { abandoned, relay, publisher, entry } = setUp();
     await abandoned(draft('k1'), draft('k2'));
-    publisher.refusal = (_, messages) => (messages.some(({ attributes }) => attributes['ptk-key'] === 'k1') ? refused : undefined);
+    publisher.refusal = (_, messages) =>
+      messages.some(({ attributes }) => attributes['ptk-key'] === 'k1') ? refused : undefined;
     await manual.time.advance(handoffMs);
     expect(await relay()()).toMatchObject({ published: 1, dead: 1 });
     expect([await entry('k1'), publisher.numbers()]).toMatchObject([{ state: 'dead' }, [2]]);
@@ -227,11 +272,17 @@ describe('relay on firestore: a message that is refused', () => {
     await relay()();
     const why = {
       code: 'REFUSED',
-      message: 'topic t permanently rejected sequence number 1 of stream s; fix the message and use a new key',
+      message:
+        'topic t permanently rejected sequence number 1 of stream s; fix the message and use a new key',
     };
-    const [again, other] = await Promise.allSettled([sequencer().publish(draft('k1')), sequencer().publish(draft('k2'))]);
+    const [again, other] = await Promise.allSettled([
+      sequencer().publish(draft('k1')),
+      sequencer().publish(draft('k2')),
+    ]);
     expect([again, other]).toMatchObject([{ reason: why }, { value: { sequence: 2 } }]);
-    await expect(db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k1')))).rejects.toMatchObject(why);
+    await expect(
+      db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k1'))),
+    ).rejects.toMatchObject(why);
   });
 
   test('waits, and holds only its own stream, while its tombstone cannot be published', async () => {
@@ -240,7 +291,11 @@ describe('relay on firestore: a message that is refused', () => {
     await manual.time.advance(1);
     await abandoned(draft('k', { stream: 'other' }));
     publisher.refusal = (_, [message]) =>
-      message?.attributes['ptk-stream'] === 'other' ? undefined : message?.attributes['ptk-tombstone'] ? down : refused;
+      message?.attributes['ptk-stream'] === 'other'
+        ? undefined
+        : message?.attributes['ptk-tombstone']
+          ? down
+          : refused;
     await manual.time.advance(handoffMs);
     expect(await relay()()).toMatchObject({ published: 1 });
     expect(await entry('k1')).toMatchObject({ state: 'pending', attempts: 1 });

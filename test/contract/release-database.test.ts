@@ -19,14 +19,25 @@ function setUp() {
   const [own, deployed] = [databases.open().client(), databases.open().client()];
   const schedule = vi.fn();
   const load = async () => {};
-  const start = (program: Program, db: typeof own, variables = {}, more: Partial<Ports<unknown>> = {}) => {
-    const environment = { GOOGLE_CLOUD_PROJECT: 'shop', TASK_QUEUES: 'projects/shop/locations/here/queues/delays', ...variables };
+  const start = (
+    program: Program,
+    db: typeof own,
+    variables = {},
+    more: Partial<Ports<unknown>> = {},
+  ) => {
+    const environment = {
+      GOOGLE_CLOUD_PROJECT: 'shop',
+      TASK_QUEUES: 'projects/shop/locations/here/queues/delays',
+      ...variables,
+    };
     const runtime = createRuntime(configOf(program, environment, { relay: false }), {
       store: async () => firestoreStore(db, patientSystem.clock),
       readTerraformStore: (work) => work(firestoreStore(deployed, patientSystem.clock)),
       broker: { publisher: recordingPublisher(), getTopic: async () => ({}), load } as never,
       tasks: { schedulerFor: () => ({ schedule }), getQueue: async () => ({}), load } as never,
-      ...{ system: patientSystem, log: silentLog, ...more },
+      system: patientSystem,
+      log: silentLog,
+      ...more,
     });
     onTestFinished(runtime.close);
     return runtime;
@@ -35,8 +46,10 @@ function setUp() {
     own,
     deployed,
     schedule,
-    release: (db: typeof own, variables = {}) => releaseService(start('appengine', db, { FINAL_TOPIC: 'final', ...variables })),
-    connect: (variables = {}, more = {}) => toolkitOf(start('connect', own, variables, more), {} as never).toolkit,
+    release: (db: typeof own, variables = {}) =>
+      releaseService(start('appengine', db, { FINAL_TOPIC: 'final', ...variables })),
+    connect: (variables = {}, more = {}) =>
+      toolkitOf(start('connect', own, variables, more), {} as never).toolkit,
   };
 }
 
@@ -45,21 +58,34 @@ describe("a program on the default database, whose release reads Terraform's", (
     const { own, deployed, release, connect, schedule } = setUp();
     await release(deployed);
     const ptk = connect();
-    const refusal = { code: 'INVALID_SETTINGS', message: expect.stringContaining('set FIRESTORE_DATABASE=pubsub-toolkit') };
+    const refusal = {
+      code: 'INVALID_SETTINGS',
+      message: expect.stringContaining('set FIRESTORE_DATABASE=pubsub-toolkit'),
+    };
     await expect(ptk.publish('calls', later)).rejects.toMatchObject(refusal);
-    await expect(own.runTransaction((transaction) => ptk.publish('calls', later, { transaction }))).rejects.toMatchObject(refusal);
-    await expect(ptk.delays.schedule('calls', { text: 'a' }, { everyMs: 60_000 })).rejects.toMatchObject(refusal);
+    await expect(
+      own.runTransaction((transaction) => ptk.publish('calls', later, { transaction })),
+    ).rejects.toMatchObject(refusal);
+    await expect(
+      ptk.delays.schedule('calls', { text: 'a' }, { everyMs: 60_000 }),
+    ).rejects.toMatchObject(refusal);
     expect([schedule.mock.calls, (await own.collection('ptk-delays').get()).size]).toEqual([[], 0]);
-    await expect(ptk.publish('calls', { key: 'now', text: 'a' })).resolves.toMatchObject({ key: 'now' });
+    await expect(ptk.publish('calls', { key: 'now', text: 'a' })).resolves.toMatchObject({
+      key: 'now',
+    });
   });
 
   test.each<[string, (parts: ReturnType<typeof setUp>) => unknown]>([
     ['it names its database', ({ connect }) => connect({ FIRESTORE_DATABASE: '(default)' })],
     ['its tasks go to another service', ({ connect }) => connect({ RELEASE_SERVICE: 'other' })],
-    ['the release has moved to its database', ({ connect, release, own }) => release(own).then(() => connect())],
+    [
+      'the release has moved to its database',
+      ({ connect, release, own }) => release(own).then(() => connect()),
+    ],
     [
       "it may not read Terraform's database",
-      ({ connect }) => connect({}, { readTerraformStore: () => Promise.reject(new Error('denied')) }),
+      ({ connect }) =>
+        connect({}, { readTerraformStore: () => Promise.reject(new Error('denied')) }),
     ],
   ])('delays messages if %s', async (_, connected) => {
     const parts = setUp();

@@ -32,31 +32,60 @@ const databaseAt = (address: string, timeoutMs = hangMs, credentials = owner) =>
   restDatabase(restAt(`http://${address}`, credentials, timeoutMs), projectId, '(default)', clock);
 const database = databaseAt(backend.firestore.address);
 
-recordStoreSuite('firestore by REST', async () => ({ store: database.records('contract'), close: async () => {} }));
+recordStoreSuite('firestore by REST', async () => ({
+  store: database.records('contract'),
+  close: async () => {},
+}));
 
 describe('records by REST', () => {
-  const [ours, googles] = [database.records<Note>('records'), firestoreRecordStore<Note>(db, clock, 'records')];
+  const [ours, googles] = [
+    database.records<Note>('records'),
+    firestoreRecordStore<Note>(db, clock, 'records'),
+  ];
   const fieldsAt = async (id: string) => (await db.doc(`records/${id}`).get()).data();
 
   test('are the documents that Google’s client writes, and are read as it reads them', async () => {
-    const record = { ...note('run', 2 ** 52, 'é😀'), empty: '', no: false, zero: 0, half: 0.5, list: [1, 'a'], none: [], map: {} };
-    await Promise.all([ours.put('a%20b~ours', record, 'absent', 1_000), googles.put('googles', record, 'absent', 1_000)]);
+    const record = {
+      ...note('run', 2 ** 52, 'é😀'),
+      empty: '',
+      no: false,
+      zero: 0,
+      half: 0.5,
+      list: [1, 'a'],
+      none: [],
+      map: {},
+    };
+    await Promise.all([
+      ours.put('a%20b~ours', record, 'absent', 1_000),
+      googles.put('googles', record, 'absent', 1_000),
+    ]);
     expect(await fieldsAt('a%20b~ours')).toEqual(await fieldsAt('googles'));
-    expect(await ours.get('googles')).toMatchObject({ record, writtenAtMs: (await googles.get('googles'))?.writtenAtMs });
+    expect(await ours.get('googles')).toMatchObject({
+      record,
+      writtenAtMs: (await googles.get('googles'))?.writtenAtMs,
+    });
   });
 
   test('keep what another program has put beside them', async () => {
     await ours.put('beside', note('run'), 'absent', 1_000);
-    await db.doc('records/beside').set({ keyHash: 'h', 'own.bytes': Buffer.from('x') }, { merge: true });
+    await db
+      .doc('records/beside')
+      .set({ keyHash: 'h', 'own.bytes': Buffer.from('x') }, { merge: true });
     const { record, version } = (await ours.get('beside')) ?? expect.unreachable();
     await ours.put('beside', { ...record, rev: 2 }, version, 1_000);
-    expect(await fieldsAt('beside')).toMatchObject({ rev: 2, keyHash: 'h', 'own.bytes': Buffer.from('x') });
+    expect(await fieldsAt('beside')).toMatchObject({
+      rev: 2,
+      keyHash: 'h',
+      'own.bytes': Buffer.from('x'),
+    });
   });
 
   test('tell a document that is no record, and one that is too large', async () => {
     await database.set('records/other', { total: 20 });
     await expect(ours.get('other')).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
-    await expect(ours.put('large', note('run', 1, 'x'.repeat(1_100_000)), 'absent', 1_000)).rejects.toMatchObject({ code: 'REFUSED' });
+    await expect(
+      ours.put('large', note('run', 1, 'x'.repeat(1_100_000)), 'absent', 1_000),
+    ).rejects.toMatchObject({ code: 'REFUSED' });
   });
 
   test('are read again on a new connection once one of many has stayed silent', async () => {
@@ -67,16 +96,24 @@ describe('records by REST', () => {
     const store = databaseAt(`127.0.0.1:${network.port}`, 1_500).records('records');
     await Promise.all(['a', 'b', 'c'].map(store.get));
     network.silence();
-    await Promise.all([expect(store.get('a')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }), time.advance(1_500)]);
+    await Promise.all([
+      expect(store.get('a')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }),
+      time.advance(1_500),
+    ]);
     expect(await store.get('a')).toBeUndefined();
   });
 
   test('are not written when the token comes after the call was given up', async () => {
     const time = takeOverSystemTimers();
     const token = Promise.withResolvers<void>();
-    const store = databaseAt(backend.firestore.address, 10, () => token.promise.then(owner)).records('records');
+    const store = databaseAt(backend.firestore.address, 10, () =>
+      token.promise.then(owner),
+    ).records('records');
     const late = store.put('late', note('run'), 'absent', 1_000);
-    await Promise.all([expect(late).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }), time.advance(10)]);
+    await Promise.all([
+      expect(late).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }),
+      time.advance(10),
+    ]);
     token.resolve();
     // This write waits for the same token, so it is sent after the late one would have been.
     expect(await store.put('marker', note('run'), 'absent', 1_000)).toHaveProperty('version');
@@ -97,7 +134,9 @@ describe('a read by REST', () => {
     }).listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());
     await once(server, 'listening');
-    const store = databaseAt(`127.0.0.1:${(server.address() as AddressInfo).port}`).records('records');
+    const store = databaseAt(`127.0.0.1:${(server.address() as AddressInfo).port}`).records(
+      'records',
+    );
     return [await store.get('k').catch((error: Error) => error.message), calls];
   }
 
@@ -116,9 +155,16 @@ describe('a read by REST', () => {
       'a refusal',
       403,
       told('PERMISSION_DENIED'),
-      expect.stringMatching(/^Firestore: 7 PERMISSION_DENIED: no; `gcloud .* --role=roles\/datastore.user`/),
+      expect.stringMatching(
+        /^Firestore: 7 PERMISSION_DENIED: no; `gcloud .* --role=roles\/datastore.user`/,
+      ),
     ],
-    ['an answer without the document', 200, '[]', 'Firestore: the response has no result for records/k'],
+    [
+      'an answer without the document',
+      200,
+      '[]',
+      'Firestore: the response has no result for records/k',
+    ],
   ])('fails after %s', async (_, status, text, reason) => {
     expect(await readAfter(status, text)).toEqual([reason, 1]);
   });
@@ -131,7 +177,11 @@ describe('Pub/Sub by REST', () => {
   test('publishes byte for byte, and tells the id', async () => {
     await pubsub.createTopic('bytes');
     const inbox = await listenTo(pubsub, 'bytes');
-    const message = { data: Buffer.from([0, 255, 128]), attributes: { text: 'é😀' }, orderingKey: 'k' };
+    const message = {
+      data: Buffer.from([0, 255, 128]),
+      attributes: { text: 'é😀' },
+      orderingKey: 'k',
+    };
     const [id] = await publisher.publish('bytes', [message]);
     expect(await inbox.count(1)).toMatchObject([{ id, ...message }]);
     await inbox.close();
@@ -139,8 +189,12 @@ describe('Pub/Sub by REST', () => {
 
   test('tells a topic that may come yet from a message that is refused', async () => {
     await pubsub.createTopic('strict');
-    const published = (topic: string, bytes: number) => publisher.publish(topic, [{ data: Buffer.alloc(bytes), attributes: {} }]);
-    await expect(published('nowhere', 1)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE', cause: { code: 5 } });
+    const published = (topic: string, bytes: number) =>
+      publisher.publish(topic, [{ data: Buffer.alloc(bytes), attributes: {} }]);
+    await expect(published('nowhere', 1)).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+      cause: { code: 5 },
+    });
     await expect(published('strict', 0)).rejects.toMatchObject({ code: 'REFUSED' });
   });
 
@@ -148,7 +202,9 @@ describe('Pub/Sub by REST', () => {
     ['a large message', 'bytes', 1_000_001],
     ['a topic whose name a URL would change', 'a+b%20c', 1],
   ])('leaves %s to the client', async (_, topic, bytes) => {
-    expect(await publisher.publish(topic, [{ data: Buffer.alloc(bytes), attributes: {} }])).toEqual(['by the client']);
+    expect(await publisher.publish(topic, [{ data: Buffer.alloc(bytes), attributes: {} }])).toEqual(
+      ['by the client'],
+    );
   });
 
   test('reads a subscription as the client does', async () => {
@@ -156,8 +212,13 @@ describe('Pub/Sub by REST', () => {
     const [subscription] = await topic.createSubscription('read', {
       ackDeadlineSeconds: 70,
       messageRetentionDuration: { seconds: 3_600 },
-      retryPolicy: { minimumBackoff: { seconds: 1, nanos: 500_000_000 }, maximumBackoff: { seconds: 20 } },
+      retryPolicy: {
+        minimumBackoff: { seconds: 1, nanos: 500_000_000 },
+        maximumBackoff: { seconds: 20 },
+      },
     });
-    expect(await subscriptionOf(restSubscription(rest, subscription.name))).toEqual(await subscriptionOf(subscription));
+    expect(await subscriptionOf(restSubscription(rest, subscription.name))).toEqual(
+      await subscriptionOf(subscription),
+    );
   });
 });

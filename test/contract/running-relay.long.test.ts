@@ -23,7 +23,15 @@ function setUp(time: 'real time' | 'manual time') {
   const passes: RelayPass[] = [];
   const running = (more: Partial<Parameters<typeof startRelay>[0]> = {}) => {
     const { streams, publisher, leases } = parts;
-    const relayed = { streams: streams(), publisher, leases, system, log: silentLog, options: { relayPollMs: 600_000 }, ...more };
+    const relayed = {
+      streams: streams(),
+      publisher,
+      leases,
+      system,
+      log: silentLog,
+      options: { relayPollMs: 600_000 },
+      ...more,
+    };
     const relay = startRelay({ ...relayed, onPass: (pass) => passes.push(pass) });
     onTestFinished(() => relay.stop());
     return relay;
@@ -59,14 +67,16 @@ function withRests(store: StreamStore) {
 }
 
 /** Polls, and meanwhile runs the timers that are due without moving manual time. */
-const withoutTimePassing = <T>(read: () => T) => expect.poll(() => manual.time.settled().then(read));
+const withoutTimePassing = <T>(read: () => T) =>
+  expect.poll(() => manual.time.settled().then(read));
 
 /** None is woken by its poll, which comes after ten minutes, but where it is said. */
 describe('a running relay', () => {
   test('that stands by leaves a new entry to its writer, and publishes it once it is abandoned', async () => {
     const { strict, running, passes } = setUp('manual time');
     const standby = createStandby(manual.time);
-    for (let count = 0; count < standbyRules.idleWakeupCount; count++) standby.passed({ published: 0, failed: 0, held: 1 });
+    for (let count = 0; count < standbyRules.idleWakeupCount; count++)
+      standby.passed({ published: 0, failed: 0, held: 1 });
     await strict.publish(draft('k1'));
     let rests = 0;
     const watching: typeof standby.watching =
@@ -99,7 +109,8 @@ describe('a running relay', () => {
       },
     };
     running({ streams: watched });
-    const rested = (published: number) => expect.poll(() => [publisher.published.length, isAtRest]).toEqual([published, true]);
+    const rested = (published: number) =>
+      expect.poll(() => [publisher.published.length, isAtRest]).toEqual([published, true]);
     await rested(1);
     await strict.publish(draft('k2'));
     await rested(2);
@@ -121,24 +132,34 @@ describe('a running relay', () => {
     await expect.poll(() => publisher.numbers()).toEqual([1]);
   });
 
-  test.each(['a stream', 'no stream'])('leaves a new entry of %s to its writer until it has used the topic', async (kind) => {
-    const { strict, db, outbox, streams, running, publisher } = setUp('manual time');
-    const write = (key: string) =>
-      kind === 'a stream'
-        ? strict.publish(draft(key))
-        : db.runTransaction((tx) => outbox().add(tx, { topic: 't', key, data: Buffer.of() }));
-    await write('k1');
-    const before = (await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data());
-    const watched = withRests(streams());
-    running({ streams: watched.streams, own: { hasStream: () => false, hasTopic: () => false } });
-    await watched.resting();
-    expect((await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data())).toEqual(before);
-    expect([(await db.collection('ptk-relays').get()).size, publisher.published]).toEqual([0, []]);
-    await manual.time.advance(headStartMs);
-    await expect.poll(() => manual.time.advance(100).then(() => publisher.published.length)).toBe(1);
-    await write('k2');
-    await withoutTimePassing(() => publisher.published.length).toBe(2);
-  });
+  test.each(['a stream', 'no stream'])(
+    'leaves a new entry of %s to its writer until it has used the topic',
+    async (kind) => {
+      const { strict, db, outbox, streams, running, publisher } = setUp('manual time');
+      const write = (key: string) =>
+        kind === 'a stream'
+          ? strict.publish(draft(key))
+          : db.runTransaction((tx) => outbox().add(tx, { topic: 't', key, data: Buffer.of() }));
+      await write('k1');
+      const before = (await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data());
+      const watched = withRests(streams());
+      running({ streams: watched.streams, own: { hasStream: () => false, hasTopic: () => false } });
+      await watched.resting();
+      expect((await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data())).toEqual(
+        before,
+      );
+      expect([(await db.collection('ptk-relays').get()).size, publisher.published]).toEqual([
+        0,
+        [],
+      ]);
+      await manual.time.advance(headStartMs);
+      await expect
+        .poll(() => manual.time.advance(100).then(() => publisher.published.length))
+        .toBe(1);
+      await write('k2');
+      await withoutTimePassing(() => publisher.published.length).toBe(2);
+    },
+  );
 
   test('publishes an entry at once if its own process writes to that topic', async () => {
     const { strict, running, publisher } = setUp('manual time');
@@ -210,8 +231,13 @@ describe('a running relay', () => {
     running({ publisher: busy });
     await expect.poll(() => publisher.published.length).toBeGreaterThan(200);
     await strict.publish(draft('k1', { stream: 'other' }));
-    await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: Buffer.of() }));
-    const keys = () => publisher.published.flatMap(({ topic, message }) => (topic === 't' ? [message.attributes['ptk-key']] : []));
+    await db.runTransaction((tx) =>
+      outbox().add(tx, { topic: 't', key: 'alone', data: Buffer.of() }),
+    );
+    const keys = () =>
+      publisher.published.flatMap(({ topic, message }) =>
+        topic === 't' ? [message.attributes['ptk-key']] : [],
+      );
     // The length of a stream's turn.
     await manual.time.advance(1_000);
     await withoutTimePassing(() => keys().sort()).toEqual(['alone', 'k1']);
@@ -229,7 +255,9 @@ describe('a running relay', () => {
         throw new ToolkitError('SERVICE_UNAVAILABLE', 'down');
       },
     };
-    await Promise.all(upTo(20).map((n) => strict.publish(draft('k', { stream: `a${n}`, topic: 'silent' }))));
+    await Promise.all(
+      upTo(20).map((n) => strict.publish(draft('k', { stream: `a${n}`, topic: 'silent' }))),
+    );
     await db.runTransaction((tx) => outbox().add(tx, { topic: 'silent', key: 'k', data: 'x' }));
     running({ publisher: half });
     onTestFinished(down.open);
@@ -237,8 +265,10 @@ describe('a running relay', () => {
     await expect.poll(() => unanswered).toBe(16);
     await strict.publish(draft('k1', { stream: 'other' }));
     await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: 'x' }));
-    const keys = () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
-    // Each unanswered request may hold the relay up for `slowMs`. Time never reaches the 20 s after which it gives a request up.
+    const keys = () =>
+      publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
+    // Each unanswered request may hold the relay up for `slowMs`. Time never reaches the 20 s after
+    // which it gives a request up.
     let waitedFor = 0;
     const keysAfterWaiting = async () => {
       const isHeldUp = unanswered > waitedFor;
@@ -283,7 +313,9 @@ describe('a running relay', () => {
     await stopped;
     expect(publisher.numbers()).toEqual(upTo(100));
     expect((await entries()).filter(({ state }) => state === 'published')).toHaveLength(100);
-    expect((await db.collection('ptk-relays').get()).docs.map((lease) => lease.get('runId'))).toEqual(['']);
+    expect(
+      (await db.collection('ptk-relays').get()).docs.map((lease) => lease.get('runId')),
+    ).toEqual(['']);
   });
 
   test('does not turn in circles while a stream backs off', async () => {

@@ -59,10 +59,16 @@ describe.concurrent('sequencer on firestore: faults', () => {
   test('the same key from a process that saw no answer gets the number of the first, and leaves the first to publish', async () => {
     const { sequencer, publisher, client, streams, entry } = sequencing(databases, system);
     const hold = gate();
-    const slow = { publish: (...args: Parameters<typeof publisher.publish>) => hold.opened.then(() => publisher.publish(...args)) };
+    const slow = {
+      publish: (...args: Parameters<typeof publisher.publish>) =>
+        hold.opened.then(() => publisher.publish(...args)),
+    };
     const numbered = gate();
     const store = streams();
-    const noticed: StreamStore = { ...store, append: (...args) => store.append(...args).finally(numbered.open) };
+    const noticed: StreamStore = {
+      ...store,
+      append: (...args) => store.append(...args).finally(numbered.open),
+    };
     const first = sequencer({ streams: noticed, publisher: slow }).publish(draft('k'));
     await numbered.opened;
     const again = await sequencer({ streams: streams(client()) }).publish(draft('k'));
@@ -75,9 +81,12 @@ describe.concurrent('sequencer on firestore: faults', () => {
 
   test('when a publish fails it and all that follows are left pending, and their numbers are known', async () => {
     const { sequencer, publisher, entries } = sequencing(databases, system);
-    publisher.refusal = (_, [message]) => (message?.orderingKey === 'b' ? new ToolkitError('SERVICE_UNAVAILABLE', 'down') : undefined);
+    publisher.refusal = (_, [message]) =>
+      message?.orderingKey === 'b' ? new ToolkitError('SERVICE_UNAVAILABLE', 'down') : undefined;
     const { publish, flush } = sequencer();
-    const given = await Promise.all(['a', 'b', 'a'].map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))));
+    const given = await Promise.all(
+      ['a', 'b', 'a'].map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))),
+    );
     expect(given.map(({ sequence, messageId }) => [sequence, messageId])).toEqual([
       [1, 'm1'],
       [2, undefined],
@@ -94,7 +103,9 @@ describe.concurrent('sequencer on firestore: faults', () => {
 
   test('a mark that fails is no failure of the publish, whose entry a relay will find', async () => {
     const { sequencer, streams, entry } = sequencing(databases, system);
-    const { publish, flush } = sequencer({ streams: { ...streams(), markPublished: () => Promise.reject(unavailable()) } });
+    const { publish, flush } = sequencer({
+      streams: { ...streams(), markPublished: () => Promise.reject(unavailable()) },
+    });
     expect(await publish(draft('k'))).toMatchObject({ sequence: 1, messageId: 'm1' });
     await flush();
     expect(await entry('k')).toMatchObject({ state: 'pending' });
@@ -114,10 +125,16 @@ describe('sequencer on firestore: time', () => {
       },
     };
     const { publish } = sequencer({ publisher: hanging, options: { handoffMs: 1_000 } });
-    const left = publish(draft('k')).then((sequenced) => ({ sequenced, afterMs: manual.clock.monotonicMs() - beganAtMs }));
+    const left = publish(draft('k')).then((sequenced) => ({
+      sequenced,
+      afterMs: manual.clock.monotonicMs() - beganAtMs,
+    }));
     await entered.opened;
     await manual.time.advance(5_000);
-    expect(await left).toEqual({ sequenced: { key: 'k', epoch: expect.any(Number), sequence: 1 }, afterMs: 500 });
+    expect(await left).toEqual({
+      sequenced: { key: 'k', epoch: expect.any(Number), sequence: 1 },
+      afterMs: 500,
+    });
     expect(publisher.published).toEqual([]);
   });
 
@@ -132,7 +149,9 @@ describe('sequencer on firestore: time', () => {
   test('a store that stays away is named as such, not as contention', async () => {
     const { sequencer } = sequencing(timed, manual);
     const { publish } = sequencer({ streams: emptyStreams(() => Promise.reject(unavailable())) });
-    await expect(settled(manual, publish(draft('k')))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(settled(manual, publish(draft('k')))).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+    });
   });
 
   test('when the store is silent for 10 s, every message that waits in the stream fails, however many do', async () => {
@@ -141,7 +160,8 @@ describe('sequencer on firestore: time', () => {
     const beganAtMs = manual.clock.monotonicMs();
     const rejected: number[] = [];
     const ask = (count: number) => {
-      for (const n of upTo(count)) publish(draft(`k${n}`)).catch(() => rejected.push(manual.clock.monotonicMs() - beganAtMs));
+      for (const n of upTo(count))
+        publish(draft(`k${n}`)).catch(() => rejected.push(manual.clock.monotonicMs() - beganAtMs));
     };
     ask(1_500);
     await manual.time.advance(1_000);
@@ -155,7 +175,10 @@ describe('sequencer on firestore: time', () => {
     const beganAtMs = manual.clock.monotonicMs();
     let calls = 0;
     const streams = emptyStreams(async (_, { counter }) => {
-      await pause(manual.clock, beganAtMs + Math.ceil(++calls / 100) * 6_000 - manual.clock.monotonicMs());
+      await pause(
+        manual.clock,
+        beganAtMs + Math.ceil(++calls / 100) * 6_000 - manual.clock.monotonicMs(),
+      );
       return { counter, version: 'v' };
     });
     const { publish } = sequencer({ streams });
@@ -168,7 +191,8 @@ describe('sequencer on firestore: time', () => {
     const { sequencer, streams } = sequencing(timed, manual);
     const { publish } = sequencer({ streams: { ...streams(), look: () => new Promise(() => {}) } });
     const codes: unknown[] = [];
-    for (const n of upTo(300)) publish(draft('k', { stream: `s${n}` })).catch(({ code }) => codes.push(code));
+    for (const n of upTo(300))
+      publish(draft('k', { stream: `s${n}` })).catch(({ code }) => codes.push(code));
     await manual.time.advance(10_000);
     expect(codes).toEqual(Array(300).fill('STORE_UNAVAILABLE'));
   });
@@ -176,7 +200,9 @@ describe('sequencer on firestore: time', () => {
   test('a counter that others always move first is STREAM_CONTENDED, which names the stream, and the next publish works', async () => {
     const { sequencer } = sequencing(timed, manual);
     let losses = 20;
-    const streams = emptyStreams(async (_, { counter }) => (losses-- > 0 ? undefined : { counter, version: 'v' }));
+    const streams = emptyStreams(async (_, { counter }) =>
+      losses-- > 0 ? undefined : { counter, version: 'v' },
+    );
     const { publish } = sequencer({ streams });
     await expect(settled(manual, publish(draft('k')))).rejects.toMatchObject({
       code: 'STREAM_CONTENDED',

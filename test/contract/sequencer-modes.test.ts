@@ -25,20 +25,34 @@ describe.concurrent('direct mode', () => {
 
   test('shares its counter with publishers that have entries', async () => {
     const { sequencer, client, streams } = setUp();
-    const [direct, other] = [sequencer({ mode: 'direct' }), sequencer({ streams: streams(client()) })];
-    const given = [await direct.publish(draft('a')), await other.publish(draft('b')), await direct.publish(draft('c'))];
+    const [direct, other] = [
+      sequencer({ mode: 'direct' }),
+      sequencer({ streams: streams(client()) }),
+    ];
+    const given = [
+      await direct.publish(draft('a')),
+      await other.publish(draft('b')),
+      await direct.publish(draft('c')),
+    ];
     expect(given.map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
   });
 
-  test.each(['answer-lost', 'fail-before'] as const)('gives no number twice and misses none when a commit suffers %s', async (kind) => {
-    const { sequencer, publisher, failCommits, counter } = setUp();
-    const { publish } = sequencer({ mode: 'direct' });
-    await publish(draft('k1'));
-    failCommits(kind, 1);
-    expect((await Promise.all([publish(draft('k2')), publish(draft('k3'))])).map(({ sequence }) => sequence)).toEqual([2, 3]);
-    expect(publisher.numbers()).toEqual([1, 2, 3]);
-    expect(await counter()).toMatchObject({ next: 4, rev: 2 });
-  });
+  test.each(['answer-lost', 'fail-before'] as const)(
+    'gives no number twice and misses none when a commit suffers %s',
+    async (kind) => {
+      const { sequencer, publisher, failCommits, counter } = setUp();
+      const { publish } = sequencer({ mode: 'direct' });
+      await publish(draft('k1'));
+      failCommits(kind, 1);
+      expect(
+        (await Promise.all([publish(draft('k2')), publish(draft('k3'))])).map(
+          ({ sequence }) => sequence,
+        ),
+      ).toEqual([2, 3]);
+      expect(publisher.numbers()).toEqual([1, 2, 3]);
+      expect(await counter()).toMatchObject({ next: 4, rev: 2 });
+    },
+  );
 
   test.each([
     ['outbox', 2, [1, 3, 2]],
@@ -60,7 +74,9 @@ describe.concurrent('direct mode', () => {
           throw new ToolkitError('STORE_UNAVAILABLE', 'the answer was lost');
         },
       };
-      expect(await sequencer({ mode: 'direct', streams: lossy }).publish(draft('k2'))).toMatchObject({ sequence });
+      expect(
+        await sequencer({ mode: 'direct', streams: lossy }).publish(draft('k2')),
+      ).toMatchObject({ sequence });
       expect(publisher.numbers()).toEqual(numbers);
     },
   );
@@ -69,14 +85,18 @@ describe.concurrent('direct mode', () => {
     const { sequencer, publisher } = setUp();
     const { publish } = sequencer({ mode: 'direct' });
     publisher.refusal = (_, [message]) => (message?.orderingKey === 'b' ? down : undefined);
-    const given = await Promise.allSettled(['a', 'b', 'a'].map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))));
+    const given = await Promise.allSettled(
+      ['a', 'b', 'a'].map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))),
+    );
     expect(given).toEqual([
       { status: 'fulfilled', value: expect.objectContaining({ sequence: 1 }) },
       {
         status: 'rejected',
         reason: expect.objectContaining({
           code: 'SERVICE_UNAVAILABLE',
-          message: expect.stringMatching(/^sequence number 2 of stream s \(epoch \d+\) is not published: down$/),
+          message: expect.stringMatching(
+            /^sequence number 2 of stream s \(epoch \d+\) is not published: down$/,
+          ),
         }),
       },
       { status: 'fulfilled', value: expect.objectContaining({ sequence: 3 }) },
@@ -90,13 +110,25 @@ describe.concurrent('direct mode', () => {
     let requests = 0;
     publisher.refusal = (_, messages) => {
       requests += 1;
-      const isMeant = messages.some(({ attributes }) => attributes['ptk-key'] === 'k2' && !attributes['ptk-tombstone']);
+      const isMeant = messages.some(
+        ({ attributes }) => attributes['ptk-key'] === 'k2' && !attributes['ptk-tombstone'],
+      );
       return isMeant ? new ToolkitError('REFUSED', 'no') : undefined;
     };
     const given = await Promise.allSettled(upTo(3).map((n) => publish(draft(`k${n}`))));
     expect(given.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
-    expect(given[1]).toMatchObject({ reason: { code: 'REFUSED', message: expect.stringMatching(/^sequence number 2 of stream s /) } });
-    expect(publisher.published.map(({ message: { attributes } }) => [attributes['ptk-seq'], attributes['ptk-tombstone']])).toEqual([
+    expect(given[1]).toMatchObject({
+      reason: {
+        code: 'REFUSED',
+        message: expect.stringMatching(/^sequence number 2 of stream s /),
+      },
+    });
+    expect(
+      publisher.published.map(({ message: { attributes } }) => [
+        attributes['ptk-seq'],
+        attributes['ptk-tombstone'],
+      ]),
+    ).toEqual([
       ['1', undefined],
       ['2', 'refused'],
       ['3', undefined],
@@ -109,8 +141,12 @@ describe.concurrent('direct mode', () => {
   test('has no transactions, and no strict order: both need a relay', async () => {
     const { sequencer, db } = setUp();
     const { publishWithin } = sequencer({ mode: 'direct' });
-    await expect(db.runTransaction((tx) => publishWithin(tx, draft('k')))).rejects.toMatchObject({ code: 'INVALID_SETTINGS' });
-    expect(() => sequencer({ mode: 'direct', topicOrder: 'strict' })).toThrow('topicOrder "strict" needs mode "outbox"');
+    await expect(db.runTransaction((tx) => publishWithin(tx, draft('k')))).rejects.toMatchObject({
+      code: 'INVALID_SETTINGS',
+    });
+    expect(() => sequencer({ mode: 'direct', topicOrder: 'strict' })).toThrow(
+      'topicOrder "strict" needs mode "outbox"',
+    );
   });
 });
 
@@ -138,7 +174,11 @@ describe.concurrent('what a publisher may ask for', () => {
     await Promise.all([plain.flush(), flush()]);
     await db.runTransaction((tx) => publishWithin(tx, draft('k3')));
     await relay()();
-    expect(publisher.published.map(({ message }) => message.orderingKey)).toEqual([undefined, 's', 's']);
+    expect(publisher.published.map(({ message }) => message.orderingKey)).toEqual([
+      undefined,
+      's',
+      's',
+    ]);
   });
 
   test('that bodies are kept: then a stub has its message, whoever published it', async () => {
@@ -152,7 +192,11 @@ describe.concurrent('what a publisher may ask for', () => {
     await plain.publish(draft('k3'));
     await plain.flush();
     const found = await Promise.all(upTo(4).map((seq) => streams().find('s', epoch, seq)));
-    expect(found.map((entry) => entry && [entry.key, entry.state, entry.message && `${entry.message.data}`])).toEqual([
+    expect(
+      found.map(
+        (entry) => entry && [entry.key, entry.state, entry.message && `${entry.message.data}`],
+      ),
+    ).toEqual([
       ['k1', 'published', 'k1'],
       ['k2', 'published', 'k2'],
       ['k3', 'published', null],
@@ -169,7 +213,11 @@ describe.concurrent('closing a sequencer', () => {
     const early = Promise.all(upTo(3).map((n) => publish(draft(`k${n}`))));
     await close();
     expect((await early).map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
-    expect((await entries()).map(({ state }) => state)).toEqual(['published', 'published', 'published']);
+    expect((await entries()).map(({ state }) => state)).toEqual([
+      'published',
+      'published',
+      'published',
+    ]);
     await expect(publish(draft('late'))).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
     expect(await counter()).toMatchObject({ next: 4 });
   });

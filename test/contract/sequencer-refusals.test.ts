@@ -23,24 +23,36 @@ describe.concurrent.each(['outbox', 'compact'] as const)('a sequencer in mode %s
     expect(await outcomeOf(sequencer({ mode }).publish(other('a')))).toBe('KEY_CONFLICT');
     await flush();
     expect(await outcomeOf(publish(other('a')))).toBe('KEY_CONFLICT');
-    expect(await outcomeOf(publish(draft('a', { attributes: { traceparent: 'new', requestId: '2' } })))).toBe(1);
+    expect(
+      await outcomeOf(publish(draft('a', { attributes: { traceparent: 'new', requestId: '2' } }))),
+    ).toBe(1);
     expect(publisher.published.map(({ message }) => message.data.toString())).toEqual(['a', 'b']);
   });
 
   test('fails the message that the topic refuses, ends its entry, and publishes the others', async () => {
     const { sequencer, publisher, entries } = sequencing(databases, system);
     const refusal = new ToolkitError('REFUSED', 'schema');
-    publisher.refusal = (_, messages) => (messages.some(({ data }) => data.toString() === 'bad') ? refusal : undefined);
+    publisher.refusal = (_, messages) =>
+      messages.some(({ data }) => data.toString() === 'bad') ? refusal : undefined;
     const { publish, flush } = sequencer({ mode });
-    expect(await Promise.all(['a', 'bad', 'c'].map((key) => outcomeOf(publish(draft(key)))))).toEqual([1, 'REFUSED', 3]);
+    expect(
+      await Promise.all(['a', 'bad', 'c'].map((key) => outcomeOf(publish(draft(key))))),
+    ).toEqual([1, 'REFUSED', 3]);
     await flush();
-    const sent = publisher.published.map(({ message: { attributes } }) => [attributes['ptk-seq'], attributes['ptk-tombstone']]);
+    const sent = publisher.published.map(({ message: { attributes } }) => [
+      attributes['ptk-seq'],
+      attributes['ptk-tombstone'],
+    ]);
     expect(sent.sort()).toEqual([
       ['1', undefined],
       ['2', 'refused'],
       ['3', undefined],
     ]);
-    expect((await entries()).map(({ seq, state }) => `${seq} ${state}`).sort()).toEqual(['1 published', '2 dead', '3 published']);
+    expect((await entries()).map(({ seq, state }) => `${seq} ${state}`).sort()).toEqual([
+      '1 published',
+      '2 dead',
+      '3 published',
+    ]);
   });
 });
 
@@ -60,6 +72,8 @@ test('an entry of an earlier version has no fingerprint, and matches any data', 
   const { publish, flush } = sequencer();
   await publish(draft('a'));
   await flush();
-  await db.doc(`ptk-outbox/${entryIdOf({ stream: 's', key: 'a' })}`).update({ fingerprint: FieldValue.delete() });
+  await db
+    .doc(`ptk-outbox/${entryIdOf({ stream: 's', key: 'a' })}`)
+    .update({ fingerprint: FieldValue.delete() });
   expect(await outcomeOf(publish(other('a')))).toBe(1);
 });

@@ -17,14 +17,24 @@ describe.concurrent('sequencer on firestore', () => {
     const { publish } = sequencer();
     const first = await publish(draft('k1', { attributes: { colour: 'red' } }));
     expect(first).toEqual({ key: 'k1', epoch: expect.any(Number), sequence: 1, messageId: 'm1' });
-    expect(await publish(draft('k2'))).toEqual({ ...first, key: 'k2', sequence: 2, messageId: 'm2' });
+    expect(await publish(draft('k2'))).toEqual({
+      ...first,
+      key: 'k2',
+      sequence: 2,
+      messageId: 'm2',
+    });
     const place = { 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': `${first.epoch}` };
     expect(publisher.published[0]).toEqual({
       topic: 't',
       messageId: 'm1',
       message: {
         data: Buffer.from('k1'),
-        attributes: { ...place, colour: 'red', 'ptk-key': 'k1', 'ptk-origin-time': expect.stringMatching(/^20.*Z$/) },
+        attributes: {
+          ...place,
+          colour: 'red',
+          'ptk-key': 'k1',
+          'ptk-origin-time': expect.stringMatching(/^20.*Z$/),
+        },
       },
     });
   });
@@ -36,9 +46,13 @@ describe.concurrent('sequencer on firestore', () => {
     await publish(draft('k1', { attributes }));
     await flush();
     await sequencer({ topicOrder: 'strict' }).publish(draft('k2', { attributes }));
-    await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'k3', data: Buffer.of(), attributes }));
+    await db.runTransaction((tx) =>
+      outbox().add(tx, { topic: 't', key: 'k3', data: Buffer.of(), attributes }),
+    );
     await relay()();
-    expect(publisher.published.map(({ message }) => message.attributes)).toMatchObject(Array(3).fill(attributes));
+    expect(publisher.published.map(({ message }) => message.attributes)).toMatchObject(
+      Array(3).fill(attributes),
+    );
   });
 
   test('20 publishes at once to a new stream get 1 to 20, from one counter, published in order', async () => {
@@ -47,7 +61,9 @@ describe.concurrent('sequencer on firestore', () => {
     const given = await Promise.all(upTo(20).map((n) => publish(draft(`k${n}`))));
     expect(given.map(({ sequence }) => sequence)).toEqual(upTo(20));
     expect(publisher.numbers()).toEqual(upTo(20));
-    expect((await db.collection('ptk-streams').get()).docs.map((document) => document.get('next'))).toEqual([21]);
+    expect(
+      (await db.collection('ptk-streams').get()).docs.map((document) => document.get('next')),
+    ).toEqual([21]);
     expect(await entries()).toHaveLength(20);
   });
 
@@ -59,7 +75,9 @@ describe.concurrent('sequencer on firestore', () => {
         const sequences: number[] = [];
         // Groups of 10, so that the two take turns at the counter.
         for (const group of upTo(5)) {
-          const sequenced = await Promise.all(upTo(10).map((n) => publish(draft(`${process}-${group}-${n}`))));
+          const sequenced = await Promise.all(
+            upTo(10).map((n) => publish(draft(`${process}-${group}-${n}`))),
+          );
           sequences.push(...sequenced.map(({ sequence }) => sequence));
         }
         return sequences;
@@ -76,8 +94,13 @@ describe.concurrent('sequencer on firestore', () => {
     const one = sequencer();
     const other = sequencer({ streams: streams(client()) });
     const atOnce = await Promise.all([one, one, other].map(({ publish }) => publish(draft('k'))));
-    const later = [await one.publish(draft('k')), await other.publish(draft('k')), await sequencer().publish(draft('k'))];
-    for (const { key, sequence } of [...atOnce, ...later]) expect({ key, sequence }).toEqual({ key: 'k', sequence: 1 });
+    const later = [
+      await one.publish(draft('k')),
+      await other.publish(draft('k')),
+      await sequencer().publish(draft('k')),
+    ];
+    for (const { key, sequence } of [...atOnce, ...later])
+      expect({ key, sequence }).toEqual({ key: 'k', sequence: 1 });
     expect(await entries()).toHaveLength(1);
     expect(await counter()).toMatchObject({ next: 2 });
     expect(await other.publish(draft('k2'))).toMatchObject({ sequence: 2 });
@@ -104,7 +127,9 @@ describe.concurrent('sequencer on firestore', () => {
     publisher.refusal = (_, messages) => void requests.push(messages.length);
     const { publish } = sequencer();
     const orderingKeys = ['o', 'o', 'p', 'o'];
-    await Promise.all(orderingKeys.map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))));
+    await Promise.all(
+      orderingKeys.map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))),
+    );
     expect(requests).toEqual([2, 1, 1]);
     expect(await publish(draft('k', { stream: 'other' }))).toMatchObject({ sequence: 1 });
   });
@@ -118,14 +143,22 @@ describe.concurrent('sequencer on firestore', () => {
   });
 
   test.each([
-    ['a message of 1,000,001 bytes with its key and stream', draft('k', { data: new Uint8Array(999_982) })],
+    [
+      'a message of 1,000,001 bytes with its key and stream',
+      draft('k', { data: new Uint8Array(999_982) }),
+    ],
     ['an attribute value of 1,025 bytes', draft('k', { attributes: { a: `${'é'.repeat(512)}x` } })],
-    ['an attribute name of 257 bytes', draft('k', { attributes: { [`${'é'.repeat(128)}x`]: 'a' } })],
+    [
+      'an attribute name of 257 bytes',
+      draft('k', { attributes: { [`${'é'.repeat(128)}x`]: 'a' } }),
+    ],
     ['a key of 1,025 bytes', draft('k'.repeat(1_025))],
     ['a stream name of 1,025 bytes', draft('k', { stream: 's'.repeat(1_025) })],
   ])('%s is refused before it is numbered', async (_, tooLarge) => {
     const { sequencer, db, entries } = setUp();
-    await expect(sequencer().publish(tooLarge)).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE' });
+    await expect(sequencer().publish(tooLarge)).rejects.toMatchObject({
+      code: 'MESSAGE_TOO_LARGE',
+    });
     expect((await db.collection('ptk-streams').get()).size).toBe(0);
     expect(await entries()).toEqual([]);
   });
@@ -135,16 +168,24 @@ describe.concurrent('sequencer on firestore', () => {
     ['a stream name that is no well-formed text', draft('k', { stream: '\ud800' })],
     ['a stream name that makes too long a document id', draft('k', { stream: '/'.repeat(501) })],
     ['an empty key', draft('')],
-    ['86 attributes', draft('k', { attributes: Object.fromEntries(upTo(86).map((n) => [`a${n}`, ''])) })],
+    [
+      '86 attributes',
+      draft('k', { attributes: Object.fromEntries(upTo(86).map((n) => [`a${n}`, ''])) }),
+    ],
   ])('%s is refused before it is numbered, as malformed', async (_, malformed) => {
     const { sequencer, db } = setUp();
-    await expect(sequencer().publish(malformed)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+    await expect(sequencer().publish(malformed)).rejects.toMatchObject({
+      code: 'MALFORMED_MESSAGE',
+    });
     expect((await db.collection('ptk-streams').get()).size).toBe(0);
   });
 
   test('the largest message allowed is numbered', async () => {
     const { sequencer, entry } = setUp();
-    const largest = draft('k', { data: new Uint8Array(999_981 - 1_280), attributes: { [`${'é'.repeat(128)}`]: 'é'.repeat(512) } });
+    const largest = draft('k', {
+      data: new Uint8Array(999_981 - 1_280),
+      attributes: { [`${'é'.repeat(128)}`]: 'é'.repeat(512) },
+    });
     const { publish, flush } = sequencer();
     expect(await publish(largest)).toMatchObject({ sequence: 1, messageId: 'm1' });
     await flush();
@@ -166,7 +207,13 @@ describe('sequencer on firestore: what is stored', () => {
     const { epoch } = await publish(draft('k1', { stream }));
     await flush();
     expect(epoch).toBe(nowMs);
-    expect((await db.doc('ptk-streams/a%2Fb%2Ec%7Ed%5Fe%20%C3%A9').get()).data()).toEqual({ v: 1, next: 2, epoch, rev: 1, topic: 't' });
+    expect((await db.doc('ptk-streams/a%2Fb%2Ec%7Ed%5Fe%20%C3%A9').get()).data()).toEqual({
+      v: 1,
+      next: 2,
+      epoch,
+      rev: 1,
+      topic: 't',
+    });
     expect((await db.doc(`ptk-outbox/${outboxId}`).get()).data()).toEqual({
       v: 1,
       state: 'published',
@@ -193,7 +240,11 @@ describe('sequencer on firestore: what is stored', () => {
     const sequenced = await sequencer().publish(draft('k1', { stream, orderingKey: 'o' }));
     expect(sequenced).toEqual({ key: 'k1', epoch: nowMs, sequence: 1 });
     const place = { 'ptk-stream': stream, 'ptk-seq': '1', 'ptk-epoch': `${nowMs}` };
-    const attributes = { ...place, 'ptk-key': 'k1', 'ptk-origin-time': new Date(nowMs).toISOString() };
+    const attributes = {
+      ...place,
+      'ptk-key': 'k1',
+      'ptk-origin-time': new Date(nowMs).toISOString(),
+    };
     expect((await db.doc(`ptk-outbox/${outboxId}`).get()).data()).toEqual({
       v: 1,
       state: 'pending',
@@ -235,7 +286,10 @@ describe('sequencer on firestore: what is stored', () => {
     await sequencer().publish(draft('k3'));
     go.open();
     await second;
-    const told = publisher.published.map(({ message: { attributes } }) => [attributes['ptk-key'], attributes['ptk-origin-time']]);
+    const told = publisher.published.map(({ message: { attributes } }) => [
+      attributes['ptk-key'],
+      attributes['ptk-origin-time'],
+    ]);
     expect(publisher.numbers()).toEqual([1, 2, 3]);
     expect(told.map(([key]) => key)).toEqual(['k1', 'k3', 'k2']);
     expect(told.map(([, at]) => at)).toEqual(told.map(([, at]) => at).toSorted());

@@ -2,4 +2,8 @@ import { behindNetworks, silentConnectionSuite } from './silent-connections.ts';
 
 await behindNetworks(['redis', 'cluster']);
 
-silentConnectionSuite(['made with redisClientOptions, a pool', 'made with redisClientOptions, a cluster', 'made with ioredisOptions']);
+silentConnectionSuite([
+  'made with redisClientOptions, a pool',
+  'made with redisClientOptions, a cluster',
+  'made with ioredisOptions',
+]);

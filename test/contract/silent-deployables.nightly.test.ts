@@ -16,16 +16,26 @@ const ways = await behindNetworks(['redis', 'cluster', 'firestore', 'pubsub']);
 /** Takes 16 s: the keepalives of these clients run on real timers that a test cannot set. */
 test('the clients of deployables replace a silent connection, and are set to do so within 20 s', async () => {
   const projectId = newProjectId();
-  const config = configOf('redrive', { GOOGLE_CLOUD_PROJECT: projectId, PUBSUB_EMULATOR_HOST: `127.0.0.1:${ways.pubsub.port}` });
+  const config = configOf('redrive', {
+    GOOGLE_CLOUD_PROJECT: projectId,
+    PUBSUB_EMULATOR_HOST: `127.0.0.1:${ways.pubsub.port}`,
+  });
   const connectRedis = async (name: 'redis' | 'cluster') => {
-    const { client, connect } = await openRedis({ url: url(name), caFile: '', isCluster: name === 'cluster' }, silentLog);
+    const { client, connect } = await openRedis(
+      { url: url(name), caFile: '', isCluster: name === 'cluster' },
+      silentLog,
+    );
     await connect();
     return client;
   };
   const restoreTimeouts = stretchSystemTimeouts();
   const runtime = openRuntime(config, { log: silentLog });
   const [pubsub, { publisher }] = [await runtime.pubsub(), runtime];
-  const db = (await loadFirestore(false))({ projectId, databaseId: '(default)', emulatorHost: `127.0.0.1:${ways.firestore.port}` });
+  const db = (await loadFirestore(false))({
+    projectId,
+    databaseId: '(default)',
+    emulatorHost: `127.0.0.1:${ways.firestore.port}`,
+  });
   const [single, cluster] = await Promise.all([
     connectRedis('redis'),
     connectRedis('cluster'),
@@ -39,19 +49,28 @@ test('the clients of deployables replace a silent connection, and are set to do 
     await Promise.all([db.terminate(), pubsub.close()]);
   });
 
-  // A Redis store writes to a silent connection for 6 s more, and only then does the socket's idle time begin.
+  // A Redis store writes to a silent connection for 6 s more, and only then does the socket's idle
+  // time begin.
   const idleMs = 8_000;
   expect(single).toHaveProperty('options.socket.socketTimeout', idleMs);
   expect(cluster).toHaveProperty('_options.defaults.socket.socketTimeout', idleMs);
   expect(pubsub.options).toMatchObject(keepalive);
   expect(db).toMatchObject({ _settings: keepalive });
-  expect(Number(keepalive['grpc.keepalive_time_ms']) + Number(keepalive['grpc.keepalive_timeout_ms'])).toBeLessThan(20_000);
+  expect(
+    Number(keepalive['grpc.keepalive_time_ms']) + Number(keepalive['grpc.keepalive_timeout_ms']),
+  ).toBeLessThan(20_000);
 
   const prefix = newKeyPrefix();
   await Promise.all([
     isAnsweredAgain(() => redisRecordStore(single, prefix).get('c~k'), 'redis'),
     isAnsweredAgain(() => redisRecordStore(cluster, prefix).get('c~k'), 'cluster'),
-    isAnsweredAgain(() => firestoreRecordStore(db, patientSystem.clock, 'shell').get('k'), 'firestore'),
-    isAnsweredAgain(() => publisher.publish('orders', [{ data: Buffer.from('17'), attributes: {} }]), 'pubsub'),
+    isAnsweredAgain(
+      () => firestoreRecordStore(db, patientSystem.clock, 'shell').get('k'),
+      'firestore',
+    ),
+    isAnsweredAgain(
+      () => publisher.publish('orders', [{ data: Buffer.from('17'), attributes: {} }]),
+      'pubsub',
+    ),
   ]);
 });

@@ -30,8 +30,15 @@ describe('checkStore', () => {
     memory,
     redis: () => redisRecordStore(client, newKeyPrefix()),
     firestore: () => firestoreRecordStore(db, system.clock, 'ptk-dedup'),
-    'two tiers': () => twoTierRecordStore({ fast: redisDoneCache(client, newKeyPrefix()), truth: memory(), system, log: silentLog }),
-    'a store that reports its own claim as a conflict': () => faultyStore(memory(), ['own-conflict']),
+    'two tiers': () =>
+      twoTierRecordStore({
+        fast: redisDoneCache(client, newKeyPrefix()),
+        truth: memory(),
+        system,
+        log: silentLog,
+      }),
+    'a store that reports its own claim as a conflict': () =>
+      faultyStore(memory(), ['own-conflict']),
   };
   test.each(Object.keys(good))('%s passes, every time', async (name) => {
     const store = good[name]?.() ?? memory();
@@ -39,14 +46,21 @@ describe('checkStore', () => {
     await checkStore(store, system);
   });
 
-  const versionOf = async (store: Store, key: string) => (await store.get(key))?.version ?? 'absent';
+  const versionOf = async (store: Store, key: string) =>
+    (await store.get(key))?.version ?? 'absent';
   /** Each breaks one promise of the port. */
   const broken: [string, (store: Store) => Partial<Store>][] = [
-    ['a key that nobody has used cannot be claimed', () => ({ put: async () => ({ conflict: undefined }) })],
+    [
+      'a key that nobody has used cannot be claimed',
+      () => ({ put: async () => ({ conflict: undefined }) }),
+    ],
     [
       // A client that ignores the options that it does not know.
       'a claimed key was claimed again',
-      (store) => ({ put: async (key, record, _, keepMs) => store.put(key, record, await versionOf(store, key), keepMs) }),
+      (store) => ({
+        put: async (key, record, _, keepMs) =>
+          store.put(key, record, await versionOf(store, key), keepMs),
+      }),
     ],
     [
       'a conflicting claim did not return the stored record',
@@ -62,21 +76,29 @@ describe('checkStore', () => {
       (store) => ({
         async put(...args) {
           const result = await store.put(...args);
-          return 'version' in result || !result.conflict ? result : { conflict: { ...result.conflict, writtenAtMs: 10, nowMs: 5 } };
+          return 'version' in result || !result.conflict
+            ? result
+            : { conflict: { ...result.conflict, writtenAtMs: 10, nowMs: 5 } };
         },
       }),
     ],
     [
       'a write with the stored version was refused',
       (store) => ({
-        put: async (key, record, expected, keepMs) => store.put(key, record, expected === 'absent' ? expected : 'none', keepMs),
+        put: async (key, record, expected, keepMs) =>
+          store.put(key, record, expected === 'absent' ? expected : 'none', keepMs),
       }),
     ],
     [
       'a write with a stale version was accepted',
       (store) => ({
         put: async (key, record, expected, keepMs) =>
-          store.put(key, record, expected === 'absent' ? expected : await versionOf(store, key), keepMs),
+          store.put(
+            key,
+            record,
+            expected === 'absent' ? expected : await versionOf(store, key),
+            keepMs,
+          ),
       }),
     ],
     ['a read does not show the last write', () => ({ get: async () => undefined })],
@@ -84,13 +106,20 @@ describe('checkStore', () => {
   test.each(broken)('finds that %s', async (fault, breakIt) => {
     const store = memory();
     const check = checkStore({ ...store, ...breakIt(store) }, system);
-    await expect(check).rejects.toMatchObject({ code: 'INVALID_SETTINGS', message: `the record store fails its check: ${fault}` });
+    await expect(check).rejects.toMatchObject({
+      code: 'INVALID_SETTINGS',
+      message: `the record store fails its check: ${fault}`,
+    });
   });
 
   test('a store that is down, or never answers, is STORE_UNAVAILABLE', async () => {
-    await expect(checkStore(faultyStore(memory(), ['failed']), system)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(checkStore(faultyStore(memory(), ['failed']), system)).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+    });
     const machine = manualSystem();
-    const silent = expect(checkStore(silentStore(), machine)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    const silent = expect(checkStore(silentStore(), machine)).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+    });
     await machine.time.advance(10_000);
     await silent;
   });

@@ -7,7 +7,12 @@ import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
-import { type StoreUnderTest, storeContract, storeMembersContract, storeOutageContract } from './store.ts';
+import {
+  type StoreUnderTest,
+  storeContract,
+  storeMembersContract,
+  storeOutageContract,
+} from './store.ts';
 
 type UnderTest = StoreUnderTest<Transaction>;
 
@@ -24,10 +29,15 @@ function open(db: Firestore = databases.open().client()): UnderTest {
 
 describe('Store on Firestore', () => storeContract({ test }, open));
 
-/** Answers every call with UNIMPLEMENTED. The client would retry the emulator's UNAVAILABLE for minutes. */
+/**
+ * Answers every call with UNIMPLEMENTED. The client would retry the emulator's UNAVAILABLE for
+ * minutes.
+ */
 const refusing = new Server();
 const port = await new Promise<number>((resolve, reject) =>
-  refusing.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) => (error ? reject(error) : resolve(bound))),
+  refusing.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
+    error ? reject(error) : resolve(bound),
+  ),
 );
 afterAll(() => refusing.forceShutdown());
 
@@ -46,19 +56,26 @@ const broken: Broken<UnderTest>[] = [
   [
     'a transaction loses its result',
     'transaction commits the writes of its work, and returns its result',
-    breaking(({ transaction }) => ({ transaction: (work) => transaction(work).then(() => undefined as never) })),
+    breaking(({ transaction }) => ({
+      transaction: (work) => transaction(work).then(() => undefined as never),
+    })),
   ],
   [
     'a failed transaction commits',
     'transaction rolls back if its work throws, and rethrows that error',
     breaking(({ transaction }) => ({
-      transaction: (work) => transaction((own) => work(own).catch((error) => error)).then((error) => Promise.reject(error)),
+      transaction: (work) =>
+        transaction((own) => work(own).catch((error) => error)).then((error) =>
+          Promise.reject(error),
+        ),
     })),
   ],
   [
     'a transaction reads only committed counters',
     'a transaction reads streams after a write, and sees the counter and entries that it has written',
-    breaking(({ streams }) => ({ streams: { ...streams, lookWithin: (_, stream, group) => streams.look(stream, group) } })),
+    breaking(({ streams }) => ({
+      streams: { ...streams, lookWithin: (_, stream, group) => streams.look(stream, group) },
+    })),
   ],
   [
     'an uncommitted ledger entry passes for a committed one',
@@ -66,7 +83,8 @@ const broken: Broken<UnderTest>[] = [
     breaking(({ delayTransactions: ledger }) => ({
       delayTransactions: {
         ...ledger,
-        lookWithin: async (...call) => (await ledger.lookWithin(...call)).map(({ nowMs, stored }) => ({ nowMs, stored })),
+        lookWithin: async (...call) =>
+          (await ledger.lookWithin(...call)).map(({ nowMs, stored }) => ({ nowMs, stored })),
       },
     })),
   ],
@@ -75,7 +93,11 @@ const broken: Broken<UnderTest>[] = [
     'the inbox writes the dedup records that `records` reads',
     breaking(() => ({ inbox: open().store.inbox })),
   ],
-  ['ready needs data', 'ready resolves on an empty database', breaking(() => ({ ready: () => Promise.reject(new Error('empty')) }))],
+  [
+    'ready needs data',
+    'ready resolves on an empty database',
+    breaking(() => ({ ready: () => Promise.reject(new Error('empty')) })),
+  ],
 ];
 
 findsBrokenStores(storeMembersContract<Transaction>, open, broken);

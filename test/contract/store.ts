@@ -5,7 +5,11 @@ import type { ConsumerRecord } from '../../src/shared/fifo/consumers.ts';
 import { planNumbers, type RelayLease } from '../../src/shared/outbox/decide.ts';
 import type { Store } from '../../src/shared/store/store.ts';
 import { batchTransactionsContract } from '../../src/testing/contracts/batch-transactions.ts';
-import { type ContractHooks, downTests, type OpenStore } from '../../src/testing/contracts/contract.ts';
+import {
+  type ContractHooks,
+  downTests,
+  type OpenStore,
+} from '../../src/testing/contracts/contract.ts';
 import { deadLetterStoreContract } from '../../src/testing/contracts/dead-letter-store.ts';
 import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
 import { delayTransactionsContract } from '../../src/testing/contracts/delay-transactions.ts';
@@ -14,7 +18,11 @@ import { fifoTransactionsContract } from '../../src/testing/contracts/fifo-trans
 import { inboxStoreContract } from '../../src/testing/contracts/inbox-store.ts';
 import { latenessStoreContract } from '../../src/testing/contracts/lateness-store.ts';
 import { payloadStoreContract } from '../../src/testing/contracts/payload-store.ts';
-import { dedupRecordOf, recordStoreContract, recordTests } from '../../src/testing/contracts/record-store.ts';
+import {
+  dedupRecordOf,
+  recordStoreContract,
+  recordTests,
+} from '../../src/testing/contracts/record-store.ts';
 import { streamStoreContract } from '../../src/testing/contracts/stream-store.ts';
 
 /** An empty store, and a write of the user's own for its transactions. */
@@ -25,8 +33,14 @@ export type StoreUnderTest<Transaction> = {
   readonly isWritten: (id: string) => Promise<boolean>;
 };
 
-/** Registers the contract of every port of a `Store`, and `storeMembersContract`. Compact streams are optional, and have their own contract. */
-export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore<StoreUnderTest<Transaction>>): void {
+/**
+ * Registers the contract of every port of a `Store`, and `storeMembersContract`. Compact streams
+ * are optional, and have their own contract.
+ */
+export function storeContract<Transaction>(
+  hooks: ContractHooks,
+  open: OpenStore<StoreUnderTest<Transaction>>,
+): void {
   const port = <Port>(
     name: string,
     contract: (hooks: ContractHooks, open: OpenStore<Port>) => void,
@@ -36,9 +50,17 @@ export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore
       const under = await open();
       return portOf(under.store, under);
     });
-  const leaseOf = (runId: string, rev: number): RelayLease => ({ v: 1, runId, rev, leaseMs: 500, restMs: 100 });
-  const leasesContract = (own: ContractHooks, openLeases: OpenStore<Store<Transaction>['relayLeases']>) =>
-    recordTests(own, openLeases, undefined, leaseOf);
+  const leaseOf = (runId: string, rev: number): RelayLease => ({
+    v: 1,
+    runId,
+    rev,
+    leaseMs: 500,
+    restMs: 100,
+  });
+  const leasesContract = (
+    own: ContractHooks,
+    openLeases: OpenStore<Store<Transaction>['relayLeases']>,
+  ) => recordTests(own, openLeases, undefined, leaseOf);
 
   port('records', recordStoreContract, (store) => store.records);
   port('inbox', inboxStoreContract<Transaction>, ({ inbox }, under) => ({ ...under, inbox }));
@@ -49,10 +71,17 @@ export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore
     transactions: store.cursorTransactions,
   }));
   port('batchTransactions', batchTransactionsContract<Transaction>, (_, under) => under);
-  port('streams', streamStoreContract<Transaction>, (store) => ({ streams: store.streams, transact: (work) => store.transaction(work) }));
+  port('streams', streamStoreContract<Transaction>, (store) => ({
+    streams: store.streams,
+    transact: (work) => store.transaction(work),
+  }));
   const consumerOf = (runId: string, rev: number): ConsumerRecord => ({
-    ...{ v: 1, runId, rev },
-    subscriptions: [{ name: 's', topic: 't', filter: '', absentMs: 0, existedMs: 1_000.125, beganMs: 1_000.125 }],
+    v: 1,
+    runId,
+    rev,
+    subscriptions: [
+      { name: 's', topic: 't', filter: '', absentMs: 0, existedMs: 1_000.125, beganMs: 1_000.125 },
+    ],
   });
   port<Store<Transaction>['consumers']>(
     'consumers',
@@ -73,7 +102,10 @@ export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore
 }
 
 /** What a `Store` promises beyond its ports. */
-export function storeMembersContract<Transaction>({ test }: ContractHooks, open: OpenStore<StoreUnderTest<Transaction>>): void {
+export function storeMembersContract<Transaction>(
+  { test }: ContractHooks,
+  open: OpenStore<StoreUnderTest<Transaction>>,
+): void {
   test('transaction commits the writes of its work, and returns its result', async () => {
     const { store, write, isWritten } = await open();
     const result = await store.transaction(async (transaction) => {
@@ -101,10 +133,17 @@ export function storeMembersContract<Transaction>({ test }: ContractHooks, open:
       await write(transaction, 'a');
       for (const key of ['a', 'b']) {
         const { state } = await store.streams.lookWithin(transaction, 's', [{ key }]);
-        const numbering = planNumbers(state, [{ stream: 's', key, topic: 't', message }], { nowMs: 0, handoffMs: 0 });
+        const numbering = planNumbers(state, [{ stream: 's', key, topic: 't', message }], {
+          nowMs: 0,
+          handoffMs: 0,
+        });
         await store.streams.appendWithin(transaction, 's', numbering);
       }
-      const { entries } = await store.streams.lookWithin(transaction, 's', [{ key: 'b' }, { key: 'c' }, { key: 'a' }]);
+      const { entries } = await store.streams.lookWithin(transaction, 's', [
+        { key: 'b' },
+        { key: 'c' },
+        { key: 'a' },
+      ]);
       assert.deepEqual(
         entries.map((entry) => entry?.seq),
         [2, undefined, 1],
@@ -140,7 +179,13 @@ export function storeMembersContract<Transaction>({ test }: ContractHooks, open:
 }
 
 /** What a `Store` throws while its database refuses every request. */
-export function storeOutageContract<Transaction>(hooks: ContractHooks, openDown: OpenStore<StoreUnderTest<Transaction>>): void {
+export function storeOutageContract<Transaction>(
+  hooks: ContractHooks,
+  openDown: OpenStore<StoreUnderTest<Transaction>>,
+): void {
   hooks.test('ready rejects', async () => assert.rejects((await openDown()).store.ready()));
-  downTests(hooks, openDown, { transaction: ({ store, write }) => store.transaction(async (transaction) => write(transaction, 'a')) });
+  downTests(hooks, openDown, {
+    transaction: ({ store, write }) =>
+      store.transaction(async (transaction) => write(transaction, 'a')),
+  });
 }

@@ -2,7 +2,11 @@ import type { Transaction } from '@google-cloud/firestore';
 import { describe, test } from 'vitest';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
-import { compactStoreContract, type StreamsUnderTest, streamStoreContract } from '../../src/testing/contracts/stream-store.ts';
+import {
+  compactStoreContract,
+  type StreamsUnderTest,
+  streamStoreContract,
+} from '../../src/testing/contracts/stream-store.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
@@ -15,18 +19,25 @@ const databases = await firestoreDatabases();
 /** No store in memory has streams, so it is Firestore's that works, and that is broken. */
 function open(): UnderTest {
   const db = databases.open().client();
-  return { streams: firestoreStreamStore(db, system.clock), transact: (work) => db.runTransaction(work) };
+  return {
+    streams: firestoreStreamStore(db, system.clock),
+    transact: (work) => db.runTransaction(work),
+  };
 }
 
 const breaking =
   (breakIt: (streams: Streams, transact: UnderTest['transact']) => Partial<Streams>) =>
-  ({ streams, transact }: UnderTest): Partial<UnderTest> => ({ streams: { ...streams, ...breakIt(streams, transact) } });
+  ({ streams, transact }: UnderTest): Partial<UnderTest> => ({
+    streams: { ...streams, ...breakIt(streams, transact) },
+  });
 
 const broken: Broken<UnderTest>[] = [
   [
     'an absent counter is absent since 1970',
     'a stream without a number has no counter, and the read tells its instant',
-    breaking(({ look }) => ({ look: async (...args) => ({ ...(await look(...args)), state: { absentAtMs: 0 } }) })),
+    breaking(({ look }) => ({
+      look: async (...args) => ({ ...(await look(...args)), state: { absentAtMs: 0 } }),
+    })),
   ],
   [
     'entries come in the order of their numbers',
@@ -44,7 +55,10 @@ const broken: Broken<UnderTest>[] = [
     breaking(({ look, append }) => ({
       async append(stream, numbering) {
         const { state } = await look(stream, []);
-        return append(stream, { ...numbering, expected: 'version' in state ? state.version : 'absent' });
+        return append(stream, {
+          ...numbering,
+          expected: 'version' in state ? state.version : 'absent',
+        });
       },
     })),
   ],
@@ -54,7 +68,10 @@ const broken: Broken<UnderTest>[] = [
     breaking(({ look, append }) => ({
       async append(stream, numbering) {
         const { entries } = await look(stream, numbering.entries);
-        return append(stream, { ...numbering, entries: numbering.entries.filter((_, index) => !entries[index]) });
+        return append(stream, {
+          ...numbering,
+          entries: numbering.entries.filter((_, index) => !entries[index]),
+        });
       },
     })),
   ],
@@ -63,7 +80,8 @@ const broken: Broken<UnderTest>[] = [
     'a store with readClock finds the entries of a stream without a counter, in order',
     breaking(({ dueStreams, look }) => ({
       async *dueStreams(...args) {
-        for await (const stream of dueStreams(...args)) if ('version' in (await look(stream, [])).state) yield stream;
+        for await (const stream of dueStreams(...args))
+          if ('version' in (await look(stream, [])).state) yield stream;
       },
     })),
   ],
@@ -98,7 +116,8 @@ const broken: Broken<UnderTest>[] = [
     'pending entries come in the order of their keys',
     'pending entries of a stream come from the lowest number, as many as are asked for',
     breaking(({ pending }) => ({
-      pending: async (...args) => (await pending(...args)).toSorted((a, b) => (a.entry.key < b.entry.key ? -1 : 1)),
+      pending: async (...args) =>
+        (await pending(...args)).toSorted((a, b) => (a.entry.key < b.entry.key ? -1 : 1)),
     })),
   ],
   [
@@ -122,14 +141,18 @@ const broken: Broken<UnderTest>[] = [
   [
     'entries without a stream come the latest first',
     'entries without a stream come once they are due, the longest due first',
-    breaking(({ dueUnordered }) => ({ dueUnordered: async (...args) => (await dueUnordered(...args)).toReversed() })),
+    breaking(({ dueUnordered }) => ({
+      dueUnordered: async (...args) => (await dueUnordered(...args)).toReversed(),
+    })),
   ],
   [
     'a claim takes the entries that have not changed',
     'a claim takes all its entries, or none where one of them has changed',
     breaking(({ claimUnordered }) => ({
       claimUnordered: async (entries, atMs) =>
-        (await Promise.all(entries.map((entry) => claimUnordered([entry], atMs)))).flatMap((claimed) => claimed ?? []),
+        (await Promise.all(entries.map((entry) => claimUnordered([entry], atMs)))).flatMap(
+          (claimed) => claimed ?? [],
+        ),
     })),
   ],
   [
@@ -153,14 +176,17 @@ const broken: Broken<UnderTest>[] = [
     'an entry without a stream takes the place of one of the same id',
     breaking(({ setWithin }) => {
       let entries = 0;
-      return { setWithin: (transaction, id, entry) => setWithin(transaction, `${id}~${++entries}`, entry) };
+      return {
+        setWithin: (transaction, id, entry) => setWithin(transaction, `${id}~${++entries}`, entry),
+      };
     }),
   ],
   [
     'a filter is applied after the limit',
     'a filter for entries without a stream, where the store takes one, does not count what it refuses',
     breaking(({ dueUnordered }) => ({
-      dueUnordered: async (nowMs, limit, isWanted) => (await dueUnordered(nowMs, limit)).filter((one) => isWanted?.(one) ?? true),
+      dueUnordered: async (nowMs, limit, isWanted) =>
+        (await dueUnordered(nowMs, limit)).filter((one) => isWanted?.(one) ?? true),
     })),
   ],
   [
@@ -185,21 +211,30 @@ findsBrokenStores<UnderTest>(compactStoreContract, open, [
   [
     'a watch of counters reports nothing due',
     'a watch of counters, where the store has one, tells when the next carried group is due',
-    breaking(({ watchCounters }) => ({ watchCounters: (_, ...listeners) => watchCounters?.(2_000, ...listeners) ?? (() => {}) })),
+    breaking(({ watchCounters }) => ({
+      watchCounters: (_, ...listeners) => watchCounters?.(2_000, ...listeners) ?? (() => {}),
+    })),
   ],
   [
     'a counter is written whole',
     'a write of the counter that does not name its group leaves it there',
-    breaking(({ append }) => ({ append: (stream, given) => append(stream, { ...given, counter: { carried: null, ...given.counter } }) })),
+    breaking(({ append }) => ({
+      append: (stream, given) =>
+        append(stream, { ...given, counter: { carried: null, ...given.counter } }),
+    })),
   ],
   [
     'a carried group gets no entries',
     'a group that its counter drops is published, and its keys keep their numbers',
-    breaking(({ append }) => ({ append: (stream, given) => append(stream, { ...given, entries: [] }) })),
+    breaking(({ append }) => ({
+      append: (stream, given) => append(stream, { ...given, entries: [] }),
+    })),
   ],
   [
     'a group is unloaded before it is due',
     'unload makes pending entries of a group that is due, and gives its counter a new version',
-    breaking(({ unload }) => ({ unload: async (stream) => unload?.(stream, Number.POSITIVE_INFINITY) })),
+    breaking(({ unload }) => ({
+      unload: async (stream) => unload?.(stream, Number.POSITIVE_INFINITY),
+    })),
   ],
 ]);

@@ -18,14 +18,19 @@ describe.concurrent('the topic of a stream', () => {
     await expect(one.publish(draft('k2', { topic: 'u' }))).rejects.toMatchObject(other());
     await expect(two.publish(draft('k3', { topic: 'u' }))).rejects.toMatchObject(other());
     expect(await two.publish(draft('k4'))).toMatchObject({ sequence: 2 });
-    expect([await counter(), publisher.numbers()]).toEqual([expect.objectContaining({ next: 3, topic: 't' }), [1, 2]]);
+    expect([await counter(), publisher.numbers()]).toEqual([
+      expect.objectContaining({ next: 3, topic: 't' }),
+      [1, 2],
+    ]);
   });
 
   test('is that of the first of a group; the others of the group get their numbers', async () => {
     const { sequencer } = setUp();
     const { publish } = sequencer();
     const topics = ['t', 'u', 't'];
-    const given = await Promise.allSettled(topics.map((topic, index) => publish(draft(`k${index}`, { topic }))));
+    const given = await Promise.allSettled(
+      topics.map((topic, index) => publish(draft(`k${index}`, { topic }))),
+    );
     expect(given).toEqual([
       { status: 'fulfilled', value: expect.objectContaining({ sequence: 1 }) },
       { status: 'rejected', reason: expect.objectContaining(other()) },
@@ -37,9 +42,13 @@ describe.concurrent('the topic of a stream', () => {
     const { sequencer } = setUp();
     const { publish } = sequencer();
     await publish(draft('k1'));
-    expect(await publish(draft('k2', { topic: 'projects/p/topics/t' }))).toMatchObject({ sequence: 2 });
+    expect(await publish(draft('k2', { topic: 'projects/p/topics/t' }))).toMatchObject({
+      sequence: 2,
+    });
     const elsewhere = 'projects/p/topics/not-t';
-    await expect(publish(draft('k3', { topic: elsewhere }))).rejects.toMatchObject(other('s', elsewhere));
+    await expect(publish(draft('k3', { topic: elsewhere }))).rejects.toMatchObject(
+      other('s', elsewhere),
+    );
   });
 
   test('is taken by a counter that has none at its next number', async () => {
@@ -57,38 +66,56 @@ describe.concurrent('the topic of a stream', () => {
     expect(await counter()).not.toHaveProperty('topic');
     expect(await publish(draft('k2'))).toMatchObject({ sequence: 2 });
     expect(await publish(draft('k3', delayed))).toMatchObject({ sequence: 3 });
-    await expect(publish(draft('k4', { topic: 'later' }))).rejects.toMatchObject(other('s', 'later'));
+    await expect(publish(draft('k4', { topic: 'later' }))).rejects.toMatchObject(
+      other('s', 'later'),
+    );
   });
 
   test('is no concern of messages whose numbers do not go out', async () => {
     const { outbox, db, counter } = setUp();
-    const add = (key: string, topic: string) => db.runTransaction((tx) => outbox().add(tx, draft(key, { topic })));
+    const add = (key: string, topic: string) =>
+      db.runTransaction((tx) => outbox().add(tx, draft(key, { topic })));
     for (const [key, topic] of [
       ['k1', 'u'],
       ['k2', 't'],
     ] as const)
       await add(key, topic);
-    expect(await counter()).toEqual({ v: 1, next: 3, epoch: expect.any(Number), rev: 2, isPlain: true });
+    expect(await counter()).toEqual({
+      v: 1,
+      next: 3,
+      epoch: expect.any(Number),
+      rev: 2,
+      isPlain: true,
+    });
   });
 });
 
 describe.concurrent('a stream', () => {
-  const why = (text: string) => ({ code: 'MALFORMED_MESSAGE', message: `stream s ${text}; use another stream` });
+  const why = (text: string) => ({
+    code: 'MALFORMED_MESSAGE',
+    message: `stream s ${text}; use another stream`,
+  });
 
   test('that is numbered takes no message without a number: its consumers would wait for that', async () => {
     const { sequencer, outbox, db, counter } = setUp();
     await sequencer().publish(draft('k1'));
     const adding = db.runTransaction((tx) => outbox().add(tx, draft('k2')));
-    await expect(adding).rejects.toMatchObject(why('is numbered, and a message without a sequence number would leave a gap in it'));
+    await expect(adding).rejects.toMatchObject(
+      why('is numbered, and a message without a sequence number would leave a gap in it'),
+    );
     expect(await counter()).toMatchObject({ next: 2 });
   });
 
   test('whose numbers do not go out takes none that has one', async () => {
     const { sequencer, outbox, db, counter } = setUp();
     await db.runTransaction((tx) => outbox().add(tx, draft('k1')));
-    const refused = why('has messages without sequence numbers, which would be gaps before this message');
+    const refused = why(
+      'has messages without sequence numbers, which would be gaps before this message',
+    );
     await expect(sequencer().publish(draft('k2'))).rejects.toMatchObject(refused);
-    await expect(db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k2')))).rejects.toMatchObject(refused);
+    await expect(
+      db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k2'))),
+    ).rejects.toMatchObject(refused);
     expect(await counter()).toMatchObject({ next: 2 });
   });
 });
@@ -99,19 +126,28 @@ describe.concurrent('a counter that was edited by hand', () => {
     ['next is a fraction', { next: 1.5 }, 'next is 1.5, but must be a positive integer'],
     ['next is a text', { next: '7' }, 'next is a string, but must be a positive integer'],
     ['next is gone', { next: undefined }, 'next is missing, but must be a positive integer'],
-    ['the epoch is a text', { epoch: '5' }, 'epoch is a string, but must be a non-negative integer'],
+    [
+      'the epoch is a text',
+      { epoch: '5' },
+      'epoch is a string, but must be a non-negative integer',
+    ],
     ['rev is negative', { rev: -1 }, 'rev is -1, but must be a non-negative integer'],
     ['the topic is a number', { topic: 7 }, 'topic is 7, but must be a non-empty string'],
-  ])('so that %s is RECORD_UNREADABLE, which names the document, and nothing is numbered', async (_, edit, why) => {
-    const { sequencer, db, entries } = setUp();
-    const fields = Object.entries({ next: 7, epoch: 5, rev: 6, ...edit }).filter(([, value]) => value !== undefined);
-    await db.doc('ptk-streams/s').set(Object.fromEntries(fields));
-    await expect(sequencer().publish(draft('k'))).rejects.toMatchObject({
-      code: 'RECORD_UNREADABLE',
-      message: `the document ptk-streams/s is not a valid stream counter: ${why}`,
-    });
-    expect(await entries()).toEqual([]);
-  });
+  ])(
+    'so that %s is RECORD_UNREADABLE, which names the document, and nothing is numbered',
+    async (_, edit, why) => {
+      const { sequencer, db, entries } = setUp();
+      const fields = Object.entries({ next: 7, epoch: 5, rev: 6, ...edit }).filter(
+        ([, value]) => value !== undefined,
+      );
+      await db.doc('ptk-streams/s').set(Object.fromEntries(fields));
+      await expect(sequencer().publish(draft('k'))).rejects.toMatchObject({
+        code: 'RECORD_UNREADABLE',
+        message: `the document ptk-streams/s is not a valid stream counter: ${why}`,
+      });
+      expect(await entries()).toEqual([]);
+    },
+  );
 
   test('forward goes on from there: the numbers between are missing, and theirs to explain who did it', async () => {
     const { sequencer, db } = setUp();
@@ -126,7 +162,8 @@ describe.concurrent('a counter that was edited by hand', () => {
     const { publish } = sequencer();
     const [first] = await Promise.all(upTo(5).map((n) => publish(draft(`k${n}`))));
     await db.doc('ptk-streams/s').update({ next: 2 });
-    for (const key of ['k6', 'k7']) await expect(publish(draft(key))).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
+    for (const key of ['k6', 'k7'])
+      await expect(publish(draft(key))).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
     await db.doc('ptk-streams/s').delete();
     const after = await publish(draft('k8'));
     expect(after.sequence).toBe(1);

@@ -38,8 +38,18 @@ describe('two tiers under dedup', () => {
   /** Two workers of one consumer; what happens while the first handles a message is given. */
   function workers(meanwhile: () => Promise<unknown>, fastTimeoutMs = 10_000) {
     const consumer = `c-${++consumers}`;
-    const truth = firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
-    const store = twoTierRecordStore({ fast: redisDoneCache(client, 'ptk:done:'), truth, system, log: silentLog, fastTimeoutMs });
+    const truth = firestoreRecordStore<DedupRecord>(
+      databases.open().client(),
+      system.clock,
+      'ptk-dedup',
+    );
+    const store = twoTierRecordStore({
+      fast: redisDoneCache(client, 'ptk:done:'),
+      truth,
+      system,
+      log: silentLog,
+      fastTimeoutMs,
+    });
     const runs: string[] = [];
     const worker = (name: string) =>
       createDedup({ consumer, store, system, log: silentLog })(async () => {
@@ -49,7 +59,11 @@ describe('two tiers under dedup', () => {
     const message = testMessage({ attributes: { 'ptk-key': 'k' } });
     const [first, second] = [worker('first'), worker('second')];
     const context = () => ({ signal: new AbortController().signal });
-    return { runs, first: () => first(message, context()), second: () => second(message, context()) };
+    return {
+      runs,
+      first: () => first(message, context()),
+      second: () => second(message, context()),
+    };
   }
 
   test('FLUSHALL while a message is handled, and after it, makes no second effect', async () => {
@@ -105,14 +119,21 @@ describe('a fast tier that fails', () => {
     const warnings: unknown[] = [];
     const log: Log = { ...silentLog, warn: (fields) => void warnings.push(fields) };
     const truth = memoryRecordStore<DedupRecord>(machine.clock);
-    return { machine, warnings, truth, store: twoTierRecordStore({ fast, truth, system: machine, log }) };
+    return {
+      machine,
+      warnings,
+      truth,
+      store: twoTierRecordStore({ fast, truth, system: machine, log }),
+    };
   }
 
   test('by an error is logged once a minute, and the truth goes on', async () => {
     const { machine, warnings, store } = under({ get: refuse, keep: refuse });
     for (const key of ['a', 'b', 'c']) {
       const put = (await store.put(key, claim, 'absent', 1_000)) as { version: string };
-      expect(await store.put(key, { ...claim, rev: 2, state: 'failed' }, put.version, 1_000)).toHaveProperty('version');
+      expect(
+        await store.put(key, { ...claim, rev: 2, state: 'failed' }, put.version, 1_000),
+      ).toHaveProperty('version');
     }
     expect(warnings).toEqual([{ call: 'get', reason: 'connection lost' }]);
     await machine.time.advance(59_999);
@@ -133,7 +154,9 @@ describe('a fast tier that fails', () => {
     const claimed = await timed(store.put('k', claim, 'absent', 1_000));
     expect(claimed).toMatchObject({ result: { version: expect.any(String) }, ms: 250 });
     const { version } = claimed.result as { version: string };
-    expect(await timed(store.put('k', { ...claim, rev: 2, state: 'failed' }, version, 1_000))).toMatchObject({ ms: 250 });
+    expect(
+      await timed(store.put('k', { ...claim, rev: 2, state: 'failed' }, version, 1_000)),
+    ).toMatchObject({ ms: 250 });
   });
 
   test('by a record of a format that this version does not read is passed over', async () => {
@@ -146,15 +169,36 @@ describe('a fast tier that fails', () => {
   test.each([
     [59_999, 'fast'],
     [60_000, '1'],
-  ])('is believed until the ttl of a record is over, by its own clock: after %d ms the version is "%s"', async (ageMs, version) => {
-    const stored = { record: { ...claim, state: 'done' as const, ttlMs: 60_000 }, version: '1.r', writtenAtMs: 7, nowMs: 7 + ageMs };
-    const { store } = under({ get: async () => ({ nowMs: stored.nowMs, stored }), keep: async () => {} });
-    const answer = await store.put('k', claim, 'absent', 1_000);
-    expect('version' in answer ? answer.version : answer.conflict?.version).toBe(version);
-  });
+  ])(
+    'is believed until the ttl of a record is over, by its own clock: after %d ms the version is "%s"',
+    async (ageMs, version) => {
+      const stored = {
+        record: { ...claim, state: 'done' as const, ttlMs: 60_000 },
+        version: '1.r',
+        writtenAtMs: 7,
+        nowMs: 7 + ageMs,
+      };
+      const { store } = under({
+        get: async () => ({ nowMs: stored.nowMs, stored }),
+        keep: async () => {},
+      });
+      const answer = await store.put('k', claim, 'absent', 1_000);
+      expect('version' in answer ? answer.version : answer.conflict?.version).toBe(version);
+    },
+  );
 
-  test.each([0, 10_001, 1.5, Number.NaN])('fastTimeoutMs %d is refused at start', (fastTimeoutMs) => {
-    const parts = { fast: { get: refuse, keep: refuse }, truth: memoryRecordStore<DedupRecord>(system.clock), system, log: silentLog };
-    expect(() => twoTierRecordStore({ ...parts, fastTimeoutMs })).toThrow(`fastTimeoutMs is ${fastTimeoutMs}`);
-  });
+  test.each([0, 10_001, 1.5, Number.NaN])(
+    'fastTimeoutMs %d is refused at start',
+    (fastTimeoutMs) => {
+      const parts = {
+        fast: { get: refuse, keep: refuse },
+        truth: memoryRecordStore<DedupRecord>(system.clock),
+        system,
+        log: silentLog,
+      };
+      expect(() => twoTierRecordStore({ ...parts, fastTimeoutMs })).toThrow(
+        `fastTimeoutMs is ${fastTimeoutMs}`,
+      );
+    },
+  );
 });

@@ -46,23 +46,35 @@ beforeEach(() => {
 const worker = (cache: DoneCache, machine = system) =>
   twoTierRecordStore({ fast: cache, truth, system: machine, log: silentLog, fastTimeoutMs: 5_000 });
 /** A worker whose writes to the fast tier are held up. */
-const slowWorker = (held: Gate) => worker({ ...fast, keep: (...args) => held.opened.then(() => fast.keep(...args)) });
+const slowWorker = (held: Gate) =>
+  worker({ ...fast, keep: (...args) => held.opened.then(() => fast.keep(...args)) });
 
-const record = (runId: string, rev: number, changes: Partial<DedupRecord> = {}) => dedupRecord({ runId, rev, ttlMs: keepMs, ...changes });
+const record = (runId: string, rev: number, changes: Partial<DedupRecord> = {}) =>
+  dedupRecord({ runId, rev, ttlMs: keepMs, ...changes });
 const claim = (by: RecordStore<DedupRecord>, runId: string, changes: Partial<DedupRecord> = {}) =>
   by.put(key, record(runId, 1, changes), 'absent', keepMs);
 const versionOf = (result: object) => (result as { version: string }).version;
 
 /** Claims and ends a key. */
-async function finish(by: RecordStore<DedupRecord>, runId: string, changes: Partial<DedupRecord> = {}): Promise<string> {
+async function finish(
+  by: RecordStore<DedupRecord>,
+  runId: string,
+  changes: Partial<DedupRecord> = {},
+): Promise<string> {
   const version = versionOf(await claim(by, runId, changes));
-  return versionOf(await by.put(key, record(runId, 2, { state: 'done', ...changes }), version, keepMs));
+  return versionOf(
+    await by.put(key, record(runId, 2, { state: 'done', ...changes }), version, keepMs),
+  );
 }
 
 /** What an operator does with a dead letter, and whether its message is to run. */
 async function redrive(by: RecordStore<DedupRecord>, fingerprint: string): Promise<boolean> {
   const current = await by.get(key);
-  const decision = decideRedrive(current, { fingerprint, runId: `operator-${fingerprint}`, as: 'accept-new' });
+  const decision = decideRedrive(current, {
+    fingerprint,
+    runId: `operator-${fingerprint}`,
+    as: 'accept-new',
+  });
   if (decision.kind !== 'write' || !current) return decision.kind === 'publish';
   expect(await by.put(key, decision.write, current.version, keepMs)).toHaveProperty('version');
   return decision.runs;
@@ -71,10 +83,14 @@ async function redrive(by: RecordStore<DedupRecord>, fingerprint: string): Promi
 describe('two tiers', () => {
   test('a finished key is known without the truth, and a key in progress is not', async () => {
     const version = versionOf(await claim(store, 'a'));
-    expect(await claim(store, 'b')).toMatchObject({ conflict: { record: { runId: 'a', state: 'running' } } });
+    expect(await claim(store, 'b')).toMatchObject({
+      conflict: { record: { runId: 'a', state: 'running' } },
+    });
     await store.put(key, record('a', 2, { state: 'done' }), version, keepMs);
     asked = [];
-    expect(await claim(store, 'c')).toMatchObject({ conflict: { record: { runId: 'a', state: 'done' } } });
+    expect(await claim(store, 'c')).toMatchObject({
+      conflict: { record: { runId: 'a', state: 'done' } },
+    });
     expect(asked).toEqual([]);
   });
 
@@ -85,7 +101,10 @@ describe('two tiers', () => {
     const end = slow.put(key, record('a', 2, { state: 'done' }), version, keepMs);
     await expect.poll(() => asked).toContain('done');
     expect(await claim(store, 'b')).toMatchObject({
-      conflict: { record: { runId: 'a', state: 'done' }, version: expect.not.stringMatching('fast') },
+      conflict: {
+        record: { runId: 'a', state: 'done' },
+        version: expect.not.stringMatching('fast'),
+      },
     });
     held.open();
     await end;
@@ -97,7 +116,9 @@ describe('two tiers', () => {
   test('an end that the truth refuses never reaches the fast tier', async () => {
     const version = versionOf(await claim(store, 'outlived', { leaseMs: 1 }));
     const taken = versionOf(await store.put(key, record('second', 2), version, keepMs));
-    expect(await store.put(key, record('outlived', 2, { state: 'done' }), version, keepMs)).toHaveProperty('conflict');
+    expect(
+      await store.put(key, record('outlived', 2, { state: 'done' }), version, keepMs),
+    ).toHaveProperty('conflict');
     expect((await fast.get(key)).stored).toBeUndefined();
     await store.put(key, record('second', 3, { state: 'done' }), taken, keepMs);
     expect((await fast.get(key)).stored?.record.runId).toBe('second');
@@ -116,14 +137,18 @@ describe('two tiers', () => {
   test('other content under a finished key is for the truth to judge', async () => {
     await finish(store, 'a');
     asked = [];
-    expect(await claim(store, 'b', { fingerprint: 'other' })).toMatchObject({ conflict: { record: { fingerprint: 'f' } } });
+    expect(await claim(store, 'b', { fingerprint: 'other' })).toMatchObject({
+      conflict: { record: { fingerprint: 'f' } },
+    });
     expect(asked).toEqual(['running']);
   });
 
   test('an operator who was with the truth alone is not overruled by what the fast tier remembers', async () => {
     await finish(store, 'a');
     expect(await redrive(truth, 'new')).toBe(true);
-    expect(await claim(store, 'b', { fingerprint: 'new' })).toMatchObject({ conflict: { record: { state: 'failed' } } });
+    expect(await claim(store, 'b', { fingerprint: 'new' })).toMatchObject({
+      conflict: { record: { state: 'failed' } },
+    });
   });
 
   test('a redrive is not undone by a worker that comes late to the fast tier with an end from before', async () => {
@@ -138,12 +163,16 @@ describe('two tiers', () => {
     held.open();
     await late;
     expect((await fast.get(key)).stored?.record).toMatchObject({ state: 'failed', rev: 4 });
-    expect(await claim(store, 'b')).toMatchObject({ conflict: { record: { state: 'failed', fingerprint: 'f' } } });
+    expect(await claim(store, 'b')).toMatchObject({
+      conflict: { record: { state: 'failed', fingerprint: 'f' } },
+    });
   });
 
   test('a failure forgets what the fast tier knew, and the next end is known again', async () => {
     const done = await finish(store, 'a');
-    const failed = versionOf(await store.put(key, record('b', 3, { state: 'failed' }), done, keepMs));
+    const failed = versionOf(
+      await store.put(key, record('b', 3, { state: 'failed' }), done, keepMs),
+    );
     expect(await claim(store, 'c')).toMatchObject({ conflict: { record: { state: 'failed' } } });
     await store.put(key, record('c', 4, { state: 'done' }), failed, keepMs);
     asked = [];
@@ -153,7 +182,8 @@ describe('two tiers', () => {
 
   test('the fast tier knows a key no longer than the truth does, however late it hears of it', async () => {
     const kept: string[] = [];
-    // Redis's clock moves on by a whole ttl between its answer to the claim and the arrival of the end.
+    // Redis's clock moves on by a whole ttl between its answer to the claim and the arrival of the
+    // end.
     const late = worker(
       {
         async get(name) {

@@ -15,7 +15,11 @@ const databases = await firestoreDatabases();
 recordStoreSuite('two tiers, redis before firestore', async () => {
   const client = await createClient({ url: inject('redisUrl') }).connect();
   const fast = redisDoneCache(client, newKeyPrefix());
-  const truth = firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
+  const truth = firestoreRecordStore<DedupRecord>(
+    databases.open().client(),
+    system.clock,
+    'ptk-dedup',
+  );
   return {
     store: twoTierRecordStore({ fast, truth, system, log: silentLog }),
     close: async () => void (await client.close()),

@@ -12,12 +12,15 @@ test('a handler that is not idempotent fails, with the seed and the assertion', 
   };
   await expect(underFaults(scenario)).rejects.toMatchObject({
     seed: 1,
-    message: expect.stringMatching(/fails at seed 1 \(.*restart: 1\); run it alone with \{ seeds: \[1\] \}/),
+    message: expect.stringMatching(
+      /fails at seed 1 \(.*restart: 1\); run it alone with \{ seeds: \[1\] \}/,
+    ),
     cause: { name: 'AssertionError', actual: 2 },
   });
 });
 
-test('a correct handler passes', () => underFaults(correctScenarios['an effect under its idempotency key'], { seeds: 2 }));
+test('a correct handler passes', () =>
+  underFaults(correctScenarios['an effect under its idempotency key'], { seeds: 2 }));
 
 test('it stops at the first seed that fails, and runs a list of seeds as given', async () => {
   const ran: number[] = [];
@@ -31,7 +34,9 @@ test.each([
   [{ seeds: 0 }, 'seeds is 0; it must be a whole number from 1 to 100000'],
   [{ seeds: [] }, 'one or more seeds'],
   [{ seed: 7 }, 'write seeds: [7]'],
-])('%j is refused', (options, text) => expect(underFaults(() => {}, options as never)).rejects.toThrow(text));
+])('%j is refused', (options, text) =>
+  expect(underFaults(() => {}, options as never)).rejects.toThrow(text),
+);
 
 test('a handler of receive that is not idempotent fails too', async () => {
   const scenario: Scenario = async (ptk) => {
@@ -41,5 +46,8 @@ test('a handler of receive that is not idempotent fails too', async () => {
     await ptk.settled();
     expect(charges.length).toBe(1);
   };
-  await expect(underFaults(scenario, { seeds: 1 })).rejects.toMatchObject({ seed: 1, cause: { actual: 2 } });
+  await expect(underFaults(scenario, { seeds: 1 })).rejects.toMatchObject({
+    seed: 1,
+    cause: { actual: 2 },
+  });
 });

@@ -17,10 +17,15 @@ const second = secondFirestore(databases, projectId);
 const adapters: readonly [string, VersionedDocuments<Order>][] = [
   ['memory', memoryVersionedDocuments<Order>()],
   ['firestore', firestoreVersionedDocuments<Order>(db, 'orders')],
-  ['firestore, of a second copy of the client', firestoreVersionedDocuments<Order>(second.db, 'second')],
+  [
+    'firestore, of a second copy of the client',
+    firestoreVersionedDocuments<Order>(second.db, 'second'),
+  ],
 ];
 
-describe.each(adapters)('VersionedDocuments: %s', (_, documents) => versionedDocumentsContract({ test }, () => documents));
+describe.each(adapters)('VersionedDocuments: %s', (_, documents) =>
+  versionedDocumentsContract({ test }, () => documents),
+);
 
 describe('VersionedDocuments: firestore alone', () => {
   const documents = firestoreVersionedDocuments<Order>(db, 'orders');
@@ -33,19 +38,28 @@ describe('VersionedDocuments: firestore alone', () => {
     expect([after.createTime, after.get('total')]).toEqual([before.createTime, 2]);
   });
 
-  test.each(['a/b', 'a/b/c', '/', '.', '..', '__id__'])('an id that no document can have is refused: %s', async (id) => {
-    await expect(documents.load(id)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
-    await expect(documents.save(id, { total: 1 }, 'absent')).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
-  });
+  test.each(['a/b', 'a/b/c', '/', '.', '..', '__id__'])(
+    'an id that no document can have is refused: %s',
+    async (id) => {
+      await expect(documents.load(id)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+      await expect(documents.save(id, { total: 1 }, 'absent')).rejects.toMatchObject({
+        code: 'MALFORMED_MESSAGE',
+      });
+    },
+  );
 
   test('a document over 1 MiB is refused for good', async () => {
-    await expect(documents.save('large', { text: 'x'.repeat(1_048_577) }, 'absent')).rejects.toMatchObject({ code: 'REFUSED' });
+    await expect(
+      documents.save('large', { text: 'x'.repeat(1_048_577) }, 'absent'),
+    ).rejects.toMatchObject({ code: 'REFUSED' });
   });
 
   test.each([14, 4])('a load that fails with code %i is an error that may pass', async (code) => {
     const get = () => Promise.reject(Object.assign(new Error('down'), { code }));
     const down = { collection: () => ({ doc: () => ({ get }) }) } as unknown as Firestore;
-    await expect(firestoreVersionedDocuments(down, 'orders').load('x')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(firestoreVersionedDocuments(down, 'orders').load('x')).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+    });
   });
 
   test('the second copy of the client is one', () => {

@@ -10,10 +10,14 @@ type Account = { readonly balance: number; readonly owner?: string };
 
 const databases = await firestoreDatabases();
 const context = () => ({ signal: new AbortController().signal });
-const payment = (key: string, publishTimeMs = 1_000) => testMessage({ attributes: { 'ptk-key': key }, data: '10', publishTimeMs });
+const payment = (key: string, publishTimeMs = 1_000) =>
+  testMessage({ attributes: { 'ptk-key': key }, data: '10', publishTimeMs });
 const documentOf = () => 'a';
 
-const adding: Apply<Account> = ({ data }, account) => ({ ...account, balance: (account?.balance ?? 0) + Number(Buffer.from(data)) });
+const adding: Apply<Account> = ({ data }, account) => ({
+  ...account,
+  balance: (account?.balance ?? 0) + Number(Buffer.from(data)),
+});
 
 function setUp() {
   const { client, projectId } = databases.open();
@@ -44,7 +48,10 @@ describe.concurrent('events in the document that they change, on firestore', () 
     expect(await consumer()(adding)(payment('k', 1_234), context())).toEqual(ack('processed'));
     expect(await stored()).toEqual({
       balance: 10,
-      processedEvents: { events: [{ hash: expect.stringMatching(/^[\w-]{22}$/), atMs: 1_234 }], watermarkMs: 0 },
+      processedEvents: {
+        events: [{ hash: expect.stringMatching(/^[\w-]{22}$/), atMs: 1_234 }],
+        watermarkMs: 0,
+      },
     });
   });
 
@@ -77,7 +84,11 @@ describe.concurrent('events in the document that they change, on firestore', () 
   test('20 copies of one event at once from five processes are applied once', async () => {
     const { consumer, stored } = setUp();
     const processes = Array.from({ length: 5 }, () => consumer()(adding));
-    const verdicts = await Promise.all(processes.flatMap((deliver) => Array.from({ length: 4 }, () => deliver(payment('k'), context()))));
+    const verdicts = await Promise.all(
+      processes.flatMap((deliver) =>
+        Array.from({ length: 4 }, () => deliver(payment('k'), context())),
+      ),
+    );
     expect(verdicts.filter(({ reason }) => reason === 'processed')).toHaveLength(1);
     expect(verdicts.filter(({ reason }) => reason === 'duplicate')).toHaveLength(19);
     expect(await stored()).toMatchObject({ balance: 10 });

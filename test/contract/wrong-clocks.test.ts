@@ -39,7 +39,9 @@ describe.each([
   test('writes in a transaction what is due at once, with a stream and without', async () => {
     const { db, machine, sequencer, relay, publisher } = setUp();
     await db.runTransaction((tx) => sequencer(machine(byMs)).publishWithin(tx, draft('k1')));
-    await db.runTransaction((tx) => createOutbox(machine(byMs)).add(tx, { topic: 't', key: 'k2', data: 'x' }));
+    await db.runTransaction((tx) =>
+      createOutbox(machine(byMs)).add(tx, { topic: 't', key: 'k2', data: 'x' }),
+    );
     await db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k3')));
     expect(await relay()()).toMatchObject({ published: 3 });
     expect(publisher.numbers('s')).toEqual([1, 2]);

@@ -39,14 +39,21 @@ export type Book<Cell extends BookedCell> = {
   print(): void;
 };
 
-export function createBook<Cell extends BookedCell>({ judge, effects, repeats }: Seen<Cell>): Book<Cell> {
+export function createBook<Cell extends BookedCell>({
+  judge,
+  effects,
+  repeats,
+}: Seen<Cell>): Book<Cell> {
   const findings: (Finding & { readonly cell: Cell })[] = [];
   const judged = new Set<Cell>();
   const unreached = new Set<Cell>();
-  const add = (kind: Finding['kind']) => (cell: Cell, text: string) => void findings.push({ cell, kind, text });
+  const add = (kind: Finding['kind']) => (cell: Cell, text: string) =>
+    void findings.push({ cell, kind, text });
   const rowOf = (cells: readonly Cell[]): string[] => {
     const after = [...new Set(cells.filter((cell) => repeats(cell) > 0).map(({ stop }) => stop))];
-    const broken = new Set(findings.filter(({ cell }) => cells.includes(cell)).map(({ cell }) => cell));
+    const broken = new Set(
+      findings.filter(({ cell }) => cells.includes(cell)).map(({ cell }) => cell),
+    );
     return [
       String(new Set(cells.map(({ stop }) => stop)).size),
       String(cells.length),
@@ -54,12 +61,16 @@ export function createBook<Cell extends BookedCell>({ judge, effects, repeats }:
       String(cells.reduce((sum, cell) => sum + repeats(cell), 0)),
       String(broken.size),
       String(cells.filter((cell) => unreached.has(cell)).length),
-      after.length > 4 ? `${after.slice(0, 4).join(', ')} and ${after.length - 4} more` : after.join(', '),
+      after.length > 4
+        ? `${after.slice(0, 4).join(', ')} and ${after.length - 4} more`
+        : after.join(', '),
     ];
   };
   const printControl = (without: Cell['without']): boolean => {
     const [first, ...others] = findings.filter(({ cell }) => cell.without === without);
-    const what = first ? `${first.kind}: ${first.cell.cell}: ${first.text} (and ${others.length} more)` : 'NOT CAUGHT';
+    const what = first
+      ? `${first.kind}: ${first.cell.cell}: ${first.text} (and ${others.length} more)`
+      : 'NOT CAUGHT';
     console.log(`control without ${without}: ${what}`);
     return first !== undefined;
   };
@@ -74,16 +85,40 @@ export function createBook<Cell extends BookedCell>({ judge, effects, repeats }:
     },
     broken() {
       const count = (kind: Finding['kind']) =>
-        new Set(findings.filter((each) => each.kind === kind && each.cell.without === 'nothing').map(({ cell }) => cell)).size;
+        new Set(
+          findings
+            .filter((each) => each.kind === kind && each.cell.without === 'nothing')
+            .map(({ cell }) => cell),
+        ).size;
       return { lost: count('lost'), repeated: count('repeated') };
     },
     printControls: (protections) => protections.filter(printControl).length,
     print() {
       const cells = [...judged].filter(({ without }) => without === 'nothing');
-      const groups = [...Map.groupBy(cells, ({ role, situation }) => JSON.stringify([role, situation])).values()];
-      const head = ['killed', 'situation', 'awaits', 'cells', 'effects', 'repeats', 'broken', 'not reached', 'repeats after'];
-      printTable([head, ...groups.map((group) => [group[0]?.role ?? '', group[0]?.situation ?? '', ...rowOf(group)])]);
-      for (const { cell, kind, text } of findings) if (cell.without === 'nothing') console.log(`broken (${kind}): ${cell.cell}: ${text}`);
+      const groups = [
+        ...Map.groupBy(cells, ({ role, situation }) => JSON.stringify([role, situation])).values(),
+      ];
+      const head = [
+        'killed',
+        'situation',
+        'awaits',
+        'cells',
+        'effects',
+        'repeats',
+        'broken',
+        'not reached',
+        'repeats after',
+      ];
+      printTable([
+        head,
+        ...groups.map((group) => [
+          group[0]?.role ?? '',
+          group[0]?.situation ?? '',
+          ...rowOf(group),
+        ]),
+      ]);
+      for (const { cell, kind, text } of findings)
+        if (cell.without === 'nothing') console.log(`broken (${kind}): ${cell.cell}: ${text}`);
     },
   };
 }

@@ -17,8 +17,9 @@ const processes = { function: 3, client: 3, hop: 1, release: 4 } as const;
 const oneProcess = { function: 1, client: 1, hop: 1, release: 1 } as const;
 
 /**
- * The function, the release and clients killed at each await of theirs, whichever those are, while answers are lost; then late writes and releases that freeze. `--short` is one round,
- * with one process for each; `--situation NAME` goes the ways of that one alone.
+ * The function, the release and clients killed at each await of theirs, whichever those are, while
+ * answers are lost; then late writes and releases that freeze. `--short` is one round, with one
+ * process for each; `--situation NAME` goes the ways of that one alone.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
@@ -32,7 +33,8 @@ export const crashTest: CrashTest = async (args) => {
   });
   const seed = seedOf(values.seed);
   console.log(`seed ${seed}`);
-  const isTried = ({ name }: Situation) => values.situation === undefined || name === values.situation;
+  const isTried = ({ name }: Situation) =>
+    values.situation === undefined || name === values.situation;
   const walked = walkedCells.filter(({ given }) => isTried(given));
   if (walked.length === 0) throw new Error(`there is no situation "${values.situation}"`);
   const tried = controls.filter(({ situation }) => isTried(situation));
@@ -52,27 +54,55 @@ export const crashTest: CrashTest = async (args) => {
       stage.start('heir-2', 'work'),
     ]);
     stage.front.leadOthers(heirs);
-    await playRound({ stage, book, name: 'walk', cells: walked, crew: walkingCrew(stage, walker, walked) });
+    await playRound({
+      stage,
+      book,
+      name: 'walk',
+      cells: walked,
+      crew: walkingCrew(stage, walker, walked),
+    });
     mark('every way gone once');
     stage.setFaults(faults);
     const ways = waysOf(walker, walked);
     const all: Cell[] = [...walked];
     for (let round = 0; round < (values.short ? 1 : rounds); round++) {
-      const cells = cellsOfRound(ways, round, values.short).filter(({ cell }) => cell.includes(values.cells));
-      const killing = { stage, book, cells, round, processes: values.short ? oneProcess : processes };
+      const cells = cellsOfRound(ways, round, values.short).filter(({ cell }) =>
+        cell.includes(values.cells),
+      );
+      const killing = {
+        stage,
+        book,
+        cells,
+        round,
+        processes: values.short ? oneProcess : processes,
+      };
       await playRound({ stage, book, name: `round ${round}`, cells, crew: killedCrew(killing) });
       all.push(...cells);
       mark(`round ${round} of ${cells.length} cells over, ${stage.kills()} kills`);
     }
-    all.push(...(await troubledPart(stage, book, ({ cell, given }) => isTried(given) && cell.includes(values.cells))));
+    all.push(
+      ...(await troubledPart(
+        stage,
+        book,
+        ({ cell, given }) => isTried(given) && cell.includes(values.cells),
+      )),
+    );
     mark('late writes landed, and frozen releases thawed');
     for (const cell of all) book.judge(cell);
     book.print();
     console.log(`answers: ${stage.front.answers()}; faults: ${stage.faulted()}`);
     const controlsCaught = book.printControls(protections);
     const { lost, repeated } = book.broken();
-    const cells = all.filter(({ without, role }) => without === 'nothing' && role !== 'nobody').length;
-    const figures = { cells, kills: stage.kills(), lost, undocumentedRepeats: repeated, controlsCaught };
+    const cells = all.filter(
+      ({ without, role }) => without === 'nothing' && role !== 'nobody',
+    ).length;
+    const figures = {
+      cells,
+      kills: stage.kills(),
+      lost,
+      undocumentedRepeats: repeated,
+      controlsCaught,
+    };
     return { figures, controls: protections.length };
   } finally {
     await stage.close();

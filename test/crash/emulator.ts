@@ -21,43 +21,74 @@ const command = { script: here('../../src/cli/main.ts'), args: ['emulator', ...a
 const everyControl = ['writing before the answer', 'writing deletions'];
 /** Each control fails at every kill. */
 const controlKills = 1;
-/** The kill comes once every service has confirmed a number of operations in this range. The load goes on until then. */
+/**
+ * The kill comes once every service has confirmed a number of operations in this range. The load
+ * goes on until then.
+ */
 const fewestOperations = 100;
 const mostOperations = 500;
 
 type Program = { readonly script: string; readonly args: readonly string[] };
 type Totals = { confirmed: number; lost: number; repeated: number };
 
-/** Our emulator with a data folder under load, killed as by `kill -9` at moments of the seed, and started again on the same folder; `--controls none` leaves out the runs without a protection. */
+/**
+ * Our emulator with a data folder under load, killed as by `kill -9` at moments of the seed, and
+ * started again on the same folder; `--controls none` leaves out the runs without a protection.
+ */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
     args: [...args],
-    options: { seed: { type: 'string' }, kills: { type: 'string', default: '20' }, controls: { type: 'string' } },
+    options: {
+      seed: { type: 'string' },
+      kills: { type: 'string', default: '20' },
+      controls: { type: 'string' },
+    },
   });
   const seed = Number(values.seed ?? defaultSeed);
   const kills = Number(values.kills);
   console.log(`seed ${seed}`);
   const totals = await killed(command, kills, seededRandom(seed), console.log);
-  const rows = [...totals].map(([promise, { confirmed, lost, repeated }]) => [promise, `${confirmed}`, `${lost}`, `${repeated}`]);
+  const rows = [...totals].map(([promise, { confirmed, lost, repeated }]) => [
+    promise,
+    `${confirmed}`,
+    `${lost}`,
+    `${repeated}`,
+  ]);
   printTable([[`after ${kills} kills`, 'confirmed', 'lost', 'came again'], ...rows]);
-  for (const [promise, { confirmed }] of totals) if (confirmed === 0) throw new Error(`nothing was confirmed that "${promise}" is about`);
+  for (const [promise, { confirmed }] of totals)
+    if (confirmed === 0) throw new Error(`nothing was confirmed that "${promise}" is about`);
   const controls = values.controls === 'none' ? [] : everyControl;
   const caught: string[] = [];
   for (const without of controls) {
     const control = { script: here('./emulator/unsafe-emulator.ts'), args: ['--without', without] };
-    const { lost, repeated } = sum(await killed(control, controlKills, seededRandom(seed), () => {}));
+    const { lost, repeated } = sum(
+      await killed(control, controlKills, seededRandom(seed), () => {}),
+    );
     if (lost + repeated > 0) caught.push(without);
-    console.log(`control without ${without}: ${lost} lost, ${repeated} came again${lost + repeated > 0 ? '' : ', NOT CAUGHT'}`);
+    console.log(
+      `control without ${without}: ${lost} lost, ${repeated} came again${lost + repeated > 0 ? '' : ', NOT CAUGHT'}`,
+    );
   }
   const { lost, repeated } = sum(totals);
   return {
-    figures: { cells: totals.size * kills, kills, lost, undocumentedRepeats: repeated, controlsCaught: caught.length },
+    figures: {
+      cells: totals.size * kills,
+      kills,
+      lost,
+      undocumentedRepeats: repeated,
+      controlsCaught: caught.length,
+    },
     controls: controls.length,
   };
 };
 
 /** Each promise with its sum over all kills. */
-async function killed(program: Program, kills: number, random: () => number, say: (line: string) => void): Promise<Map<string, Totals>> {
+async function killed(
+  program: Program,
+  kills: number,
+  random: () => number,
+  say: (line: string) => void,
+): Promise<Map<string, Totals>> {
   const folder = mkdtempSync(join(tmpdir(), 'crash-emulator-'));
   const parts: Part[] = [messagesPart(random), documentsPart(random), await tasksPart(random)];
   let addresses: Addresses = { pubsub: '', firestore: '', tasks: '' };
@@ -74,11 +105,16 @@ async function killed(program: Program, kills: number, random: () => number, say
   try {
     for (const part of parts) await part.prepare(addresses);
     for (let kill = 1; kill <= kills; kill++) {
-      const operations = Math.round(fewestOperations + random() * (mostOperations - fewestOperations));
+      const operations = Math.round(
+        fewestOperations + random() * (mostOperations - fewestOperations),
+      );
       let isKilled = false;
       const loads = Promise.all(parts.map((part) => part.load(addresses, () => isKilled)));
       const isLoaded = () => parts.every((part) => part.confirmed() >= operations);
-      await Promise.race([until(`each service has confirmed ${operations} operations`, isLoaded), loads]);
+      await Promise.race([
+        until(`each service has confirmed ${operations} operations`, isLoaded),
+        loads,
+      ]);
       isKilled = true;
       await emulator.kill();
       await loads;
@@ -86,7 +122,9 @@ async function killed(program: Program, kills: number, random: () => number, say
       await emulator.restart();
       const findings = (await Promise.all(parts.map((part) => part.check(addresses)))).flat();
       for (const finding of findings) add(totals, finding, say);
-      say(`kill ${kill} after ${operations} operations: ${findings.map(({ confirmed }) => confirmed).join(' ')} confirmed`);
+      say(
+        `kill ${kill} after ${operations} operations: ${findings.map(({ confirmed }) => confirmed).join(' ')} confirmed`,
+      );
     }
   } finally {
     for (const part of parts) part.close();
@@ -96,14 +134,19 @@ async function killed(program: Program, kills: number, random: () => number, say
   return totals;
 }
 
-function add(totals: Map<string, Totals>, { promise, confirmed, lost, repeated }: Finding, say: (line: string) => void): void {
+function add(
+  totals: Map<string, Totals>,
+  { promise, confirmed, lost, repeated }: Finding,
+  say: (line: string) => void,
+): void {
   const before = totals.get(promise) ?? { confirmed: 0, lost: 0, repeated: 0 };
   totals.set(promise, {
     confirmed: before.confirmed + confirmed,
     lost: before.lost + lost.length,
     repeated: before.repeated + repeated.length,
   });
-  for (const what of [...lost.slice(0, 3), ...repeated.slice(0, 3)]) say(`  broken: ${promise}: ${what}`);
+  for (const what of [...lost.slice(0, 3), ...repeated.slice(0, 3)])
+    say(`  broken: ${promise}: ${what}`);
 }
 
 function sum(totals: ReadonlyMap<string, Totals>): Totals {

@@ -14,7 +14,13 @@ import { pausedPart } from './fifo/paused.ts';
 import { ackDeadlineMs, deadTopic } from './fifo/plan.ts';
 import { forceRaces, isRun, numberRaces, races, raceTopic } from './fifo/race.ts';
 import { doomedProcesses, walk } from './fifo/rounds.ts';
-import { lossyRelayTopic, publishAgain, publisherTopic, relayTopic, type SentCell } from './fifo/senders.ts';
+import {
+  lossyRelayTopic,
+  publishAgain,
+  publisherTopic,
+  relayTopic,
+  type SentCell,
+} from './fifo/senders.ts';
 import { lostAnswers, openStage, type Recorded, type Stage } from './fifo/stage.ts';
 import { publishFurther } from './fifo/subscribers.ts';
 import { openWaiting, waitingPart, waitingTopic } from './fifo/waiting.ts';
@@ -39,15 +45,22 @@ const controls = [
 ] satisfies readonly Cell['without'][];
 
 /**
- * Publishers, relays and subscribers killed at each await, whichever those are; two subscribers that are killed and replaced; a paused one;
- * writes that land late; operators' commands in between; messages that wait; while answers are lost. `--short` kills two processes with all that the long form kills one by one.
+ * Publishers, relays and subscribers killed at each await, whichever those are; two subscribers
+ * that are killed and replaced; a paused one; writes that land late; operators' commands in
+ * between; messages that wait; while answers are lost. `--short` kills two processes with all that
+ * the long form kills one by one.
  *
- * Time is manual in every process (see `fifo/time.ts`), and the parts run one after the other because they share it.
+ * Time is manual in every process (see `fifo/time.ts`), and the parts run one after the other
+ * because they share it.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
     args: [...args],
-    options: { seed: { type: 'string' }, cells: { type: 'string', default: '' }, short: { type: 'boolean', default: false } },
+    options: {
+      seed: { type: 'string' },
+      cells: { type: 'string', default: '' },
+      short: { type: 'boolean', default: false },
+    },
   });
   const seed = seedOf(values.seed);
   console.log(`seed ${seed}`);
@@ -58,9 +71,14 @@ export const crashTest: CrashTest = async (args) => {
   const book = createBook(stage.sink);
   const mark = timing();
   try {
-    await Promise.all([publisherTopic, relayTopic, lossyRelayTopic, furtherTopic].map((name) => stage.open(name)));
+    await Promise.all(
+      [publisherTopic, relayTopic, lossyRelayTopic, furtherTopic].map((name) => stage.open(name)),
+    );
     const recorded = [relayTopic, raceTopic, deadTopic].map((topic) => stage.record(topic));
-    const [relayed = [], raced = [], dead = [], nacked = []] = await Promise.all([...recorded, openWaiting(stage)]);
+    const [relayed = [], raced = [], dead = [], nacked = []] = await Promise.all([
+      ...recorded,
+      openWaiting(stage),
+    ]);
     const ways = await walk(stage);
     mark('every way gone through once');
     const doomed = doomedProcesses(ways, values.short, chosen);
@@ -70,8 +88,12 @@ export const crashTest: CrashTest = async (args) => {
     const lives = [...controlLives, ...(await killedLives(stage, book, doomed.others))];
     mark(`${lives.length} workers killed`);
     const early = (index: number) => index % 2 === 0;
-    const sent = lives.flatMap((life) => life.publishers.map((each) => ({ ...each, told: toldBy(life) })));
-    await Promise.all(sent.map((each, index) => early(index) && called(stage, book, each, each.told)));
+    const sent = lives.flatMap((life) =>
+      life.publishers.map((each) => ({ ...each, told: toldBy(life) })),
+    );
+    await Promise.all(
+      sent.map((each, index) => early(index) && called(stage, book, each, each.told)),
+    );
     await numberRaces(stage);
     // The leases and ack deadlines of the dead expire.
     await stage.pass(ackDeadlineMs);
@@ -84,19 +106,31 @@ export const crashTest: CrashTest = async (args) => {
     mark('heirs have gone on');
     const late = isChosen('late') ? await latePart(stage, book, furtherTopic) : [];
     mark('late writes gone through');
-    const pair = isChosen('pair') ? await pairPart(stage, book, values.short ? shortLoad : load, random) : [];
+    const pair = isChosen('pair')
+      ? await pairPart(stage, book, values.short ? shortLoad : load, random)
+      : [];
     mark('pairs gone through');
     const operated = isChosen('operated')
-      ? await operatorsPart(stage, book, furtherTopic, values.short ? shortOperation : operation, random)
+      ? await operatorsPart(
+          stage,
+          book,
+          furtherTopic,
+          values.short ? shortOperation : operation,
+          random,
+        )
       : undefined;
     mark('operators gone through');
-    const paused = isChosen('paused') ? await pausedPart(stage, book, furtherTopic, values.short ? 0 : frozenMs) : [];
+    const paused = isChosen('paused')
+      ? await pausedPart(stage, book, furtherTopic, values.short ? 0 : frozenMs)
+      : [];
     const waiting = isChosen('waiting') ? await waitingPart(stage, nacked) : [];
     mark('pauses and waits gone through');
     await Promise.all([
       ...sent.map((each, index) => early(index) || called(stage, book, each, each.told)),
       ...lives.flatMap(({ relays }) => relays.map((each) => called(stage, book, each, new Map()))),
-      ...lives.flatMap(({ subscribers }) => subscribers.map((each) => publishFurther(stage, furtherTopic, each))),
+      ...lives.flatMap(({ subscribers }) =>
+        subscribers.map((each) => publishFurther(stage, furtherTopic, each)),
+      ),
     ]);
     const all = [...killed, ...pair, ...paused, ...late, ...waiting];
     await stage.tickUntil(() => isRun(raced));
@@ -104,7 +138,8 @@ export const crashTest: CrashTest = async (args) => {
     mark(`further messages handled, ${unacked} without an ack; deliveries: ${stage.verdicts()}`);
     for (const cell of all) book.judge(cell);
     for (const life of lives)
-      for (const { cell, sender } of life.relays) if (sender.topic === relayTopic) judgeCopies(book, cell, relayed, 2);
+      for (const { cell, sender } of life.relays)
+        if (sender.topic === relayTopic) judgeCopies(book, cell, relayed, 2);
     for (const { cell } of races) {
       book.seen(cell);
       judgeCopies(book, cell, raced, 1);
@@ -118,7 +153,13 @@ export const crashTest: CrashTest = async (args) => {
     const cells = [...all, ...(operated?.cells ?? []), ...races.map(({ cell }) => cell)].filter(
       ({ without }) => without === 'nothing',
     ).length;
-    const figures = { cells, kills: stage.kills(), lost, undocumentedRepeats: repeated, controlsCaught };
+    const figures = {
+      cells,
+      kills: stage.kills(),
+      lost,
+      undocumentedRepeats: repeated,
+      controlsCaught,
+    };
     return { figures, controls: controls.length };
   } finally {
     await stage.close();
@@ -127,14 +168,25 @@ export const crashTest: CrashTest = async (args) => {
 
 /** The numbers that a publisher had told its callers before it was killed. */
 const toldBy = ({ worker }: Life): ReadonlyMap<string, number> =>
-  new Map(worker.lines.flatMap((line) => (line.said === 'numbered' ? [[line.key, line.sequence]] : [])));
+  new Map(
+    worker.lines.flatMap((line) => (line.said === 'numbered' ? [[line.key, line.sequence]] : [])),
+  );
 
-async function called(stage: Stage, book: Book, each: SentCell, told: ReadonlyMap<string, number>): Promise<void> {
+async function called(
+  stage: Stage,
+  book: Book,
+  each: SentCell,
+  told: ReadonlyMap<string, number>,
+): Promise<void> {
   for (const difference of await publishAgain(stage, each, told)) book.lost(each.cell, difference);
 }
 
 /** Two processes which go on with all that the dead have left. */
-async function startHeirs(stage: Stage, lives: readonly Life[], walked: readonly string[]): Promise<void> {
+async function startHeirs(
+  stage: Stage,
+  lives: readonly Life[],
+  walked: readonly string[],
+): Promise<void> {
   const subscriptions = [
     publisherTopic,
     relayTopic,
@@ -152,9 +204,13 @@ async function startHeirs(stage: Stage, lives: readonly Life[], walked: readonly
   );
 }
 
-/** Until every number was handled, those of controls apart, and nothing is left to ack; or the time is over, with so many messages left. */
+/**
+ * Until every number was handled, those of controls apart, and nothing is left to ack; or the time
+ * is over, with so many messages left.
+ */
 async function handled(stage: Stage, book: Book, cells: readonly Cell[]): Promise<number> {
-  const isAtEnd = ({ cell, last, dead }: Cell) => new Set(stage.sink.begins(cell).map(({ seq }) => seq)).size >= last - dead.length;
+  const isAtEnd = ({ cell, last, dead }: Cell) =>
+    new Set(stage.sink.begins(cell).map(({ seq }) => seq)).size >= last - dead.length;
   const left = new Set(cells.filter(({ without }) => without === 'nothing'));
   await stage.tickUntil(() => {
     for (const cell of left) if (isAtEnd(cell)) left.delete(cell);
@@ -165,7 +221,8 @@ async function handled(stage: Stage, book: Book, cells: readonly Cell[]): Promis
     unacked = await stage.backlog();
     return unacked === 0;
   });
-  for (const cell of cells) if (!isAtEnd(cell)) book.lost(cell, 'its stream stands still, with nothing left to ack');
+  for (const cell of cells)
+    if (!isAtEnd(cell)) book.lost(cell, 'its stream stands still, with nothing left to ack');
   return unacked;
 }
 
@@ -174,10 +231,16 @@ function judgeLetters(book: Book, cells: readonly Cell[], letters: readonly Reco
   for (const cell of cells) {
     const ofCell = letters.filter(({ attributes }) => attributes[attribute.stream] === cell.cell);
     const seqs = ofCell.map(({ attributes }) => Number(attributes[attribute.sequence]));
-    for (const seq of cell.dead) if (!seqs.includes(seq)) book.lost(cell, `poison number ${seq} is no dead letter`);
+    for (const seq of cell.dead)
+      if (!seqs.includes(seq)) book.lost(cell, `poison number ${seq} is no dead letter`);
     for (const { attributes } of ofCell) {
-      const { [attribute.sequence]: seq, [attribute.deadReason]: reason = 'policy', [attribute.deadDetail]: detail = '' } = attributes;
-      if (!cell.dead.includes(Number(seq))) book.lost(cell, `healthy number ${seq} is a dead letter: ${reason} ${detail}`);
+      const {
+        [attribute.sequence]: seq,
+        [attribute.deadReason]: reason = 'policy',
+        [attribute.deadDetail]: detail = '',
+      } = attributes;
+      if (!cell.dead.includes(Number(seq)))
+        book.lost(cell, `healthy number ${seq} is a dead letter: ${reason} ${detail}`);
     }
   }
 }

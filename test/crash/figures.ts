@@ -9,5 +9,10 @@ export type CrashFigures = {
   readonly controlsCaught: number;
 };
 
-/** Prints a table while it runs; passes if nothing was lost, nothing came again and every control was caught. */
-export type CrashTest = (args: readonly string[]) => Promise<{ readonly figures: CrashFigures; readonly controls: number }>;
+/**
+ * Prints a table while it runs; passes if nothing was lost, nothing came again and every control
+ * was caught.
+ */
+export type CrashTest = (
+  args: readonly string[],
+) => Promise<{ readonly figures: CrashFigures; readonly controls: number }>;

@@ -4,7 +4,14 @@ import { forEachConcurrently } from '../../src/shared/core/time.ts';
 import { seedOf } from '../support/seed.ts';
 import { createBook } from './book.ts';
 import type { CrashTest } from './figures.ts';
-import { controlCells, cutCells, killedCells, newCell, sample, type Way } from './postgres/cells.ts';
+import {
+  controlCells,
+  cutCells,
+  killedCells,
+  newCell,
+  sample,
+  type Way,
+} from './postgres/cells.ts';
 import type { Effect } from './postgres/journal.ts';
 import { judge, type Verdict } from './postgres/judge.ts';
 import type { Cell } from './postgres/plan.ts';
@@ -15,13 +22,17 @@ import { timing } from './timing.ts';
 
 const cellsOfProcess = 30;
 const roundsAtOnce = 3;
-/** `publish` in the application's own transaction waits for as long as its client does. The full run leaves a silent COMMIT to the toolkit. */
+/**
+ * `publish` in the application's own transaction waits for as long as its client does. The full run
+ * leaves a silent COMMIT to the toolkit.
+ */
 const queryTimeoutMs = 8_000;
 const isCommit = (step: string) => step.startsWith('COMMIT');
 
 /**
- * Workers on `connect({ database: postgres(pool) })` killed at each await, connections cut or silent around each commit, and the server killed under
- * load. `--short` takes a sample, and `--all` tries the steps that situations share in each of them.
+ * Workers on `connect({ database: postgres(pool) })` killed at each await, connections cut or
+ * silent around each commit, and the server killed under load. `--short` takes a sample, and
+ * `--all` tries the steps that situations share in each of them.
  * `--situation NAME` and `--cells TEXT` choose cells, and `--keep` keeps their journals.
  */
 export const crashTest: CrashTest = async (args) => {
@@ -43,11 +54,15 @@ export const crashTest: CrashTest = async (args) => {
   if (!(Number.isInteger(serverKills) && serverKills >= 1))
     throw new Error(`--kills is "${values.kills}"; it must be a whole number from 1`);
   const tried = values.situation?.map(situationOf) ?? situations;
-  const isChosen = (cell: Cell) => cell.cell.includes(values.cells) && tried.includes(situationOf(cell.situation));
+  const isChosen = (cell: Cell) =>
+    cell.cell.includes(values.cells) && tried.includes(situationOf(cell.situation));
   const disturbed = tried.filter(({ isUndisturbed }) => !isUndisturbed);
   const mark = timing();
 
-  const seen = new Map<Cell, Verdict & { readonly effects: readonly Effect[]; readonly isReached: boolean }>();
+  const seen = new Map<
+    Cell,
+    Verdict & { readonly effects: readonly Effect[]; readonly isReached: boolean }
+  >();
   const look = async (stage: Stage, cells: readonly Cell[], mayOutliveLeases = false) => {
     for (const cell of cells) {
       const [journal, effects] = [stage.journalOf(cell), await stage.effectsOf(cell)];
@@ -68,13 +83,21 @@ export const crashTest: CrashTest = async (args) => {
       values.short ? sample(cells.filter(isChosen), most, groupOf, random) : cells.filter(isChosen);
     const killed = [
       ...controls.filter(({ role }) => role === 'worker killed'),
-      ...some(killedCells(values.short ? ways.map(beforeRelease) : ways, values.all), 1, ({ situation }) => situation),
+      ...some(
+        killedCells(values.short ? ways.map(beforeRelease) : ways, values.all),
+        1,
+        ({ situation }) => situation,
+      ),
     ];
     // A silence lasts long, so its cells share their rounds.
     const cuts = cutCells(ways, values.all)
       .sort((left, right) => right.role.localeCompare(left.role))
       .filter(({ stop }) => !values.short || isCommit(stop))
-      .map((cell) => (cell.role.startsWith('silent') && (values.short || !isCommit(cell.stop)) ? { ...cell, queryTimeoutMs } : cell));
+      .map((cell) =>
+        cell.role.startsWith('silent') && (values.short || !isCommit(cell.stop))
+          ? { ...cell, queryTimeoutMs }
+          : cell,
+      );
     const survived = [
       ...controls.filter(({ role }) => role !== 'worker killed'),
       ...tried.flatMap(({ name, isUndisturbed }) => (isUndisturbed ? [newCell(name, 'none')] : [])),
@@ -86,14 +109,25 @@ export const crashTest: CrashTest = async (args) => {
       await (isKilled ? killRound : surviveRound)(stage, cells);
       if (isKilled) kills += 1;
       await look(stage, cells);
-      const broken = cells.filter((cell) => cell.without === 'nothing' && seen.get(cell)?.findings.length);
-      mark(`${cells.length} cells ${isKilled ? 'killed' : 'cut'}${broken.map(({ id }) => `, ${id} is broken`).join('')}`);
+      const broken = cells.filter(
+        (cell) => cell.without === 'nothing' && seen.get(cell)?.findings.length,
+      );
+      mark(
+        `${cells.length} cells ${isKilled ? 'killed' : 'cut'}${broken.map(({ id }) => `, ${id} is broken`).join('')}`,
+      );
     };
-    await forEachConcurrently(roundsAtOnce, [...chunksOf(survived), ...chunksOf(killed)], play, () => true);
+    await forEachConcurrently(
+      roundsAtOnce,
+      [...chunksOf(survived), ...chunksOf(killed)],
+      play,
+      () => true,
+    );
   };
 
   /** All situations share one schema here, as the services of a team do. */
-  const loaded = disturbed.map(({ name }) => ({ ...newCell(name, 'server killed'), schema: 'shared' })).filter(isChosen);
+  const loaded = disturbed
+    .map(({ name }) => ({ ...newCell(name, 'server killed'), schema: 'shared' }))
+    .filter(isChosen);
   const serverFaults = async (stage: Stage) => {
     const awayMs = await loadRound(stage, loaded, serverKills, seededRandom(seed));
     await look(stage, loaded, awayMs > leaseMs / 2);
@@ -104,7 +138,10 @@ export const crashTest: CrashTest = async (args) => {
     const stage = await openStage(values.keep);
     await work(stage).finally(stage.close);
   };
-  const parts = [values.cells === 'server killed' || onStage(workerFaults), loaded.length > 0 && onStage(serverFaults)];
+  const parts = [
+    values.cells === 'server killed' || onStage(workerFaults),
+    loaded.length > 0 && onStage(serverFaults),
+  ];
   // Both stages must be closed before an error ends the process.
   await Promise.allSettled(parts);
   await Promise.all(parts);
@@ -123,8 +160,11 @@ export const crashTest: CrashTest = async (args) => {
   const controlsCaught = book.printControls(controls.map(({ without }) => without));
   const { lost, repeated } = book.broken();
   const own = [...seen].filter(([{ without }]) => without === 'nothing');
-  const sum = (count: 'outOfOrder' | 'early') => own.reduce((total, [, verdict]) => total + verdict[count], 0);
-  const met = own.filter(([{ role }, { isReached }]) => role !== 'none' && isReached).map(([{ role }]) => role);
+  const sum = (count: 'outOfOrder' | 'early') =>
+    own.reduce((total, [, verdict]) => total + verdict[count], 0);
+  const met = own
+    .filter(([{ role }, { isReached }]) => role !== 'none' && isReached)
+    .map(([{ role }]) => role);
   const figures = {
     cells: met.length,
     kills,
@@ -145,4 +185,6 @@ const beforeRelease = ({ situation, steps }: Way): Way => ({
   steps: situation.startsWith('delay') ? steps.slice(0, steps.indexOf('delay 0 answered')) : steps,
 });
 
-const chunksOf = (cells: readonly Cell[]): Cell[][] => [...Map.groupBy(cells, (_, index) => Math.floor(index / cellsOfProcess)).values()];
+const chunksOf = (cells: readonly Cell[]): Cell[][] => [
+  ...Map.groupBy(cells, (_, index) => Math.floor(index / cellsOfProcess)).values(),
+];

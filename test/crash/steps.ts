@@ -2,7 +2,10 @@
 export type Walk = {
   /** So far, in their order. */
   readonly steps: readonly string[];
-  /** At the stop of the cell this does not resolve, and from then on no step does: nothing more of it reaches anything outside. */
+  /**
+   * At the stop of the cell this does not resolve, and from then on no step does: nothing more of
+   * it reaches anything outside.
+   */
   step(what: string): Promise<void>;
   /**
    * The port, with a step before and after each of its calls.
@@ -20,7 +23,8 @@ const clocks = new Set(['nowMs']);
 const listers = new Set(['dueStreams', 'dueCounters']);
 
 /**
- * Goes through as many steps as there are awaits, whichever those are: the first `put sent`, `put done`, then `put sent 2`.
+ * Goes through as many steps as there are awaits, whichever those are: the first `put sent`,
+ * `put done`, then `put sent 2`.
  * @param goesOn when it does after its stop; never where absent
  */
 export function startWalk(stop: string, stopped: () => void, goesOn: Promise<void> = never): Walk {
@@ -49,8 +53,10 @@ export function startWalk(stop: string, stopped: () => void, goesOn: Promise<voi
         const call: unknown = Reflect.get(target, property, receiver);
         if (typeof call !== 'function' || clocks.has(String(property))) return call;
         const what = name === undefined ? String(property) : `${name} ${String(property)}`;
-        if (makers.has(String(property))) return (...args: unknown[]) => through(Reflect.apply(call, target, args), name);
-        if (listers.has(String(property))) return (...args: unknown[]) => listed(what, Reflect.apply(call, target, args));
+        if (makers.has(String(property)))
+          return (...args: unknown[]) => through(Reflect.apply(call, target, args), name);
+        if (listers.has(String(property)))
+          return (...args: unknown[]) => listed(what, Reflect.apply(call, target, args));
         return async (...args: unknown[]) => {
           await step(`${what} sent`);
           const answer = await Reflect.apply(call, target, args);

@@ -2,7 +2,10 @@ import { fileURLToPath } from 'node:url';
 import { run } from '../../demo/processes.ts';
 import { hangMs } from '../support/until.ts';
 
-/** A process of a crash test, which tells what it does by lines of JSON: at least that it is ready, with its pid, or what went wrong. */
+/**
+ * A process of a crash test, which tells what it does by lines of JSON: at least that it is ready,
+ * with its pid, or what went wrong.
+ */
 export type Worker<Line> = {
   readonly name: string;
   readonly lines: readonly Line[];
@@ -15,10 +18,20 @@ export type Worker<Line> = {
   kill(): Promise<void>;
 };
 
-type Started = { readonly name: string; readonly script: URL; readonly plan: object; readonly env: Readonly<Record<string, string>> };
+type Started = {
+  readonly name: string;
+  readonly script: URL;
+  readonly plan: object;
+  readonly env: Readonly<Record<string, string>>;
+};
 type Said = { readonly said: string; readonly pid?: number; readonly reason?: string };
 
-export async function startWorkerProcess<Line extends Said>({ name, script, plan, env }: Started): Promise<Worker<Line>> {
+export async function startWorkerProcess<Line extends Said>({
+  name,
+  script,
+  plan,
+  env,
+}: Started): Promise<Worker<Line>> {
   const lines: Line[] = [];
   const waiting = new Set<() => void>();
   let pid = 0;
@@ -36,7 +49,8 @@ export async function startWorkerProcess<Line extends Said>({ name, script, plan
         if (failure) failed(failure.reason ?? 'failed');
         else if (lines.filter(fits).length >= count) end(resolve);
       };
-      const timedOut = () => failed(`${what}: ${lines.filter(fits).length} of ${count} within ${hangMs} ms`);
+      const timedOut = () =>
+        failed(`${what}: ${lines.filter(fits).length} of ${count} within ${hangMs} ms`);
       hang.addEventListener('abort', timedOut);
       waiting.add(look);
       look();

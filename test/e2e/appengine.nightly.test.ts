@@ -4,7 +4,11 @@ import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { startAppEngine } from '../support/deployables.ts';
 
 const emulator: Emulator = await startEmulator({});
-const settings = { GOOGLE_CLOUD_PROJECT: 'p', FINAL_TOPIC: 'final', TASK_QUEUES: 'projects/p/locations/l/queues/q' };
+const settings = {
+  GOOGLE_CLOUD_PROJECT: 'p',
+  FINAL_TOPIC: 'final',
+  TASK_QUEUES: 'projects/p/locations/l/queues/q',
+};
 const servers: Server[] = [];
 const sockets = new Set<Socket>();
 
@@ -27,12 +31,21 @@ async function listening(onward?: string) {
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = server.address();
-  return { port: typeof address === 'object' ? String(address?.port) : '', connections: () => connections };
+  return {
+    port: typeof address === 'object' ? String(address?.port) : '',
+    connections: () => connections,
+  };
 }
 
 test('a warm-up opens the connections to Pub/Sub and Cloud Tasks that the first task needs', async () => {
-  const [pubsub, tasks] = [await listening(emulator.pubsub.address), await listening(emulator.tasks.address)];
-  const hosts = { PUBSUB_EMULATOR_HOST: `127.0.0.1:${pubsub.port}`, CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${tasks.port}` };
+  const [pubsub, tasks] = [
+    await listening(emulator.pubsub.address),
+    await listening(emulator.tasks.address),
+  ];
+  const hosts = {
+    PUBSUB_EMULATOR_HOST: `127.0.0.1:${pubsub.port}`,
+    CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${tasks.port}`,
+  };
   const app = await startAppEngine({ ...emulator.env, ...hosts, ...settings });
   const connections = () => [pubsub.connections(), tasks.connections()];
   expect(connections()).toEqual([0, 0]);

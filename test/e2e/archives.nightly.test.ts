@@ -17,7 +17,9 @@ describe.each(['functions', 'appengine'])('%s.zip', (name) => {
   function unpacked(): string {
     const folder = mkdtempSync(join(tmpdir(), 'ptk-archive-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
-    const files = unzipSync(readFileSync(`${built}.zip`), { filter: (file) => /^package(-lock)?\.json$/.test(file.name) });
+    const files = unzipSync(readFileSync(`${built}.zip`), {
+      filter: (file) => /^package(-lock)?\.json$/.test(file.name),
+    });
     for (const [file, bytes] of Object.entries(files)) writeFileSync(join(folder, file), bytes);
     return folder;
   }
@@ -35,13 +37,16 @@ describe.each(['functions', 'appengine'])('%s.zip', (name) => {
     const cwd = unpacked();
     const lock = jsonAt(cwd, 'package-lock.json');
     // With an empty cache and no network, npm fails if it has to resolve a package.
-    const npm = (...args: string[]) => promisify(execFile)('npm', [...args, '--offline', '--no-audit', '--cache=cache'], { cwd });
+    const npm = (...args: string[]) =>
+      promisify(execFile)('npm', [...args, '--offline', '--no-audit', '--cache=cache'], { cwd });
     await npm('ci', '--dry-run');
     await npm('install', '--package-lock-only');
     expect(jsonAt(cwd, 'package-lock.json')).toEqual(lock);
   });
 
   test('has a folder beside it without the lock file, so that packages can be added to its package.json by hand', () => {
-    expect(['package.json', 'package-lock.json'].filter((file) => existsSync(join(built, file)))).toEqual(['package.json']);
+    expect(
+      ['package.json', 'package-lock.json'].filter((file) => existsSync(join(built, file))),
+    ).toEqual(['package.json']);
   });
 });

@@ -20,7 +20,9 @@ describe('npm run build', () => {
     onTestFinished(() => rmSync(again, { recursive: true }));
     cpSync(`${root}dist`, again, { recursive: true });
     const { ino } = statSync(again);
-    execFileSync(process.execPath, [`${root}scripts/build.ts`, again], { env: { ...process.env, TZ: 'Asia/Tokyo' } });
+    execFileSync(process.execPath, [`${root}scripts/build.ts`, again], {
+      env: { ...process.env, TZ: 'Asia/Tokyo' },
+    });
     expect(digestsOf(again)).toEqual(digestsOf(`${root}dist`));
     expect(statSync(again).ino).toBe(ino);
   });

@@ -13,13 +13,18 @@ const require = createRequire(import.meta.url);
 /** Outside the repository, so a bundle that needs an installed package fails. */
 const folder = mkdtempSync(join(tmpdir(), 'ptk-clients-'));
 const bundled = (name: string) => require(join(folder, `${name}.cjs`));
-const installed = (name: string) => ({ ...require(`@google-cloud/${name}`), grpc: require('@grpc/grpc-js') });
+const installed = (name: string) => ({
+  ...require(`@google-cloud/${name}`),
+  grpc: require('@grpc/grpc-js'),
+});
 const projectId = 'ptk-bundled';
 const parent = `projects/${projectId}/locations/local`;
 
 let emulator: Emulator;
 beforeAll(async () => {
-  cpSync(join(import.meta.dirname, '../../dist/deploy/appengine/ptk-clients'), folder, { recursive: true });
+  cpSync(join(import.meta.dirname, '../../dist/deploy/appengine/ptk-clients'), folder, {
+    recursive: true,
+  });
   emulator = await startEmulator();
   return async () => {
     rmSync(folder, { recursive: true });
@@ -28,18 +33,27 @@ beforeAll(async () => {
 });
 
 type Load = typeof bundled;
-const firestoreAt = (load: Load, host: string) => new (load('firestore').Firestore)({ projectId, host, ssl: false });
-const pubsubAt = (load: Load, apiEndpoint: string) => new (load('pubsub').PubSub)({ projectId, apiEndpoint, emulatorMode: true });
+const firestoreAt = (load: Load, host: string) =>
+  new (load('firestore').Firestore)({ projectId, host, ssl: false });
+const pubsubAt = (load: Load, apiEndpoint: string) =>
+  new (load('pubsub').PubSub)({ projectId, apiEndpoint, emulatorMode: true });
 function tasksAt(load: Load, address: string) {
   const { CloudTasksClient, grpc } = load('tasks');
   const [servicePath, port] = address.split(':');
-  return new CloudTasksClient({ projectId, servicePath, port: Number(port), sslCreds: grpc.credentials.createInsecure() });
+  return new CloudTasksClient({
+    projectId,
+    servicePath,
+    port: Number(port),
+    sslCreds: grpc.credentials.createInsecure(),
+  });
 }
 
 test('Firestore answers every write of a burst, for which its pool opens and closes connections', async () => {
   const db = firestoreAt(bundled, emulator.firestore.address);
   // A connection takes 100 concurrent calls.
-  const writes = await Promise.allSettled(Array.from({ length: 350 }, (_, index) => db.doc(`burst/${index}`).create({ index })));
+  const writes = await Promise.allSettled(
+    Array.from({ length: 350 }, (_, index) => db.doc(`burst/${index}`).create({ index })),
+  );
   expect(writes.filter(({ status }) => status === 'rejected')).toEqual([]);
   await db.terminate();
 });
@@ -47,7 +61,9 @@ test('Firestore answers every write of a burst, for which its pool opens and clo
 test('a Firestore listener receives a change', async () => {
   const db = firestoreAt(bundled, emulator.firestore.address);
   const values: unknown[] = [];
-  const stop = db.doc('watched/one').onSnapshot((snapshot: { get(field: string): unknown }) => values.push(snapshot.get('value')));
+  const stop = db
+    .doc('watched/one')
+    .onSnapshot((snapshot: { get(field: string): unknown }) => values.push(snapshot.get('value')));
   await db.doc('watched/one').set({ value: 1 });
   await expect.poll(() => values).toContain(1);
   stop();
@@ -55,23 +71,42 @@ test('a Firestore listener receives a change', async () => {
 });
 
 test('Pub/Sub and Cloud Tasks can be closed after a call', async () => {
-  const [pubsub, tasks] = [pubsubAt(bundled, emulator.pubsub.address), tasksAt(bundled, emulator.tasks.address)];
+  const [pubsub, tasks] = [
+    pubsubAt(bundled, emulator.pubsub.address),
+    tasksAt(bundled, emulator.tasks.address),
+  ];
   await Promise.all([pubsub.getTopics(), pubsub.getSubscriptions(), tasks.listQueues({ parent })]);
-  expect(await Promise.allSettled([pubsub.close(), tasks.close()])).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
+  expect(await Promise.allSettled([pubsub.close(), tasks.close()])).toMatchObject([
+    { status: 'fulfilled' },
+    { status: 'fulfilled' },
+  ]);
 });
 
-/** Starts a gRPC server that denies every call, with an `ErrorInfo` in the status details, and returns its address. */
+/**
+ * Starts a gRPC server that denies every call, with an `ErrorInfo` in the status details, and
+ * returns its address.
+ */
 async function startDenying(): Promise<string> {
-  const types = protobuf.Root.fromJSON(require('../../node_modules/google-gax/build/protos/status.json'));
-  const encoded = (type: string, value: object) => Buffer.from(types.lookupType(type).encode(value).finish());
-  const info = { type_url: 'type.googleapis.com/google.rpc.ErrorInfo', value: encoded('ErrorInfo', { reason: 'SERVICE_DISABLED' }) };
+  const types = protobuf.Root.fromJSON(
+    require('../../node_modules/google-gax/build/protos/status.json'),
+  );
+  const encoded = (type: string, value: object) =>
+    Buffer.from(types.lookupType(type).encode(value).finish());
+  const info = {
+    type_url: 'type.googleapis.com/google.rpc.ErrorInfo',
+    value: encoded('ErrorInfo', { reason: 'SERVICE_DISABLED' }),
+  };
   const headers = {
     'content-type': 'application/grpc',
     'grpc-status': 7,
     'grpc-message': 'denied',
-    'grpc-status-details-bin': encoded('google.rpc.Status', { code: 7, details: [info] }).toString('base64'),
+    'grpc-status-details-bin': encoded('google.rpc.Status', { code: 7, details: [info] }).toString(
+      'base64',
+    ),
   };
-  const server = createServer().on('stream', (stream) => stream.resume().respond(headers, { endStream: true }));
+  const server = createServer().on('stream', (stream) =>
+    stream.resume().respond(headers, { endStream: true }),
+  );
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -80,21 +115,43 @@ async function startDenying(): Promise<string> {
 test('a failed call has the same status, details and caller stack as with the installed clients', async () => {
   const address = await startDenying();
   const errorsOf = async (load: Load) => {
-    const [db, pubsub, tasks] = [firestoreAt(load, address), pubsubAt(load, address), tasksAt(load, address)];
-    const calls = await Promise.allSettled([db.doc('a/b').create({}), pubsub.createTopic('topic'), tasks.listQueues({ parent })]);
+    const [db, pubsub, tasks] = [
+      firestoreAt(load, address),
+      pubsubAt(load, address),
+      tasksAt(load, address),
+    ];
+    const calls = await Promise.allSettled([
+      db.doc('a/b').create({}),
+      pubsub.createTopic('topic'),
+      tasks.listQueues({ parent }),
+    ]);
     await Promise.all([db.terminate(), pubsub.close(), tasks.close()]);
     return calls.map((call) => {
-      const { code, message, reason, statusDetails, stack } = call.status === 'rejected' && call.reason;
-      return { code, message, reason, details: JSON.stringify(statusDetails), hasCaller: /for call at\n +at /.test(stack) };
+      const { code, message, reason, statusDetails, stack } =
+        call.status === 'rejected' && call.reason;
+      return {
+        code,
+        message,
+        reason,
+        details: JSON.stringify(statusDetails),
+        hasCaller: /for call at\n +at /.test(stack),
+      };
     });
   };
   const errors = await errorsOf(bundled);
   expect(errors).toEqual(await errorsOf(installed));
   const denied = { code: 7, hasCaller: true };
-  expect(errors).toMatchObject([{ ...denied, reason: 'SERVICE_DISABLED' }, denied, { ...denied, reason: 'SERVICE_DISABLED' }]);
+  expect(errors).toMatchObject([
+    { ...denied, reason: 'SERVICE_DISABLED' },
+    denied,
+    { ...denied, reason: 'SERVICE_DISABLED' },
+  ]);
 });
 
-/** A bundled module has another `__dirname`. After an upgrade, check each new line: its files may need a copy, as those of Cloud Tasks do. */
+/**
+ * A bundled module has another `__dirname`. After an upgrade, check each new line: its files may
+ * need a copy, as those of Cloud Tasks do.
+ */
 test('only known lines of the bundles depend on their folder', () => {
   const lines = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.cjs'))

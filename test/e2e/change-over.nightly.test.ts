@@ -7,20 +7,33 @@ import { freePort } from '../../demo/processes.ts';
 
 const example = (file: string) => readFileSync(`examples/change-over/${file}`, 'utf8');
 
-/** Runs a script with the built command, on loopback and on free ports, beside a `firestore.indexes.json`. */
+/**
+ * Runs a script with the built command, on loopback and on free ports, beside a
+ * `firestore.indexes.json`.
+ */
 async function printedBy(script: string): Promise<string> {
   const [pubsub, firestore] = [await freePort(), await freePort()];
   const ports = `--pubsub-port ${pubsub} --firestore-port ${firestore} --tasks-port 0`;
   const here = script
     .replace(/:(8085|8080)\b/g, (_, port) => `:${port === '8085' ? pubsub : firestore}`)
-    .replace(/npx (?:--yes )?pubsub-toolkit (emulator(?: env)?)/g, `"${process.execPath}" "${resolve('dist/src/cli/main.js')}" $1 ${ports}`)
+    .replace(
+      /npx (?:--yes )?pubsub-toolkit (emulator(?: env)?)/g,
+      `"${process.execPath}" "${resolve('dist/src/cli/main.js')}" $1 ${ports}`,
+    )
     .replace('0.0.0.0', '127.0.0.1');
   const env = { PATH: process.env.PATH, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE };
-  return (await promisify(execFile)('sh', ['-ec', `trap 'kill $!' EXIT\n${here}`], { cwd: 'terraform', env })).stdout;
+  return (
+    await promisify(execFile)('sh', ['-ec', `trap 'kill $!' EXIT\n${here}`], {
+      cwd: 'terraform',
+      env,
+    })
+  ).stdout;
 }
 
 test('whoever comes from gcloud makes a topic with curl', async () => {
-  expect(await printedBy(example('gcloud.sh'))).toContain('ready\n{"name":"projects/shop/topics/orders"');
+  expect(await printedBy(example('gcloud.sh'))).toContain(
+    'ready\n{"name":"projects/shop/topics/orders"',
+  );
 });
 
 test('whoever comes from Firebase empties the database as before', async () => {
@@ -28,7 +41,13 @@ test('whoever comes from Firebase empties the database as before', async () => {
 });
 
 test('the command of the compose file passes its health check, and answers by the name of its service', async () => {
-  const [command, check] = ['command', 'test'].map((key) => new RegExp(`${key}: (.+)`).exec(example('compose.yaml'))?.[1]);
+  const [command, check] = ['command', 'test'].map(
+    (key) => new RegExp(`${key}: (.+)`).exec(example('compose.yaml'))?.[1],
+  );
   const asked = 'curl -fs -H "Host: emulator" localhost:8085/v1/projects/shop/topics';
-  expect(await printedBy(`${command} &\n${check} --retry 60 --retry-delay 1 --retry-all-errors\n${asked}`)).toContain('ready\n{}');
+  expect(
+    await printedBy(
+      `${command} &\n${check} --retry 60 --retry-delay 1 --retry-all-errors\n${asked}`,
+    ),
+  ).toContain('ready\n{}');
 });

@@ -30,8 +30,13 @@ async function startCloud() {
   const pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   const tasks = cloudTasksClient(projectId, emulator.tasks.address);
   await pubsub.createTopic(topic);
-  await pubsub.createSubscription(topic, subscription, { retryPolicy: { minimumBackoff: { seconds: 1 } } });
-  await tasks.createQueue({ parent: location, queue: { name: queue, retryConfig: { maxAttempts: -1 } } });
+  await pubsub.createSubscription(topic, subscription, {
+    retryPolicy: { minimumBackoff: { seconds: 1 } },
+  });
+  await tasks.createQueue({
+    parent: location,
+    queue: { name: queue, retryConfig: { maxAttempts: -1 } },
+  });
   await Promise.all([pubsub.close(), tasks.close()]);
   return { emulator, front };
 }
@@ -45,7 +50,10 @@ const documentedGrants: readonly Grant[] = [
   { role: 'roles/pubsub.viewer', on: subscription },
   { role: 'roles/cloudtasks.enqueuer', on: queue },
   { role: 'roles/cloudtasks.taskDeleter', on: queue },
-  { role: 'roles/iam.serviceAccountUser', on: `projects/${projectId}/serviceAccounts/${tasksAccount}` },
+  {
+    role: 'roles/iam.serviceAccountUser',
+    on: `projects/${projectId}/serviceAccounts/${tasksAccount}`,
+  },
 ];
 
 /** Publishes one round of messages for each line of its input. */
@@ -79,12 +87,19 @@ server.close();`;
 
 test('connect works over TLS with the documented grants, also after its tokens and connections have ended', async () => {
   const { emulator, front } = await startCloud();
-  const env = { ...(await front.account(service, documentedGrants)), PORT: String(await freePort()) };
+  const env = {
+    ...(await front.account(service, documentedGrants)),
+    PORT: String(await freePort()),
+  };
   const lines: string[] = [];
-  const { child, ended } = startNode({ args: ['--input-type=module', '-e', program], env, cwd: root }, (line) => lines.push(line));
+  const { child, ended } = startNode(
+    { args: ['--input-type=module', '-e', program], env, cwd: root },
+    (line) => lines.push(line),
+  );
   onTestFinished(() => void child.kill('SIGKILL'));
   const names = ['first', 'later', 'once', 'retried', 'second', 'within'];
-  const handled = (round: string) => lines.filter((line) => line.startsWith(`handled ${round} `)).map((line) => line.split(' ')[2]);
+  const handled = (round: string) =>
+    lines.filter((line) => line.startsWith(`handled ${round} `)).map((line) => line.split(' ')[2]);
   const play = async (round: string, deadLetters: number) => {
     child.stdin?.write(`${round}\n`);
     const isDone = () =>
@@ -106,20 +121,43 @@ test('connect works over TLS with the documented grants, also after its tokens a
 
   for (const round of ['a', 'b']) {
     expect(handled(round).sort()).toEqual(names);
-    expect(handled(round).filter((name) => name === 'first' || name === 'second')).toEqual(['first', 'second']);
+    expect(handled(round).filter((name) => name === 'first' || name === 'second')).toEqual([
+      'first',
+      'second',
+    ]);
   }
   // `connect` checks the queue if it may.
-  expect(emulator.permissionsDenied().filter(({ permission }) => permission !== 'cloudtasks.queues.get')).toEqual([]);
+  expect(
+    emulator.permissionsDenied().filter(({ permission }) => permission !== 'cloudtasks.queues.get'),
+  ).toEqual([]);
 });
 
 test('the built dedup function publishes a key once, frozen between pushes and after its tokens have ended', async () => {
   const { emulator, front } = await startCloud();
-  const datastore = { role: 'roles/datastore.user', on: `projects/${projectId}/databases/pubsub-toolkit` };
-  const settings = { FUNCTION_TARGET: 'dedup', CONSUMER: 'billing', SINK: `topic:${topic}`, FIRESTORE_DATABASE: 'pubsub-toolkit' };
+  const datastore = {
+    role: 'roles/datastore.user',
+    on: `projects/${projectId}/databases/pubsub-toolkit`,
+  };
+  const settings = {
+    FUNCTION_TARGET: 'dedup',
+    CONSUMER: 'billing',
+    SINK: `topic:${topic}`,
+    FIRESTORE_DATABASE: 'pubsub-toolkit',
+  };
   const host = await startFreezingHost({
-    args: [join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js')],
+    args: [
+      join(
+        dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
+        'main.js',
+      ),
+    ],
     cwd: join(root, 'dist/deploy/functions'),
-    env: { ...(await front.account(service, [datastore])), ...settings, GOOGLE_CLOUD_PROJECT: projectId, STORE_TIMEOUT_MS: '60000' },
+    env: {
+      ...(await front.account(service, [datastore])),
+      ...settings,
+      GOOGLE_CLOUD_PROJECT: projectId,
+      STORE_TIMEOUT_MS: '60000',
+    },
   });
   onTestFinished(host.close);
   const push = (key: string) => post(host.url, pushBody({ 'ptk-key': key }));
@@ -133,6 +171,8 @@ test('the built dedup function publishes a key once, frozen between pushes and a
   front.expireTokens();
   front.goAway();
   expect([await push('a'), await push('b')]).toEqual([204, 204]);
-  expect(emulator.pubsub.messages(subscription).map(({ message }) => message.attributes['ptk-key'])).toEqual(['a', 'b']);
+  expect(
+    emulator.pubsub.messages(subscription).map(({ message }) => message.attributes['ptk-key']),
+  ).toEqual(['a', 'b']);
   expect(front.calls.map(({ protocol }) => protocol)).toContain('rest');
 });

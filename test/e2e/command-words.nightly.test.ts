@@ -7,15 +7,28 @@ import { expect, test } from 'vitest';
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const main = 'dist/src/cli/main.js';
 
-/** The command as a process of its own, in an empty environment: its exit code, and what it prints. */
-async function command(line: string, ...node: string[]): Promise<readonly [code: number, stdout: string, stderr: string]> {
+/**
+ * The command as a process of its own, in an empty environment: its exit code, and what it prints.
+ */
+async function command(
+  line: string,
+  ...node: string[]
+): Promise<readonly [code: number, stdout: string, stderr: string]> {
   const options = {
     cwd: root,
-    env: { PATH: process.env.PATH, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, METADATA_SERVER_DETECTION: 'none' },
+    env: {
+      PATH: process.env.PATH,
+      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+      METADATA_SERVER_DETECTION: 'none',
+    },
   };
   return promisify(execFile)(process.execPath, [...node, main, ...line.split(' ')], options).then(
     ({ stdout, stderr }) => [0, stdout, stderr],
-    ({ code, stdout, stderr }: { code: number; stdout: string; stderr: string }) => [code, stdout, stderr],
+    ({ code, stdout, stderr }: { code: number; stdout: string; stderr: string }) => [
+      code,
+      stdout,
+      stderr,
+    ],
   );
 }
 
@@ -32,15 +45,33 @@ test('with --json every failure is one line on stdout, and exit codes are as scr
     ['emulater --json', 2, 'USAGE', "unknown command 'emulater'; did you mean emulator?"],
   ] as const;
   const told = await Promise.all(failures.map(([line]) => command(line)));
-  const seen = told.map(([code, stdout, stderr]) => [code, stderr, stdout.split('\n').length, JSON.parse(stdout)]);
+  const seen = told.map(([code, stdout, stderr]) => [
+    code,
+    stderr,
+    stdout.split('\n').length,
+    JSON.parse(stdout),
+  ]);
   expect(seen).toEqual(
-    failures.map(([, exit, code, message]) => [exit, '', 2, { error: { code, message: expect.stringContaining(message) } }]),
+    failures.map(([, exit, code, message]) => [
+      exit,
+      '',
+      2,
+      { error: { code, message: expect.stringContaining(message) } },
+    ]),
   );
 });
 
 test('people are told one sentence, which names what may have been meant', async () => {
-  expect(await Promise.all(['redrive --subscripton s', 'fifo skipp s', 'doctor --jsn'].map((line) => command(line)))).toEqual([
-    [1, '', "pubsub-toolkit redrive: unknown option '--subscripton'; did you mean --subscription?\n"],
+  expect(
+    await Promise.all(
+      ['redrive --subscripton s', 'fifo skipp s', 'doctor --jsn'].map((line) => command(line)),
+    ),
+  ).toEqual([
+    [
+      1,
+      '',
+      "pubsub-toolkit redrive: unknown option '--subscripton'; did you mean --subscription?\n",
+    ],
     [1, '', "pubsub-toolkit fifo: unknown command 'skipp'; did you mean skip?\n"],
     [2, '', "pubsub-toolkit doctor: unknown option '--jsn'; did you mean --json?\n"],
   ]);
@@ -48,12 +79,30 @@ test('people are told one sentence, which names what may have been meant', async
 
 test('help, version and completion need no setting', async () => {
   const { version } = JSON.parse(readFileSync(`${root}package.json`, 'utf8'));
-  const lines = ['--version', 'fifo skip --help', 'completion zsh', 'complete -- fifo re', 'completion tcsh'];
-  const [told, help, script, words, unknown] = await Promise.all(lines.map((line) => command(line)));
+  const lines = [
+    '--version',
+    'fifo skip --help',
+    'completion zsh',
+    'complete -- fifo re',
+    'completion tcsh',
+  ];
+  const [told, help, script, words, unknown] = await Promise.all(
+    lines.map((line) => command(line)),
+  );
   expect(told).toEqual([0, `${version}\n`, '']);
-  expect(help).toEqual([0, expect.stringContaining('\nExamples:\n  pubsub-toolkit fifo skip order-17 --number 4'), '']);
+  expect(help).toEqual([
+    0,
+    expect.stringContaining('\nExamples:\n  pubsub-toolkit fifo skip order-17 --number 4'),
+    '',
+  ]);
   expect(script).toEqual([0, expect.stringMatching(/^#compdef pubsub-toolkit\n/), '']);
-  expect(words?.[1].split('\n').map((line) => line.split('\t')[0])).toEqual(['resume', 'reset', 'replay', ':4', '']);
+  expect(words?.[1].split('\n').map((line) => line.split('\t')[0])).toEqual([
+    'resume',
+    'reset',
+    'replay',
+    ':4',
+    '',
+  ]);
   expect(unknown).toEqual([
     2,
     '',
@@ -62,7 +111,8 @@ test('help, version and completion need no setting', async () => {
 });
 
 test('a Node that is too old is told so in one sentence, and nothing is loaded', async () => {
-  const old = "data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'20.20.2'}})";
+  const old =
+    "data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'20.20.2'}})";
   expect(await command('emulator', '--import', old)).toEqual([
     2,
     '',

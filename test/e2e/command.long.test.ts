@@ -17,11 +17,16 @@ afterEach(() => void command?.kill('SIGKILL'));
 
 /** Resolves to the first `lines` lines of what it prints. */
 function startCommand(lines: number, ...args: string[]): Promise<string[]> {
-  const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, 'emulator', ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, 'emulator', ...args], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   command = child;
   return new Promise((resolve) => {
     const printed: string[] = [];
-    createInterface({ input: child.stdout }).on('line', (line) => printed.push(line) === lines && resolve([...printed]));
+    createInterface({ input: child.stdout }).on(
+      'line',
+      (line) => printed.push(line) === lines && resolve([...printed]),
+    );
   });
 }
 
@@ -41,7 +46,10 @@ describe('pubsub-toolkit emulator', () => {
 
     const db = firestoreClient(addresses.firestore, 'ptk-outside');
     const ref = db.doc('counters/one');
-    const add = () => db.runTransaction(async (tx) => void tx.set(ref, { n: ((await tx.get(ref)).get('n') ?? 0) + 1 }));
+    const add = () =>
+      db.runTransaction(
+        async (tx) => void tx.set(ref, { n: ((await tx.get(ref)).get('n') ?? 0) + 1 }),
+      );
     await add();
     await add();
     expect((await ref.get()).get('n')).toBe(2);
@@ -53,7 +61,9 @@ describe('pubsub-toolkit emulator', () => {
     const [task] = await tasks.createTask({
       parent: `${parent}/queues/q`,
       task: {
-        scheduleTime: { seconds: 4_000_000 + Math.floor(performance.timeOrigin / 1_000) - 3_990_000 },
+        scheduleTime: {
+          seconds: 4_000_000 + Math.floor(performance.timeOrigin / 1_000) - 3_990_000,
+        },
         httpRequest: { url: 'http://127.0.0.1:1/' },
       },
     });
@@ -79,9 +89,12 @@ test.each([
   { words: 'plan --help', code: 0 },
   { words: 'plan --rate 50', code: 0 },
   { words: 'plan --rate none --json', code: 2 },
-])('$words ends with $code and in silence where its reader has left, as `head` does', async ({ words, code }) => {
-  const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, ...words.split(' ')]);
-  child.stdout.destroy();
-  const [complaint, [ended]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
-  expect({ complaint, ended }).toEqual({ complaint: '', ended: code });
-});
+])(
+  '$words ends with $code and in silence where its reader has left, as `head` does',
+  async ({ words, code }) => {
+    const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, ...words.split(' ')]);
+    child.stdout.destroy();
+    const [complaint, [ended]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+    expect({ complaint, ended }).toEqual({ complaint: '', ended: code });
+  },
+);

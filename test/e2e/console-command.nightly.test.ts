@@ -7,7 +7,11 @@ import { connect } from '../../src/connect/connect.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { useBrowser } from '../support/browser.ts';
-import { databaseEnvironment, databaseOptions, onPostgres } from '../support/database-under-test.ts';
+import {
+  databaseEnvironment,
+  databaseOptions,
+  onPostgres,
+} from '../support/database-under-test.ts';
 import { openNetwork } from '../support/network.ts';
 import { fetchPage } from '../support/plain-page.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -23,20 +27,24 @@ afterAll(() => emulator.close());
 /** The built command; resolves to the process and its first line. */
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const project = env.GOOGLE_CLOUD_PROJECT ?? newProjectId();
-  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'console', '--port', '0', ...args], {
-    cwd: root,
-    env: {
-      PATH: process.env.PATH,
-      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
-      GOOGLE_CLOUD_PROJECT: project,
-      ...databaseEnvironment(project),
-      // Without it, a database that has no schema yet would not be used.
-      ...(onPostgres && { STORE: 'postgres' }),
-      ...emulator.env,
-      ...env,
+  const child = spawn(
+    process.execPath,
+    ['dist/src/cli/main.js', 'console', '--port', '0', ...args],
+    {
+      cwd: root,
+      env: {
+        PATH: process.env.PATH,
+        NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+        GOOGLE_CLOUD_PROJECT: project,
+        ...databaseEnvironment(project),
+        // Without it, a database that has no schema yet would not be used.
+        ...(onPostgres && { STORE: 'postgres' }),
+        ...emulator.env,
+        ...env,
+      },
+      stdio: ['ignore', 'pipe', 'inherit'],
     },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
+  );
   onTestFinished(() => void child.kill('SIGKILL'));
   const [line] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
   return { child, line };
@@ -72,15 +80,30 @@ test('the first page at its address is whole: where it looks, what needs somebod
   expect(await page.locator('.why tbody tr').allInnerTexts()).toEqual([
     expect.stringMatching(`^blocked\torder-17\tbilling\t.*\n${place}\t`),
   ]);
-  expect(await page.locator('#foot > span').getAttribute('title')).toMatch(onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/);
+  expect(await page.locator('#foot > span').getAttribute('title')).toMatch(
+    onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/,
+  );
   // Its style and its script have come too.
-  expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe('flex');
+  expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe(
+    'flex',
+  );
   expect(await page.getByRole('button', { name: 'Live' }).isVisible()).toBe(true);
   const links = await page
     .locator('nav a')
-    .evaluateAll((all) => all.map((link) => ({ name: link.textContent, href: (link as HTMLAnchorElement).href })));
-  expect(links.map(({ name }) => name)).toEqual(['Overview', 'Failures', 'Dead letters', 'Streams 1', 'Delayed', 'Outbox', 'Message']);
-  for (const { name, href } of links) expect([name, (await page.goto(href))?.status()]).toEqual([name, 200]);
+    .evaluateAll((all) =>
+      all.map((link) => ({ name: link.textContent, href: (link as HTMLAnchorElement).href })),
+    );
+  expect(links.map(({ name }) => name)).toEqual([
+    'Overview',
+    'Failures',
+    'Dead letters',
+    'Streams 1',
+    'Delayed',
+    'Outbox',
+    'Message',
+  ]);
+  for (const { name, href } of links)
+    expect([name, (await page.goto(href))?.status()]).toEqual([name, 200]);
   expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
 });
 
@@ -91,7 +114,9 @@ test('its address is there before a service is asked, and a page tells that none
   await network.cut();
   const { line } = await start(
     ['--json', '--read-only'],
-    onPostgres ? { DATABASE_URL: `postgres://127.0.0.1:${network.port}/shop` } : { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` },
+    onPostgres
+      ? { DATABASE_URL: `postgres://127.0.0.1:${network.port}/shop` }
+      : { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` },
   );
   const { console: told } = JSON.parse(line);
   expect(told).toEqual({ url: expect.any(String), access: 'read' });

@@ -18,10 +18,12 @@ const consoleUrl = () => `http://${emulator().pubsub.address}/console/`;
 test('the time line shows what is delayed, and each click goes on to the next message, at its due time', async () => {
   const ptk = await connectedAnew();
   const came: (readonly [string, number])[] = [];
-  const handle = async (message: { text(): string }) => void came.push([message.text(), emulator().time.nowMs()]);
+  const handle = async (message: { text(): string }) =>
+    void came.push([message.text(), emulator().time.nowMs()]);
   await ptk.subscribe('reminders', handle, { topic: 'calls' });
   const due = { 'in a minute': minuteMs, 'in an hour': hourMs, 'in 30 days': 30 * dayMs };
-  for (const [text, delayMs] of Object.entries(due)) await ptk.publish('calls', { key: text, text, delayMs });
+  for (const [text, delayMs] of Object.entries(due))
+    await ptk.publish('calls', { key: text, text, delayMs });
 
   const page = await open(`${consoleUrl()}delayed`);
   await page.getByRole('img', { name: '3' }).waitFor();
@@ -41,16 +43,27 @@ test('the time line shows what is delayed, and each click goes on to the next me
 
 /** The page of a stranger: each of its forms is sent by its own button. */
 async function strangerWith(
-  forms: readonly { readonly to: string; readonly type: string; readonly fields: Readonly<Record<string, string>> }[],
+  forms: readonly {
+    readonly to: string;
+    readonly type: string;
+    readonly fields: Readonly<Record<string, string>>;
+  }[],
 ) {
   const body = forms.map(({ to, type, fields }, index) => {
-    const inputs = Object.entries(fields).map(([name, value]) => `<input name='${name}' value='${value}'>`);
+    const inputs = Object.entries(fields).map(
+      ([name, value]) => `<input name='${name}' value='${value}'>`,
+    );
     return `<form method="post" action="${to}" enctype="${type}">${inputs.join('')}<button id="b${index}">${index}</button></form>`;
   });
-  const server = createServer((_, response) => response.setHeader('content-type', 'text/html').end(body.join('')));
+  const server = createServer((_, response) =>
+    response.setHeader('content-type', 'text/html').end(body.join('')),
+  );
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = server.address();
-  return { url: `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}/`, close: () => server.close() };
+  return {
+    url: `http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}/`,
+    close: () => server.close(),
+  };
 }
 
 describe('a page of a stranger', () => {
@@ -59,12 +72,25 @@ describe('a page of a stranger', () => {
     await ptk.subscribe('worker', async () => {}, { topic: 'orders' });
     await ptk.publish('orders', { key: 'order-17', text: 'paid', delayMs: hourMs });
     const { pubsub, firestore, tasks } = emulator();
-    const actions = sections.flatMap(({ actions: own = {}, looks = {} }) => Object.keys({ ...own, ...looks }));
-    expect(actions).toEqual(expect.arrayContaining(['emulator.reset', 'emulator.time', 'delay.cancel', 'letters.redrive']));
+    const actions = sections.flatMap(({ actions: own = {}, looks = {} }) =>
+      Object.keys({ ...own, ...looks }),
+    );
+    expect(actions).toEqual(
+      expect.arrayContaining([
+        'emulator.reset',
+        'emulator.time',
+        'delay.cancel',
+        'letters.redrive',
+      ]),
+    );
     const nowMs = emulator().time.nowMs();
     const until = String(nowMs + 2 * hourMs);
     const forms = [
-      ...actions.map((action) => ({ to: consoleUrl(), type: 'application/x-www-form-urlencoded', fields: { action, until } })),
+      ...actions.map((action) => ({
+        to: consoleUrl(),
+        type: 'application/x-www-form-urlencoded',
+        fields: { action, until },
+      })),
       ...[pubsub, firestore, tasks].flatMap(({ address }) =>
         // A form can send JSON as plain text.
         ['reset', 'shutdown', 'time'].map((path) => ({
@@ -103,7 +129,11 @@ test('what users write stays text on the pages of the emulator, delayed messages
   await ptk.publish('orders', message);
   await ptk.pubsub.createTopic('dead-letters');
   await ptk.pubsub.topic('dead-letters').createSubscription('dead-letters');
-  const attributes = { 'ptk-dead-reason': 'malformed', 'ptk-dead-detail': hostile, 'ptk-key': hostile };
+  const attributes = {
+    'ptk-dead-reason': 'malformed',
+    'ptk-dead-detail': hostile,
+    'ptk-key': hostile,
+  };
   await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from(hostile), attributes });
 
   const page = await open(`${consoleUrl()}delayed`);

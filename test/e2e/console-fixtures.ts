@@ -11,15 +11,26 @@ import { userData } from '../support/user-data.ts';
 export const atOnce = { fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } };
 
 /** Written down with a number, and published by nobody before a relay runs. */
-export const leaveToRelay = (ptk: Toolkit, topic: string, message: Outgoing & { readonly key: string }) =>
-  userData(ptk).transaction(async (transaction) => void (await ptk.publish(topic, message, { transaction })));
+export const leaveToRelay = (
+  ptk: Toolkit,
+  topic: string,
+  message: Outgoing & { readonly key: string },
+) =>
+  userData(ptk).transaction(
+    async (transaction) => void (await ptk.publish(topic, message, { transaction })),
+  );
 
 /** Numbers of a stream, from one to another. */
-export const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
+export const range = (from: number, to: number) =>
+  Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-export const namesOf = (kind: 'actions' | 'looks') => sections.flatMap((section) => Object.keys(section[kind] ?? {}));
+export const namesOf = (kind: 'actions' | 'looks') =>
+  sections.flatMap((section) => Object.keys(section[kind] ?? {}));
 
-/** Gives a project without a relay one message that is done, one that is parked and one that is delayed. */
+/**
+ * Gives a project without a relay one message that is done, one that is parked and one that is
+ * delayed.
+ */
 export async function populated(ptk: Toolkit): Promise<Toolkit> {
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', fifo: { holdMs: 0 } });
   await ptk.publish('orders', { stream: 'order-17', key: 'first', text: '1' });
@@ -30,7 +41,9 @@ export async function populated(ptk: Toolkit): Promise<Toolkit> {
   await expect.poll(() => records('ptk-parked')).toHaveLength(1);
   // Tests compare all writes before and after, so none may still be under way.
   const states = async () =>
-    (await records('ptk-outbox')).toSorted((one, other) => Number(one.seq) - Number(other.seq)).map(({ state }) => state);
+    (await records('ptk-outbox'))
+      .toSorted((one, other) => Number(one.seq) - Number(other.seq))
+      .map(({ state }) => state);
   await expect.poll(states).toEqual(['published', 'pending', 'published']);
   await expect.poll(() => records('ptk-cursors')).toMatchObject([{ last: 1, runId: '' }]);
   return ptk;
@@ -39,6 +52,12 @@ export async function populated(ptk: Toolkit): Promise<Toolkit> {
 /** Every document or row, with its version. */
 export async function writes(ptk: Toolkit): Promise<string[]> {
   if (onPostgres) return rowVersionsOf(ptk.projectId);
-  const found = await Promise.all((await ptk.firestore.listCollections()).map((collection) => collection.get()));
-  return found.flatMap(({ docs }) => docs.map(({ ref, updateTime }) => `${ref.path} ${updateTime.toDate().toISOString()}`)).toSorted();
+  const found = await Promise.all(
+    (await ptk.firestore.listCollections()).map((collection) => collection.get()),
+  );
+  return found
+    .flatMap(({ docs }) =>
+      docs.map(({ ref, updateTime }) => `${ref.path} ${updateTime.toDate().toISOString()}`),
+    )
+    .toSorted();
 }

@@ -16,10 +16,14 @@ describe('a page of another site', () => {
     const { port } = new URL(url);
     const statusFor = (host: string) =>
       new Promise((resolve, reject) => {
-        const asked = request({ host: '127.0.0.1', port, headers: { host } }, (response) => resolve(response.resume().statusCode));
+        const asked = request({ host: '127.0.0.1', port, headers: { host } }, (response) =>
+          resolve(response.resume().statusCode),
+        );
         asked.once('error', reject).end();
       });
-    expect([await statusFor('evil.example'), await statusFor(`localhost:${port}`)]).toEqual([403, 200]);
+    expect([await statusFor('evil.example'), await statusFor(`localhost:${port}`)]).toEqual([
+      403, 200,
+    ]);
   });
 
   test.each(['', 'console/', 'console/emulator'])(
@@ -27,10 +31,14 @@ describe('a page of another site', () => {
     async (path) => {
       const status = await new Promise((resolve, reject) => {
         const host = `evil.example:${emulator().pubsub.address.split(':')[1]}`;
-        request(`http://${emulator().pubsub.address}/${path}`, { headers: { host } }, (response) => {
-          response.resume();
-          resolve(response.statusCode);
-        })
+        request(
+          `http://${emulator().pubsub.address}/${path}`,
+          { headers: { host } },
+          (response) => {
+            response.resume();
+            resolve(response.statusCode);
+          },
+        )
           .once('error', reject)
           .end();
       });
@@ -64,7 +72,8 @@ describe('in an Express app, read-only and behind a login', () => {
   test('every page is served below the mount to those who have logged in, and to nobody else', async () => {
     const { url } = await start();
     const mount = `${url}admin/ptk`;
-    for (const path of ['', '/', '/streams', '/look.css']) expect((await fetch(mount + path)).status).toBe(401);
+    for (const path of ['', '/', '/streams', '/look.css'])
+      expect((await fetch(mount + path)).status).toBe(401);
 
     const [seen, left] = [new Set<string>(), [mount]];
     for (let address = left.pop(); address !== undefined; address = left.pop()) {
@@ -87,23 +96,44 @@ describe('in an Express app, read-only and behind a login', () => {
     const headers = { authorization: 'ada', 'sec-fetch-site': 'same-origin' };
     expect(namesOf('actions')).toContain('fifo.skip');
     for (const action of namesOf('actions')) {
-      const body = new URLSearchParams({ action, consumer: 'billing', stream: 'order-17', number: '2', id: 'later', at: 'now' });
-      const response = await fetch(`${url}admin/ptk/stream?stream=order-17`, { method: 'POST', headers, body });
+      const body = new URLSearchParams({
+        action,
+        consumer: 'billing',
+        stream: 'order-17',
+        number: '2',
+        id: 'later',
+        at: 'now',
+      });
+      const response = await fetch(`${url}admin/ptk/stream?stream=order-17`, {
+        method: 'POST',
+        headers,
+        body,
+      });
       expect([action, response.status]).toEqual([action, 403]);
     }
     expect(await writes(ptk)).toEqual(before);
-    expect(lines).toEqual(namesOf('actions').map((action) => expect.objectContaining({ action, user: 'ada', outcome: 'refused' })));
+    expect(lines).toEqual(
+      namesOf('actions').map((action) =>
+        expect.objectContaining({ action, user: 'ada', outcome: 'refused' }),
+      ),
+    );
   });
 });
 
 test('without credentials for Google Cloud a page says so, and the app goes on', async () => {
   // google-auth-library reads only `process.env`.
-  for (const name of ['HOME', 'CLOUDSDK_CONFIG', 'GOOGLE_APPLICATION_CREDENTIALS']) vi.stubEnv(name, '');
+  for (const name of ['HOME', 'CLOUDSDK_CONFIG', 'GOOGLE_APPLICATION_CREDENTIALS'])
+    vi.stubEnv(name, '');
   onTestFinished(() => void vi.unstubAllEnvs());
-  const url = await serve(consoleHandler({ environment: { GOOGLE_CLOUD_PROJECT: 'shop' }, log: silentLog }));
+  const url = await serve(
+    consoleHandler({ environment: { GOOGLE_CLOUD_PROJECT: 'shop' }, log: silentLog }),
+  );
   for (const path of ['', 'once']) {
     const response = await fetch(url + path);
-    expect([response.status, await response.text()]).toEqual([503, expect.stringMatching(/^no credentials for Google Cloud: run gcloud/)]);
+    expect([response.status, await response.text()]).toEqual([
+      503,
+      expect.stringMatching(/^no credentials for Google Cloud: run gcloud/),
+    ]);
   }
 });
 
@@ -115,9 +145,15 @@ test('who may do one thing alone is offered that, and refused all else', async (
   await ptk.subscribe('billing', failing, { topic: 'orders', fifo: { holdMs: 0, maxAttempts: 1 } });
   await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
   const access = () => ({ access: ['fifo.resume'], name: 'ada' });
-  const { url, lines } = await startConsole({ emulator: emulator(), project: ptk.projectId, access });
+  const { url, lines } = await startConsole({
+    emulator: emulator(),
+    project: ptk.projectId,
+    access,
+  });
   const page = await pageSaying(`${url}stream?stream=order-17&consumer=billing`, 'Try 1 again');
-  expect(page.forms.filter(({ fields }) => fields.action !== 'message.body').map(({ label }) => label)).toEqual(['Try 1 again']);
+  expect(
+    page.forms.filter(({ fields }) => fields.action !== 'message.body').map(({ label }) => label),
+  ).toEqual(['Try 1 again']);
   const form = { action: 'fifo.skip', consumer: 'billing', stream: 'order-17', number: '1' };
   expect((await page.submit(form)).status).toBe(403);
   await page.submit(page.formOf('Try 1 again'));

@@ -13,7 +13,11 @@ const { connectedAnew, emulator } = connections();
 async function openStream() {
   const ptk = await connectedAnew({ relay: false });
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', fifo: { holdMs: 0 } });
-  const messageOf = (number: number) => ({ stream: 'order-17', key: `${number}`, text: `${number}` });
+  const messageOf = (number: number) => ({
+    stream: 'order-17',
+    key: `${number}`,
+    text: `${number}`,
+  });
   const publish = (number: number) => ptk.publish('orders', messageOf(number));
   await publish(1);
   // Without a relay the second one never comes, and the others wait for it.
@@ -24,7 +28,10 @@ async function openStream() {
   return { ...(await openPage(ptk, 'stream?stream=order-17&consumer=billing')), publish };
 }
 
-/** A page in a time that only the test moves, and the requests by which it refreshes, which only the test answers. */
+/**
+ * A page in a time that only the test moves, and the requests by which it refreshes, which only the
+ * test answers.
+ */
 async function openPage(ptk: Toolkit, path: string) {
   const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
   // Not a page of the console: that would start refreshing by the real clock.
@@ -39,10 +46,15 @@ async function openPage(ptk: Toolkit, path: string) {
       return fetch(...args);
     };
   });
-  /** Counted in the page, so it is exact as soon as the clock has run; `asked` hears of a request later. */
+  /**
+   * Counted in the page, so it is exact as soon as the clock has run; `asked` hears of a request
+   * later.
+   */
   const fetches = () => page.evaluate(() => Number(sessionStorage.getItem('fetches')));
   const asked: Route[] = [];
-  await page.route(/./, (route) => (route.request().resourceType() === 'fetch' ? void asked.push(route) : route.continue()));
+  await page.route(/./, (route) =>
+    route.request().resourceType() === 'fetch' ? void asked.push(route) : route.continue(),
+  );
   await page.goto(url + path);
   /** Lets the page ask, and answers it. */
   const refresh = async () => {
@@ -87,7 +99,8 @@ test('what has the focus and what is open stay so while the numbers change', asy
   const button = page.getByRole('button', { name: 'Show body' }).first();
   await button.focus();
   await publish(4);
-  for (let refreshes = 0; refreshes < 3 || (await squares.count()) < 2; refreshes++) await refresh();
+  for (let refreshes = 0; refreshes < 3 || (await squares.count()) < 2; refreshes++)
+    await refresh();
   expect(await button.evaluate((element) => element === document.activeElement)).toBe(true);
   expect(await button.isVisible()).toBe(true);
 });
@@ -97,9 +110,12 @@ test.each(['hover', 'focus'] as const)(
   async (how) => {
     const ptk = await connectedAnew();
     const ids = ['first-message', 'send-reminder', 'delete-account'];
-    for (const [index, id] of ids.entries()) await ptk.publish('jobs', { key: id, id, text: id, delayMs: (index + 1) * 86_400_000 });
+    for (const [index, id] of ids.entries())
+      await ptk.publish('jobs', { key: id, id, text: id, delayMs: (index + 1) * 86_400_000 });
     const { page, refresh } = await openPage(ptk, 'delayed');
-    const button = page.locator('tr', { hasText: 'send-reminder' }).getByRole('button', { name: 'Due now' });
+    const button = page
+      .locator('tr', { hasText: 'send-reminder' })
+      .getByRole('button', { name: 'Due now' });
     await button[how]();
     const place = await button.boundingBox();
     const [rows, held] = [page.locator('tbody tr'), page.locator('body.held')];

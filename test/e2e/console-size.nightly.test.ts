@@ -8,7 +8,10 @@ import { fetchPage } from '../support/plain-page.ts';
 
 const startMs = Date.UTC(2026, 0, 1);
 const hourMs = 3_600_000;
-const { emulator, connectedAnew } = connections({ time: manualTime(startMs), firestore: { indexes: shippedIndexes } });
+const { emulator, connectedAnew } = connections({
+  time: manualTime(startMs),
+  firestore: { indexes: shippedIndexes },
+});
 const consoleUrl = (project: string) => `http://${emulator().pubsub.address}/console/@${project}/`;
 
 test('120 delayed messages are on three pages, none twice or left out, while earlier ones are added in between', async () => {

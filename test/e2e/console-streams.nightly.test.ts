@@ -12,15 +12,24 @@ const { connected, connectedAnew, emulator } = connections();
 const stream = 'order-17';
 
 /** A consumer whose messages fail as the test says, and the page of its stream. */
-async function started(fifo: SubscribeOptions['fifo'] = {}, { relay = true, isDiverted = false } = {}) {
+async function started(
+  fifo: SubscribeOptions['fifo'] = {},
+  { relay = true, isDiverted = false } = {},
+) {
   const ptk = await connectedAnew({ relay });
-  const lane = isDiverted ? { onPoison: { divert: { publisher: pubsubPublisher(ptk.pubsub), topic: 'lane' } } } : {};
+  const lane = isDiverted
+    ? { onPoison: { divert: { publisher: pubsubPublisher(ptk.pubsub), topic: 'lane' } } }
+    : {};
   const [handled, failing] = [[] as string[], new Set<string>()];
   const handle = async (message: { text(): string }) => {
     if (failing.has(message.text())) throw new Error('not yet');
     handled.push(message.text());
   };
-  await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { holdMs: 0, ...fifo, ...lane }, pull: { sweepEveryMs: 1_000 } });
+  await ptk.subscribe('billing', handle, {
+    topic: 'orders',
+    fifo: { holdMs: 0, ...fifo, ...lane },
+    pull: { sweepEveryMs: 1_000 },
+  });
   const { url, lines } = await startConsole({ emulator: emulator(), project: ptk.projectId });
   const address = `${url}stream?stream=${stream}&consumer=billing`;
   let page = await fetchPage(address);
@@ -43,11 +52,14 @@ async function started(fifo: SubscribeOptions['fifo'] = {}, { relay = true, isDi
 }
 
 async function publish(ptk: Toolkit, numbers: readonly number[]): Promise<void> {
-  for (const number of numbers) await ptk.publish('orders', { stream, key: `${number}`, text: `${number}` });
+  for (const number of numbers)
+    await ptk.publish('orders', { stream, key: `${number}`, text: `${number}` });
 }
 
 test('a button of an old page changes nothing once the stream has moved', async () => {
-  const { publish, failing, handled, says, click, formOf, press, lines } = await started({ maxAttempts: 1 });
+  const { publish, failing, handled, says, click, formOf, press, lines } = await started({
+    maxAttempts: 1,
+  });
   failing.add('2');
   await publish(1, 2, 3);
   await says('Sequence number 2 failed');
@@ -57,8 +69,12 @@ test('a button of an old page changes nothing once the stream has moved', async 
   await click('Try 2 again');
   await says('Every message of the stream is done.');
 
-  expect(await press(skip)).toBe('Nothing was left to do. The stream is done up to sequence number 3.');
-  expect(await press(retry)).toBe('Nothing was left to do. The stream is done up to sequence number 3.');
+  expect(await press(skip)).toBe(
+    'Nothing was left to do. The stream is done up to sequence number 3.',
+  );
+  expect(await press(retry)).toBe(
+    'Nothing was left to do. The stream is done up to sequence number 3.',
+  );
   expect(handled).toEqual(['1', '2', '3']);
   expect(lines.map(({ outcome }) => outcome)).toEqual(['done', 'nothing', 'nothing']);
 });
@@ -72,7 +88,9 @@ test('a number is not skipped that was missing when the page was made, and has c
   await says('Sequence number 3 failed');
   // As it was shown before the number came.
   const form = { ...formOf('Replay'), action: 'fifo.skip', number: '3', version: '1.0' };
-  expect(await press(form)).toContain('Nothing was changed: the stream has changed since the page was loaded.');
+  expect(await press(form)).toContain(
+    'Nothing was changed: the stream has changed since the page was loaded.',
+  );
   failing.clear();
   await says('Every message of the stream is done.');
   expect((await ptk.streams.status('billing', stream)).skipped).toBe(0);
@@ -88,7 +106,9 @@ test('the first number of a stream is passed over too, before its consumer has a
   const form = formOf('Skip 1');
   await click('Skip 1');
   await says('Every message of the stream is done.');
-  expect(await press(form)).toBe('Nothing was left to do. The stream is done up to sequence number 3.');
+  expect(await press(form)).toBe(
+    'Nothing was left to do. The stream is done up to sequence number 3.',
+  );
   expect(handled).toEqual(['2', '3']);
 });
 
@@ -118,7 +138,10 @@ test('a stream follows the new counter of its publisher', async () => {
 });
 
 test('a stream that goes to a lane is handled here again', async () => {
-  const { ptk, publish, failing, says, click, handled, lines } = await started({ maxAttempts: 1 }, { isDiverted: true });
+  const { ptk, publish, failing, says, click, handled, lines } = await started(
+    { maxAttempts: 1 },
+    { isDiverted: true },
+  );
   await ptk.pubsub.createTopic('lane');
   failing.add('2');
   await publish(1, 2, 3);

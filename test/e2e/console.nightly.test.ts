@@ -20,20 +20,30 @@ const shows = (page: Page, check: () => Promise<void>) =>
     await check();
   }, hangMs);
 
-const textOf = async (page: Page, selector = 'main') => (await page.locator(selector).allInnerTexts()).join('\n');
+const textOf = async (page: Page, selector = 'main') =>
+  (await page.locator(selector).allInnerTexts()).join('\n');
 
 describe('a stream that stands still', () => {
   test('is named by the start page, and one click lets it go on once its handler is mended', async () => {
     const ptk = await connectedAnew();
     let isBroken = true;
     const handle = async (message: { text(): string }) => {
-      if (isBroken && message.text() === 'order-3/4') throw new RangeError('the card 4242 is refused');
+      if (isBroken && message.text() === 'order-3/4')
+        throw new RangeError('the card 4242 is refused');
     };
-    await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { ...atOnce.fifo, maxAttempts: 3 }, pull: atOnce.pull });
+    await ptk.subscribe('billing', handle, {
+      topic: 'orders',
+      fifo: { ...atOnce.fifo, maxAttempts: 3 },
+      pull: atOnce.pull,
+    });
     for (const order of range(1, 10))
       await ptk.publish(
         'orders',
-        range(1, 5).map((number) => ({ stream: `order-${order}`, key: `order-${order}/${number}`, text: `order-${order}/${number}` })),
+        range(1, 5).map((number) => ({
+          stream: `order-${order}`,
+          key: `order-${order}/${number}`,
+          text: `order-${order}/${number}`,
+        })),
       );
 
     const { url, lines } = await consoleOf(ptk);
@@ -66,39 +76,63 @@ describe('a stream that stands still', () => {
     await page.getByText('Every message of the stream is done.').waitFor();
     await page.getByRole('link', { name: 'Overview', exact: true }).click();
     expect(await textOf(page)).toContain('No problems found in what was checked.');
-    expect(lines).toEqual([expect.objectContaining({ action: 'fifo.resume', stream: 'order-3', number: 4, outcome: 'done' })]);
+    expect(lines).toEqual([
+      expect.objectContaining({
+        action: 'fifo.resume',
+        stream: 'order-3',
+        number: 4,
+        outcome: 'done',
+      }),
+    ]);
   });
 
   test('passes over a number that never comes, however often the button is clicked', async () => {
     const ptk = await connectedAnew({ relay: false });
     const handled: string[] = [];
-    await ptk.subscribe('billing', async (message) => void handled.push(message.text()), { topic: 'orders', ...atOnce });
-    const publish = (number: number) => ptk.publish('orders', { stream: 'order-17', key: `${number}`, text: `${number}` });
+    await ptk.subscribe('billing', async (message) => void handled.push(message.text()), {
+      topic: 'orders',
+      ...atOnce,
+    });
+    const publish = (number: number) =>
+      ptk.publish('orders', { stream: 'order-17', key: `${number}`, text: `${number}` });
     for (const number of range(1, 6)) await publish(number);
     await leaveToRelay(ptk, 'orders', { stream: 'order-17', key: '7', text: '7' });
     for (const number of range(8, 12)) await publish(number);
     // As a relay leaves what a topic refuses for good.
-    await storeOf(ptk).change('ptk-outbox', { state: 'dead', nextAttemptAt: null }, ({ seq }) => seq === 7);
+    await storeOf(ptk).change(
+      'ptk-outbox',
+      { state: 'dead', nextAttemptAt: null },
+      ({ seq }) => seq === 7,
+    );
 
     const { url, lines } = await consoleOf(ptk);
     const page = await open(`${url}stream?stream=order-17`);
     await shows(page, async () => {
       expect(await page.locator('.squares .parked').count()).toBe(5);
     });
-    expect(await page.locator('.squares .missing').allInnerTexts()).toEqual([expect.stringMatching(/^7/)]);
+    expect(await page.locator('.squares .missing').allInnerTexts()).toEqual([
+      expect.stringMatching(/^7/),
+    ]);
     expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Skip 7 …']);
 
     await page.locator('.why .main').click();
     await page.mouse.move(0, 0);
     // As two clicks do, where the browser does not give up the first one.
     await page.locator('.why form').evaluate((form) => {
-      const body = new URLSearchParams([...new FormData(form as HTMLFormElement)].map(([name, value]) => [name, String(value)]));
+      const body = new URLSearchParams(
+        [...new FormData(form as HTMLFormElement)].map(([name, value]) => [name, String(value)]),
+      );
       return Promise.all([1, 2].map(() => fetch(location.href, { method: 'POST', body })));
     });
     await page.getByText('Every message of the stream is done.').waitFor();
     expect(await page.locator('dt:text("Done up to") + dd').textContent()).toBe('12');
-    expect(handled.toSorted((one, other) => Number(one) - Number(other))).toEqual([...range(1, 6), ...range(8, 12)].map(String));
-    expect(lines.map(({ action, outcome }) => `${action} ${outcome}`).toSorted()).toEqual(['fifo.skip done', 'fifo.skip nothing']);
+    expect(handled.toSorted((one, other) => Number(one) - Number(other))).toEqual(
+      [...range(1, 6), ...range(8, 12)].map(String),
+    );
+    expect(lines.map(({ action, outcome }) => `${action} ${outcome}`).toSorted()).toEqual([
+      'fifo.skip done',
+      'fifo.skip nothing',
+    ]);
   });
 });
 
@@ -132,7 +166,12 @@ test('what users wrote is shown to the letter on every page, and nothing of it r
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', ...atOnce });
   await ptk.publish('orders', { stream: nasty, key: 'first', text: '1' });
   await leaveToRelay(ptk, 'orders', { stream: nasty, key: 'second', text: '2' });
-  await ptk.publish('orders', { stream: nasty, key: nasty, text: nasty, attributes: { note: nasty } });
+  await ptk.publish('orders', {
+    stream: nasty,
+    key: nasty,
+    text: nasty,
+    attributes: { note: nasty },
+  });
   await ptk.publish('orders', { key: nasty, id: nasty, text: nasty, delayMs: 3_600_000 });
 
   const { url } = await consoleOf(ptk);
@@ -142,11 +181,23 @@ test('what users wrote is shown to the letter on every page, and nothing of it r
   expect(await page.locator('h1').textContent()).toBe(nasty);
   await page.getByText('1 parked', { exact: true }).click();
   await page.getByRole('button', { name: 'Show body' }).click();
-  expect(await page.locator('pre').allInnerTexts()).toEqual([nasty, expect.stringContaining(`note: ${nasty}`)]);
+  expect(await page.locator('pre').allInnerTexts()).toEqual([
+    nasty,
+    expect.stringContaining(`note: ${nasty}`),
+  ]);
 
-  for (const path of ['', 'delayed', 'outbox', 'once', 'dead-letters', 'emulator', `message?key=${encodeURIComponent(nasty)}`]) {
+  for (const path of [
+    '',
+    'delayed',
+    'outbox',
+    'once',
+    'dead-letters',
+    'emulator',
+    `message?key=${encodeURIComponent(nasty)}`,
+  ]) {
     await page.goto(url + path);
-    if (path === 'delayed' || path.startsWith('message')) expect(await textOf(page)).toContain(nasty);
+    if (path === 'delayed' || path.startsWith('message'))
+      expect(await textOf(page)).toContain(nasty);
     expect(await page.locator('img').count()).toBe(0);
   }
   expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });

@@ -18,21 +18,34 @@ const sample: readonly Way[] = [
 
 const named = (way: Way) => [nameOf(way), way] as const;
 export const sampledWays = sample.map(named);
-export const otherWays = ways.filter((way) => !sample.some((sampled) => isDeepStrictEqual(sampled, way))).map(named);
+export const otherWays = ways
+  .filter((way) => !sample.some((sampled) => isDeepStrictEqual(sampled, way)))
+  .map(named);
 
 /** Work that a timer starts must not fall into a round, however long the round takes. */
-const longTimers = { OUTBOX_RELAY_POLL_MS: '600000', OUTBOX_HANDOFF_MS: '600000', STORE_TIMEOUT_MS: '60000' };
+const longTimers = {
+  OUTBOX_RELAY_POLL_MS: '600000',
+  OUTBOX_HANDOFF_MS: '600000',
+  STORE_TIMEOUT_MS: '60000',
+};
 
 /** Bytes follow the length of ids, and the version of Redis. */
-const operations = (counts: Counts = {}) => Object.fromEntries(Object.entries(counts).filter(([name]) => !name.includes('Bytes')));
+const operations = (counts: Counts = {}) =>
+  Object.fromEntries(Object.entries(counts).filter(([name]) => !name.includes('Bytes')));
 
 /** Sends single messages in this way, and compares the operations with the table of `plan`. */
 export async function expectRecordedCost(way: Way): Promise<void> {
-  const rig = await openRig(way, (_, servers) => startProgram(way, { ...servers, ...longTimers }), manualTime(Date.now()));
+  const rig = await openRig(
+    way,
+    (_, servers) => startProgram(way, { ...servers, ...longTimers }),
+    manualTime(Date.now()),
+  );
   try {
     const count = await warmedUp(rig, 3);
     for (const arrival of way.delay ? (['single'] as const) : (['single', 'redelivered'] as const))
-      expect(operations(await count(arrival)), stale).toEqual(operations(countedIn(recorded, way)?.arrivals[arrival]));
+      expect(operations(await count(arrival)), stale).toEqual(
+        operations(countedIn(recorded, way)?.arrivals[arrival]),
+      );
   } finally {
     await rig.count(rig.program.flush).finally(rig.close);
   }

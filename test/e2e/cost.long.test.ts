@@ -11,4 +11,6 @@ test('the table of counts has every way of the benchmark, with each arrival', ()
   ).toEqual(ways.map((way) => [way, arrivalsOf(way)]));
 });
 
-test.concurrent.each(sampledWays)('%s costs what the table says', (_, way) => expectRecordedCost(way));
+test.concurrent.each(sampledWays)('%s costs what the table says', (_, way) =>
+  expectRecordedCost(way),
+);

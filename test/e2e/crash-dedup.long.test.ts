@@ -5,5 +5,11 @@ test('kill -9 of workers between receive and ack loses no message and repeats no
   timeout: 600_000,
 }, async () => {
   const figures = await crashFigures('dedup', '--short');
-  expect(figures).toEqual({ cells: 90, kills: 3, lost: 0, undocumentedRepeats: 0, controlsCaught: 8 });
+  expect(figures).toEqual({
+    cells: 90,
+    kills: 3,
+    lost: 0,
+    undocumentedRepeats: 0,
+    controlsCaught: 8,
+  });
 });

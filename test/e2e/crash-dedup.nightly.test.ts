@@ -5,5 +5,11 @@ test('kill -9 of a separate worker at each await, and the full races, lose no me
   timeout: 900_000,
 }, async () => {
   const figures = await crashFigures('dedup');
-  expect(figures).toEqual({ cells: 90, kills: 13, lost: 0, undocumentedRepeats: 0, controlsCaught: 8 });
+  expect(figures).toEqual({
+    cells: 90,
+    kills: 13,
+    lost: 0,
+    undocumentedRepeats: 0,
+    controlsCaught: 8,
+  });
 });

@@ -6,6 +6,12 @@ test('kill -9 of publishers, relays and subscribers at their awaits loses no num
 }, async () => {
   const figures = await crashFigures('fifo', '--short');
   // A cell for each await that there is: fewer of them would mean that some are not met any more.
-  expect(figures).toEqual({ cells: expect.any(Number), kills: 4, lost: 0, undocumentedRepeats: 0, controlsCaught: 10 });
+  expect(figures).toEqual({
+    cells: expect.any(Number),
+    kills: 4,
+    lost: 0,
+    undocumentedRepeats: 0,
+    controlsCaught: 10,
+  });
   expect(figures.cells).toBeGreaterThan(100);
 });

@@ -5,6 +5,13 @@ test('on Postgres, workers killed at each await, connections cut around each com
   timeout: 3_600_000,
 }, async () => {
   const figures = await crashFigures('postgres');
-  expect(figures).toMatchObject({ serverKills: 10, lost: 0, undocumentedRepeats: 0, outOfOrder: 0, early: 0, controlsCaught: 7 });
+  expect(figures).toMatchObject({
+    serverKills: 10,
+    lost: 0,
+    undocumentedRepeats: 0,
+    outOfOrder: 0,
+    early: 0,
+    controlsCaught: 7,
+  });
   expect(figures.cells).toBeGreaterThan(500);
 });

@@ -29,7 +29,10 @@ beforeEach(async () => {
   sink = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
-    const body = Buffer.from(JSON.parse(Buffer.concat(chunks).toString()).message.data, 'base64').toString();
+    const body = Buffer.from(
+      JSON.parse(Buffer.concat(chunks).toString()).message.data,
+      'base64',
+    ).toString();
     seen.push(body);
     await onSeen(body);
     response.writeHead(204).end();
@@ -50,8 +53,15 @@ beforeEach(async () => {
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
   await pubsub.createTopic('orders');
-  const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { nanos: 300_000_000 } };
-  await pubsub.topic('orders').createSubscription('orders', { pushConfig: { pushEndpoint: fifo.url }, retryPolicy, ...longAckDeadline });
+  const retryPolicy = {
+    minimumBackoff: { nanos: 100_000_000 },
+    maximumBackoff: { nanos: 300_000_000 },
+  };
+  await pubsub.topic('orders').createSubscription('orders', {
+    pushConfig: { pushEndpoint: fifo.url },
+    retryPolicy,
+    ...longAckDeadline,
+  });
 });
 
 afterEach(async () => {
@@ -62,14 +72,31 @@ afterEach(async () => {
 });
 
 const sequencer = (more = {}) =>
-  createSequencer({ streams: firestoreStreamStore(db, system.clock), publisher: pubsubPublisher(pubsub), system, log: silentLog, ...more });
+  createSequencer({
+    streams: firestoreStreamStore(db, system.clock),
+    publisher: pubsubPublisher(pubsub),
+    system,
+    log: silentLog,
+    ...more,
+  });
 
-async function publishAll(stream: string, names: readonly string[], by = sequencer()): Promise<void> {
-  await Promise.all(names.map((name) => by.publish({ stream, topic: 'orders', key: `${stream}/${name}`, data: Buffer.from(name) })));
+async function publishAll(
+  stream: string,
+  names: readonly string[],
+  by = sequencer(),
+): Promise<void> {
+  await Promise.all(
+    names.map((name) =>
+      by.publish({ stream, topic: 'orders', key: `${stream}/${name}`, data: Buffer.from(name) }),
+    ),
+  );
   await by.flush();
 }
 
-/** Of a message whose copy was acked while the process with the other one died a sweep knows, as a schedule asks for one each minute. */
+/**
+ * Of a message whose copy was acked while the process with the other one died a sweep knows, as a
+ * schedule asks for one each minute.
+ */
 const swept = async () => {
   await fetch(`${fifo.url}/sweep`, { method: 'POST' });
   return seen;
@@ -94,7 +121,10 @@ describe('functions/fifo and kill -9', () => {
 
   test('what a dead publisher numbered and never sent is sent by the relay, in order', async () => {
     // A publisher that dies after the commit sends nothing more.
-    const dying = sequencer({ publisher: { publish: () => Promise.reject(new Error('killed')) }, options: { handoffMs: 1_000 } });
+    const dying = sequencer({
+      publisher: { publish: () => Promise.reject(new Error('killed')) },
+      options: { handoffMs: 1_000 },
+    });
     await publishAll('left', ['x', 'y', 'z'], dying);
     let published = 0;
     const relay = async (): Promise<number> => {
@@ -105,20 +135,36 @@ describe('functions/fifo and kill -9', () => {
     await expect.poll(relay).toBe(3);
     await expect.poll(swept).toEqual(['x', 'y', 'z']);
     const entries = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
-    expect(entries.docs.map((entry) => entry.get('state'))).toEqual(['published', 'published', 'published']);
+    expect(entries.docs.map((entry) => entry.get('state'))).toEqual([
+      'published',
+      'published',
+      'published',
+    ]);
   });
 
   test('what was parked, and forgotten by a process that died before it looked, is run by the sweep', async () => {
     const store = firestoreFifoStore(db, system.clock);
     const cursor = { ...freshCursor(5, 1), rev: 2, last: 1, started: 1, leaseMs: 1_000 };
     await store.put(cursorKeyOf('c', 'forgotten'), cursor, 'absent', 'forever');
-    const attributes = { 'ptk-stream': 'forgotten', 'ptk-seq': '2', 'ptk-epoch': '5', 'ptk-key': 'forgotten/b' };
+    const attributes = {
+      'ptk-stream': 'forgotten',
+      'ptk-seq': '2',
+      'ptk-epoch': '5',
+      'ptk-key': 'forgotten/b',
+    };
     const message = testMessage({ messageId: '2', data: Buffer.from('b'), attributes });
     const nowMs = system.clock.nowMs();
     // Without a delivery, which would look for it too.
     await store.park({
-      ...{ consumer: 'c', stream: 'forgotten', epoch: 5, seq: 2 },
-      ...{ v: 1, reason: 'early', parkedAtMs: nowMs, dueAtMs: nowMs, message },
+      consumer: 'c',
+      stream: 'forgotten',
+      epoch: 5,
+      seq: 2,
+      v: 1,
+      reason: 'early',
+      parkedAtMs: nowMs,
+      dueAtMs: nowMs,
+      message,
     });
     const swept = await fetch(`${fifo.url}/sweep`, { method: 'POST' });
     expect(await swept.json()).toEqual({ run: 1, removed: 0, gaps: 0, blocked: 0 });

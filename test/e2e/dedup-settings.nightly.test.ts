@@ -36,12 +36,18 @@ beforeAll(async () => {
   sink = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
-    ran.push(Buffer.from(JSON.parse(Buffer.concat(chunks).toString()).message.data, 'base64').toString());
+    ran.push(
+      Buffer.from(JSON.parse(Buffer.concat(chunks).toString()).message.data, 'base64').toString(),
+    );
     response.writeHead(204).end();
   });
   await new Promise<void>((resolve) => sink.listen(0, '127.0.0.1', resolve));
   const address = sink.address();
-  [emulator, redis, folder] = await Promise.all([startBackend(), startRedisServer(), mkdtemp(join(tmpdir(), 'dedup-'))]);
+  [emulator, redis, folder] = await Promise.all([
+    startBackend(),
+    startRedisServer(),
+    mkdtemp(join(tmpdir(), 'dedup-')),
+  ]);
   env = {
     ...emulator.env,
     GOOGLE_CLOUD_PROJECT: projectId,
@@ -74,7 +80,8 @@ describe('functions/dedup', () => {
   // Its store is asked once in 5 s.
   test('STORE=redis: without its Redis the function is not ready, and ready again with it; healthy it is all the time', async () => {
     const { url } = await start({ STORE: 'redis', CONSUMER: 'probed' });
-    const probes = () => Promise.all(['/ready', '/'].map(async (path) => (await fetch(url + path)).status));
+    const probes = () =>
+      Promise.all(['/ready', '/'].map(async (path) => (await fetch(url + path)).status));
     expect(await probes()).toEqual([200, 200]);
     await redis.kill();
     await expect.poll(probes).toEqual([503, 200]);
@@ -101,7 +108,10 @@ describe('functions/dedup', () => {
   test('DEDUP_MODE=shadow runs every copy and says which it would not have run', async () => {
     ran = [];
     const dedup = await start({ DEDUP_MODE: 'shadow', CONSUMER: 'shadow' });
-    const body = pushBody({ 'ptk-key': 'k', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }, 'x');
+    const body = pushBody(
+      { 'ptk-key': 'k', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' },
+      'x',
+    );
     expect([await post(dedup.url, body), await post(dedup.url, body)]).toEqual([204, 204]);
     expect(ran).toEqual(['x', 'x']);
     await expect
@@ -120,10 +130,17 @@ describe('functions/dedup', () => {
     await pubsub.createTopic('out');
     const out = await listenTo(pubsub, 'out');
     const dedup = await start({ SINK: 'topic:out', CONSUMER: 'chained' });
-    const numbered = (sequence: string) => ({ 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': sequence });
+    const numbered = (sequence: string) => ({
+      'ptk-key': 'k',
+      'ptk-stream': 's',
+      'ptk-epoch': '1',
+      'ptk-seq': sequence,
+    });
     expect(await post(dedup.url, pushBody(numbered('1'), 'x', 'm1'))).toBe(204);
     expect(await post(dedup.url, pushBody(numbered('2'), 'x', 'm2'))).toBe(204);
-    const [first, second] = (await out.count(2)).toSorted((a, b) => Number(a.attributes['ptk-seq']) - Number(b.attributes['ptk-seq']));
+    const [first, second] = (await out.count(2)).toSorted(
+      (a, b) => Number(a.attributes['ptk-seq']) - Number(b.attributes['ptk-seq']),
+    );
     expect(first?.data.toString()).toBe('x');
     expect(second?.attributes).toMatchObject({ ...numbered('2'), 'ptk-tombstone': 'duplicate' });
     await out.close();
@@ -140,7 +157,12 @@ describe('functions/dedup', () => {
        exports.default = async () => { appendFileSync(${JSON.stringify(runs)}, 'x'); await new Promise(() => {}); };
        exports.reconcile = async (record) => { appendFileSync(${JSON.stringify(asked)}, record.key); return 'done'; };`,
     );
-    const settings = { DEDUP_EFFECTS: 'external', SINK: `module:${module}`, CONSUMER: 'charges', DEDUP_LEASE_MS: String(emulator.leaseMs) };
+    const settings = {
+      DEDUP_EFFECTS: 'external',
+      SINK: `module:${module}`,
+      CONSUMER: 'charges',
+      DEDUP_LEASE_MS: String(emulator.leaseMs),
+    };
     const dying = await start(settings);
     const body = pushBody({ 'ptk-key': 'charge-7' }, 'x');
     post(dying.url, body).catch(() => undefined);
@@ -154,14 +176,22 @@ describe('functions/dedup', () => {
 
   test('SUBSCRIPTION: a lease that is shorter than its ack deadline is refused at start', async () => {
     const [topic] = await pubsub.createTopic('checked');
-    await topic.createSubscription('checked', { ackDeadlineSeconds: 60, pushConfig: { pushEndpoint: 'http://127.0.0.1:1/' } });
+    await topic.createSubscription('checked', {
+      ackDeadlineSeconds: 60,
+      pushConfig: { pushEndpoint: 'http://127.0.0.1:1/' },
+    });
     await expect(start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '59999' })).rejects.toThrow(
       /leaseMs is 59999; it must be at least 60000, the ack deadline in force/,
     );
     const fitting = await start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '60000' });
     await expect
       .poll(() => fitting.log)
-      .toContainEqual(expect.objectContaining({ severity: 'WARNING', reason: expect.stringContaining('retryPolicy') }));
+      .toContainEqual(
+        expect.objectContaining({
+          severity: 'WARNING',
+          reason: expect.stringContaining('retryPolicy'),
+        }),
+      );
   });
 
   // The last: it leaves the others without a Redis.
@@ -171,8 +201,14 @@ describe('functions/dedup', () => {
   ])('DEDUP_ON_OUTAGE=%s while Redis is down answers %d', async (onOutage, status, effects) => {
     ran = [];
     await emptyRedis();
-    // The timeout is expected to expire: the only store call of this test goes to a Redis that is down.
-    const dedup = await start({ STORE: 'redis', DEDUP_STORE_TIMEOUT_MS: '500', DEDUP_ON_OUTAGE: onOutage, CONSUMER: onOutage });
+    // The timeout is expected to expire: the only store call of this test goes to a Redis that is
+    // down.
+    const dedup = await start({
+      STORE: 'redis',
+      DEDUP_STORE_TIMEOUT_MS: '500',
+      DEDUP_ON_OUTAGE: onOutage,
+      CONSUMER: onOutage,
+    });
     await redis.kill();
     expect(await post(dedup.url, pushBody({ 'ptk-key': 'k' }, 'x'))).toBe(status);
     expect(ran).toEqual(effects);

@@ -37,12 +37,23 @@ let appEngine: ChildProcess;
 let final: Inbox;
 
 beforeAll(async () => {
-  // What the services hold is due five hours before the clock of App Engine says so: so late is each message.
+  // What the services hold is due five hours before the clock of App Engine says so: so late is
+  // each message.
   time = manualTime(Date.now() - 300 * minute);
   const port = String(await freePort());
   emulator = await startBackend({ time, appEngineUrl: `http://127.0.0.1:${port}` });
-  const own = { PATH: process.env.PATH ?? '', METADATA_SERVER_DETECTION: 'none', STORE_TIMEOUT_MS: '60000' };
-  env = { ...own, ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, TASK_QUEUES: q, RELEASE_SERVICE: 'default' };
+  const own = {
+    PATH: process.env.PATH ?? '',
+    METADATA_SERVER_DETECTION: 'none',
+    STORE_TIMEOUT_MS: '60000',
+  };
+  env = {
+    ...own,
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    TASK_QUEUES: q,
+    RELEASE_SERVICE: 'default',
+  };
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
   tasks = cloudTasksClient(projectId, emulator.tasks.address);
@@ -50,7 +61,13 @@ beforeAll(async () => {
   await pubsub.createTopic('final');
   final = await listenTo(pubsub, 'final');
   const cwd = `${root}dist/deploy/appengine`;
-  const variables = { ...env, FINAL_TOPIC: 'final', TASK_QUEUES: r, DRAINING_QUEUES: q, PORT: port };
+  const variables = {
+    ...env,
+    FINAL_TOPIC: 'final',
+    TASK_QUEUES: r,
+    DRAINING_QUEUES: q,
+    PORT: port,
+  };
   appEngine = spawn(process.execPath, ['app.mjs'], { cwd, env: variables, stdio: 'ignore' });
   await untilAnswers(`http://127.0.0.1:${port}/healthz`);
 });
@@ -64,7 +81,11 @@ afterAll(async () => {
 /** The command in this process, which is quicker: its exit code, and each line. */
 async function printed(args: readonly string[], more: Record<string, string> = {}) {
   const lines: string[] = [];
-  const code = await runCli(['delay', ...args], { ...env, ...more }, (line: string) => void lines.push(line));
+  const code = await runCli(
+    ['delay', ...args],
+    { ...env, ...more },
+    (line: string) => void lines.push(line),
+  );
   return [code, ...lines] as const;
 }
 
@@ -95,18 +116,28 @@ async function schedule(id: string, queue: string, inMinutes = 10): Promise<numb
 /** What has come, each message as often as it did, once there are so many. */
 async function come(messages: number): Promise<string[]> {
   await final.count(messages);
-  // An advance does not wait for a slow release, which would otherwise go on while the test moves time again.
+  // An advance does not wait for a slow release, which would otherwise go on while the test moves
+  // time again.
   await expect.poll(() => emulator.tasks.dispatching()).toBe(0);
   await emulator.untilEmpty(projectId, 'final-test');
   return final.messages.map(({ data }) => data.toString());
 }
 
-const ledger = (pending: number, fired: number, overdue: number) => ({ pending, releasing: 0, fired, cancelled: 0, overdue });
+const ledger = (pending: number, fired: number, overdue: number) => ({
+  pending,
+  releasing: 0,
+  fired,
+  cancelled: 0,
+  overdue,
+});
 
 describe('pubsub-toolkit delay', () => {
   test('tells of a paused queue and of what is overdue, until the queue goes on', async () => {
     const dueAtMs = await schedule('paused', q);
-    expect(await told(['status'])).toMatchObject([0, { queues: [{ queue: q, state: 'running' }], ledger: ledger(1, 0, 0) }]);
+    expect(await told(['status'])).toMatchObject([
+      0,
+      { queues: [{ queue: q, state: 'running' }], ledger: ledger(1, 0, 0) },
+    ]);
     await tasks.pauseQueue({ name: q });
     await time.advance(11 * minute + 1);
     expect(await runCommand(['delay', 'status', '--hours', '1'], env)).toEqual([
@@ -116,18 +147,27 @@ describe('pubsub-toolkit delay', () => {
       ),
       '',
     ]);
-    expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 0, overdue: 1, failed: 0 }]);
+    expect(await told(['repair'])).toMatchObject([
+      0,
+      { checked: 1, rearmed: 0, overdue: 1, failed: 0 },
+    ]);
     await tasks.resumeQueue({ name: q });
     await time.advance(0);
     expect(await come(1)).toEqual(['paused']);
-    expect(await told(['get', 'paused'])).toMatchObject([0, { id: 'paused', state: 'fired', dueAtMs, messageId: expect.any(String) }]);
+    expect(await told(['get', 'paused'])).toMatchObject([
+      0,
+      { id: 'paused', state: 'fired', dueAtMs, messageId: expect.any(String) },
+    ]);
   });
 
   test('gives what a purge took a task again, and the message comes once, when it is due', async () => {
     const dueAtMs = await schedule('purged', q);
     await tasks.purgeQueue({ name: q });
     await time.advance(minute);
-    expect(await told(['status'])).toMatchObject([1, { ledger: ledger(1, 1, 0), tasks: { lookedFor: 1, missing: 1 } }]);
+    expect(await told(['status'])).toMatchObject([
+      1,
+      { ledger: ledger(1, 1, 0), tasks: { lookedFor: 1, missing: 1 } },
+    ]);
     expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 1, failed: 0 }]);
     await time.advance(minute);
     expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 0, failed: 0 }]);
@@ -140,7 +180,10 @@ describe('pubsub-toolkit delay', () => {
   test('tells of a queue that is gone, and moves what it held to one that is there', async () => {
     const dueAtMs = await schedule('gone', q);
     await tasks.deleteQueue({ name: q });
-    expect(await told(['status'])).toMatchObject([1, { queues: [{ queue: q, state: 'missing' }], ledger: ledger(1, 2, 0) }]);
+    expect(await told(['status'])).toMatchObject([
+      1,
+      { queues: [{ queue: q, state: 'missing' }], ledger: ledger(1, 2, 0) },
+    ]);
     await time.advance(minute);
     expect(await printed(['repair'])).toEqual([
       1,
@@ -148,9 +191,15 @@ describe('pubsub-toolkit delay', () => {
       'checked 1: 0 tasks recreated, 0 overdue with a task, 1 not repaired',
       expect.stringMatching(/^"gone": not repaired: Cloud Tasks: /),
     ]);
-    expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([1, { rearmed: 0, tooNew: 1, failed: 0 }]);
+    expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([
+      1,
+      { rearmed: 0, tooNew: 1, failed: 0 },
+    ]);
     await time.advance(minute);
-    expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([0, { queues: [{ state: 'running' }], rearmed: 1, failed: 0 }]);
+    expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([
+      0,
+      { queues: [{ state: 'running' }], rearmed: 1, failed: 0 },
+    ]);
     await time.advance(dueAtMs - time.nowMs());
     expect(await come(3)).toEqual(['paused', 'purged', 'gone']);
     await time.advance(20 * minute);
@@ -161,13 +210,26 @@ describe('pubsub-toolkit delay', () => {
     env.TASK_QUEUES = r;
     const dueAtMs = await schedule('order-17', r, 30);
     await schedule('order/18', r, 31);
-    expect(await told(['list'])).toMatchObject([0, { id: 'order-17', state: 'pending', dueAtMs }, { id: 'order/18', generation: 1 }]);
+    expect(await told(['list'])).toMatchObject([
+      0,
+      { id: 'order-17', state: 'pending', dueAtMs },
+      { id: 'order/18', generation: 1 },
+    ]);
     const at = new Date(dueAtMs - 20 * minute).toISOString();
     const rescheduled = { outcome: 'rescheduled', dueAtMs: dueAtMs - 20 * minute, generation: 2 };
     expect(await told(['reschedule', 'order-17', '--at', at])).toEqual([0, rescheduled]);
-    expect(await told(['cancel', 'order/18'])).toEqual([0, { outcome: 'cancelled', wasKnown: true }]);
-    expect(await told(['cancel', 'nobody'])).toEqual([0, { outcome: 'cancelled', wasKnown: false }]);
-    expect(await printed(['list'])).toEqual([0, `"order-17": pending, due ${at}, generation 2, to final, key "order-17"`]);
+    expect(await told(['cancel', 'order/18'])).toEqual([
+      0,
+      { outcome: 'cancelled', wasKnown: true },
+    ]);
+    expect(await told(['cancel', 'nobody'])).toEqual([
+      0,
+      { outcome: 'cancelled', wasKnown: false },
+    ]);
+    expect(await printed(['list'])).toEqual([
+      0,
+      `"order-17": pending, due ${at}, generation 2, to final, key "order-17"`,
+    ]);
     await time.advance(10 * minute);
     const all = ['paused', 'purged', 'gone', 'order-17'];
     expect(await come(4)).toEqual(all);
@@ -177,7 +239,10 @@ describe('pubsub-toolkit delay', () => {
       1,
       'refused: "order-17" is already published, or is being published; it will not recur',
     ]);
-    expect(await told(['reschedule', 'order/18', '--at', at])).toEqual([1, { outcome: 'cancelled' }]);
+    expect(await told(['reschedule', 'order/18', '--at', at])).toEqual([
+      1,
+      { outcome: 'cancelled' },
+    ]);
     expect(await told(['get', 'order-19'])).toEqual([1, { outcome: 'unknown' }]);
     expect(await told(['list', '--state', 'releasing'])).toEqual([0]);
   });
@@ -190,10 +255,16 @@ describe('pubsub-toolkit delay', () => {
       const lines: string[] = [];
       await runCli(['doctor', '--json'], env, (line: string) => void lines.push(line));
       const { findings }: Diagnosis = JSON.parse(lines.join()).doctor;
-      return findings.flatMap(({ what, command }) => (what === 'delayed messages' ? [command] : []));
+      return findings.flatMap(({ what, command }) =>
+        what === 'delayed messages' ? [command] : [],
+      );
     };
     expect(await overdue()).toEqual(['npx pubsub-toolkit delay repair']);
-    expect(await printed(['repair'])).toEqual([0, expect.stringMatching(/\/r: running$/), expect.stringContaining('1 tasks recreated')]);
+    expect(await printed(['repair'])).toEqual([
+      0,
+      expect.stringMatching(/\/r: running$/),
+      expect.stringContaining('1 tasks recreated'),
+    ]);
     await time.advance(0);
     expect((await come(5)).at(-1)).toBe('lost');
     expect(await overdue()).toEqual([]);

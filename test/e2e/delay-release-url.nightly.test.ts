@@ -29,15 +29,29 @@ beforeAll(async () => {
   emulator = await startEmulator({ time: { ...time, nowMs: () => time.nowMs() - behindMs } });
   const port = String(await freePort());
   url = `http://127.0.0.1:${port}`;
-  const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC: 'final', TASK_QUEUES: queue, DELAY_HOLD_MS: '0' };
+  const env = {
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    FINAL_TOPIC: 'final',
+    TASK_QUEUES: queue,
+    DELAY_HOLD_MS: '0',
+  };
   const byUrl = { ...env, RELEASE_URL: url, RELEASE_ACCOUNT: account };
-  [delay, release] = await Promise.all([startFunction('delay', byUrl), startAppEngine({ ...byUrl, PORT: port })]);
+  [delay, release] = await Promise.all([
+    startFunction('delay', byUrl),
+    startAppEngine({ ...byUrl, PORT: port }),
+  ]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   await Promise.all([pubsub.createTopic('source'), pubsub.createTopic('final')]);
   final = await listenTo(pubsub, 'final');
-  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
+  await pubsub
+    .topic('source')
+    .createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
   tasks = cloudTasksClient(projectId, emulator.tasks.address);
-  await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
+  await tasks.createQueue({
+    parent: queue.slice(0, queue.indexOf('/queues/')),
+    queue: { name: queue },
+  });
 });
 
 afterAll(async () => {
@@ -56,7 +70,8 @@ const body = JSON.stringify({
   scheduledForMs: 1,
   message: { data: 'eA==', attributes: {} },
 });
-const call = (headers: Record<string, string>) => post(`${url}/tasks/release`, undefined, { raw: body, headers });
+const call = (headers: Record<string, string>) =>
+  post(`${url}/tasks/release`, undefined, { raw: body, headers });
 const byTask = { 'x-cloudtasks-queuename': 'q', 'x-cloudtasks-taskname': 't' };
 const claims = () => ({ audience: url, email: account });
 const encoded = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');
@@ -88,56 +103,96 @@ describe('a release that tasks call by its URL', () => {
     const dueAtMs = Date.now() + 700;
     const attributes = { 'ptk-deliver-at': new Date(dueAtMs).toISOString(), 'ptk-key': 'k1' };
     await pubsub.topic('source').publishMessage({ data: Buffer.from('a'), attributes });
-    await expect.poll(() => emulator.tasks.pending().map((task) => task.url)).toEqual([`${url}/tasks/release`]);
+    await expect
+      .poll(() => emulator.tasks.pending().map((task) => task.url))
+      .toEqual([`${url}/tasks/release`]);
     await tasks.resumeQueue({ name: queue });
     const [released] = await final.count(1);
     expect(released?.received).toBeGreaterThanOrEqual(dueAtMs);
-    expect(released).toMatchObject({ data: Buffer.from('a'), attributes: { 'ptk-key': 'k1', 'ptk-delay-count': '1' } });
+    expect(released).toMatchObject({
+      data: Buffer.from('a'),
+      attributes: { 'ptk-key': 'k1', 'ptk-delay-count': '1' },
+    });
     await expect.poll(() => emulator.tasks.pending()).toEqual([]);
   });
 
   test.each<[string, () => Promise<string> | undefined, string, RegExp?]>([
     ['no token', () => undefined, 'header'],
     ['a token that is none', async () => 'x', 'token', /segments/],
-    ['a token for another audience', () => emulator.identity.token({ ...claims(), audience: 'https://other' }), 'token', /audience/],
+    [
+      'a token for another audience',
+      () => emulator.identity.token({ ...claims(), audience: 'https://other' }),
+      'token',
+      /audience/,
+    ],
     [
       'a token of another account',
       () => emulator.identity.token({ ...claims(), email: 'other@x.y' }),
       'token',
       /^the token belongs to other@x\.y; expected/,
     ],
-    ['a token that another key signed', () => createIdentity(realTime()).token(claims()), 'token', /No pem found/],
+    [
+      'a token that another key signed',
+      () => createIdentity(realTime()).token(claims()),
+      'token',
+      /No pem found/,
+    ],
     ['a token that was changed', () => changed({ sub: '1' }), 'token', /signature/],
-    ['a token of another issuer', () => changed({ iss: 'https://example.com' }), 'token', /signature/],
+    [
+      'a token of another issuer',
+      () => changed({ iss: 'https://example.com' }),
+      'token',
+      /signature/,
+    ],
     ['a token that is over', () => old(65 * 60_000 + 1_000), 'token', /too late/],
     ['a token without a signature', unsigned, 'token', /No pem found|signature/],
-  ])('takes no call with %s: 403, a reason in the log, and nothing is published', async (_, tokenOf, reason, detail) => {
-    const [before, published] = [release.log.length, final.messages.length];
-    const token = await tokenOf();
-    expect(await call({ ...byTask, ...(token !== undefined && { authorization: `Bearer ${token}` }) })).toBe(403);
-    // Lines about an earlier release may still be on their way.
-    const refusals = () => release.log.slice(before).filter(({ message }) => String(message).includes('rejected'));
-    const lines = () => refusals().map(({ severity, message, reason }) => [severity, message, reason]);
-    const refused = ['INFO', 'request rejected: not a task from a configured queue', reason];
-    await expect.poll(lines).toEqual([...(detail ? [['WARNING', 'token rejected', expect.stringMatching(detail)]] : []), refused]);
-    expect(final.messages.length).toBe(published);
-  });
+  ])(
+    'takes no call with %s: 403, a reason in the log, and nothing is published',
+    async (_, tokenOf, reason, detail) => {
+      const [before, published] = [release.log.length, final.messages.length];
+      const token = await tokenOf();
+      expect(
+        await call({ ...byTask, ...(token !== undefined && { authorization: `Bearer ${token}` }) }),
+      ).toBe(403);
+      // Lines about an earlier release may still be on their way.
+      const refusals = () =>
+        release.log.slice(before).filter(({ message }) => String(message).includes('rejected'));
+      const lines = () =>
+        refusals().map(({ severity, message, reason }) => [severity, message, reason]);
+      const refused = ['INFO', 'request rejected: not a task from a configured queue', reason];
+      await expect
+        .poll(lines)
+        .toEqual([
+          ...(detail ? [['WARNING', 'token rejected', expect.stringMatching(detail)]] : []),
+          refused,
+        ]);
+      expect(final.messages.length).toBe(published);
+    },
+  );
 
   test('takes no call in the name of App Engine, whose headers nobody strips here', async () => {
     const token = await emulator.identity.token(claims());
     const appEngine = { 'x-appengine-queuename': 'q', 'x-appengine-taskname': 't' };
-    expect([await call(appEngine), await call({ ...appEngine, authorization: `Bearer ${token}` })]).toEqual([403, 403]);
+    expect([
+      await call(appEngine),
+      await call({ ...appEngine, authorization: `Bearer ${token}` }),
+    ]).toEqual([403, 403]);
   });
 
   test('takes no call of another queue', async () => {
     const token = await emulator.identity.token(claims());
-    expect(await call({ ...byTask, 'x-cloudtasks-queuename': 'r', authorization: `Bearer ${token}` })).toBe(403);
+    expect(
+      await call({ ...byTask, 'x-cloudtasks-queuename': 'r', authorization: `Bearer ${token}` }),
+    ).toBe(403);
   });
 
   test('publishes once for the very same call with its token, made as late as its clock may be wrong', async () => {
     const before = final.messages.length;
     const authorization = `Bearer ${await old(64 * 60_000)}`;
-    expect([await call({ ...byTask, authorization }), await call({ ...byTask, authorization })]).toEqual([200, 200]);
+    expect([
+      await call({ ...byTask, authorization }),
+      await call({ ...byTask, authorization }),
+    ]).toEqual([200, 200]);
     await final.count(before + 1);
     await untilAcked(emulator, projectId, 'final-test');
     expect(final.messages.slice(before).map(({ data }) => data.toString())).toEqual(['x']);

@@ -39,7 +39,11 @@ beforeAll(async () => {
   };
   healthUrl = `http://127.0.0.1:${PORT}/healthz`;
   start = async () => {
-    const started = spawn(process.execPath, ['app.mjs'], { cwd, env: { ...env, PORT }, stdio: 'ignore' });
+    const started = spawn(process.execPath, ['app.mjs'], {
+      cwd,
+      env: { ...env, PORT },
+      stdio: 'ignore',
+    });
     await untilAnswers(healthUrl);
     return started;
   };
@@ -47,11 +51,16 @@ beforeAll(async () => {
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   await Promise.all([pubsub.createTopic('source'), pubsub.createTopic('final')]);
   final = await listenTo(pubsub, 'final');
-  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
+  await pubsub
+    .topic('source')
+    .createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
   tasks = cloudTasksClient(projectId, emulator.tasks.address);
   const rateLimits = { maxConcurrentDispatches: atOnce };
   const retryConfig = { minBackoff: { nanos: 100_000_000 }, maxBackoff: { nanos: 300_000_000 } };
-  await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue, rateLimits, retryConfig } });
+  await tasks.createQueue({
+    parent: queue.slice(0, queue.indexOf('/queues/')),
+    queue: { name: queue, rateLimits, retryConfig },
+  });
 });
 
 afterAll(async () => {
@@ -75,11 +84,24 @@ async function pendingAfterBackoff() {
 
 test('SIGTERM in the middle of releases: those in hand end, the others come to the next instance, and each message comes once', async () => {
   const keys = Array.from({ length: 20 }, (_, index) => `k${String(index).padStart(2, '0')}`);
-  const removeFault = emulator.faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', resource: '/topics/final', delayMs: 1_000 });
+  const removeFault = emulator.faults.add({
+    kind: 'slow-call',
+    rpc: 'Publisher.Publish',
+    resource: '/topics/final',
+    delayMs: 1_000,
+  });
   const attributesOf = (key: string) => ({ 'ptk-key': key, 'ptk-delay-ms': '1' });
   await tasks.pauseQueue({ name: queue });
-  await Promise.all(keys.map((key) => pubsub.topic('source').publishMessage({ data: Buffer.from(key), attributes: attributesOf(key) })));
-  await expect.poll(() => time.settled().then(() => emulator.tasks.pending())).toHaveLength(keys.length);
+  await Promise.all(
+    keys.map((key) =>
+      pubsub
+        .topic('source')
+        .publishMessage({ data: Buffer.from(key), attributes: attributesOf(key) }),
+    ),
+  );
+  await expect
+    .poll(() => time.settled().then(() => emulator.tasks.pending()))
+    .toHaveLength(keys.length);
   await time.advance(1_000);
   await tasks.resumeQueue({ name: queue });
   await time.settled();
@@ -99,5 +121,7 @@ test('SIGTERM in the middle of releases: those in hand end, the others come to t
   await final.count(keys.length);
   await untilAcked(emulator, projectId, 'source', 'final-test');
   expect(final.messages.map(({ attributes }) => attributes['ptk-key']).sort()).toEqual(keys);
-  expect(final.messages.every(({ data, attributes }) => data.toString() === attributes['ptk-key'])).toBe(true);
+  expect(
+    final.messages.every(({ data, attributes }) => data.toString() === attributes['ptk-key']),
+  ).toBe(true);
 });

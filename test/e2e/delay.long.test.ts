@@ -23,14 +23,28 @@ beforeAll(async () => {
   const port = String(await freePort());
   emulator = await startBackend({ appEngineUrl: `http://127.0.0.1:${port}` });
   // With a hold, the speed of the machine would decide whether a message gets a task.
-  const env = { ...emulator.env, DELAY_HOLD_MS: '0', GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC: 'final', TASK_QUEUES: queue };
-  [delay, appEngine] = await Promise.all([startFunction('delay', env), startAppEngine({ ...env, PORT: port })]);
+  const env = {
+    ...emulator.env,
+    DELAY_HOLD_MS: '0',
+    GOOGLE_CLOUD_PROJECT: projectId,
+    FINAL_TOPIC: 'final',
+    TASK_QUEUES: queue,
+  };
+  [delay, appEngine] = await Promise.all([
+    startFunction('delay', env),
+    startAppEngine({ ...env, PORT: port }),
+  ]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   await Promise.all([pubsub.createTopic('source'), pubsub.createTopic('final')]);
   final = await listenTo(pubsub, 'final');
-  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
+  await pubsub
+    .topic('source')
+    .createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
   tasks = cloudTasksClient(projectId, emulator.env.CLOUD_TASKS_EMULATOR_HOST);
-  await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
+  await tasks.createQueue({
+    parent: queue.slice(0, queue.indexOf('/queues/')),
+    queue: { name: queue },
+  });
 });
 
 afterAll(async () => {
@@ -39,13 +53,19 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** Publishes while the queue is paused, checks that the deliveries make one task, and then that the message arrives once. */
+/**
+ * Publishes while the queue is paused, checks that the deliveries make one task, and then that the
+ * message arrives once.
+ */
 async function expectOneTask(body: string, deliveries: number): Promise<void> {
   const before = final.messages.length;
   await expect.poll(() => emulator.tasks.pending()).toEqual([]);
   await tasks.pauseQueue({ name: queue });
-  const messageId = await pubsub.topic('source').publishMessage({ data: Buffer.from(body), attributes: { 'ptk-delay-ms': '300' } });
-  const acks = () => delay.log.filter((line) => line.messageId === messageId && line.message === 'acked');
+  const messageId = await pubsub
+    .topic('source')
+    .publishMessage({ data: Buffer.from(body), attributes: { 'ptk-delay-ms': '300' } });
+  const acks = () =>
+    delay.log.filter((line) => line.messageId === messageId && line.message === 'acked');
   await expect.poll(acks).toHaveLength(deliveries);
   expect(emulator.tasks.pending()).toHaveLength(1);
   await tasks.resumeQueue({ name: queue });
@@ -58,14 +78,25 @@ describe('delay, from topic to topic', () => {
   test('a message comes when it is due and not before, whole', async () => {
     const data = Buffer.from([0x00, 0xff, 0x80]);
     const dueAtMs = Date.parse(new Date().toISOString()) + 700;
-    const attributes = { 'ptk-deliver-at': new Date(dueAtMs).toISOString(), 'ptk-key': 'k1', own: 'grüße' };
-    const messageId = await pubsub.topic('source', { messageOrdering: true }).publishMessage({ data, attributes, orderingKey: 'o' });
+    const attributes = {
+      'ptk-deliver-at': new Date(dueAtMs).toISOString(),
+      'ptk-key': 'k1',
+      own: 'grüße',
+    };
+    const messageId = await pubsub
+      .topic('source', { messageOrdering: true })
+      .publishMessage({ data, attributes, orderingKey: 'o' });
     const [released] = await final.count(1);
     expect(released?.received).toBeGreaterThanOrEqual(dueAtMs);
     expect(released?.data).toEqual(data);
     // Google's emulator leaves the ordering key out of what it pushes.
     expect(released?.orderingKey).toBe(isOfficial ? '' : 'o');
-    const travels = { 'ptk-key': 'k1', own: 'grüße', 'ptk-delay-count': '1', 'ptk-origin-id': messageId };
+    const travels = {
+      'ptk-key': 'k1',
+      own: 'grüße',
+      'ptk-delay-count': '1',
+      'ptk-origin-id': messageId,
+    };
     expect(released?.attributes).toEqual({ ...travels, 'ptk-origin-time': expect.any(String) });
     expect(released?.attributes['ptk-origin-time']).toMatch(/^\d{4}-.*Z$/);
   });
@@ -86,7 +117,9 @@ describe('delay, from topic to topic', () => {
     const before = final.messages.length;
     const messageId = await pubsub.topic('source').publishMessage({ data: Buffer.from('now') });
     const message = (await final.count(before + 1)).at(-1);
-    expect(message?.attributes['ptk-key']).toBe(`projects/${projectId}/subscriptions/source/${messageId}`);
+    expect(message?.attributes['ptk-key']).toBe(
+      `projects/${projectId}/subscriptions/source/${messageId}`,
+    );
     expect(message?.attributes['ptk-delay-count']).toBeUndefined();
   });
 

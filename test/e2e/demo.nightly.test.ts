@@ -17,21 +17,35 @@ const groupOf = (leader: number): string[] =>
 
 /** Longer than a demo that gives up: it says what is missing. */
 describe('demo', { timeout: 150_000 }, () => {
-  test.each(['SIGTERM', 'SIGINT'] as const)('ended by %s it leaves no process behind', async (signal) => {
-    const child = spawn(process.execPath, [cli, 'demo', '--chaos', '0'], { detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
-    const leader = child.pid ?? 0;
-    const ended = new Promise((resolve) => child.once('exit', resolve));
-    // The first line of progress: the whole stack is up.
-    await new Promise((resolve) => child.stderr.once('data', resolve));
-    expect(groupOf(leader).length).toBeGreaterThan(4);
-    process.kill(leader, signal);
-    await ended;
-    await expect.poll(() => groupOf(leader)).toEqual([]);
-  });
+  test.each(['SIGTERM', 'SIGINT'] as const)(
+    'ended by %s it leaves no process behind',
+    async (signal) => {
+      const child = spawn(process.execPath, [cli, 'demo', '--chaos', '0'], {
+        detached: true,
+        stdio: ['ignore', 'ignore', 'pipe'],
+      });
+      const leader = child.pid ?? 0;
+      const ended = new Promise((resolve) => child.once('exit', resolve));
+      // The first line of progress: the whole stack is up.
+      await new Promise((resolve) => child.stderr.once('data', resolve));
+      expect(groupOf(leader).length).toBeGreaterThan(4);
+      process.kill(leader, signal);
+      await ended;
+      await expect.poll(() => groupOf(leader)).toEqual([]);
+    },
+  );
 
   test('without faults nothing is injected', async () => {
     const { code, demo } = await runDemo('--chaos', '0');
-    expect(demo).toMatchObject({ published: 329, effects: 329, duplicatesInjected: 0, lost: 0, doubled: 0, outOfOrder: 0, early: 0 });
+    expect(demo).toMatchObject({
+      published: 329,
+      effects: 329,
+      duplicatesInjected: 0,
+      lost: 0,
+      doubled: 0,
+      outOfOrder: 0,
+      early: 0,
+    });
     expect(code).toBe(0);
   });
 

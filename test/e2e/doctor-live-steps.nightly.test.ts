@@ -8,7 +8,14 @@ import { newProjectId } from '../support/unique-names.ts';
 
 async function run(args: readonly string[], env: Readonly<Record<string, string>>) {
   const lines: string[] = [];
-  return { code: await runCli(['doctor', ...args], { PROBE_TIMEOUT_MS: '60000', ...env }, (line) => void lines.push(line)), lines };
+  return {
+    code: await runCli(
+      ['doctor', ...args],
+      { PROBE_TIMEOUT_MS: '60000', ...env },
+      (line) => void lines.push(line),
+    ),
+    lines,
+  };
 }
 
 /** The variables of an empty database. */
@@ -23,22 +30,39 @@ test('--live passes on a plain emulator without flags, prints a line for each st
   const emulator = await startEmulator();
   onTestFinished(emulator.close);
   const name = newProjectId();
-  const { code, lines } = await run(['--live'], { ...emulator.env, ...(await emptyDatabase(name)) });
+  const { code, lines } = await run(['--live'], {
+    ...emulator.env,
+    ...(await emptyDatabase(name)),
+  });
   expect([code, lines.filter((line) => line.startsWith('failed'))]).toEqual([0, []]);
-  for (const step of [...probes, 'cleanup']) expect(lines).toContainEqual(expect.stringMatching(new RegExp(`^ok +${step} +\\d+ ms  \\S`)));
+  for (const step of [...probes, 'cleanup'])
+    expect(lines).toContainEqual(expect.stringMatching(new RegExp(`^ok +${step} +\\d+ ms  \\S`)));
   expect(emulator.firestore.storedBytes()).toEqual({});
-  if (onPostgres) expect([await rowVersionsOf(name), emulator.firestore.documentReads()]).toEqual([[], 0]);
+  if (onPostgres)
+    expect([await rowVersionsOf(name), emulator.firestore.documentReads()]).toEqual([[], 0]);
   const list = async (host: string, path: string) => (await fetch(`http://${host}/${path}`)).json();
-  for (const kind of ['topics', 'subscriptions']) expect(await list(emulator.pubsub.address, `v1/projects/local/${kind}`)).toEqual({});
-  expect(await list(emulator.tasks.address, 'v2/projects/local/locations/local/queues')).toEqual({});
+  for (const kind of ['topics', 'subscriptions'])
+    expect(await list(emulator.pubsub.address, `v1/projects/local/${kind}`)).toEqual({});
+  expect(await list(emulator.tasks.address, 'v2/projects/local/locations/local/queues')).toEqual(
+    {},
+  );
 });
 
 test('--live does not report grants as checked on an emulator that enforces none', async () => {
   const emulator = await startEmulator();
   onTestFinished(emulator.close);
-  await fetch(`http://${emulator.pubsub.address}/v1/projects/local/topics/orders`, { method: 'PUT' });
-  const { lines } = await run(['--live', '--topic', 'orders'], { ...emulator.env, ...(await emptyDatabase()) });
-  expect(lines).toContainEqual(expect.stringMatching(/^not checked +topics .*grants on topic orders: the emulator is not strict/));
+  await fetch(`http://${emulator.pubsub.address}/v1/projects/local/topics/orders`, {
+    method: 'PUT',
+  });
+  const { lines } = await run(['--live', '--topic', 'orders'], {
+    ...emulator.env,
+    ...(await emptyDatabase()),
+  });
+  expect(lines).toContainEqual(
+    expect.stringMatching(
+      /^not checked +topics .*grants on topic orders: the emulator is not strict/,
+    ),
+  );
 });
 
 // These are about Firestore's grants, indexes and TTL policies.
@@ -47,35 +71,61 @@ if (onFirestore) {
     const { doctor, leftovers, calls, emulator } = await deploy(onTestFinished);
     const { code, findings, steps } = await doctor();
     expect([code, findings]).toEqual([0, []]);
-    expect(steps.filter(({ status }) => status !== 'ok').map(({ name }) => name)).toEqual(['dead-letter grants', 'release database']);
+    expect(steps.filter(({ status }) => status !== 'ok').map(({ name }) => name)).toEqual([
+      'dead-letter grants',
+      'release database',
+    ]);
     expect(steps.map(({ name }) => name)).toEqual(expect.arrayContaining(probes));
     expect(calls).toContain('/tasks/release');
-    const published = emulator.permissionsUsed().filter(({ permission }) => permission === 'pubsub.topics.publish');
-    expect(new Set(published.map(({ resource }) => resource))).toEqual(new Set([topic('shop-probe')]));
+    const published = emulator
+      .permissionsUsed()
+      .filter(({ permission }) => permission === 'pubsub.topics.publish');
+    expect(new Set(published.map(({ resource }) => resource))).toEqual(
+      new Set([topic('shop-probe')]),
+    );
     expect(await leftovers()).toEqual([]);
   });
 
   test('doctor reads TTL policies, lists what it checked, and exits 2 for an account that may read nothing', async () => {
-    const emulator = await startEmulator({ strict: true, firestore: { indexes: withoutOverride('ptk-dedup', 'expireAt') } });
+    const emulator = await startEmulator({
+      strict: true,
+      firestore: { indexes: withoutOverride('ptk-dedup', 'expireAt') },
+    });
     onTestFinished(emulator.close);
     const owner = await run([], { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId });
     expect(owner).toMatchObject({
       code: 1,
-      lines: expect.arrayContaining([expect.stringContaining('TTL policy of ptk-dedup on expireAt')]),
+      lines: expect.arrayContaining([
+        expect.stringContaining('TTL policy of ptk-dedup on expireAt'),
+      ]),
     });
-    expect(owner.lines).toContainEqual(expect.stringMatching(/^ok {2}composite indexes: the queries of all \d+ are served$/));
+    expect(owner.lines).toContainEqual(
+      expect.stringMatching(/^ok {2}composite indexes: the queries of all \d+ are served$/),
+    );
     const { env } = await emulator.account('nobody@example.com', []);
     const nobody = await run([], { ...env, GOOGLE_CLOUD_PROJECT: projectId });
-    expect([nobody.code, nobody.lines.at(-1)]).toEqual([2, expect.stringMatching(/^nothing could be checked/)]);
-    expect(nobody.lines).toContainEqual(expect.stringMatching(/^not checked {2}TTL and exemptions: .*PERMISSION_DENIED/));
+    expect([nobody.code, nobody.lines.at(-1)]).toEqual([
+      2,
+      expect.stringMatching(/^nothing could be checked/),
+    ]);
+    expect(nobody.lines).toContainEqual(
+      expect.stringMatching(/^not checked {2}TTL and exemptions: .*PERMISSION_DENIED/),
+    );
   });
 
   test('doctor finds the TTL policies of a strict emulator under a prefix', async () => {
     const emulator = await startEmulator({ strict: true });
     onTestFinished(emulator.close);
-    const { code, lines } = await run([], { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, COLLECTION_PREFIX: 'shop-' });
+    const { code, lines } = await run([], {
+      ...emulator.env,
+      GOOGLE_CLOUD_PROJECT: projectId,
+      COLLECTION_PREFIX: 'shop-',
+    });
     // The project holds no data.
-    expect([code, lines]).toEqual([2, expect.arrayContaining([expect.stringMatching(/^ok {2}TTL and exemptions/)])]);
+    expect([code, lines]).toEqual([
+      2,
+      expect.arrayContaining([expect.stringMatching(/^ok {2}TTL and exemptions/)]),
+    ]);
   });
 }
 
@@ -91,5 +141,7 @@ test.each([
 ])('%j is refused', async (args, message) => {
   const emulator = await startEmulator();
   onTestFinished(emulator.close);
-  await expect(run(args, { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId })).rejects.toThrow(message);
+  await expect(run(args, { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId })).rejects.toThrow(
+    message,
+  );
 });

@@ -67,23 +67,47 @@ afterAll(async () => {
 /** The built command, which `npx pubsub-toolkit` takes a second to find. */
 const built = 'node dist/src/cli/main.js';
 
-/** A line in a shell that has the variables: its exit code, and what it prints. Bash reads `.bashrc` where its input is a socket, as it is here. */
+/**
+ * A line in a shell that has the variables: its exit code, and what it prints. Bash reads `.bashrc`
+ * where its input is a socket, as it is here.
+ */
 async function shell(line: string, more: Record<string, string> = {}) {
-  return promisify(execFile)('bash', ['--norc', '-c', line], { cwd: root, env: { ...env, ...more } }).then(
+  return promisify(execFile)('bash', ['--norc', '-c', line], {
+    cwd: root,
+    env: { ...env, ...more },
+  }).then(
     ({ stdout, stderr }) => ({ code: 0, stdout, stderr }),
-    ({ code, stdout, stderr }: { code: number; stdout: string; stderr: string }) => ({ code, stdout, stderr }),
+    ({ code, stdout, stderr }: { code: number; stdout: string; stderr: string }) => ({
+      code,
+      stdout,
+      stderr,
+    }),
   );
 }
 
 /** The command in this process, which is quicker. */
-async function doctor(more: Record<string, string>, ...args: string[]): Promise<Diagnosis & { readonly code: number }> {
+async function doctor(
+  more: Record<string, string>,
+  ...args: string[]
+): Promise<Diagnosis & { readonly code: number }> {
   const lines: string[] = [];
-  const code = await runCli(['doctor', '--json', ...args], { ...env, ...more }, (line: string) => void lines.push(line));
+  const code = await runCli(
+    ['doctor', '--json', ...args],
+    { ...env, ...more },
+    (line: string) => void lines.push(line),
+  );
   return { code, ...JSON.parse(lines.join()).doctor };
 }
 
-/** Doctor finds these things, the command of each is run as it stands, and doctor finds nothing more. */
-async function withWorkarounds(things: readonly string[], more: Record<string, string>, ...args: string[]): Promise<void> {
+/**
+ * Doctor finds these things, the command of each is run as it stands, and doctor finds nothing
+ * more.
+ */
+async function withWorkarounds(
+  things: readonly string[],
+  more: Record<string, string>,
+  ...args: string[]
+): Promise<void> {
   const before = await doctor(more, ...args);
   expect([before.code, before.findings.map(({ what }) => what)]).toEqual([1, things]);
   for (const { command } of before.findings) {
@@ -101,7 +125,10 @@ test('it reads whether a subscription expires, and after how many attempts a que
   await topic.createSubscription('lasting', { expirationPolicy: {} });
   const parent = `projects/${projectId}/locations/local`;
   for (const [index, maxAttempts] of [7, -1].entries())
-    await tasks.createQueue({ parent, queue: { name: queues[index] ?? '', retryConfig: { maxAttempts } } });
+    await tasks.createQueue({
+      parent,
+      queue: { name: queues[index] ?? '', retryConfig: { maxAttempts } },
+    });
   const sound = soundSettings({ ...env, TASK_QUEUES: queues.join() });
   const { subscriptions, attemptLimits } = await gatherFacts({
     sound,
@@ -111,14 +138,20 @@ test('it reads whether a subscription expires, and after how many attempts a que
     folder: root,
     say() {},
   });
-  expect(subscriptions).toMatchObject([{ found: { value: { expires: true } } }, { found: { value: { expires: false } } }]);
+  expect(subscriptions).toMatchObject([
+    { found: { value: { expires: true } } },
+    { found: { value: { expires: false } } },
+  ]);
   expect(attemptLimits).toEqual([{ queue: queues[0], maxAttempts: 7 }]);
   await Promise.all([...names.map((name) => pubsub.subscription(name).delete()), topic.delete()]);
 });
 
 test('topics and subscriptions that are missing are made by the commands that it names', async () => {
   const more = { DEAD_LETTER_TOPIC: 'letters', SINK: 'topic:out', SUBSCRIPTION: 'orders' };
-  await withWorkarounds(['topic letters', 'topic orders', 'topic out', 'subscription orders'], more);
+  await withWorkarounds(
+    ['topic letters', 'topic orders', 'topic out', 'subscription orders'],
+    more,
+  );
 });
 
 test('a queue that is missing is made, and one that is paused goes on', async () => {
@@ -133,7 +166,9 @@ if (onFirestore)
     const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
     writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
     const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
-    const strict = await emulatorBy(`${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`);
+    const strict = await emulatorBy(
+      `${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`,
+    );
     const more = { ...strict.env, LOG_LEVEL: 'loud' };
     const { code, stdout } = await shell(`${built} doctor --json`, more);
     const { findings }: Diagnosis = JSON.parse(stdout).doctor;
@@ -165,13 +200,19 @@ test('it tells people in short lines, and without a project that it could not ru
   ]);
   expect(homeless).toMatchObject({ code: 2, stderr: '' });
   expect(JSON.parse(homeless.stdout)).toEqual({
-    error: { code: 'INVALID_SETTINGS', message: expect.stringContaining('GOOGLE_CLOUD_PROJECT is not set') },
+    error: {
+      code: 'INVALID_SETTINGS',
+      message: expect.stringContaining('GOOGLE_CLOUD_PROJECT is not set'),
+    },
   });
 });
 
 test('a subscription that fits no consumer in order is changed, and made anew where that cannot be', async () => {
   const [steps] = await pubsub.createTopic('steps');
-  const deadLetterPolicy = { deadLetterTopic: `projects/${projectId}/topics/letters`, maxDeliveryAttempts: 5 };
+  const deadLetterPolicy = {
+    deadLetterTopic: `projects/${projectId}/topics/letters`,
+    maxDeliveryAttempts: 5,
+  };
   await steps.createSubscription('steps', { retryPolicy, deadLetterPolicy });
   await steps.createSubscription('ordered', { retryPolicy, enableMessageOrdering: true });
   const more = { FIFO_EARLY: 'nack', DEDUP_TTL_SECONDS: '8640000' };
@@ -182,7 +223,13 @@ test('a subscription that fits no consumer in order is changed, and made anew wh
 test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
   const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
   const { streams } = opened.store;
-  const sequencer = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
+  const sequencer = createSequencer({
+    streams,
+    publisher,
+    system,
+    log: silentLog,
+    topicOrder: 'strict',
+  });
   await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
   // Skip is offered after three gap timeouts.
   const longAgoMs = system.clock.nowMs() - 1_200_000;
@@ -191,22 +238,39 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
   const store = opened.store.cursors;
   const options = { maxAttempts: 1 };
   const handled: string[] = [];
-  const fifo = createFifo({ consumer: 'billing', store, system, log: silentLog, deadLetters: keptDeadLetters(), options })(
-    async ({ attributes }) => {
-      if (attributes['ptk-stream'] === "it's") throw new Error('poison');
-      handled.push(attributes['ptk-stream'] ?? '');
-    },
-  );
+  const fifo = createFifo({
+    consumer: 'billing',
+    store,
+    system,
+    log: silentLog,
+    deadLetters: keptDeadLetters(),
+    options,
+  })(async ({ attributes }) => {
+    if (attributes['ptk-stream'] === "it's") throw new Error('poison');
+    handled.push(attributes['ptk-stream'] ?? '');
+  });
   const numbered = (stream: string, seq: number, epoch = 100) =>
     testMessage({
       messageId: `${stream} ${epoch}`,
-      attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': `${epoch}`, 'ptk-key': `${epoch}` },
+      attributes: {
+        'ptk-stream': stream,
+        'ptk-seq': `${seq}`,
+        'ptk-epoch': `${epoch}`,
+        'ptk-key': `${epoch}`,
+      },
     });
   await fifo(numbered("it's", 1), context());
   for (const epoch of [100, 200]) await fifo(numbered('remade', 1, epoch), context());
   const park = (stream: string, seq: number, dueAtMs: number) => {
     const place = { consumer: 'billing', stream, epoch: 100, seq };
-    return store.park({ ...place, v: 1, reason: 'early', parkedAtMs: longAgoMs, dueAtMs, message: numbered(stream, seq) });
+    return store.park({
+      ...place,
+      v: 1,
+      reason: 'early',
+      parkedAtMs: longAgoMs,
+      dueAtMs,
+      message: numbered(stream, seq),
+    });
   };
   await park('forgotten', 1, longAgoMs);
   await park('gap', 2, system.clock.nowMs());
@@ -220,13 +284,24 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
 if (onFirestore)
   test('an emulator that is stopped is told from one that does not answer in time', async () => {
     const busy = createServer(() => {});
-    const addresses = { PUBSUB_EMULATOR_HOST: await refusingAddress(), FIRESTORE_EMULATOR_HOST: `127.0.0.1:${await listening(busy)}` };
-    const { code, stdout } = await shell(`${built} doctor --json`, { ...addresses, PROBE_TIMEOUT_MS: '300' });
+    const addresses = {
+      PUBSUB_EMULATOR_HOST: await refusingAddress(),
+      FIRESTORE_EMULATOR_HOST: `127.0.0.1:${await listening(busy)}`,
+    };
+    const { code, stdout } = await shell(`${built} doctor --json`, {
+      ...addresses,
+      PROBE_TIMEOUT_MS: '300',
+    });
     const { findings }: Diagnosis = JSON.parse(stdout).doctor;
     expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
       1,
       [
-        ['Pub/Sub', expect.stringContaining(`npx pubsub-toolkit emulator --pubsub-port ${addresses.PUBSUB_EMULATOR_HOST.split(':')[1]} `)],
+        [
+          'Pub/Sub',
+          expect.stringContaining(
+            `npx pubsub-toolkit emulator --pubsub-port ${addresses.PUBSUB_EMULATOR_HOST.split(':')[1]} `,
+          ),
+        ],
         ['Firestore', 'PROBE_TIMEOUT_MS=60000 npx pubsub-toolkit doctor'],
       ],
     ]);
@@ -235,19 +310,31 @@ if (onFirestore)
 
 // On Postgres the schema shows that the database is the toolkit's.
 if (onFirestore)
-  test.each(['doctor', 'status'])('%s names a project that holds nothing of the toolkit, and exits with 2', async (command) => {
-    const lines: string[] = [];
-    const code = await runCli([command], { ...env, GOOGLE_CLOUD_PROJECT: 'mistyped', CONSUMER: '' }, (line) => void lines.push(line));
-    expect([code, lines[0], lines.at(-1)]).toEqual([
-      2,
-      expect.stringContaining('project mistyped'),
-      expect.stringMatching(/^nothing could be checked/),
-    ]);
-  });
+  test.each(['doctor', 'status'])(
+    '%s names a project that holds nothing of the toolkit, and exits with 2',
+    async (command) => {
+      const lines: string[] = [];
+      const code = await runCli(
+        [command],
+        { ...env, GOOGLE_CLOUD_PROJECT: 'mistyped', CONSUMER: '' },
+        (line) => void lines.push(line),
+      );
+      expect([code, lines[0], lines.at(-1)]).toEqual([
+        2,
+        expect.stringContaining('project mistyped'),
+        expect.stringMatching(/^nothing could be checked/),
+      ]);
+    },
+  );
 
 /** An emulator that a line in a shell runs until the test is over: the variables that it prints. */
 async function emulatorBy(line: string): Promise<{ readonly env: Record<string, string> }> {
-  const child = spawn('bash', ['-c', line], { cwd: root, env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn('bash', ['-c', line], {
+    cwd: root,
+    env,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   onTestFinished(() => {
     if (child.pid && child.exitCode === null) process.kill(-child.pid, 'SIGKILL');
   });

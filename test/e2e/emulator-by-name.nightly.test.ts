@@ -34,7 +34,12 @@ test.concurrent.for(['newest', 'oldest'])(
     await once(metadata.listen(0, '127.0.0.1'), 'listening');
     onTestFinished(() => emulator.close().then(() => void metadata.close()));
     const env = {
-      ...Object.fromEntries(Object.entries(emulator.env).map(([name, value]) => [name, value.replace('127.0.0.1', 'emulators.test')])),
+      ...Object.fromEntries(
+        Object.entries(emulator.env).map(([name, value]) => [
+          name,
+          value.replace('127.0.0.1', 'emulators.test'),
+        ]),
+      ),
       // A search for credentials would reach this test's server, and no other.
       GCE_METADATA_HOST: `127.0.0.1:${(metadata.address() as AddressInfo).port}`,
       METADATA_SERVER_DETECTION: 'ping-only',
@@ -42,9 +47,17 @@ test.concurrent.for(['newest', 'oldest'])(
       GOOGLE_CLOUD_PROJECT: 'shop',
     };
     const node = async (...args: string[]) =>
-      (await promisify(execFile)(process.execPath, ['--import', urlOf('../support/named-host.ts').href, ...args], { env })).stdout;
+      (
+        await promisify(execFile)(
+          process.execPath,
+          ['--import', urlOf('../support/named-host.ts').href, ...args],
+          { env },
+        )
+      ).stdout;
     expect(await node('--input-type=module', '-e', app)).toBe('delivered\nemulator true\n');
-    expect(await node(fileURLToPath(urlOf('../../src/cli/main.ts')), 'doctor')).toMatch(/nothing (is )?wrong/);
+    expect(await node(fileURLToPath(urlOf('../../src/cli/main.ts')), 'doctor')).toMatch(
+      /nothing (is )?wrong/,
+    );
     expect(lookups).toEqual([]);
   },
 );

@@ -34,7 +34,9 @@ function emulatorCommandIn(env: NodeJS.ProcessEnv, args: readonly string[]) {
   const lines: string[] = [];
   const reader = createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
   const ended = new Promise<{ code: number | null; stdout: string; stderr: string }>((resolve) =>
-    child.once('close', (code) => resolve({ code, stdout: lines.join('\n'), stderr: Buffer.concat(errors).toString() })),
+    child.once('close', (code) =>
+      resolve({ code, stdout: lines.join('\n'), stderr: Buffer.concat(errors).toString() }),
+    ),
   );
   const firstLine = new Promise<string>((resolve) => reader.once('line', resolve));
   return { child, ended, firstLine };
@@ -43,7 +45,9 @@ function emulatorCommandIn(env: NodeJS.ProcessEnv, args: readonly string[]) {
 async function running(...args: string[]) {
   const command = emulatorCommand('--json', ...anyPorts, ...args);
   const died = command.ended.then(({ stderr }) => Promise.reject(new Error(stderr)));
-  const addresses: { pubsub: string; firestore: string; tasks: string } = JSON.parse(await Promise.race([command.firstLine, died]));
+  const addresses: { pubsub: string; firestore: string; tasks: string } = JSON.parse(
+    await Promise.race([command.firstLine, died]),
+  );
   died.catch(() => {});
   return { ...command, addresses };
 }
@@ -63,17 +67,25 @@ describe('pubsub-toolkit emulator: bad input ends with one sentence and exit cod
     const data = join(folder, 'data');
     const { addresses } = await running('--data-dir', data);
     const port = addresses.tasks.split(':')[1];
-    expect(await refused('--tasks-port', `${port}`)).toBe(`pubsub-toolkit emulator: port ${port} is in use`);
-    expect(await refused('--data-dir', data)).toBe(`pubsub-toolkit emulator: the data folder ${data} is in use by another emulator`);
+    expect(await refused('--tasks-port', `${port}`)).toBe(
+      `pubsub-toolkit emulator: port ${port} is in use`,
+    );
+    expect(await refused('--data-dir', data)).toBe(
+      `pubsub-toolkit emulator: the data folder ${data} is in use by another emulator`,
+    );
     const file = join(folder, 'file');
     writeFileSync(file, '');
-    expect(await refused('--data-dir', file)).toContain(`the data folder ${file} cannot be written: `);
+    expect(await refused('--data-dir', file)).toContain(
+      `the data folder ${file} cannot be written: `,
+    );
   });
 
   test('an unknown fault, a file that is no JSON, and one that is not there', async () => {
     const file = join(folder, 'faults.json');
     writeFileSync(file, '[{"kind":"droop-ack"}]');
-    expect(await refused('--faults', file)).toContain('fault rule 1: unknown kind "droop-ack"; expected one of duplicate, ');
+    expect(await refused('--faults', file)).toContain(
+      'fault rule 1: unknown kind "droop-ack"; expected one of duplicate, ',
+    );
     writeFileSync(file, '{');
     expect(await refused('--faults', file)).toContain(`--faults: ${file} cannot be read as JSON`);
     expect(await refused('--faults', join(folder, 'none.json'))).toContain('no such file');
@@ -81,7 +93,10 @@ describe('pubsub-toolkit emulator: bad input ends with one sentence and exit cod
 
   test.each([
     [['--seed', 'x'], '--seed is "x"; it must be a whole number from 0 to 4294967295'],
-    [['--pubsub-port', '65536'], '--pubsub-port is "65536"; it must be a whole number from 0 to 65535'],
+    [
+      ['--pubsub-port', '65536'],
+      '--pubsub-port is "65536"; it must be a whole number from 0 to 65535',
+    ],
     [['--ordering', 'loose'], '--ordering is "loose"; it must be batch or strict'],
     [['--time', 'slow'], '--time is "slow"; it must be real or manual'],
     [['--nonsense'], "unknown option '--nonsense'"],
@@ -94,19 +109,34 @@ describe('pubsub-toolkit emulator', () => {
   test('prints the seed it drew, and ends with exit code 0 on POST /shutdown', async () => {
     const { addresses, ended } = await running();
     await ask(addresses.firestore, '/shutdown', 'POST');
-    expect(await ended).toMatchObject({ code: 0, stderr: expect.stringMatching(/^faults: seed \d+\n$/) });
+    expect(await ended).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/^faults: seed \d+\n$/),
+    });
   });
 
   test('takes a seed, faults from a file, and time that stands still until it is told to go on; ends with exit code 0 on SIGTERM', async () => {
     const file = join(folder, 'faults.json');
-    writeFileSync(file, JSON.stringify([{ kind: 'answer-lost', rpc: 'Publisher.CreateTopic', times: 1 }]));
-    const { addresses, child, ended } = await running('--seed', '7', '--faults', file, '--time', 'manual');
+    writeFileSync(
+      file,
+      JSON.stringify([{ kind: 'answer-lost', rpc: 'Publisher.CreateTopic', times: 1 }]),
+    );
+    const { addresses, child, ended } = await running(
+      '--seed',
+      '7',
+      '--faults',
+      file,
+      '--time',
+      'manual',
+    );
     expect(JSON.parse(await ask(addresses.pubsub, '/faults'))).toMatchObject({ seed: 7 });
     const pubsub = pubsubClient({ name: 'embedded', address: addresses.pubsub }, 'ptk-flags');
     await expect(pubsub.createTopic('orders')).rejects.toThrow('ALREADY_EXISTS');
     await pubsub.close();
     const before = JSON.parse(await ask(addresses.tasks, '/time')).now;
-    const after = JSON.parse(await ask(addresses.tasks, '/time', 'POST', '{"advanceMs":86400000}')).now;
+    const after = JSON.parse(
+      await ask(addresses.tasks, '/time', 'POST', '{"advanceMs":86400000}'),
+    ).now;
     expect(Date.parse(after) - Date.parse(before)).toBe(86_400_000);
     child.kill('SIGTERM');
     expect((await ended).code).toBe(0);
@@ -114,9 +144,25 @@ describe('pubsub-toolkit emulator', () => {
 
   test('takes files as firebase init and Windows write them, and values with what stands around them', async () => {
     const [faults, indexes] = [join(folder, 'faults.json'), join(folder, 'firestore.indexes.json')];
-    writeFileSync(faults, '\ufeff[\r\n  { "kind": "answer-lost", "rpc": "Publisher.CreateTopic" }, // always\r\n]\r\n', 'utf16le');
-    writeFileSync(indexes, '{\n  // Example (Standard Edition):\n  "indexes": [],\n  "fieldOverrides": []\n}\n');
-    const { addresses } = await running('--faults', faults, '--firestore-indexes', indexes, '--seed', ' 7\r', '--time', 'Manual ');
+    writeFileSync(
+      faults,
+      '\ufeff[\r\n  { "kind": "answer-lost", "rpc": "Publisher.CreateTopic" }, // always\r\n]\r\n',
+      'utf16le',
+    );
+    writeFileSync(
+      indexes,
+      '{\n  // Example (Standard Edition):\n  "indexes": [],\n  "fieldOverrides": []\n}\n',
+    );
+    const { addresses } = await running(
+      '--faults',
+      faults,
+      '--firestore-indexes',
+      indexes,
+      '--seed',
+      ' 7\r',
+      '--time',
+      'Manual ',
+    );
     expect(JSON.parse(await ask(addresses.tasks, '/faults')).seed).toBe(7);
     expect(await ask(addresses.tasks, '/time', 'POST', '{"advanceMs":1}')).toContain('"now"');
     const pubsub = pubsubClient({ name: 'embedded', address: addresses.pubsub }, 'ptk-flags');
@@ -149,7 +195,8 @@ describe('pubsub-toolkit emulator', () => {
 
 describe('pubsub-toolkit emulator env', () => {
   test('prints the variables of the default ports, of those given, and of the emulator that uses a folder', async () => {
-    const printed = async (...args: string[]) => (await emulatorCommand('env', ...args).ended).stdout.split('\n');
+    const printed = async (...args: string[]) =>
+      (await emulatorCommand('env', ...args).ended).stdout.split('\n');
     expect(await printed()).toEqual([
       'export PUBSUB_EMULATOR_HOST=127.0.0.1:8085',
       'export FIRESTORE_EMULATOR_HOST=127.0.0.1:8080',
@@ -157,17 +204,26 @@ describe('pubsub-toolkit emulator env', () => {
       'export METADATA_SERVER_DETECTION=none',
       'export GOOGLE_CLOUD_PROJECT=ptk-test',
     ]);
-    const withoutProject = await emulatorCommandIn({ ...process.env, GOOGLE_CLOUD_PROJECT: undefined }, ['env']).ended;
+    const withoutProject = await emulatorCommandIn(
+      { ...process.env, GOOGLE_CLOUD_PROJECT: undefined },
+      ['env'],
+    ).ended;
     expect(withoutProject.stdout.split('\n')).toContain('export GOOGLE_CLOUD_PROJECT=local');
-    expect(await printed('--pubsub-port', '9000')).toContain('export PUBSUB_EMULATOR_HOST=127.0.0.1:9000');
+    expect(await printed('--pubsub-port', '9000')).toContain(
+      'export PUBSUB_EMULATOR_HOST=127.0.0.1:9000',
+    );
     const data = join(folder, 'data');
     const { addresses } = await running('--data-dir', data);
-    expect(await printed('--data-dir', data)).toContain(`export CLOUD_TASKS_EMULATOR_HOST=${addresses.tasks}`);
+    expect(await printed('--data-dir', data)).toContain(
+      `export CLOUD_TASKS_EMULATOR_HOST=${addresses.tasks}`,
+    );
   });
 
   test('says so where no emulator has used the folder', async () => {
     const { code, stderr } = await emulatorCommand('env', '--data-dir', folder).ended;
     expect(code).toBe(1);
-    expect(stderr).toBe(`pubsub-toolkit emulator: no emulator has used the data folder ${folder}\n`);
+    expect(stderr).toBe(
+      `pubsub-toolkit emulator: no emulator has used the data folder ${folder}\n`,
+    );
   });
 });

@@ -24,7 +24,10 @@ let pubsub: PubSub;
 
 beforeAll(async () => {
   const port = String(await freePort());
-  emulator = await startBackend({ faults: { seed, rules: [] }, appEngineUrl: `http://127.0.0.1:${port}` });
+  emulator = await startBackend({
+    faults: { seed, rules: [] },
+    appEngineUrl: `http://127.0.0.1:${port}`,
+  });
   const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'ptk-example' };
   // The examples make their clients without options, so these read `process.env`.
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
@@ -32,7 +35,10 @@ beforeAll(async () => {
   pubsub = new PubSub();
   await pubsub.createTopic('due');
   const tasks = cloudTasksClient('ptk-example', emulator.env.CLOUD_TASKS_EMULATOR_HOST);
-  await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
+  await tasks.createQueue({
+    parent: queue.slice(0, queue.indexOf('/queues/')),
+    queue: { name: queue },
+  });
   await tasks.close();
 });
 
@@ -78,12 +84,18 @@ describe('examples', () => {
     const lines = await printed('examples/quickstart.mjs');
     const [, shown = ''] = /```text\n(order[\s\S]*?)```/.exec(textOf('README.md')) ?? [];
     expect(lines.toSorted()).toEqual(shown.trimEnd().split('\n').toSorted());
-    expect(lines.filter((line) => line.includes('step'))).toEqual(["order { step: 'paid' }", "order { step: 'packed' }"]);
+    expect(lines.filter((line) => line.includes('step'))).toEqual([
+      "order { step: 'paid' }",
+      "order { step: 'packed' }",
+    ]);
     expect(lines.at(-1)).toBe("reminder { call: 'customer 17' }");
   });
 
   test('publishing: a direct message and a message from the outbox both arrive', async () => {
-    expect((await printed('examples/publish.mjs')).toSorted()).toEqual(['order-17 { total: 20 }', 'order-18 { total: 35 }']);
+    expect((await printed('examples/publish.mjs')).toSorted()).toEqual([
+      'order-17 { total: 20 }',
+      'order-18 { total: 35 }',
+    ]);
   });
 
   test('subscribing: on SIGTERM the worker finishes its handler and exits with code 0', async () => {
@@ -105,7 +117,11 @@ describe('examples', () => {
   });
 
   test('postgres: inbox, outbox, stream and delay on PGlite, and the program ends', async () => {
-    expect(await printed('examples/postgres.mjs')).toEqual(['order-17 placed', 'order-17 paid', 'order-17 reminded']);
+    expect(await printed('examples/postgres.mjs')).toEqual([
+      'order-17 placed',
+      'order-17 paid',
+      'order-17 reminded',
+    ]);
   });
 
   test('testing: a reminder in manual time', async () => {
@@ -118,7 +134,9 @@ describe('examples', () => {
     const ptk = await connect({ projectId: 'ptk-transaction', emulator: true, log: silentLog });
     await keepLedger(ptk);
     await placeOrder(ptk, 'order-17', 20);
-    await expect.poll(async () => (await ptk.firestore.doc('ledger/order-17').get()).data()).toEqual({ total: 20 });
+    await expect
+      .poll(async () => (await ptk.firestore.doc('ledger/order-17').get()).data())
+      .toEqual({ total: 20 });
     await ptk.close();
   });
 
@@ -133,10 +151,20 @@ describe('examples', () => {
     const server = app.listen(0, '127.0.0.1');
     await once(server, 'listening');
     const push = async (text: string) => {
-      const message = { data: Buffer.from(text).toString('base64'), messageId: '1', publishTime: '2026-01-01T00:00:00Z' };
+      const message = {
+        data: Buffer.from(text).toString('base64'),
+        messageId: '1',
+        publishTime: '2026-01-01T00:00:00Z',
+      };
       const body = JSON.stringify({ message, subscription: 'projects/p/subscriptions/s' });
       const { port } = server.address() as AddressInfo;
-      return (await fetch(`http://127.0.0.1:${port}/`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).status;
+      return (
+        await fetch(`http://127.0.0.1:${port}/`, {
+          method: 'POST',
+          headers: { 'content-type': 'application/json' },
+          body,
+        })
+      ).status;
     };
     expect([await push('good'), await push('bad')]).toEqual([204, 500]);
     server.close();

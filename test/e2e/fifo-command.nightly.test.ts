@@ -35,10 +35,17 @@ afterAll(async () => {
   await emulator.close();
 });
 
-const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', ...databaseEnvironment(projectId) };
+const environment = {
+  GOOGLE_CLOUD_PROJECT: projectId,
+  CONSUMER: 'c',
+  ...databaseEnvironment(projectId),
+};
 
 /** The command in this process, which is quicker: its exit code, and what it prints. */
-async function toldWith(variables: object, args: readonly string[]): Promise<readonly [number, string]> {
+async function toldWith(
+  variables: object,
+  args: readonly string[],
+): Promise<readonly [number, string]> {
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
   return runCli(['fifo', ...args], { ...emulator.env, ...environment, ...variables }, print).then(
@@ -64,13 +71,32 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
     runs.push(attributes['ptk-seq'] ?? '');
     if (attributes['ptk-seq'] === '1') throw new Error('poison');
   });
-  const numbered = (seq: number) => ({ 'ptk-stream': 'orders/17', 'ptk-seq': `${seq}`, 'ptk-epoch': '100', 'ptk-key': `k${seq}` });
-  for (const seq of [1, 2, 3]) await fifo(testMessage({ messageId: `m${seq}`, attributes: numbered(seq) }), context());
+  const numbered = (seq: number) => ({
+    'ptk-stream': 'orders/17',
+    'ptk-seq': `${seq}`,
+    'ptk-epoch': '100',
+    'ptk-key': `k${seq}`,
+  });
+  for (const seq of [1, 2, 3])
+    await fifo(testMessage({ messageId: `m${seq}`, attributes: numbered(seq) }), context());
 
-  const [found, listed, errors] = await runCommand(['fifo', 'blocked', '--json'], { ...emulator.env, ...environment });
+  const [found, listed, errors] = await runCommand(['fifo', 'blocked', '--json'], {
+    ...emulator.env,
+    ...environment,
+  });
   expect([found, errors]).toEqual([0, '']);
   expect(JSON.parse(listed)).toMatchObject({
-    fifo: { streams: [{ stream: 'orders/17', state: 'blocked', last: 0, parked: 3, blocked: { seq: 1, reason: 'attempts' } }] },
+    fifo: {
+      streams: [
+        {
+          stream: 'orders/17',
+          state: 'blocked',
+          last: 0,
+          parked: 3,
+          blocked: { seq: 1, reason: 'attempts' },
+        },
+      ],
+    },
   });
   const [, status] = await told('status', 'orders/17');
   expect(status.split('\n')).toEqual([
@@ -87,8 +113,19 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
     1,
     'refused: sequence number 2 of stream orders/17 is not the next one, which is 1',
   ]);
-  const [skipped, after] = await told('skip', 'orders/17', '--number', '1', '--dead-letter-topic', 'dead', '--json');
-  expect([skipped, JSON.parse(after)]).toMatchObject([0, { fifo: { streams: [{ state: 'idle', last: 1, skipped: 1, parked: 2 }] } }]);
+  const [skipped, after] = await told(
+    'skip',
+    'orders/17',
+    '--number',
+    '1',
+    '--dead-letter-topic',
+    'dead',
+    '--json',
+  );
+  expect([skipped, JSON.parse(after)]).toMatchObject([
+    0,
+    { fifo: { streams: [{ state: 'idle', last: 1, skipped: 1, parked: 2 }] } },
+  ]);
   const [letter] = await letters.count(1);
   expect(letter?.attributes).toMatchObject({ 'ptk-dead-reason': 'skipped', 'ptk-seq': '1' });
   await letters.close();
@@ -100,16 +137,22 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
 
 test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIMEOUT_MS', async () => {
   const place = { consumer: 'gaps', stream: 's', epoch: 100, seq: 2 };
-  await opened.store.cursors.park(parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000));
+  await opened.store.cursors.park(
+    parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000),
+  );
   const listed = async (FIFO_GAP_TIMEOUT_MS: string) => {
     const lines: string[] = [];
-    await runCli(['fifo', 'blocked'], { ...emulator.env, ...environment, CONSUMER: 'gaps', FIFO_GAP_TIMEOUT_MS }, (line) =>
-      lines.push(line),
+    await runCli(
+      ['fifo', 'blocked'],
+      { ...emulator.env, ...environment, CONSUMER: 'gaps', FIFO_GAP_TIMEOUT_MS },
+      (line) => lines.push(line),
     );
     return lines;
   };
   expect(await listed('3600000')).toEqual(['no stream is blocked']);
-  expect(await listed('60000')).toEqual([expect.stringMatching(/^s: (missing|pending), consumer gaps/)]);
+  expect(await listed('60000')).toEqual([
+    expect.stringMatching(/^s: (missing|pending), consumer gaps/),
+  ]);
 });
 
 describe('without a consumer', () => {
@@ -117,35 +160,70 @@ describe('without a consumer', () => {
   const numbered = (stream: string, seq: number) =>
     testMessage({
       messageId: `m${seq}`,
-      attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': '100', 'ptk-key': `k${seq}` },
+      attributes: {
+        'ptk-stream': stream,
+        'ptk-seq': `${seq}`,
+        'ptk-epoch': '100',
+        'ptk-key': `k${seq}`,
+      },
     });
   const failing = (consumer: string, maxAttempts: number) =>
-    createFifo({ consumer, store: opened.store.cursors, system, log: silentLog, deadLetters: keptDeadLetters(), options: { maxAttempts } })(
-      () => Promise.reject(new Error('down')),
-    );
+    createFifo({
+      consumer,
+      store: opened.store.cursors,
+      system,
+      log: silentLog,
+      deadLetters: keptDeadLetters(),
+      options: { maxAttempts },
+    })(() => Promise.reject(new Error('down')));
   const unnamed = (...args: string[]) => toldWith({ CONSUMER: '' }, args);
 
   test('blocked lists all consumers, one safe line for each stream, and another verb names the candidates', async () => {
     for (const consumer of ['one', 'two']) await failing(consumer, 1)(numbered(text, 1), context());
     const [, listed] = await unnamed('blocked');
     expect(listed.split('\n').filter((line) => line.startsWith('$'))).toEqual(
-      ['one', 'two'].map((consumer) => expect.stringContaining(`$'order\\x0a\\x1b[31m\\xc2\\x9b': blocked, consumer ${consumer}.`)),
+      ['one', 'two'].map((consumer) =>
+        expect.stringContaining(`$'order\\x0a\\x1b[31m\\xc2\\x9b': blocked, consumer ${consumer}.`),
+      ),
     );
-    expect(await unnamed('resume', text)).toEqual([1, expect.stringMatching(/"one", "two".*--consumer/)]);
+    expect(await unnamed('resume', text)).toEqual([
+      1,
+      expect.stringMatching(/"one", "two".*--consumer/),
+    ]);
     for (const json of [[], ['--json']]) {
-      const [, refused] = await unnamed('skip', text, '--number', '5', '--consumer', 'one', ...json);
+      const [, refused] = await unnamed(
+        'skip',
+        text,
+        '--number',
+        '5',
+        '--consumer',
+        'one',
+        ...json,
+      );
       expect(refused).toMatch(/^\P{C}*refused\P{C}*$/u);
     }
   });
 
   test('the message of an error is printed only with --details', async () => {
     await failing('detailed', 1)(numbered('cards', 1), context());
-    const failure = { name: 'TypeError', code: '', place: '', message: 'card 4242', stack: 'at card 4242' };
+    const failure = {
+      name: 'TypeError',
+      code: '',
+      place: '',
+      message: 'card 4242',
+      stack: 'at card 4242',
+    };
     const key = cursorKeyOf('detailed', 'cards');
     const { record, version } = (await opened.store.cursors.get(key)) ?? expect.unreachable();
     const blocked = record.blocked && { ...record.blocked, failure };
-    await opened.store.cursors.put(key, { ...record, rev: record.rev + 1, blocked }, version, 3_600_000);
-    const printed = async (...args: string[]) => (await toldWith({ CONSUMER: 'detailed' }, args))[1];
+    await opened.store.cursors.put(
+      key,
+      { ...record, rev: record.rev + 1, blocked },
+      version,
+      3_600_000,
+    );
+    const printed = async (...args: string[]) =>
+      (await toldWith({ CONSUMER: 'detailed' }, args))[1];
     for (const json of [[], ['--json']]) {
       for (const words of [['blocked'], ['status', 'cards']]) {
         const text = await printed(...words, ...json);
@@ -176,9 +254,18 @@ describe('without a consumer', () => {
       expect.stringMatching(/^warning: Sequence number 1 did not run.*redelivers/),
     ]);
     await opened.store.cursors.park(
-      parkedFor({ consumer: 'five', stream: 'backing-off', epoch: 100, seq: 2 }, testMessage(), 'early', system.clock.nowMs(), 60_000),
+      parkedFor(
+        { consumer: 'five', stream: 'backing-off', epoch: 100, seq: 2 },
+        testMessage(),
+        'early',
+        system.clock.nowMs(),
+        60_000,
+      ),
     );
-    expect(await unnamed('resume', 'backing-off')).toEqual([0, expect.stringMatching(/^warning: Sequence number 1 did not run/)]);
+    expect(await unnamed('resume', 'backing-off')).toEqual([
+      0,
+      expect.stringMatching(/^warning: Sequence number 1 did not run/),
+    ]);
 
     await failing('five', 1)(numbered('parked', 1), context());
     expect(await unnamed('resume', 'parked')).toEqual([0, expect.stringMatching(/^parked: /)]);
@@ -186,10 +273,19 @@ describe('without a consumer', () => {
 
   test('skip passes a first sequence number that was never published, once', async () => {
     const place = { consumer: 'four', stream: 'late', epoch: 100, seq: 2 };
-    const parked = parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 1_200_000, 60_000);
+    const parked = parkedFor(
+      place,
+      testMessage(),
+      'early',
+      system.clock.nowMs() - 1_200_000,
+      60_000,
+    );
     await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
     const skip = ['skip', 'late', '--number', '1', '--consumer', 'four'];
-    expect(await unnamed(...skip)).toEqual([0, expect.stringMatching(/^late: .*Position: sequence number 1 /s)]);
+    expect(await unnamed(...skip)).toEqual([
+      0,
+      expect.stringMatching(/^late: .*Position: sequence number 1 /s),
+    ]);
     expect(await unnamed(...skip)).toEqual([1, expect.stringContaining('is not the next one')]);
   });
 });

@@ -20,9 +20,16 @@ async function start(options: Partial<HostOptions> = {}) {
   const host = await startFreezingHost({ args: ['-e', program], ...options });
   onTestFinished(host.close);
   const ask = async () => (await (await fetch(host.url)).json()) as { readonly pid: number };
-  const holders = () => host.lines.filter((line) => line.startsWith('holds')).map((line) => Number(line.split(' ')[1]));
+  const holders = () =>
+    host.lines.filter((line) => line.startsWith('holds')).map((line) => Number(line.split(' ')[1]));
   const untilHeld = (count: number) => vi.waitUntil(() => holders().length === count, hangMs);
-  return { host, ask, holders, untilHeld, hold: async () => (await fetch(`${host.url}/hold`)).status };
+  return {
+    host,
+    ask,
+    holders,
+    untilHeld,
+    hold: async () => (await fetch(`${host.url}/hold`)).status,
+  };
 }
 
 /** What the operating system says, on Linux and elsewhere. */
@@ -56,7 +63,9 @@ test('an idle instance gets CPU and SIGTERM, and the next request starts another
   const { host, ask } = await start({ idleMs: 1, graceMs: hangMs });
   const { pid } = await ask();
   await vi.waitUntil(() => host.exits.length > 0, hangMs);
-  expect(host.exits).toMatchObject([{ instance: 1, cause: 'idle', sent: 'SIGTERM', code: 0, overran: false }]);
+  expect(host.exits).toMatchObject([
+    { instance: 1, cause: 'idle', sent: 'SIGTERM', code: 0, overran: false },
+  ]);
   expect(host.lines).toEqual(['SIGTERM']);
   expect((await ask()).pid).not.toBe(pid);
 });
@@ -64,15 +73,23 @@ test('an idle instance gets CPU and SIGTERM, and the next request starts another
 test.each([
   ['SIGKILL', false],
   ['SIGTERM', true],
-] as const)('an instance that ignores SIGTERM is ended by %s, and its request gets 503', async (signal, overran) => {
-  const { host, hold, untilHeld } = await start({ env: { STUBBORN: '1' }, graceMs: 50 });
-  expect(await host.endRandom(signal)).toBeUndefined();
-  const answer = hold();
-  await untilHeld(1);
-  expect(await host.endRandom(signal)).toMatchObject({ cause: 'asked', sent: signal, signal: 'SIGKILL', overran });
-  expect(await answer).toBe(503);
-  expect(host.instances()).toEqual([]);
-});
+] as const)(
+  'an instance that ignores SIGTERM is ended by %s, and its request gets 503',
+  async (signal, overran) => {
+    const { host, hold, untilHeld } = await start({ env: { STUBBORN: '1' }, graceMs: 50 });
+    expect(await host.endRandom(signal)).toBeUndefined();
+    const answer = hold();
+    await untilHeld(1);
+    expect(await host.endRandom(signal)).toMatchObject({
+      cause: 'asked',
+      sent: signal,
+      signal: 'SIGKILL',
+      overran,
+    });
+    expect(await answer).toBe(503);
+    expect(host.instances()).toEqual([]);
+  },
+);
 
 test('a request gets 504 without an answer, and 503 from a program that does not start', async () => {
   expect(await (await start({ requestTimeoutMs: 50 })).hold()).toBe(504);

@@ -32,7 +32,11 @@ beforeAll(async () => {
   sink = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
-    calls.push({ headers: request.headers, body: JSON.parse(Buffer.concat(chunks).toString()), atMs: time.nowMs() });
+    calls.push({
+      headers: request.headers,
+      body: JSON.parse(Buffer.concat(chunks).toString()),
+      atMs: time.nowMs(),
+    });
     response.writeHead(answers.shift() ?? 200).end();
   });
   await new Promise<void>((resolve) => sink.listen(0, '127.0.0.1', resolve));
@@ -40,7 +44,10 @@ beforeAll(async () => {
   const sinkUrl = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
   emulator = await startBackend({ time });
   env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK: sinkUrl };
-  [dedup, fifo] = await Promise.all([startFunction('dedup', env), startFunction('fifo', { ...env, CONSUMER: 'f' })]);
+  [dedup, fifo] = await Promise.all([
+    startFunction('dedup', env),
+    startFunction('fifo', { ...env, CONSUMER: 'f' }),
+  ]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
 });
@@ -60,7 +67,12 @@ const binary = {
     'ce-specversion': '1.0',
   },
   data: {
-    message: { messageId: 'ce-1', publishTime: '2026-01-01T00:00:00Z', attributes: { only: 'attributes' }, orderingKey: 'o' },
+    message: {
+      messageId: 'ce-1',
+      publishTime: '2026-01-01T00:00:00Z',
+      attributes: { only: 'attributes' },
+      orderingKey: 'o',
+    },
     subscription: 'projects/p/subscriptions/s',
   },
 };
@@ -75,10 +87,20 @@ describe('functions/dedup', () => {
     reset();
     const body = pushBody({ 'ptk-key': 'order 17/ü', own: 'a' }, 'hello', 'm1');
     expect(await post(dedup.url, body)).toBe(204);
-    expect(await post(dedup.url, { ...body, message: { ...body.message, messageId: 'm2', message_id: 'm2' } })).toBe(204);
+    expect(
+      await post(dedup.url, {
+        ...body,
+        message: { ...body.message, messageId: 'm2', message_id: 'm2' },
+      }),
+    ).toBe(204);
     expect(calls).toHaveLength(1);
     expect(calls[0]?.body).toMatchObject({
-      message: { data: 'aGVsbG8=', attributes: { 'ptk-key': 'order 17/ü', own: 'a' }, messageId: 'm1', message_id: 'm1' },
+      message: {
+        data: 'aGVsbG8=',
+        attributes: { 'ptk-key': 'order 17/ü', own: 'a' },
+        messageId: 'm1',
+        message_id: 'm1',
+      },
       subscription: 'projects/p/subscriptions/s',
     });
     expect(calls[0]?.headers['idempotency-key']).toBe(encodeURIComponent('order 17/ü'));
@@ -87,15 +109,29 @@ describe('functions/dedup', () => {
   test('the record stands under its wire name, with its wire fields', async () => {
     const { docs } = await db.collection('ptk-dedup').where('key', '==', 'order 17/ü').get();
     expect(docs[0]?.id).toMatch(/^c~[0-9a-f]{64}$/);
-    expect(docs[0]?.data()).toMatchObject({ v: 1, state: 'done', attempts: 1, leaseMs: 60_000, result: null, seqRef: null });
-    expect(docs[0]?.get('expireAt').toMillis()).toBeGreaterThan(docs[0]?.get('firstSeenAt').toMillis() ?? 0);
+    expect(docs[0]?.data()).toMatchObject({
+      v: 1,
+      state: 'done',
+      attempts: 1,
+      leaseMs: 60_000,
+      result: null,
+      seqRef: null,
+    });
+    expect(docs[0]?.get('expireAt').toMillis()).toBeGreaterThan(
+      docs[0]?.get('firstSeenAt').toMillis() ?? 0,
+    );
   });
 
   test('G92: a binary CloudEvent reaches the sink with id, subscription and ordering key, attributes only as well', async () => {
     reset();
     expect(await post(dedup.url, binary.data, binary)).toBe(204);
     expect(calls[0]?.body).toMatchObject({
-      message: { messageId: 'ce-1', attributes: { only: 'attributes' }, orderingKey: 'o', data: '' },
+      message: {
+        messageId: 'ce-1',
+        attributes: { only: 'attributes' },
+        orderingKey: 'o',
+        data: '',
+      },
       subscription: 'projects/p/subscriptions/s',
     });
   });
@@ -106,8 +142,16 @@ describe('functions/dedup', () => {
     const server = getTestServer('seen').listen(0, '127.0.0.1');
     await new Promise<unknown>((resolve) => server.once('listening', resolve));
     const address = server.address();
-    expect(await post(`http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`, binary.data, binary)).toBe(204);
-    expect(events).toMatchObject([{ id: 'ce-1', source: '//pubsub.googleapis.com/projects/p/topics/t', data: binary.data }]);
+    expect(
+      await post(
+        `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
+        binary.data,
+        binary,
+      ),
+    ).toBe(204);
+    expect(events).toMatchObject([
+      { id: 'ce-1', source: '//pubsub.googleapis.com/projects/p/topics/t', data: binary.data },
+    ]);
     server.close();
   });
 
@@ -118,9 +162,14 @@ describe('functions/dedup', () => {
       id: 'ce-2',
       source: '//x',
       type: 't',
-      data: { message: { messageId: 'ce-2', data: 'YQ==' }, subscription: 'projects/p/subscriptions/s' },
+      data: {
+        message: { messageId: 'ce-2', data: 'YQ==' },
+        subscription: 'projects/p/subscriptions/s',
+      },
     };
-    expect(await post(dedup.url, event, { headers: { 'content-type': 'application/cloudevents+json' } })).toBe(204);
+    expect(
+      await post(dedup.url, event, { headers: { 'content-type': 'application/cloudevents+json' } }),
+    ).toBe(204);
     expect(calls[0]?.body).toMatchObject({ message: { messageId: 'ce-2', data: 'YQ==' } });
   });
 
@@ -133,11 +182,17 @@ describe('functions/dedup', () => {
     answers = [500, 500];
     await pubsub.createTopic('again');
     const retryPolicy = { minimumBackoff: { nanos: 200_000_000 }, maximumBackoff: { seconds: 1 } };
-    await pubsub.topic('again').createSubscription('again', { pushConfig: { pushEndpoint: dedup.url }, retryPolicy, ...longAckDeadline });
+    await pubsub.topic('again').createSubscription('again', {
+      pushConfig: { pushEndpoint: dedup.url },
+      retryPolicy,
+      ...longAckDeadline,
+    });
     await pubsub.topic('again').publishMessage({ data: Buffer.from('x') });
     await expect.poll(() => time.advance(50).then(() => calls.length), { interval: 5 }).toBe(3);
     await emulator.untilEmpty(projectId, 'again');
-    expect(calls.map(({ body }) => body.message.messageId)).toEqual(Array(3).fill(calls[0]?.body.message.messageId));
+    expect(calls.map(({ body }) => body.message.messageId)).toEqual(
+      Array(3).fill(calls[0]?.body.message.messageId),
+    );
     const waits = calls.slice(1).map(({ atMs }, index) => atMs - (calls[index]?.atMs ?? 0));
     expect(waits.map((waitMs) => waitMs >= 200)).toEqual([true, true]);
   });
@@ -158,7 +213,9 @@ describe('functions/dedup', () => {
     const address = trigger.address();
     const pushEndpoint = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
     await pubsub.createTopic('dropped');
-    await pubsub.topic('dropped').createSubscription('dropped', { pushConfig: { pushEndpoint }, ...longAckDeadline });
+    await pubsub
+      .topic('dropped')
+      .createSubscription('dropped', { pushConfig: { pushEndpoint }, ...longAckDeadline });
     for (const data of ['lost', 'next']) {
       await pubsub.topic('dropped').publishMessage({ data: Buffer.from(data) });
       await time.settled();
@@ -166,21 +223,32 @@ describe('functions/dedup', () => {
     }
     trigger.close();
     expect(statuses).toEqual([500, 204]);
-    expect(calls.map(({ body }) => Buffer.from(String(body.message.data), 'base64').toString())).toEqual(['lost', 'next']);
+    expect(
+      calls.map(({ body }) => Buffer.from(String(body.message.data), 'base64').toString()),
+    ).toEqual(['lost', 'next']);
   });
 
   test('a sink that refuses ends the message with an error in the log', async () => {
     reset();
     answers = [422];
     expect(await post(dedup.url, pushBody({ 'ptk-key': 'refused' }, 'x', 'm9'))).toBe(204);
-    await expect.poll(() => dedup.log).toContainEqual(expect.objectContaining({ severity: 'ERROR', messageId: 'm9', reason: 'refused' }));
+    await expect
+      .poll(() => dedup.log)
+      .toContainEqual(
+        expect.objectContaining({ severity: 'ERROR', messageId: 'm9', reason: 'refused' }),
+      );
   });
 });
 
 describe('functions/fifo', () => {
   const numbered = (sequence: number, epoch = 5) =>
     pushBody(
-      { 'ptk-key': `n${sequence}`, 'ptk-stream': 'orders/1', 'ptk-seq': String(sequence), 'ptk-epoch': String(epoch) },
+      {
+        'ptk-key': `n${sequence}`,
+        'ptk-stream': 'orders/1',
+        'ptk-seq': String(sequence),
+        'ptk-epoch': String(epoch),
+      },
       'x',
       `n${sequence}`,
     );
@@ -197,7 +265,13 @@ describe('functions/fifo', () => {
     expect(await post(fifo.url, numbered(2))).toBe(204);
     expect(await post(fifo.url, numbered(1))).toBe(204);
     expect(handled()).toEqual(['n1', 'n2']);
-    expect(await cursor()).toMatchObject({ last: 2, epoch: 5, runId: '', attempts: 0, blocked: null });
+    expect(await cursor()).toMatchObject({
+      last: 2,
+      epoch: 5,
+      runId: '',
+      attempts: 0,
+      blocked: null,
+    });
   });
 
   test('a head that fails stays the head, and what is parked behind it is the envelope that came', async () => {
@@ -210,7 +284,10 @@ describe('functions/fifo', () => {
     await time.advance(1_000);
     expect(await post(fifo.url, numbered(3))).toBe(204);
     expect(handled()).toEqual(['n3', 'n3', 'n4']);
-    expect(calls.at(-1)?.body.message).toMatchObject({ messageId: 'n4', attributes: { 'ptk-seq': '4' } });
+    expect(calls.at(-1)?.body.message).toMatchObject({
+      messageId: 'n4',
+      attributes: { 'ptk-seq': '4' },
+    });
   });
 
   test('with FIFO_EARLY=nack and FIFO_ON_POISON=dead-letter early is 429, and a stream goes on without a number that always fails', async () => {

@@ -1,4 +1,7 @@
-/** A service in trouble, and an operator's tools beside it. Real: the service, the commands, the console and Postgres. Emulated: Google's services. */
+/**
+ * A service in trouble, and an operator's tools beside it. Real: the service, the commands, the
+ * console and Postgres. Emulated: Google's services.
+ */
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -21,13 +24,20 @@ export const minute = 60_000;
 export type Stage = Awaited<ReturnType<typeof openStage>>;
 
 const bash = async (script: string, env: Readonly<Record<string, string>>) =>
-  (await promisify(execFile)('bash', ['--norc', '-c', script], { env: { PATH: process.env.PATH, ...env } })).stdout;
+  (
+    await promisify(execFile)('bash', ['--norc', '-c', script], {
+      env: { PATH: process.env.PATH, ...env },
+    })
+  ).stdout;
 
 const realAfter = system.clock.after;
 /** The store timeouts of `connect` are longer than this, and its pauses are shorter. */
 const shortestTimeoutMs = 5_000;
 
-/** Manual time starts `agoMs` in the past and is advanced to the present, because a command reads the clock of the Postgres server. */
+/**
+ * Manual time starts `agoMs` in the past and is advanced to the present, because a command reads
+ * the clock of the Postgres server.
+ */
 export async function openStage(agoMs: number) {
   const time = manualTime(Date.now() - agoMs);
   const emulator = await startEmulator({ time });
@@ -36,7 +46,9 @@ export async function openStage(agoMs: number) {
   const timers = vi
     .spyOn(system.clock, 'after')
     .mockImplementation((ms, run) =>
-      ms > minute ? time.after(ms, run) : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run),
+      ms > minute
+        ? time.after(ms, run)
+        : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run),
     );
   const projectId = newProjectId();
   const open: Toolkit[] = [];
@@ -46,18 +58,31 @@ export async function openStage(agoMs: number) {
     await emulator.close();
   });
   /** All that the operator knows. */
-  const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) };
+  const environment = {
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    ...databaseEnvironment(projectId),
+  };
   let consoleUrl: string | undefined;
   const effects: string[] = [];
   const provider = { isDown: false };
 
   const start = async (options: ConnectOptions = {}) => {
-    const ptk = await connect({ projectId, emulator, log: silentLog, ...databaseOptions(projectId), ...options });
+    const ptk = await connect({
+      projectId,
+      emulator,
+      log: silentLog,
+      ...databaseOptions(projectId),
+      ...options,
+    });
     open.push(ptk);
     return ptk;
   };
   const charge = (message: { text(): string }) => {
-    if (provider.isDown) throw new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
+    if (provider.isDown)
+      throw new TypeError('fetch failed', {
+        cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }),
+      });
     effects.push(message.text());
   };
   const catchUp = () => time.advance(Math.max(Date.now() - time.nowMs(), 0));
@@ -68,14 +93,25 @@ export async function openStage(agoMs: number) {
   };
 
   return {
-    ...{ projectId, emulator, environment, time, effects, provider, start, charge, cli },
+    projectId,
+    emulator,
+    environment,
+    time,
+    effects,
+    provider,
+    start,
+    charge,
+    cli,
     async service(options: SubscribeOptions = {}, connecting?: ConnectOptions) {
       const ptk = await start(connecting);
       await ptk.subscribe('billing', charge, { topic: 'orders', ...options });
       return ptk;
     },
     catchUp,
-    /** On Postgres a fix makes work due by the real clock, and a service waits out its lead over manual time with a timer that must not be stretched. */
+    /**
+     * On Postgres a fix makes work due by the real clock, and a service waits out its lead over
+     * manual time with a timer that must not be stretched.
+     */
     async beforeFix() {
       await catchUp();
       isPatient = false;
@@ -89,10 +125,16 @@ export async function openStage(agoMs: number) {
     newConsole() {
       consoleUrl = undefined;
     },
-    /** Runs a printed command as it stands. Bash splits the words; a command of the toolkit then runs in this process, which is quicker. */
+    /**
+     * Runs a printed command as it stands. Bash splits the words; a command of the toolkit then
+     * runs in this process, which is quicker.
+     */
     async run(command: string): Promise<void> {
-      if (!command.startsWith('npx pubsub-toolkit ')) return void (await bash(command, environment));
-      const [, ...args] = (await bash(`npx() { printf '%s\\0' "$@"; }; ${command}`, {})).split('\0').slice(0, -1);
+      if (!command.startsWith('npx pubsub-toolkit '))
+        return void (await bash(command, environment));
+      const [, ...args] = (await bash(`npx() { printf '%s\\0' "$@"; }; ${command}`, {}))
+        .split('\0')
+        .slice(0, -1);
       // A repeated command may be refused.
       expect([0, 1]).toContain((await cli(...args)).code);
     },

@@ -1,4 +1,7 @@
-/** For each incident, `doctor` without flags, the other commands and the console name the same cause, and the fix that they offer has one effect. */
+/**
+ * For each incident, `doctor` without flags, the other commands and the console name the same
+ * cause, and the fix that they offer has one effect.
+ */
 
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
@@ -17,11 +20,20 @@ const ways = ['command', 'button'] as const;
 type Way = (typeof ways)[number];
 const error = 'ECONNREFUSED';
 
-const findingsOf = async ({ json }: Stage): Promise<readonly Finding[]> => (await json('doctor')).doctor.findings;
+const findingsOf = async ({ json }: Stage): Promise<readonly Finding[]> =>
+  (await json('doctor')).doctor.findings;
 const textOf = (page: PlainPage) => page.texts('main').join();
 
-/** Asks every tool about a message. @returns the one finding of `doctor`, and the page of the message or its stream */
-async function agreed(stage: Stage, cause: Cause, key: string, { isInStream = false, hasError = false } = {}) {
+/**
+ * Asks every tool about a message.
+ * @returns the one finding of `doctor`, and the page of the message or its stream
+ */
+async function agreed(
+  stage: Stage,
+  cause: Cause,
+  key: string,
+  { isInStream = false, hasError = false } = {},
+) {
   const { json, cli, page } = stage;
   const findings = await findingsOf(stage);
   expect(findings.map(({ diagnosis, why }) => diagnosis?.cause ?? why)).toEqual([cause]);
@@ -29,13 +41,26 @@ async function agreed(stage: Stage, cause: Cause, key: string, { isInStream = fa
   const same = { cause, summary: finding.why, action: finding.diagnosis?.action };
   const essence = ({ cause, summary, action }: Diagnosis) => ({ cause, summary, action });
 
-  expect((await json('status')).status.findings).toMatchObject([{ why: finding.why, command: finding.command }]);
+  expect((await json('status')).status.findings).toMatchObject([
+    { why: finding.why, command: finding.command },
+  ]);
   const { lives } = (await json('message', key)).message;
-  expect(lives.map(({ diagnosis }: { diagnosis: Diagnosis }) => essence(diagnosis))).toEqual([same]);
-  if (isInStream) expect(essence((await json('fifo', 'status', stream)).fifo.streams[0].diagnosis)).toEqual(same);
+  expect(lives.map(({ diagnosis }: { diagnosis: Diagnosis }) => essence(diagnosis))).toEqual([
+    same,
+  ]);
+  if (isInStream)
+    expect(essence((await json('fifo', 'status', stream)).fifo.streams[0].diagnosis)).toEqual(same);
 
-  const own = await page(isInStream ? `stream?${new URLSearchParams({ stream, consumer: 'billing' })}` : `message?key=${key}`);
-  const printed = await Promise.all([cli('doctor'), cli('message', key), ...(isInStream ? [cli('fifo', 'status', stream)] : [])]);
+  const own = await page(
+    isInStream
+      ? `stream?${new URLSearchParams({ stream, consumer: 'billing' })}`
+      : `message?key=${key}`,
+  );
+  const printed = await Promise.all([
+    cli('doctor'),
+    cli('message', key),
+    ...(isInStream ? [cli('fifo', 'status', stream)] : []),
+  ]);
   for (const text of [...printed.map(({ text }) => text), textOf(await page('')), textOf(own)]) {
     expect(text).toContain(finding.why);
     if (hasError) expect(text).toContain(error);
@@ -44,30 +69,48 @@ async function agreed(stage: Stage, cause: Cause, key: string, { isInStream = fa
   return { finding, page: own };
 }
 
-/** Applies one fix, waits until it has worked, and then repeats it and the other one, both of which are out of date by then. */
-async function fixed(stage: Stage, way: Way, fixes: Record<Way, () => Promise<unknown>>, isDone: () => unknown) {
+/**
+ * Applies one fix, waits until it has worked, and then repeats it and the other one, both of which
+ * are out of date by then.
+ */
+async function fixed(
+  stage: Stage,
+  way: Way,
+  fixes: Record<Way, () => Promise<unknown>>,
+  isDone: () => unknown,
+) {
   await stage.beforeFix();
   await fixes[way]();
   await until(stage, isDone);
   for (const again of ways) await fixes[again]();
 }
 
-const fixesOf = ({ run }: Stage, { finding, page }: Awaited<ReturnType<typeof agreed>>, label: string) => {
+const fixesOf = (
+  { run }: Stage,
+  { finding, page }: Awaited<ReturnType<typeof agreed>>,
+  label: string,
+) => {
   const form = page.formOf(label);
   return { command: () => run(finding.command), button: () => page.submit(form) };
 };
 
-const until = ({ catchUp }: Stage, isDone: () => unknown) => expect.poll(() => catchUp().then(isDone)).toBeTruthy();
+const until = ({ catchUp }: Stage, isDone: () => unknown) =>
+  expect.poll(() => catchUp().then(isDone)).toBeTruthy();
 
 /** Nothing is left, and no effect happens again, also after every back-off and due time. */
 async function endsWith(stage: Stage, effects: readonly string[]) {
   await stage.catchUp();
-  expect([stage.effects, await findingsOf(stage), (await stage.cli('doctor')).code]).toEqual([effects, [], 0]);
+  expect([stage.effects, await findingsOf(stage), (await stage.cli('doctor')).code]).toEqual([
+    effects,
+    [],
+    0,
+  ]);
   await stage.time.advance(61 * minute);
   expect(stage.effects).toEqual(effects);
 }
 
-const numbered = (...numbers: readonly number[]) => numbers.map((number) => ({ stream, key: `k${number}`, text: `${number}` }));
+const numbered = (...numbers: readonly number[]) =>
+  numbers.map((number) => ({ stream, key: `k${number}`, text: `${number}` }));
 const hourly = { minMs: 60 * minute, maxMs: 60 * minute };
 
 describe.each(ways)('fixed by the %s', (way) => {
@@ -82,8 +125,12 @@ describe.each(ways)('fixed by the %s', (way) => {
     await ptk.settled();
     await stage.catchUp();
     const told = await agreed(stage, cause, 'k1', { isInStream: true, hasError: true });
-    expect((await stage.cli('fifo', 'blocked')).text).toContain(attempts === 1 ? told.finding.why : 'no stream is blocked');
-    expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(attempts === 1 ? ['skip'] : []);
+    expect((await stage.cli('fifo', 'blocked')).text).toContain(
+      attempts === 1 ? told.finding.why : 'no stream is blocked',
+    );
+    expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(
+      attempts === 1 ? ['skip'] : [],
+    );
     stage.provider.isDown = false;
     await fixed(stage, way, fixesOf(stage, told, label), () => stage.effects.length >= 3);
     await endsWith(stage, ['1', '2', '3']);
@@ -117,7 +164,12 @@ describe.each(ways)('fixed by the %s', (way) => {
     await diesAfterCommit(stage, { key: 'call', text: 'call', delayMs: 30 * minute });
     await stage.catchUp();
     const told = await agreed(stage, 'queue-purged', 'call');
-    await fixed(stage, way, fixesOf(stage, told, 'Recreate task'), async () => (await findingsOf(stage)).length === 0);
+    await fixed(
+      stage,
+      way,
+      fixesOf(stage, told, 'Recreate task'),
+      async () => (await findingsOf(stage)).length === 0,
+    );
     await stage.service();
     expect(stage.effects).toEqual([]);
     await stage.time.advance(61 * minute);
@@ -139,7 +191,12 @@ describe.each(ways)('fixed by the %s', (way) => {
     await stage.run(paused.finding.command);
     stage.newConsole();
     const purged = await agreed(stage, 'queue-purged', 'call');
-    await fixed(stage, way, fixesOf(stage, purged, 'Recreate task'), () => stage.effects.length > 0);
+    await fixed(
+      stage,
+      way,
+      fixesOf(stage, purged, 'Recreate task'),
+      () => stage.effects.length > 0,
+    );
     await endsWith(stage, ['call']);
   });
 
@@ -152,7 +209,8 @@ describe.each(ways)('fixed by the %s', (way) => {
     }
     await stage.catchUp();
     const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
-    // The recommended command only lists: whether the second message should run too is the operator's decision.
+    // The recommended command only lists: whether the second message should run too is the
+    // operator's decision.
     await stage.run(finding.command);
     await ptk.settled();
     expect(stage.effects).toEqual(['pay 1000']);
@@ -193,7 +251,11 @@ test.each([true, false])(
     const stage = await openStage(22 * minute);
     const [hung, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     onTestFinished(() => hung.resolve());
-    const leases = { topic: 'orders', dedup: { leaseMs: 60 * minute }, fifo: { leaseMs: 60 * minute, holdMs: 0 } };
+    const leases = {
+      topic: 'orders',
+      dedup: { leaseMs: 60 * minute },
+      fifo: { leaseMs: 60 * minute, holdMs: 0 },
+    };
     const ptk = await stage.start();
     const hang = () => {
       begun.resolve();
@@ -206,7 +268,11 @@ test.each([true, false])(
     await expect.poll(() => findingsOf(stage)).toHaveLength(1);
     const { finding, page } = await agreed(stage, 'handler-hung', 'k1', { isInStream });
     expect([finding.diagnosis?.action, finding.otherCommands]).toEqual(['restart', []]);
-    expect(page.forms.map(({ fields }) => fields.action).filter((action) => /resume|skip|retry|takeOver/.test(action ?? ''))).toEqual([]);
+    expect(
+      page.forms
+        .map(({ fields }) => fields.action)
+        .filter((action) => /resume|skip|retry|takeOver/.test(action ?? '')),
+    ).toEqual([]);
     await stage.run(finding.command);
 
     await ptk.close();
@@ -243,29 +309,52 @@ test('message --retry names the consumers at which a message is failing, and an 
   stage.provider.isDown = true;
   await ptk.publish('orders', { key: 'invoice', text: 'invoice' });
   await stage.catchUp();
-  await expect(stage.cli('message', 'invoice', '--retry')).rejects.toThrow('(billing, shipping): pass --consumer');
-  expect(await stage.cli('message', 'typo')).toEqual({ code: 1, text: expect.stringContaining('Nothing is stored under typo') });
-  expect(await stage.cli('message', 'typo', '--retry')).toEqual({ code: 1, text: expect.stringMatching(/^refused/) });
+  await expect(stage.cli('message', 'invoice', '--retry')).rejects.toThrow(
+    '(billing, shipping): pass --consumer',
+  );
+  expect(await stage.cli('message', 'typo')).toEqual({
+    code: 1,
+    text: expect.stringContaining('Nothing is stored under typo'),
+  });
+  expect(await stage.cli('message', 'typo', '--retry')).toEqual({
+    code: 1,
+    text: expect.stringMatching(/^refused/),
+  });
 });
 
 /** Without a relay of its own, closing leaves what a kill right after the commit would. */
 async function diesAfterCommit({ start }: Stage, message: Outgoing & { readonly key: string }) {
   const publisher = await start({ relay: false });
-  await userData(publisher).transaction((transaction) => publisher.publish('orders', message, { transaction }));
+  await userData(publisher).transaction((transaction) =>
+    publisher.publish('orders', message, { transaction }),
+  );
   await publisher.close();
 }
 
-async function agreedOnLetters(stage: Stage, reason: 'conflict' | 'attempts', count: number, key: string): Promise<Finding> {
+async function agreedOnLetters(
+  stage: Stage,
+  reason: 'conflict' | 'attempts',
+  count: number,
+  key: string,
+): Promise<Finding> {
   const { json, page } = stage;
   const findings = await findingsOf(stage);
-  expect(findings).toMatchObject([{ what: 'dead letters of billing', deadLetters: { reason, count } }]);
-  expect((await json('status')).status).toMatchObject({ findings, subscriptions: [{ name: 'billing', deadLetters: { count } }] });
-  expect((await json('dead-letters', 'groups')).deadLetters.groups).toMatchObject([{ reason, count }]);
+  expect(findings).toMatchObject([
+    { what: 'dead letters of billing', deadLetters: { reason, count } },
+  ]);
+  expect((await json('status')).status).toMatchObject({
+    findings,
+    subscriptions: [{ name: 'billing', deadLetters: { count } }],
+  });
+  expect((await json('dead-letters', 'groups')).deadLetters.groups).toMatchObject([
+    { reason, count },
+  ]);
   const [{ diagnosis }] = (await json('message', key)).message.lives;
   expect(diagnosis).toMatchObject({ cause: 'dead-letter', deadLetter: { reason } });
   expect(textOf(await page(`message?key=${key}`))).toContain(diagnosis.summary);
   expect(textOf(await page(''))).toContain(`Dead letters: ${count}`);
-  for (const text of [textOf(await page('dead-letters')), findings[0]?.why]) expect(text).toContain(reasonSentence(reason));
+  for (const text of [textOf(await page('dead-letters')), findings[0]?.why])
+    expect(text).toContain(reasonSentence(reason));
   return findings[0] as Finding;
 }
 

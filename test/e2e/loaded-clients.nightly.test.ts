@@ -58,16 +58,28 @@ let keys = 0;
 const message = (data?: string) => {
   const key = `key-${++keys}`;
   const later = new Date(Date.now() + 3_600_000).toISOString();
-  return pushBody({ 'ptk-key': key, 'ptk-stream': key, 'ptk-epoch': '1', 'ptk-seq': '1', 'ptk-deliver-at': later }, data);
+  return pushBody(
+    {
+      'ptk-key': key,
+      'ptk-stream': key,
+      'ptk-epoch': '1',
+      'ptk-seq': '1',
+      'ptk-deliver-at': later,
+    },
+    data,
+  );
 };
 
-const heavy = /node_modules\/(@google-cloud\/(?!functions)[^/]+|@grpc|@redis|@opentelemetry|google-[^/]+|protobufjs|json-p3)\//;
+const heavy =
+  /node_modules\/(@google-cloud\/(?!functions)[^/]+|@grpc|@redis|@opentelemetry|google-[^/]+|protobufjs|json-p3)\//;
 type Target = Parameters<typeof startFunction>[0] | 'appengine';
 
 /** After a message and its duplicate; of the release, after its warm-up. */
 async function loadedBy(target: Target, own: Env) {
   const env = { ...common, ...own };
-  const { url, log, kill } = await (target === 'appengine' ? startAppEngine(env) : startFunction(target, env));
+  const { url, log, kill } = await (target === 'appengine'
+    ? startAppEngine(env)
+    : startFunction(target, env));
   onTestFinished(kill);
   const body = message();
   if (target === 'appengine') await fetch(`${url}/_ah/warmup`);
@@ -76,7 +88,8 @@ async function loadedBy(target: Target, own: Env) {
   const files = () => log.find(({ loaded }) => loaded)?.loaded as string[];
   await expect.poll(files).toBeDefined();
   expect(log.filter(({ severity }) => severity === 'ERROR')).toEqual([]);
-  const names = (pattern: RegExp) => [...new Set(files().flatMap((file) => pattern.exec(file)?.[1] ?? []))].sort();
+  const names = (pattern: RegExp) =>
+    [...new Set(files().flatMap((file) => pattern.exec(file)?.[1] ?? []))].sort();
   return { bundled: names(/ptk-clients\/(\w+)\.cjs$/), installed: names(heavy) };
 }
 
@@ -97,7 +110,9 @@ test('the transaction of an inbox takes the values of the package that its handl
     const sums = new Firestore({ projectId: '${projectId}' }).doc('sums/all');
     export default async (_, { transaction }) => void transaction.set(sums, { sum: FieldValue.increment(1) });`,
   );
-  expect(await loadedBy('dedup', { DEDUP_MODE: 'inbox', SINK: `module:${sink}` })).toMatchObject({ bundled: [] });
+  expect(await loadedBy('dedup', { DEDUP_MODE: 'inbox', SINK: `module:${sink}` })).toMatchObject({
+    bundled: [],
+  });
 });
 
 test('a process with OpenTelemetry loads the installed clients, which that instruments', async () => {
@@ -105,7 +120,9 @@ test('a process with OpenTelemetry loads the installed clients, which that instr
     'sdk.cjs',
     `const { metrics } = require('@opentelemetry/api'); metrics.setGlobalMeterProvider(metrics.getMeterProvider());`,
   );
-  expect(await loadedBy('dedup', { NODE_OPTIONS: `${common.NODE_OPTIONS} --require "${sdk}"` })).toEqual({
+  expect(
+    await loadedBy('dedup', { NODE_OPTIONS: `${common.NODE_OPTIONS} --require "${sdk}"` }),
+  ).toEqual({
     bundled: [],
     installed: expect.arrayContaining(['@google-cloud/firestore', '@google-cloud/pubsub']),
   });
@@ -126,7 +143,9 @@ test('a message whose client cannot be loaded is given back, and taken once it c
 test('the bundled library gets one token of a metadata server for all calls, which no emulator asks for', async () => {
   let tokens = 0;
   const server = createServer(({ url = '', headers }, response) => {
-    const answer = url.includes('/token') ? { access_token: `token-${++tokens}`, expires_in: 3_600 } : { sent: headers.authorization };
+    const answer = url.includes('/token')
+      ? { access_token: `token-${++tokens}`, expires_in: 3_600 }
+      : { sent: headers.authorization };
     response.writeHead(200, { 'metadata-flavor': 'Google' }).end(JSON.stringify(answer));
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
@@ -140,6 +159,13 @@ test('the bundled library gets one token of a metadata server for all calls, whi
     const rest = restAt('http://${host}', defaultCredentials('scope'));
     for (const { sent } of await Promise.all([1, 2].map(() => rest({ path: 'call', retryOn: [] })))) console.log(sent);`,
   );
-  const env = { HOME: folder, GOOGLE_CLOUD_PROJECT: projectId, GCE_METADATA_HOST: host, METADATA_SERVER_DETECTION: 'assume-present' };
-  expect((await promisify(execFile)(process.execPath, [program], { env })).stdout).toBe('Bearer token-1\nBearer token-1\n');
+  const env = {
+    HOME: folder,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    GCE_METADATA_HOST: host,
+    METADATA_SERVER_DETECTION: 'assume-present',
+  };
+  expect((await promisify(execFile)(process.execPath, [program], { env })).stdout).toBe(
+    'Bearer token-1\nBearer token-1\n',
+  );
 });

@@ -24,7 +24,9 @@ const common = {
   DATABASE_URL: inject('postgresUrl'),
 };
 const dedupIds = async (schema: string) =>
-  (await testPool().query(`select id from ${schema}.dedup where id not like 'ptk-check~%'`)).rows.map(({ id }) => id);
+  (
+    await testPool().query(`select id from ${schema}.dedup where id not like 'ptk-check~%'`)
+  ).rows.map(({ id }) => id);
 
 async function pushedTwice(env: Readonly<Record<string, string>>, key: string) {
   const { url, log, kill } = await startFunction('dedup', { ...common, ...env });
@@ -52,8 +54,12 @@ test('DATABASE_URL alone leaves a function on Firestore: its sink may use that v
 
 test('without the schema, or without DATABASE_URL, a function does not start and names the fix', async () => {
   const env = { ...common, STORE: 'postgres', DATABASE_SCHEMA: newSchema() };
-  await expect(startFunction('dedup', env)).rejects.toThrow(/does not start.*pubsub-toolkit migrate/);
-  await expect(startFunction('fifo', { ...env, DATABASE_URL: '' })).rejects.toThrow('DATABASE_URL is not set');
+  await expect(startFunction('dedup', env)).rejects.toThrow(
+    /does not start.*pubsub-toolkit migrate/,
+  );
+  await expect(startFunction('fifo', { ...env, DATABASE_URL: '' })).rejects.toThrow(
+    'DATABASE_URL is not set',
+  );
 });
 
 test.each(['functions', 'appengine'])('%s.zip installs pg', (name) => {
@@ -62,5 +68,7 @@ test.each(['functions', 'appengine'])('%s.zip installs pg', (name) => {
   });
   const { packages } = JSON.parse(strFromU8(files['package-lock.json'] ?? new Uint8Array()));
   expect(packages[''].dependencies).toHaveProperty('pg');
-  expect(Object.keys(packages)).toEqual(expect.arrayContaining(['node_modules/pg', 'node_modules/pg-pool']));
+  expect(Object.keys(packages)).toEqual(
+    expect.arrayContaining(['node_modules/pg', 'node_modules/pg-pool']),
+  );
 });

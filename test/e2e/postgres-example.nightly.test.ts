@@ -18,16 +18,27 @@ test('the outbox example commits its order, publishes before it ends, and the co
   const pool = newPool({ connectionString: url.href });
   await pool.query('create table orders (id text); create table ledger (line serial, event text)');
 
-  const env = { METADATA_SERVER_DETECTION: 'none', ...emulator().env, GOOGLE_CLOUD_PROJECT: ptk.projectId, DATABASE_URL: url.href };
+  const env = {
+    METADATA_SERVER_DETECTION: 'none',
+    ...emulator().env,
+    GOOGLE_CLOUD_PROJECT: ptk.projectId,
+    DATABASE_URL: url.href,
+  };
   const lines: string[] = [];
-  const consumer = startNode({ args: ['examples/postgres-consumer.mjs'], env }, (line) => lines.push(line));
+  const consumer = startNode({ args: ['examples/postgres-consumer.mjs'], env }, (line) =>
+    lines.push(line),
+  );
   onTestFinished(() => void consumer.child.kill('SIGKILL'));
   await expect.poll(() => lines).toContain('ready');
-  await promisify(execFile)(process.execPath, ['examples/postgres-outbox.mjs'], { env: { ...process.env, ...env } });
+  await promisify(execFile)(process.execPath, ['examples/postgres-outbox.mjs'], {
+    env: { ...process.env, ...env },
+  });
 
   expect((await pool.query('select id from orders')).rows).toEqual([{ id: 'order-17' }]);
   expect(waitingKeys('orders')).toEqual(['order-17/placed']);
-  await expect.poll(async () => (await pool.query('select event from ledger')).rows).toEqual([{ event: 'order-17/placed' }]);
+  await expect
+    .poll(async () => (await pool.query('select event from ledger')).rows)
+    .toEqual([{ event: 'order-17/placed' }]);
   consumer.child.kill('SIGTERM');
   expect(await consumer.ended).toMatchObject({ code: 0 });
 });

@@ -7,7 +7,13 @@ import { type Deployed, post, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 
 const projectId = 'ptk-unwrapped';
-type Called = { readonly message: { readonly data: string; readonly attributes: Record<string, string>; readonly messageId: string } };
+type Called = {
+  readonly message: {
+    readonly data: string;
+    readonly attributes: Record<string, string>;
+    readonly messageId: string;
+  };
+};
 
 let emulator: Emulator;
 let pubsub: PubSub;
@@ -31,7 +37,12 @@ beforeAll(async () => {
   await pubsub.createTopic('dead');
   dead = await listenTo(pubsub, 'dead');
   await pubsub.topic('dead').createSubscription('known');
-  const settings = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', DEAD_LETTER_TOPIC: 'dead', SUBSCRIPTION: 'known' };
+  const settings = {
+    GOOGLE_CLOUD_PROJECT: projectId,
+    CONSUMER: 'c',
+    DEAD_LETTER_TOPIC: 'dead',
+    SUBSCRIPTION: 'known',
+  };
   const SINK = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
   dedup = await startFunction('dedup', { ...emulator.env, ...settings, SINK });
 });
@@ -44,23 +55,40 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** Publishes to a subscription of its own, which pushes without a wrapper; resolves once all of it is acked. */
-async function pushed(topic: string, writeMetadata: boolean, messages: { data?: Buffer; attributes?: Record<string, string> }[]) {
+/**
+ * Publishes to a subscription of its own, which pushes without a wrapper; resolves once all of it
+ * is acked.
+ */
+async function pushed(
+  topic: string,
+  writeMetadata: boolean,
+  messages: { data?: Buffer; attributes?: Record<string, string> }[],
+) {
   calls = [];
   await pubsub.createTopic(topic);
   const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { seconds: 1 } };
-  await pubsub
-    .topic(topic)
-    .createSubscription(topic, { pushConfig: { pushEndpoint: dedup.url, noWrapper: { writeMetadata } }, retryPolicy, ...longAckDeadline });
+  await pubsub.topic(topic).createSubscription(topic, {
+    pushConfig: { pushEndpoint: dedup.url, noWrapper: { writeMetadata } },
+    retryPolicy,
+    ...longAckDeadline,
+  });
   for (const message of messages) {
     await pubsub.topic(topic).publishMessage(message);
-    await expect.poll(() => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${topic}`)).toBe(0);
+    await expect
+      .poll(() => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${topic}`))
+      .toBe(0);
   }
-  return calls.map(({ message }) => [Buffer.from(message.data, 'base64').toString('latin1'), message.attributes]);
+  return calls.map(({ message }) => [
+    Buffer.from(message.data, 'base64').toString('latin1'),
+    message.attributes,
+  ]);
 }
 
 test('an order that is pushed without its wrapper reaches the sink with its attributes, and once however often it is published', async () => {
-  const order = { data: Buffer.from('{"id": 17}'), attributes: { 'ptk-key': 'order-17', 'Content-Type': 'application/json' } };
+  const order = {
+    data: Buffer.from('{"id": 17}'),
+    attributes: { 'ptk-key': 'order-17', 'Content-Type': 'application/json' },
+  };
   expect(await pushed('orders', true, [order, order])).toEqual([
     ['{"id": 17}', { 'ptk-key': 'order-17', 'content-type': 'application/json' }],
   ]);
@@ -68,7 +96,10 @@ test('an order that is pushed without its wrapper reaches the sink with its attr
 
 test('one that comes again after a failure is the same message', async () => {
   answers = [500];
-  await pushed('failing', true, [{ data: Buffer.from([0, 255]) }, { attributes: { only: 'attributes' } }]);
+  await pushed('failing', true, [
+    { data: Buffer.from([0, 255]) },
+    { attributes: { only: 'attributes' } },
+  ]);
   const ids = calls.map(({ message }) => message.messageId);
   expect(ids).toEqual([ids[0], ids[0], ids[2]]);
   expect(new Set(ids).size).toBe(2);
@@ -83,15 +114,27 @@ test('without metadata two equal orders are two orders, and none is lost', async
 test('the event of a background function is the same message as its push, which has run', async () => {
   calls = [];
   const message = { messageId: '77', data: 'eA==', attributes: { a: '1' } };
-  expect(await post(dedup.url, { message, subscription: `projects/${projectId}/subscriptions/known` })).toBe(204);
-  const context = { eventId: '77', timestamp: '2026-01-01T00:00:00Z', eventType: 'google.pubsub.topic.publish' };
-  expect(await post(dedup.url, { context, data: { data: 'eA==', attributes: { a: '1' } } })).toBe(204);
+  expect(
+    await post(dedup.url, { message, subscription: `projects/${projectId}/subscriptions/known` }),
+  ).toBe(204);
+  const context = {
+    eventId: '77',
+    timestamp: '2026-01-01T00:00:00Z',
+    eventType: 'google.pubsub.topic.publish',
+  };
+  expect(await post(dedup.url, { context, data: { data: 'eA==', attributes: { a: '1' } } })).toBe(
+    204,
+  );
   expect(calls).toHaveLength(1);
 });
 
 test('a protobuf body of 4 MB that is no push is in the dead letters byte for byte', async () => {
   const body = new Uint8Array(4_000_000).fill(255);
-  const response = await fetch(dedup.url, { method: 'POST', headers: { 'content-type': 'application/x-protobuf' }, body });
+  const response = await fetch(dedup.url, {
+    method: 'POST',
+    headers: { 'content-type': 'application/x-protobuf' },
+    body,
+  });
   expect(response.status).toBe(204);
   const [letter] = await dead.count(1);
   expect(letter?.attributes).toMatchObject({ 'ptk-dead-reason': 'malformed' });

@@ -33,15 +33,22 @@ async function python(...args: string[]): Promise<string[]> {
 }
 
 const publishInOrder = (topic: string, key: string, text: string) =>
-  python('-c', `from streams import *; print(publish_in_order("${topic}", "${stream}", "${key}", b"${text}"))`);
+  python(
+    '-c',
+    `from streams import *; print(publish_in_order("${topic}", "${stream}", "${key}", b"${text}"))`,
+  );
 
 beforeEach(async () => {
   emulator = await startEmulator();
   ptk = await connect({ projectId, emulator, log: silentLog });
   handled = [];
-  await ptk.subscribe('billing', (message) => void handled.push({ text: message.text(), publishTimeMs: message.publishTimeMs }), {
-    topic: 'orders',
-  });
+  await ptk.subscribe(
+    'billing',
+    (message) => void handled.push({ text: message.text(), publishTimeMs: message.publishTimeMs }),
+    {
+      topic: 'orders',
+    },
+  );
 });
 
 afterEach(async () => {
@@ -82,7 +89,9 @@ test('concurrent publishers continue a stream that Node began, without a gap', a
 
 test('a stream rejects different data under a used key, and another topic', async () => {
   await python('streams.py');
-  await expect(publishInOrder('orders', 'order-17-paid', 'unpaid')).rejects.toThrow('ValueError: the key was used with different data');
+  await expect(publishInOrder('orders', 'order-17-paid', 'unpaid')).rejects.toThrow(
+    'ValueError: the key was used with different data',
+  );
   await expect(publishInOrder('refunds', 'new', 'new')).rejects.toThrow('has another topic');
 });
 
@@ -92,11 +101,16 @@ test('a process that only subscribes releases a ledger entry when it is due', as
   await python('delays.py');
   await expect.poll(texts).toEqual(['call back']);
   expect(handled[0]?.publishTimeMs).toBeGreaterThanOrEqual(dueAtMs);
-  await expect.poll(() => ptk.delays.get('orders/call-17')).toMatchObject({ state: 'fired', generation: 1 });
+  await expect
+    .poll(() => ptk.delays.get('orders/call-17'))
+    .toMatchObject({ state: 'fired', generation: 1 });
 });
 
 test('Node replaces and cancels a message that Python delayed', async () => {
-  await python('-c', 'from delays import *; publish_later("orders", "call-19", b"x", timedelta(days=1), emulator_queue())');
+  await python(
+    '-c',
+    'from delays import *; publish_later("orders", "call-19", b"x", timedelta(days=1), emulator_queue())',
+  );
   await ptk.publish('orders', { key: 'call-19', text: 'y', delayMs: 3_600_000 });
   expect(await ptk.delays.get('orders/call-19')).toMatchObject({ state: 'pending', generation: 2 });
   expect(await ptk.delays.cancel('orders/call-19')).toBe('cancelled');
@@ -104,10 +118,17 @@ test('Node replaces and cancels a message that Python delayed', async () => {
 
 test('a message on the topic of the delay function reaches the subscriber when it is due', async () => {
   const [queue = ''] = await python('-c', 'import rest; print(rest.emulator_queue())');
-  const delay = await startFunction('delay', { ...environment(), TASK_QUEUES: queue, FINAL_TOPIC: 'orders' });
+  const delay = await startFunction('delay', {
+    ...environment(),
+    TASK_QUEUES: queue,
+    FINAL_TOPIC: 'orders',
+  });
   onTestFinished(async () => void (await delay.kill()));
   const [topic] = await ptk.pubsub.createTopic('delay');
-  await topic.createSubscription('delay', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
+  await topic.createSubscription('delay', {
+    pushConfig: { pushEndpoint: delay.url },
+    ...longAckDeadline,
+  });
   const dueAtMs = emulator.time.nowMs() + 5_000;
   await python('delay_function.py');
   await expect.poll(texts).toEqual(['call back']);
@@ -126,5 +147,7 @@ functions = {
 }
 for vector in json.loads(sys.argv[1]):
     print(functions[vector["name"]](*vector["inputs"]))`;
-  expect(await python('-c', program, JSON.stringify(idVectors))).toEqual(idVectors.map(({ result }) => result));
+  expect(await python('-c', program, JSON.stringify(idVectors))).toEqual(
+    idVectors.map(({ result }) => result),
+  );
 });

@@ -50,16 +50,24 @@ test('a message that failed until Pub/Sub gave it up is shown, sent again once a
   const [[dead]] = await Promise.all([pubsub.createTopic('dead'), pubsub.createTopic('payments')]);
   await dead.createSubscription('dead');
   const deadLetterPolicy = { deadLetterTopic: dead.name, maxDeliveryAttempts: 5 };
-  const [subscription] = await pubsub.topic('payments').createSubscription('payments', { deadLetterPolicy });
+  const [subscription] = await pubsub
+    .topic('payments')
+    .createSubscription('payments', { deadLetterPolicy });
   const handle = createDedup({
-    ...{ consumer: 'billing', store: opened.store.records, system, log: silentLog },
+    consumer: 'billing',
+    store: opened.store.records,
+    system,
+    log: silentLog,
     options: { maxAttempts: 5 },
   })(async ({ data }) => {
     if (!isWell) throw new Error('the bank is closed');
     ran.push(Buffer.from(data).toString());
   });
   const pull = startPull({
-    ...{ subscription, system, log: silentLog, deadLetters: deadLetterTopic(pubsubPublisher(pubsub), 'dead') },
+    subscription,
+    system,
+    log: silentLog,
+    deadLetters: deadLetterTopic(pubsubPublisher(pubsub), 'dead'),
     handle: async (message, context) => {
       const verdict = await handle(message, context);
       verdicts.push(verdict.reason);
@@ -67,17 +75,35 @@ test('a message that failed until Pub/Sub gave it up is shown, sent again once a
     },
   });
   onTestFinished(() => pull.close());
-  await pubsub.topic('payments').publishMessage({ data: Buffer.from('10 EUR'), attributes: { 'ptk-key': 'order-17' } });
+  await pubsub
+    .topic('payments')
+    .publishMessage({ data: Buffer.from('10 EUR'), attributes: { 'ptk-key': 'order-17' } });
   await expect.poll(() => verdicts).toEqual(Array(5).fill('failed'));
 
   const [shown = '', counts] = await asked('--list', '--json');
   const source = `projects/${projectId}/subscriptions/payments`;
-  expect(JSON.parse(shown)).toMatchObject({ letter: { reason: 'deliveries', source, key: 'order-17', attempts: 5 } });
-  expect([counts, shown]).toEqual(['{"redrive":{"accepted":0,"kept":0,"left":1}}', expect.not.stringContaining('EUR')]);
+  expect(JSON.parse(shown)).toMatchObject({
+    letter: { reason: 'deliveries', source, key: 'order-17', attempts: 5 },
+  });
+  expect([counts, shown]).toEqual([
+    '{"redrive":{"accepted":0,"kept":0,"left":1}}',
+    expect.not.stringContaining('EUR'),
+  ]);
 
   isWell = true;
-  const lines = await asked('--as', 'accept-new', '--reason', 'deliveries', '--consumer', 'billing');
-  expect(lines).toEqual([expect.any(String), expect.stringMatching(/ accepted$/), '{"redrive":{"accepted":1,"kept":0,"left":0}}']);
+  const lines = await asked(
+    '--as',
+    'accept-new',
+    '--reason',
+    'deliveries',
+    '--consumer',
+    'billing',
+  );
+  expect(lines).toEqual([
+    expect.any(String),
+    expect.stringMatching(/ accepted$/),
+    '{"redrive":{"accepted":1,"kept":0,"left":0}}',
+  ]);
   await expect.poll(() => verdicts.slice(5)).toEqual(['processed']);
   expect(ran).toEqual(['10 EUR']);
   await emulator.untilEmpty(projectId, 'payments', 'dead');

@@ -39,16 +39,24 @@ afterAll(async () => {
 
 const environment = { GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) };
 
-const command = (...args: string[]) => runCommand(['redrive', ...args], { ...emulator.env, ...environment });
+const command = (...args: string[]) =>
+  runCommand(['redrive', ...args], { ...emulator.env, ...environment });
 
 /** The command in this process; resolves to what it prints. */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
-  await runCli(['redrive', ...args], { ...emulator.env, ...environment }, (line: string) => void lines.push(line));
+  await runCli(
+    ['redrive', ...args],
+    { ...emulator.env, ...environment },
+    (line: string) => void lines.push(line),
+  );
   return lines;
 }
 
-/** A consumer of a topic, what it ran and how its deliveries ended, and a conflict in its dead letters. */
+/**
+ * A consumer of a topic, what it ran and how its deliveries ended, and a conflict in its dead
+ * letters.
+ */
 async function withConflict(topic: string) {
   const ran: string[] = [];
   const verdicts: string[] = [];
@@ -75,39 +83,67 @@ async function withConflict(topic: string) {
   /** Publishes under one key, and waits until it is handled. */
   const publish = async (data: string) => {
     const before = verdicts.length;
-    await pubsub.topic(topic).publishMessage({ data: Buffer.from(data), attributes: { 'ptk-key': 'order-17' } });
+    await pubsub
+      .topic(topic)
+      .publishMessage({ data: Buffer.from(data), attributes: { 'ptk-key': 'order-17' } });
     await expect.poll(() => verdicts.length).toBe(before + 1);
     return verdicts.at(-1);
   };
-  expect([await publish('old payload'), await publish('new payload')]).toEqual(['processed', 'conflict']);
+  expect([await publish('old payload'), await publish('new payload')]).toEqual([
+    'processed',
+    'conflict',
+  ]);
   return { ran, verdicts, dead, publish };
 }
 
-/** The command ends after the letter that there is; without a limit it waits five seconds for more. */
+/**
+ * The command ends after the letter that there is; without a limit it waits five seconds for more.
+ */
 const one = ['--limit', '1'];
 
 test('redrive --as accept-new runs the conflicting message once, and a copy of the old one is a duplicate', async () => {
   const { ran, verdicts, dead, publish } = await withConflict('accepted');
-  const [, row, counts] = await asked('--subscription', dead, '--as', 'accept-new', '--dry-run', ...one);
+  const [, row, counts] = await asked(
+    '--subscription',
+    dead,
+    '--as',
+    'accept-new',
+    '--dry-run',
+    ...one,
+  );
   expect(row).toMatch(/^\d+ +accepted {18}order-17 .* would be accepted$/);
   expect(counts).toBe('{"redrive":{"accepted":0,"kept":0,"left":1}}');
 
   const subscription = `projects/${projectId}/subscriptions/${dead}`;
-  const [code, out, errors] = await command('--subscription', subscription, '--as', 'accept-new', ...one);
+  const [code, out, errors] = await command(
+    '--subscription',
+    subscription,
+    '--as',
+    'accept-new',
+    ...one,
+  );
   expect([code, errors]).toEqual([0, '']);
   expect(out).toMatch(/ accepted\n\{"redrive":\{"accepted":1,"kept":0,"left":0\}\}\n$/);
   expect(out).not.toContain('payload');
   await expect.poll(() => verdicts).toEqual(['processed', 'conflict', 'processed']);
-  expect([await publish('old payload'), await publish('new payload')]).toEqual(['duplicate', 'duplicate']);
+  expect([await publish('old payload'), await publish('new payload')]).toEqual([
+    'duplicate',
+    'duplicate',
+  ]);
   expect(ran).toEqual(['old payload', 'new payload']);
   await emulator.untilEmpty(projectId, 'accepted-in', dead);
 });
 
 test('redrive --as keep-old takes the letter away, and nothing runs', async () => {
   const { ran, dead, publish } = await withConflict('kept');
-  expect((await asked('--subscription', dead, '--as', 'keep-old', ...one)).at(-1)).toBe('{"redrive":{"accepted":0,"kept":1,"left":0}}');
+  expect((await asked('--subscription', dead, '--as', 'keep-old', ...one)).at(-1)).toBe(
+    '{"redrive":{"accepted":0,"kept":1,"left":0}}',
+  );
   await emulator.untilEmpty(projectId, 'kept-in', dead);
-  expect([await publish('old payload'), await publish('new payload')]).toEqual(['duplicate', 'conflict']);
+  expect([await publish('old payload'), await publish('new payload')]).toEqual([
+    'duplicate',
+    'conflict',
+  ]);
   expect(ran).toEqual(['old payload']);
 });
 
@@ -126,16 +162,28 @@ test('redrive gives back at once what it leaves', async () => {
 });
 
 test.each<[string[], RegExp]>([
-  [['--subscription=', '--as', 'keep-old'], /^--subscription is empty; name the dead-letter subscription, or omit the flag$/],
+  [
+    ['--subscription=', '--as', 'keep-old'],
+    /^--subscription is empty; name the dead-letter subscription, or omit the flag$/,
+  ],
   [['--subscription', 'x'], /^--as is missing; it must be accept-new or keep-old$/],
   [['--subscription', 'x', '--as', 'new'], /^--as is "new"; it must be accept-new or keep-old$/],
-  [['--subscription', 'x', '--as', 'keep-old', '--limit', '0'], /^--limit is "0"; it must be a whole number from 1 to 999999999$/],
-  [['--subscription', 'x', '--as', 'keep-old', '--topic', 'a b'], /^--topic is "a b", which is not a valid topic name$/],
+  [
+    ['--subscription', 'x', '--as', 'keep-old', '--limit', '0'],
+    /^--limit is "0"; it must be a whole number from 1 to 999999999$/,
+  ],
+  [
+    ['--subscription', 'x', '--as', 'keep-old', '--topic', 'a b'],
+    /^--topic is "a b", which is not a valid topic name$/,
+  ],
   [
     ['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'],
     /^STORE is "sql"; it must be one of firestore, redis, two-tier, postgres$/,
   ],
-  [['--subscription', 'x', '--as', 'keep-old', '--store', 'redis'], /^REDIS_URL is not set; STORE=redis needs it$/],
+  [
+    ['--subscription', 'x', '--as', 'keep-old', '--store', 'redis'],
+    /^REDIS_URL is not set; STORE=redis needs it$/,
+  ],
   [['--subscription', 'x', '--as', 'keep-old', '--all'], /^unknown option '--all'/],
 ])('redrive %j is refused with one sentence', async (args, sentence) => {
   await expect(asked(...args)).rejects.toThrow(sentence);

@@ -47,8 +47,18 @@ afterAll(async () => {
 async function leave(stream: string, topic: string, ...names: string[]): Promise<void> {
   const { streams } = opened.store;
   const publisher = { publish: () => Promise.reject(new Error('unused')) };
-  const { publish } = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
-  await Promise.all(names.map((name) => publish({ stream, topic, key: `${stream}/${name}`, data: Buffer.from(name) })));
+  const { publish } = createSequencer({
+    streams,
+    publisher,
+    system,
+    log: silentLog,
+    topicOrder: 'strict',
+  });
+  await Promise.all(
+    names.map((name) =>
+      publish({ stream, topic, key: `${stream}/${name}`, data: Buffer.from(name) }),
+    ),
+  );
 }
 
 /** The command as a process of its own, and what it has printed. */
@@ -56,8 +66,18 @@ function start(
   args: readonly string[],
   more: Readonly<Record<string, string>> = {},
 ): { child: ChildProcess; lines: string[]; errors: string[] } {
-  const env = { PATH: process.env.PATH, ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...location, ...more };
-  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'relay', ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const env = {
+    PATH: process.env.PATH,
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    ...location,
+    ...more,
+  };
+  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'relay', ...args], {
+    cwd: root,
+    env,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   onTestFinished(() => void child.kill('SIGKILL'));
   const [lines, errors]: [string[], string[]] = [[], []];
   createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
@@ -80,7 +100,9 @@ describe('pubsub-toolkit relay', () => {
     await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
     child.kill('SIGTERM');
     expect([await exitOf(child), errors]).toEqual([0, []]);
-    expect(lines.map((line) => JSON.parse(line).relay).filter((relay) => relay !== 'running')).toEqual([
+    expect(
+      lines.map((line) => JSON.parse(line).relay).filter((relay) => relay !== 'running'),
+    ).toEqual([
       { published: 2, failed: 0, dead: 0, streams: 1 },
       { published: 1, failed: 0, dead: 0, streams: 1 },
     ]);
@@ -101,7 +123,11 @@ describe('pubsub-toolkit relay', () => {
 
   test.each([
     [[], { GOOGLE_CLOUD_PROJECT: '' }, 'GOOGLE_CLOUD_PROJECT is not set; relay needs it'],
-    [[], { OUTBOX_RELAY_POLL_MS: '5' }, 'OUTBOX_RELAY_POLL_MS is "5"; it must be a whole number from 100 to 600000'],
+    [
+      [],
+      { OUTBOX_RELAY_POLL_MS: '5' },
+      'OUTBOX_RELAY_POLL_MS is "5"; it must be a whole number from 100 to 600000',
+    ],
     [['--twice'], {}, "unknown option '--twice'"],
   ])('%j with %j does not start: %s', async (args, env, why) => {
     const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...env };

@@ -6,7 +6,15 @@ export const cli = fileURLToPath(new URL('../../dist/src/cli/main.js', import.me
 type Demo = {
   code: number | null;
   demo: Record<
-    'published' | 'effects' | 'duplicatesInjected' | 'duplicatesSuppressed' | 'lost' | 'doubled' | 'outOfOrder' | 'early' | 'seconds',
+    | 'published'
+    | 'effects'
+    | 'duplicatesInjected'
+    | 'duplicatesSuppressed'
+    | 'lost'
+    | 'doubled'
+    | 'outOfOrder'
+    | 'early'
+    | 'seconds',
     number
   >;
 };
@@ -14,7 +22,9 @@ type Demo = {
 /** Runs the built demo; resolves to its exit code and the summary on its last line. */
 export function runDemo(...args: string[]): Promise<Demo> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [cli, 'demo', ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(process.execPath, [cli, 'demo', ...args], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
     let printed = '';
     let errors = '';
     child.stdout.on('data', (chunk: Buffer) => {

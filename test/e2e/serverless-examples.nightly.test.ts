@@ -7,7 +7,10 @@ import { queue, startShopCloud, subscriptionOf, token } from '../serverless/clou
 import { type HostOptions, startFreezingHost } from '../support/freezing-host/host.ts';
 import { startNode } from '../support/node-process.ts';
 
-/** The examples of docs/serverless.md, without an emulator variable, and without CPU between requests. */
+/**
+ * The examples of docs/serverless.md, without an emulator variable, and without CPU between
+ * requests.
+ */
 async function started() {
   const cloud = await startShopCloud();
   onTestFinished(cloud.close);
@@ -25,17 +28,28 @@ test.each(['cloud-run', 'firebase', 'job'])('%s has at most 25 lines', (name) =>
 
 test('Cloud Run: an order is shipped once, only verified callers are answered, and SIGTERM ends the process', async () => {
   const { cloud, hosted, shipments } = await started();
-  const env = (url: string) => ({ ...cloud.env, TASK_QUEUES: queue, RELEASE_URL: url, RELEASE_ACCOUNT: token.account });
+  const env = (url: string) => ({
+    ...cloud.env,
+    TASK_QUEUES: queue,
+    RELEASE_URL: url,
+    RELEASE_ACCOUNT: token.account,
+  });
   const host = await hosted(['examples/cloud-run.mjs'], env);
   await cloud.pushTo(`${host.url}/pubsub`);
-  for (const _ of [1, 2]) expect((await fetch(`${host.url}/orders/17`, { method: 'PUT', body: '{"total":20}' })).status).toBe(204);
+  for (const _ of [1, 2])
+    expect(
+      (await fetch(`${host.url}/orders/17`, { method: 'PUT', body: '{"total":20}' })).status,
+    ).toBe(204);
   await expect.poll(shipments).toEqual({ 17: { total: 20 } });
   await expect.poll(() => cloud.emulator.pubsub.backlog(subscriptionOf('shipping'))).toBe(0);
   expect(cloud.emulator.firestore.collection('ptk-retries')).toEqual({});
 
   for (const path of ['/pubsub', '/work']) {
     expect((await fetch(host.url + path, { method: 'POST' })).status).toBe(401);
-    expect((await cloud.call(host.url + path, { audience: token.audience, email: 'other@example.com' })).status).toBe(403);
+    expect(
+      (await cloud.call(host.url + path, { audience: token.audience, email: 'other@example.com' }))
+        .status,
+    ).toBe(403);
   }
   expect((await cloud.call(`${host.url}/tasks/release`)).status).toBe(403);
   expect(await (await cloud.call(`${host.url}/work`)).json()).toMatchObject({ failed: 0 });
@@ -44,7 +58,10 @@ test('Cloud Run: an order is shipped once, only verified callers are answered, a
 
 test('Firebase: events that come out of order and twice are shipped once, and the schedule ticks', async () => {
   const { cloud, hosted, shipments } = await started();
-  const framework = join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js');
+  const framework = join(
+    dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
+    'main.js',
+  );
   const { PUSH_AUDIENCE: _, PUSH_ACCOUNT: __, ...env } = cloud.env;
   const deployed = (name: string, type: string) =>
     hosted([framework, '--source=examples/firebase.mjs'], {
@@ -55,8 +72,18 @@ test('Firebase: events that come out of order and twice are shipped once, and th
     });
   const host = await deployed('onOrder', 'cloudevent');
   const send = async (seq: number) => {
-    const attributes = { 'ptk-key': `step-${seq}`, 'ptk-stream': 'order-17', 'ptk-seq': String(seq), 'ptk-epoch': '1' };
-    const message = { messageId: `${seq}`, publishTime: new Date().toISOString(), attributes, data: btoa(JSON.stringify({ seq })) };
+    const attributes = {
+      'ptk-key': `step-${seq}`,
+      'ptk-stream': 'order-17',
+      'ptk-seq': String(seq),
+      'ptk-epoch': '1',
+    };
+    const message = {
+      messageId: `${seq}`,
+      publishTime: new Date().toISOString(),
+      attributes,
+      data: btoa(JSON.stringify({ seq })),
+    };
     const event = {
       id: `${seq}`,
       specversion: '1.0',
@@ -67,8 +94,14 @@ test('Firebase: events that come out of order and twice are shipped once, and th
       'content-type': 'application/json',
       ...Object.fromEntries(Object.entries(event).map(([name, value]) => [`ce-${name}`, value])),
     };
-    const body = JSON.stringify({ message, subscription: subscriptionOf('eventarc-europe-west1-onorder-1-sub-2') });
-    expect((await fetch(host.url, { method: 'POST', headers, body })).status, host.lines.join('\n')).toBe(204);
+    const body = JSON.stringify({
+      message,
+      subscription: subscriptionOf('eventarc-europe-west1-onorder-1-sub-2'),
+    });
+    expect(
+      (await fetch(host.url, { method: 'POST', headers, body })).status,
+      host.lines.join('\n'),
+    ).toBe(204);
   };
   await send(2);
   expect(shipments()).toEqual({});
@@ -81,15 +114,23 @@ test('Firebase: events that come out of order and twice are shipped once, and th
 test('a job publishes each invoice once, and ends by itself', async () => {
   const { cloud } = await started();
   await cloud.pubsub.createSubscription('orders', 'billing');
-  const owner = await connect({ projectId: cloud.env.GOOGLE_CLOUD_PROJECT, emulator: cloud.emulator, relay: false });
+  const owner = await connect({
+    projectId: cloud.env.GOOGLE_CLOUD_PROJECT,
+    emulator: cloud.emulator,
+    relay: false,
+  });
   for (const [id, state] of Object.entries({ a: 'due', b: 'sent', c: 'due' }))
     await owner.firestore.doc(`invoices/${id}`).set({ state, total: 1 });
   await owner.close();
   for (const _ of [1, 2]) {
     const lines: string[] = [];
-    const { ended } = startNode({ args: ['examples/job.mjs'], env: cloud.env, cwd: root }, (line) => lines.push(line));
+    const { ended } = startNode({ args: ['examples/job.mjs'], env: cloud.env, cwd: root }, (line) =>
+      lines.push(line),
+    );
     expect([await ended, lines]).toEqual([{ code: 0, signal: null }, []]);
-    const keys = cloud.emulator.pubsub.messages(subscriptionOf('billing')).map(({ message }) => message.attributes['ptk-key']);
+    const keys = cloud.emulator.pubsub
+      .messages(subscriptionOf('billing'))
+      .map(({ message }) => message.attributes['ptk-key']);
     expect(new Set(keys)).toEqual(new Set(['a', 'c']));
   }
 });
@@ -103,6 +144,13 @@ test('outside an emulator, receive and work need to know who may call', async ()
     console.log('work', (await ptk.work.fetch(new Request('http://localhost/', { method: 'POST' }))).status);
     await ptk.close();`;
   const lines: string[] = [];
-  await startNode({ args: ['--input-type=module', '-e', program], env, cwd: root }, (line) => lines.push(line)).ended;
-  expect(lines).toEqual(expect.arrayContaining([expect.stringMatching(/^INVALID_SETTINGS .*token: 'platform'/), 'work 403']));
+  await startNode({ args: ['--input-type=module', '-e', program], env, cwd: root }, (line) =>
+    lines.push(line),
+  ).ended;
+  expect(lines).toEqual(
+    expect.arrayContaining([
+      expect.stringMatching(/^INVALID_SETTINGS .*token: 'platform'/),
+      'work 403',
+    ]),
+  );
 });

@@ -5,8 +5,26 @@ import { seed } from '../support/seed.ts';
 test.each([
   ['tasks', 2_000],
   ['tick', 500],
-] as const)('woken by %s, %i messages survive instances that are frozen and ended', { timeout: 1_500_000 }, async (wake, messages) => {
-  const result = await runServerless({ messages, seed, wake, endEvery: 100 });
-  expect(result).toMatchObject({ effects: messages, lost: 0, duplicated: 0, outOfOrder: 0, early: 0, denied: [] });
-  expect(Math.min(result.killed, result.retried, result.faults.duplicate ?? 0, result.faults.reorder ?? 0)).toBeGreaterThan(0);
-});
+] as const)(
+  'woken by %s, %i messages survive instances that are frozen and ended',
+  { timeout: 1_500_000 },
+  async (wake, messages) => {
+    const result = await runServerless({ messages, seed, wake, endEvery: 100 });
+    expect(result).toMatchObject({
+      effects: messages,
+      lost: 0,
+      duplicated: 0,
+      outOfOrder: 0,
+      early: 0,
+      denied: [],
+    });
+    expect(
+      Math.min(
+        result.killed,
+        result.retried,
+        result.faults.duplicate ?? 0,
+        result.faults.reorder ?? 0,
+      ),
+    ).toBeGreaterThan(0);
+  },
+);

@@ -11,7 +11,10 @@ import { gate } from '../support/manual-system.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
 const projectId = newProjectId();
-const framework = join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js');
+const framework = join(
+  dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
+  'main.js',
+);
 const functions = fileURLToPath(new URL('../../dist/deploy/functions', import.meta.url));
 
 let emulator: Backend;
@@ -34,7 +37,10 @@ beforeAll(async () => {
   sink = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
-    const data = Buffer.from(JSON.parse(Buffer.concat(chunks).toString()).message.data, 'base64').toString();
+    const data = Buffer.from(
+      JSON.parse(Buffer.concat(chunks).toString()).message.data,
+      'base64',
+    ).toString();
     await onCall(data);
     effects.push(data);
     response.writeHead(204).end();
@@ -55,7 +61,11 @@ beforeAll(async () => {
     STORE_TIMEOUT_MS: '60000',
   };
   start = async () => {
-    const started = spawn(process.execPath, [framework, '--target=dedup', `--port=${port}`], { cwd: functions, env, stdio: 'ignore' });
+    const started = spawn(process.execPath, [framework, '--target=dedup', `--port=${port}`], {
+      cwd: functions,
+      env,
+      stdio: 'ignore',
+    });
     await untilAnswers(url);
     return started;
   };
@@ -83,9 +93,17 @@ test('G95: SIGTERM in the middle of two requests: both messages come again to th
     if (underWay.length === 4) bothDone.open();
   };
   await pubsub.createTopic('ended');
-  const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { nanos: 300_000_000 } };
-  await pubsub.topic('ended').createSubscription('ended', { pushConfig: { pushEndpoint: url }, retryPolicy, ...longAckDeadline });
-  for (const data of ['a', 'b']) await pubsub.topic('ended').publishMessage({ data: Buffer.from(data) });
+  const retryPolicy = {
+    minimumBackoff: { nanos: 100_000_000 },
+    maximumBackoff: { nanos: 300_000_000 },
+  };
+  await pubsub.topic('ended').createSubscription('ended', {
+    pushConfig: { pushEndpoint: url },
+    retryPolicy,
+    ...longAckDeadline,
+  });
+  for (const data of ['a', 'b'])
+    await pubsub.topic('ended').publishMessage({ data: Buffer.from(data) });
   await bothRun.opened;
   expect(await terminate(instance)).toBe(0);
   expect(effects).toEqual([]);

@@ -2,10 +2,15 @@ import { expect, test } from 'vitest';
 import { simulate } from '../support/simulator-command.ts';
 
 test('without a protection a run is found that misses it, and told in few lines', async () => {
-  const { code, lines } = await simulate('--without', 'a new record never overwrites an existing one');
+  const { code, lines } = await simulate(
+    '--without',
+    'a new record never overwrites an existing one',
+  );
   expect(code).toBe(1);
   // The story is of the first promise that the run breaks.
-  expect(lines.find((line) => line.startsWith('seed '))).toMatch(/^seed \d+ breaks “The handler of a finished message has run once”: /);
+  expect(lines.find((line) => line.startsWith('seed '))).toMatch(
+    /^seed \d+ breaks “The handler of a finished message has run once”: /,
+  );
   expect(lines.filter((line) => / publishes /.test(line)).length).toBeLessThan(5);
 });
 

@@ -35,8 +35,17 @@ beforeAll(async () => {
   const address = sink.address();
   emulator = await startEmulator({ time: manualTime(Date.now()) });
   const SINK = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
-  const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK, DEDUP_LEASE_MS: '600000' };
-  [plain, dedup] = await Promise.all([startFunction('dedup', { ...env, DEDUP_MODE: 'off' }), startFunction('dedup', env)]);
+  const env = {
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    CONSUMER: 'c',
+    SINK,
+    DEDUP_LEASE_MS: '600000',
+  };
+  [plain, dedup] = await Promise.all([
+    startFunction('dedup', { ...env, DEDUP_MODE: 'off' }),
+    startFunction('dedup', env),
+  ]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
 });
 
@@ -54,14 +63,24 @@ afterAll(async () => {
 
 async function publishTo(name: string, { url }: Deployed): Promise<void> {
   await pubsub.createTopic(name);
-  await pubsub.topic(name).createSubscription(name, { pushConfig: { pushEndpoint: url }, ackDeadlineSeconds: ackDeadlineMs / 1_000 });
+  await pubsub.topic(name).createSubscription(name, {
+    pushConfig: { pushEndpoint: url },
+    ackDeadlineSeconds: ackDeadlineMs / 1_000,
+  });
   await pubsub.topic(name).publishMessage({ data: Buffer.from('x') });
   await emulator.time.settled();
 }
 
-/** How often the emulator has pushed to a subscription. Unlike a call of the sink, this is known as soon as an advance returns. */
+/**
+ * How often the emulator has pushed to a subscription. Unlike a call of the sink, this is known as
+ * soon as an advance returns.
+ */
 const deliveriesTo = (name: string) =>
-  emulator.pubsub.history().filter(({ kind, resource }) => kind === 'delivered' && resource.endsWith(`/subscriptions/${name}`)).length;
+  emulator.pubsub
+    .history()
+    .filter(
+      ({ kind, resource }) => kind === 'delivered' && resource.endsWith(`/subscriptions/${name}`),
+    ).length;
 
 describe('a handler that takes longer than the ack deadline', () => {
   test('G94: it is called again while it runs, at the deadline and not before', async () => {

@@ -22,7 +22,12 @@ export async function refusal(start: Promise<{ kill(): Promise<void> }>): Promis
 }
 
 export const badSettings: readonly [string, Name, Record<string, string>, RegExp][] = [
-  ['a missing project', 'dedup', { CONSUMER: 'c', SINK: 'topic:t-out' }, /GOOGLE_CLOUD_PROJECT is not set/],
+  [
+    'a missing project',
+    'dedup',
+    { CONSUMER: 'c', SINK: 'topic:t-out' },
+    /GOOGLE_CLOUD_PROJECT is not set/,
+  ],
   ['a missing consumer', 'dedup', { ...project, SINK: 'topic:t-out' }, /CONSUMER is not set/],
   ['a missing sink', 'fifo', { ...project, CONSUMER: 'c' }, /SINK is not set/],
   [
@@ -31,9 +36,24 @@ export const badSettings: readonly [string, Name, Record<string, string>, RegExp
     { ...project, CONSUMER: 'c', SINK: 'topic:t-out', STORE: 'mongo' },
     /STORE is "mongo"; it must be one of firestore, redis/,
   ],
-  ['Redis without its URL', 'dedup', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', STORE: 'redis' }, /REDIS_URL is not set/],
-  ['an unknown sink', 'dedup', { ...project, CONSUMER: 'c', SINK: 'ftp://x', DEDUP_MODE: 'off' }, /SINK is "ftp:\/\/x"/],
-  ['plain http to another host', 'dedup', { ...project, CONSUMER: 'c', SINK: 'http://example.com/', DEDUP_MODE: 'off' }, /loopback only/],
+  [
+    'Redis without its URL',
+    'dedup',
+    { ...project, CONSUMER: 'c', SINK: 'topic:t-out', STORE: 'redis' },
+    /REDIS_URL is not set/,
+  ],
+  [
+    'an unknown sink',
+    'dedup',
+    { ...project, CONSUMER: 'c', SINK: 'ftp://x', DEDUP_MODE: 'off' },
+    /SINK is "ftp:\/\/x"/,
+  ],
+  [
+    'plain http to another host',
+    'dedup',
+    { ...project, CONSUMER: 'c', SINK: 'http://example.com/', DEDUP_MODE: 'off' },
+    /loopback only/,
+  ],
   [
     'a module that is not there',
     'dedup',
@@ -46,7 +66,12 @@ export const badSettings: readonly [string, Name, Record<string, string>, RegExp
     { ...project, CONSUMER: 'c', SINK: 'topic:t-out', DEDUP_LEASE_MS: '1m' },
     /DEDUP_LEASE_MS is "1m"; it must be a whole number from 100 to 3600000/,
   ],
-  ['a lease out of range', 'fifo', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', FIFO_LEASE_MS: '99' }, /FIFO_LEASE_MS is "99"/],
+  [
+    'a lease out of range',
+    'fifo',
+    { ...project, CONSUMER: 'c', SINK: 'topic:t-out', FIFO_LEASE_MS: '99' },
+    /FIFO_LEASE_MS is "99"/,
+  ],
   ['a queue that is none', 'delay', { ...delay, TASK_QUEUES: 'q' }, /TASK_QUEUES is "q"/],
   [
     'a release by plain http',
@@ -54,13 +79,36 @@ export const badSettings: readonly [string, Name, Record<string, string>, RegExp
     { ...delay, ...account, RELEASE_URL: 'http://example.com' },
     /RELEASE_URL is "http:\/\/example\.com"/,
   ],
-  ['a release without its account', 'delay', { ...delay, RELEASE_URL: 'https://h' }, /RELEASE_ACCOUNT is not set; RELEASE_URL=https:\/\/h/],
-  ['a hold out of range', 'delay', { ...delay, DELAY_HOLD_MS: '5001' }, /DELAY_HOLD_MS is "5001"; it must be .* from 0 to 5000/],
-  ['a release lease out of range', 'delay', { ...delay, DELAY_LEASE_MS: '19999' }, /DELAY_LEASE_MS is "19999"; .* from 20000 to 600000/],
+  [
+    'a release without its account',
+    'delay',
+    { ...delay, RELEASE_URL: 'https://h' },
+    /RELEASE_ACCOUNT is not set; RELEASE_URL=https:\/\/h/,
+  ],
+  [
+    'a hold out of range',
+    'delay',
+    { ...delay, DELAY_HOLD_MS: '5001' },
+    /DELAY_HOLD_MS is "5001"; it must be .* from 0 to 5000/,
+  ],
+  [
+    'a release lease out of range',
+    'delay',
+    { ...delay, DELAY_LEASE_MS: '19999' },
+    /DELAY_LEASE_MS is "19999"; .* from 20000 to 600000/,
+  ],
 ];
 
 export const withoutAppEngine: readonly [string, Record<string, string>, RegExp][] = [
   ['its final topic', { ...project, TASK_QUEUES: queue }, /FINAL_TOPIC is not set/],
-  ['the account of its URL', { ...delay, RELEASE_URL: 'https://h' }, /RELEASE_ACCOUNT is not set; RELEASE_URL=https:\/\/h/],
-  ['a lease within its range', { ...delay, DELAY_LEASE_MS: '600001' }, /DELAY_LEASE_MS is "600001"; .* from 20000 to 600000/],
+  [
+    'the account of its URL',
+    { ...delay, RELEASE_URL: 'https://h' },
+    /RELEASE_ACCOUNT is not set; RELEASE_URL=https:\/\/h/,
+  ],
+  [
+    'a lease within its range',
+    { ...delay, DELAY_LEASE_MS: '600001' },
+    /DELAY_LEASE_MS is "600001"; .* from 20000 to 600000/,
+  ],
 ];

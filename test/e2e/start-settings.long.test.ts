@@ -6,7 +6,10 @@ import { startAppEngine, startFunction } from '../support/deployables.ts';
 import { badSettings, type Name, project, refusal, withoutAppEngine } from './start-cases.ts';
 
 const starts = { dedup: startDedup, delay: startDelay, fifo: startFifo } as const;
-/** What the function of that name does in its process before it listens, done in this one: a process takes a second to start. */
+/**
+ * What the function of that name does in its process before it listens, done in this one: a process
+ * takes a second to start.
+ */
 const startHere = (name: Name, env: Record<string, string>) =>
   starts[name](env, import.meta.dirname).then(() => ({ kill: () => Promise.resolve() }));
 

@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { startAppEngine, startFunction } from '../support/deployables.ts';
 import { badSettings, refusal, withoutAppEngine } from './start-cases.ts';
 
-// `start-settings.long.test.ts` checks the messages of the functions without starting a process for each.
+// `start-settings.long.test.ts` checks the messages of the functions without starting a process for
+// each.
 describe('a built deployable with bad settings exits with code 1 and says why', () => {
   test.each(badSettings)('%s', async (_, name, env, expected) => {
     const message = await refusal(startFunction(name, env));

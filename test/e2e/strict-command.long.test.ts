@@ -16,18 +16,31 @@ test('the built command serves the accounts of a file, has the shipped indexes, 
   const file = join(folder, 'accounts.json');
   writeFileSync(file, JSON.stringify([{ email, grants: [{ role: 'roles/datastore.viewer' }] }]));
   const lines: string[] = [];
-  const args = [main, 'emulator', ...anyPorts, '--strict', '--accounts', file, '--print-permissions'];
+  const args = [
+    main,
+    'emulator',
+    ...anyPorts,
+    '--strict',
+    '--accounts',
+    file,
+    '--print-permissions',
+  ];
   const { child, ended } = startNode({ args, env: {} }, (line) => lines.push(line));
   onTestFinished(() => void child.kill('SIGKILL'));
-  const variables = await vi.waitUntil(() => lines.find((line) => line.startsWith(`# as ${email}: `)), hangMs);
-  const urlOf = (name: string) => `http://${new RegExp(`${name}_EMULATOR_HOST='?([\\d.:]+)`).exec(variables)?.[1]}/v1/projects/shop`;
+  const variables = await vi.waitUntil(
+    () => lines.find((line) => line.startsWith(`# as ${email}: `)),
+    hangMs,
+  );
+  const urlOf = (name: string) =>
+    `http://${new RegExp(`${name}_EMULATOR_HOST='?([\\d.:]+)`).exec(variables)?.[1]}/v1/projects/shop`;
 
   expect((await fetch(`${urlOf('PUBSUB')}/topics/orders`, { method: 'PUT' })).status).toBe(403);
   const statusOf = async (collectionId: string) => {
     const orderBy = ['consumer', 'dueAt'].map((fieldPath) => ({ field: { fieldPath } }));
     const body = JSON.stringify({ structuredQuery: { from: [{ collectionId }], orderBy } });
     const request = { method: 'POST', body, headers: { 'content-type': 'application/json' } };
-    return (await fetch(`${urlOf('FIRESTORE')}/databases/(default)/documents:runQuery`, request)).status;
+    return (await fetch(`${urlOf('FIRESTORE')}/databases/(default)/documents:runQuery`, request))
+      .status;
   };
   expect([await statusOf('ptk-parked'), await statusOf('orders')]).toEqual([200, 400]);
   child.kill('SIGTERM');
@@ -41,5 +54,8 @@ test('the built command serves the accounts of a file, has the shipped indexes, 
 
 test('--print-permissions is refused without --strict', async () => {
   const [code, , stderr] = await runCommand(['emulator', ...anyPorts, '--print-permissions'], {});
-  expect([code, stderr]).toEqual([1, expect.stringContaining('--print-permissions needs --strict')]);
+  expect([code, stderr]).toEqual([
+    1,
+    expect.stringContaining('--print-permissions needs --strict'),
+  ]);
 });

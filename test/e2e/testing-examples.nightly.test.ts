@@ -7,6 +7,10 @@ test.each([
   ['under-faults', 2],
   ['postgres', 2],
 ])('the example test %s passes', async (name, count) => {
-  const { stdout } = await promisify(execFile)(process.execPath, ['--test', '--test-reporter=tap', `examples/${name}.test.mjs`]);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    '--test',
+    '--test-reporter=tap',
+    `examples/${name}.test.mjs`,
+  ]);
   expect(stdout).toContain(`# pass ${count}\n# fail 0`);
 });

@@ -17,7 +17,14 @@ function playedRunner(options?: Parameters<typeof useEmulator>[1]) {
   const taking = (name: string) => (hook: () => Promise<void>) => {
     hooks[name] = hook;
   };
-  const emulator = useEmulator({ beforeAll: taking('beforeAll'), afterEach: taking('afterEach'), afterAll: taking('afterAll') }, options);
+  const emulator = useEmulator(
+    {
+      beforeAll: taking('beforeAll'),
+      afterEach: taking('afterEach'),
+      afterAll: taking('afterAll'),
+    },
+    options,
+  );
   return { emulator, hook: (name: 'beforeAll' | 'afterEach' | 'afterAll') => hooks[name]?.() };
 }
 
@@ -53,7 +60,9 @@ describe('useEmulator', () => {
     const pubsub = new PubSub({ projectId: 'ptk-helper' });
     const [topic] = await pubsub.createTopic('orders');
     const [subscription] = await topic.createSubscription('orders');
-    const received = new Promise((resolve) => subscription.on('message', (message) => resolve(message.ack())));
+    const received = new Promise((resolve) =>
+      subscription.on('message', (message) => resolve(message.ack())),
+    );
     await topic.publishMessage({ data: Buffer.from('x') });
     await received;
     await subscription.close();
@@ -75,7 +84,9 @@ describe('useEmulator', () => {
     await time.advance(3_600_000);
     expect(await called).toBe('call');
     await hook('afterEach');
-    await expect(ptk.publish('calls', { text: 'late' })).rejects.toThrow('this connection is closed');
+    await expect(ptk.publish('calls', { text: 'late' })).rejects.toThrow(
+      'this connection is closed',
+    );
     expect(emulator().ptk).not.toBe(ptk);
     expect(emulator().ptk).toBe(emulator().ptk);
     await hook('afterEach');
@@ -87,7 +98,9 @@ describe('useEmulator', () => {
     const { ptk } = emulator();
     const got: string[] = [];
     await ptk.subscribe('calls', (message) => void got.push(message.text()));
-    await ptk.firestore.runTransaction((transaction) => ptk.publish('calls', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    await ptk.firestore.runTransaction((transaction) =>
+      ptk.publish('calls', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+    );
     await time.advance(3_600_000);
     await expect.poll(() => got).toEqual(['a']);
     await expect.poll(() => emulator().tasks.pending()).toEqual([]);
@@ -100,10 +113,14 @@ describe('useEmulator', () => {
     const [topic] = await pubsub.createTopic('orders');
     const [subscription] = await topic.createSubscription('orders');
     const ended = new Promise((resolve) => subscription.on('error', resolve));
-    const received = new Promise((resolve) => subscription.on('message', (message) => resolve(message.ack())));
+    const received = new Promise((resolve) =>
+      subscription.on('message', (message) => resolve(message.ack())),
+    );
     await topic.publishMessage({ data: Buffer.from('x') });
     await received;
-    await expect(hook('afterEach')).rejects.toThrow('the test left behind: a subscriber of projects/ptk-helper/subscriptions/orders');
+    await expect(hook('afterEach')).rejects.toThrow(
+      'the test left behind: a subscriber of projects/ptk-helper/subscriptions/orders',
+    );
     await ended;
     await subscription.close();
     await pubsub.close();
@@ -127,7 +144,9 @@ describe('useEmulator', () => {
       () => {},
     );
     await first.promise;
-    await expect(hook('afterEach')).rejects.toThrow(/the test left behind: a listener to .*orders\/17.*, the task .*\/late/);
+    await expect(hook('afterEach')).rejects.toThrow(
+      /the test left behind: a listener to .*orders\/17.*, the task .*\/late/,
+    );
     stop();
     await db.terminate();
     await tasks.close();
@@ -136,7 +155,11 @@ describe('useEmulator', () => {
 
 describe('with node:test', () => {
   test('the example of the README passes', async () => {
-    const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap', 'examples/emulator.test.ts'], { cwd: root });
+    const { stdout } = await run(
+      process.execPath,
+      ['--test', '--test-reporter=tap', 'examples/emulator.test.ts'],
+      { cwd: root },
+    );
     expect(stdout).toContain('ok 1 - a claim survives a lost answer');
   });
 });

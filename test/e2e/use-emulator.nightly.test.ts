@@ -8,16 +8,21 @@ import { describe, expect, test } from 'vitest';
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const run = promisify(execFile);
 
-/** A file of `node:test` as a user writes it, below the checkout so that the package finds itself, and not in `dist/`, which others build. */
+/**
+ * A file of `node:test` as a user writes it, below the checkout so that the package finds itself,
+ * and not in `dist/`, which others build.
+ */
 async function nodeTest(body: string): Promise<string> {
   const folder = mkdtempSync(join(root, '.dist-node-test-'));
   const file = join(folder, 'left.test.mjs');
   writeFileSync(file, body);
   try {
     const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-    const { stdout } = await run(process.execPath, ['--test', '--test-force-exit', '--test-reporter=tap', file], { cwd: root, env }).catch(
-      (error) => error,
-    );
+    const { stdout } = await run(
+      process.execPath,
+      ['--test', '--test-force-exit', '--test-reporter=tap', file],
+      { cwd: root, env },
+    ).catch((error) => error);
     return stdout;
   } finally {
     rmSync(folder, { recursive: true });
@@ -26,7 +31,11 @@ async function nodeTest(body: string): Promise<string> {
 
 describe('useEmulator with node:test', () => {
   test('the tests of the shop pass', async () => {
-    const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap', 'examples/shop.test.ts'], { cwd: root });
+    const { stdout } = await run(
+      process.execPath,
+      ['--test', '--test-reporter=tap', 'examples/shop.test.ts'],
+      { cwd: root },
+    );
     expect(stdout).toContain('ok 2 - a reminder comes after a minute and not before');
   });
 
@@ -49,7 +58,9 @@ describe('useEmulator with node:test', () => {
       });
     `);
     expect(printed).toContain('not ok 1 - forgets to close');
-    expect(printed).toContain('the test left behind: a subscriber of projects/p/subscriptions/orders');
+    expect(printed).toContain(
+      'the test left behind: a subscriber of projects/p/subscriptions/orders',
+    );
     expect(printed).toContain('ok 2 - closes');
   });
 });

@@ -17,15 +17,26 @@ const [there, missing] = [`${root}/c/there`, `${root}/c/missing`];
 const text = (bytes: number) => ({ stringValue: 'a'.repeat(bytes) });
 /** So many bytes, the first two of one character. */
 const named = (bytes: number) => `é${'a'.repeat(bytes - 2)}`;
-const nested = (depth: number): object => (depth === 0 ? text(1) : { mapValue: { fields: { m: nested(depth - 1) } } });
+const nested = (depth: number): object =>
+  depth === 0 ? text(1) : { mapValue: { fields: { m: nested(depth - 1) } } };
 const arrays = (depth: number): object =>
-  depth === 0 ? text(1) : { arrayValue: { values: [{ mapValue: { fields: { m: arrays(depth - 1) } } }] } };
+  depth === 0
+    ? text(1)
+    : { arrayValue: { values: [{ mapValue: { fields: { m: arrays(depth - 1) } } }] } };
 
 const committed = (...writes: object[]) => ({ method: 'Commit', request: { database, writes } });
-const written = (name: string, fields: object = {}, more: object = {}) => ({ update: { name, fields }, ...more });
-const stored = (field: string, value: object) => committed(written(`${root}/c/limits`, { [field]: value }));
-/** A document of so many bytes: 32 and its name of 23, two names of 2, two texts with one byte more than they hold. */
-const sized = (bytes: number) => committed(written(`${root}/c/size`, { a: text(1_000_000), b: text(bytes - 1_000_061) }));
+const written = (name: string, fields: object = {}, more: object = {}) => ({
+  update: { name, fields },
+  ...more,
+});
+const stored = (field: string, value: object) =>
+  committed(written(`${root}/c/limits`, { [field]: value }));
+/**
+ * A document of so many bytes: 32 and its name of 23, two names of 2, two texts with one byte more
+ * than they hold.
+ */
+const sized = (bytes: number) =>
+  committed(written(`${root}/c/size`, { a: text(1_000_000), b: text(bytes - 1_000_061) }));
 /** Writes whose fields take so many bytes in all. */
 const payload = (bytes: number) =>
   committed(
@@ -34,7 +45,10 @@ const payload = (bytes: number) =>
     ),
   );
 const increments = (count: number) =>
-  Array.from({ length: count }, (_, index) => ({ fieldPath: `f${index}`, increment: { integerValue: 1 } }));
+  Array.from({ length: count }, (_, index) => ({
+    fieldPath: `f${index}`,
+    increment: { integerValue: 1 },
+  }));
 const updateTime = { seconds: 1_000, nanos: 1_000 };
 
 const smallMessages = { differs: 'answers RESOURCE_EXHAUSTED to messages above 4 MiB' };
@@ -65,7 +79,13 @@ const refused: Refused[] = [
     code: 'FAILED_PRECONDITION',
     says: ['does not match the required base version', '1000000001', there],
   },
-  { what: 'the read of a missing document', method: 'GetDocument', request: { name: missing }, code: 'NOT_FOUND', says: [missing] },
+  {
+    what: 'the read of a missing document',
+    method: 'GetDocument',
+    request: { name: missing },
+    code: 'NOT_FOUND',
+    says: [missing],
+  },
   {
     what: 'a commit of an unknown transaction',
     method: 'Commit',
@@ -78,18 +98,35 @@ const refused: Refused[] = [
     request: { name: there, transaction: Buffer.from('never') },
     says: ['transaction has expired'],
   },
-  { what: 'a rollback of no transaction', method: 'Rollback', request: { database }, says: ['transaction'] },
-  { what: 'a document of 1,048,577 bytes', ...sized(1_048_577), says: [`${root}/c/size`, '1048577 bytes', '1048576'] },
+  {
+    what: 'a rollback of no transaction',
+    method: 'Rollback',
+    request: { database },
+    says: ['transaction'],
+  },
+  {
+    what: 'a document of 1,048,577 bytes',
+    ...sized(1_048_577),
+    says: [`${root}/c/size`, '1048577 bytes', '1048576'],
+  },
   {
     what: 'writes of 10,485,761 bytes',
     ...payload(10_485_761),
     says: ['10485761 bytes', '10485760'],
     google: smallMessages,
   },
-  { what: 'a text of 1,048,488 bytes', ...stored('a', text(1_048_488)), says: ['1048488 bytes', '1048487'] },
+  {
+    what: 'a text of 1,048,488 bytes',
+    ...stored('a', text(1_048_488)),
+    says: ['1048488 bytes', '1048487'],
+  },
   { what: 'maps 21 deep', ...stored('m', nested(21)), says: ['nested', '20'] },
   { what: 'maps and arrays 22 deep', ...stored('m', arrays(11)), says: ['nested', '20'] },
-  { what: 'a field name of 1,501 bytes', ...stored(named(1_501), text(1)), says: ['field name', '1501 bytes', '1500'] },
+  {
+    what: 'a field name of 1,501 bytes',
+    ...stored(named(1_501), text(1)),
+    says: ['field name', '1501 bytes', '1500'],
+  },
   {
     what: 'a mask path of 1,501 bytes',
     ...committed(written(there, {}, { updateMask: { fieldPaths: ['a'.repeat(1_501)] } })),
@@ -101,9 +138,21 @@ const refused: Refused[] = [
     ...committed(written(`${root}/c/${id}`)),
     says: [`"${id}"`, `${root}/c/${id}`],
   })),
-  { what: 'a document id of 1,501 bytes', ...committed(written(`${root}/c/${named(1_501)}`)), says: ['id', '1501 bytes', '1500'] },
-  { what: 'a collection id of 1,501 bytes', ...committed(written(`${root}/${named(1_501)}/a`)), says: ['id', '1501 bytes', '1500'] },
-  { what: 'the name of a collection', ...committed(written(`${root}/c`)), says: [`"${root}/c"`, 'document id'] },
+  {
+    what: 'a document id of 1,501 bytes',
+    ...committed(written(`${root}/c/${named(1_501)}`)),
+    says: ['id', '1501 bytes', '1500'],
+  },
+  {
+    what: 'a collection id of 1,501 bytes',
+    ...committed(written(`${root}/${named(1_501)}/a`)),
+    says: ['id', '1501 bytes', '1500'],
+  },
+  {
+    what: 'the name of a collection',
+    ...committed(written(`${root}/c`)),
+    says: [`"${root}/c"`, 'document id'],
+  },
   {
     what: 'a document of another database',
     ...committed(written(there.replace('(default)', 'other'))),
@@ -131,7 +180,12 @@ const refused: Refused[] = [
     request: { database, writes: [written(there), written(there)] },
     says: ['once', there],
   },
-  { what: 'a database that is none', method: 'BeginTransaction', request: { database: 'projects/p' }, says: ['"projects/p"', 'databases'] },
+  {
+    what: 'a database that is none',
+    method: 'BeginTransaction',
+    request: { database: 'projects/p' },
+    says: ['"projects/p"', 'databases'],
+  },
   {
     what: 'a negative page size',
     method: 'ListDocuments',
@@ -141,7 +195,10 @@ const refused: Refused[] = [
   {
     what: 'a negative limit',
     method: 'RunQuery',
-    request: { parent: root, structuredQuery: { from: [{ collectionId: 'c' }], limit: { value: -1 } } },
+    request: {
+      parent: root,
+      structuredQuery: { from: [{ collectionId: 'c' }], limit: { value: -1 } },
+    },
     says: ['limit', '-1'],
   },
   {
@@ -157,7 +214,13 @@ const refused: Refused[] = [
       parent: root,
       structuredQuery: {
         from: [{ collectionId: 'c' }],
-        where: { fieldFilter: { field: { fieldPath: 'a' }, op: 'IN', value: { arrayValue: { values: Array(31).fill(text(1)) } } } },
+        where: {
+          fieldFilter: {
+            field: { fieldPath: 'a' },
+            op: 'IN',
+            value: { arrayValue: { values: Array(31).fill(text(1)) } },
+          },
+        },
       },
     },
     says: ['IN', '31', '30'],
@@ -172,7 +235,10 @@ const taken: Taken[] = [
   { what: 'maps and arrays 20 deep', ...stored('m', arrays(10)) },
   { what: 'a field name of 1,500 bytes', ...stored(named(1_500), text(1)) },
   { what: 'a document id of 1,500 bytes', ...committed(written(`${root}/c/${named(1_500)}`)) },
-  { what: '500 transforms of a document', ...committed(written(`${root}/c/t`, {}, { updateTransforms: increments(500) })) },
+  {
+    what: '500 transforms of a document',
+    ...committed(written(`${root}/c/t`, {}, { updateTransforms: increments(500) })),
+  },
   { what: 'the delete of a missing document', ...committed({ delete: missing }) },
   {
     what: 'a rollback of an unknown transaction',

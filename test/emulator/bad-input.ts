@@ -3,7 +3,11 @@ import type { Exception, Target } from '../support/targets.ts';
 import { type Answer, methodNamed, type WireClient, type WireMethod } from './wire-client.ts';
 
 /** A request as it stands on the wire, or several on one stream. */
-export type Asked = { readonly method: string; readonly request: object | readonly object[]; readonly deadlineMs?: number };
+export type Asked = {
+  readonly method: string;
+  readonly request: object | readonly object[];
+  readonly deadlineMs?: number;
+};
 
 export type Refused = Asked & {
   readonly what: string;
@@ -16,18 +20,32 @@ export type Refused = Asked & {
 
 export type Taken = Asked & { readonly what: string; readonly google?: Exception };
 
-export function asking(client: WireClient, methods: readonly WireMethod[]): (asked: Asked) => Promise<Answer> {
+export function asking(
+  client: WireClient,
+  methods: readonly WireMethod[],
+): (asked: Asked) => Promise<Answer> {
   return ({ method, request, deadlineMs }) =>
-    client.ask(methodNamed(methods, method), Array.isArray(request) ? request : [request], deadlineMs);
+    client.ask(
+      methodNamed(methods, method),
+      Array.isArray(request) ? request : [request],
+      deadlineMs,
+    );
 }
 
 /** Makes what the rows are about. */
-export async function prepare(ask: (asked: Asked) => Promise<Answer>, steps: readonly Asked[]): Promise<void> {
+export async function prepare(
+  ask: (asked: Asked) => Promise<Answer>,
+  steps: readonly Asked[],
+): Promise<void> {
   for (const step of steps) expect(await ask(step), step.method).toMatchObject({ code: 'OK' });
 }
 
 /** The refusals of a service, one test each. */
-export function refuses(target: Target, ask: (asked: Asked) => Promise<Answer>, rows: readonly Refused[]): void {
+export function refuses(
+  target: Target,
+  ask: (asked: Asked) => Promise<Answer>,
+  rows: readonly Refused[],
+): void {
   for (const { what, code = 'INVALID_ARGUMENT', says, google, ...asked } of rows) {
     if (target.name === 'google' && google) continue;
     test(`refuses ${what}`, { meta: { target: target.name } }, async () => {
@@ -40,7 +58,11 @@ export function refuses(target: Target, ask: (asked: Asked) => Promise<Answer>, 
 }
 
 /** The other side of each limit. */
-export function takes(target: Target, ask: (asked: Asked) => Promise<Answer>, rows: readonly Taken[]): void {
+export function takes(
+  target: Target,
+  ask: (asked: Asked) => Promise<Answer>,
+  rows: readonly Taken[],
+): void {
   for (const { what, google, ...asked } of rows) {
     if (target.name === 'google' && google) continue;
     test(`takes ${what}`, { meta: { target: target.name } }, async () => {

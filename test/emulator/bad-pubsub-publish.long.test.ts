@@ -16,7 +16,8 @@ const topic = `${project}/topics/orders`;
 const published = (...messages: object[]) => ({ method: 'Publish', request: { topic, messages } });
 const data = Buffer.from('a');
 const many = (count: number) => Array<object>(count).fill({ data });
-const attributes = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
+const attributes = (count: number) =>
+  Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
 /** So many bytes, the first two of one character. */
 const text = (bytes: number) => `é${'a'.repeat(bytes - 2)}`;
 const accepted: Exception = { differs: 'takes attributes of any number and length' };
@@ -31,7 +32,12 @@ const refused: Refused[] = [
     says: ['messages', '10000001 bytes', '10000000'],
     google: { differs: 'takes up to 10 MiB' },
   },
-  { what: '101 attributes', ...published({ attributes: attributes(101) }), says: ['attributes', '101', '100'], google: accepted },
+  {
+    what: '101 attributes',
+    ...published({ attributes: attributes(101) }),
+    says: ['attributes', '101', '100'],
+    google: accepted,
+  },
   {
     what: 'an attribute name of 257 bytes',
     ...published({ attributes: { [text(257)]: '' } }),
@@ -84,7 +90,10 @@ for (const target of pubsubTargets(embedded)) {
       { what: '1,000 messages', ...published(...many(1_000)) },
       { what: '10,000,000 bytes', ...published({ data: Buffer.alloc(9_999_999) }, { data }) },
       { what: '100 attributes', ...published({ attributes: attributes(100) }) },
-      { what: 'an attribute name of 256 bytes and a value of 1,024', ...published({ attributes: { [text(256)]: text(1_024) } }) },
+      {
+        what: 'an attribute name of 256 bytes and a value of 1,024',
+        ...published({ attributes: { [text(256)]: text(1_024) } }),
+      },
       { what: 'an ordering key of 1,024 bytes', ...published({ data, orderingKey: text(1_024) }) },
     ]);
   });

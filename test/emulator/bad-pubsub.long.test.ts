@@ -10,20 +10,34 @@ const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
 const protos = readProtos('@google-cloud/pubsub');
-const methods = ['Publisher', 'Subscriber'].flatMap((service) => methodsOf(protos, `google.pubsub.v1.${service}`));
+const methods = ['Publisher', 'Subscriber'].flatMap((service) =>
+  methodsOf(protos, `google.pubsub.v1.${service}`),
+);
 const project = `projects/${newProjectId()}`;
 const [topic, gone] = [`${project}/topics/orders`, `${project}/topics/gone`];
 const subscription = (id: string) => `${project}/subscriptions/${id}`;
-const [worker, once, pushed, detached, missing] = ['worker', 'once', 'pushed', 'detached', 'missing'].map(subscription);
+const [worker, once, pushed, detached, missing] = [
+  'worker',
+  'once',
+  'pushed',
+  'detached',
+  'missing',
+].map(subscription);
 const pushConfig = { pushEndpoint: `http://${await refusingAddress()}/` };
 /** In ids of the length that they have, for a long one would break Google's connection. */
-const ackIds = (bytes: number) => [...Array<string>(4_095).fill(`0-${'1'.repeat(126)}`), '0-'.padEnd(bytes - 4_095 * 128, '1')];
+const ackIds = (bytes: number) => [
+  ...Array<string>(4_095).fill(`0-${'1'.repeat(126)}`),
+  '0-'.padEnd(bytes - 4_095 * 128, '1'),
+];
 const ofItsOwn = { notApplicable: 'it has ack ids of its own' };
 const anyPage = { differs: 'answers the first page' };
 const longNames = { differs: 'answers INTERNAL' };
 const noDetach = { notApplicable: 'it has no DetachSubscription' };
 
-const topicNamed = (id: string) => ({ method: 'CreateTopic', request: { name: `${project}/topics/${id}` } });
+const topicNamed = (id: string) => ({
+  method: 'CreateTopic',
+  request: { name: `${project}/topics/${id}` },
+});
 const updated = (change: object, ...paths: string[]) => ({
   method: 'UpdateSubscription',
   request: { subscription: { name: worker, ...change }, updateMask: { paths } },
@@ -38,10 +52,24 @@ const ofNames = '3 to 255 of A-Z, a-z, 0-9 and -_.~+%';
 const refused: Refused[] = [
   { what: 'a topic that exists', ...topicNamed('orders'), code: 'ALREADY_EXISTS', says: [topic] },
   ...['or', 'o'.repeat(256), '1st', 'googles', 'or$ders', 'order items'].map((id) => {
-    return { what: `a topic id that is "${id.slice(0, 12)}"`, ...topicNamed(id), says: [id, ofNames] };
+    return {
+      what: `a topic id that is "${id.slice(0, 12)}"`,
+      ...topicNamed(id),
+      says: [id, ofNames],
+    };
   }),
-  { what: 'a topic id of 1,000,000 characters', ...topicNamed('é'.repeat(1_000_000)), says: ['1000', ofNames], google: longNames },
-  { what: 'a topic id of 1,000 smileys', ...topicNamed('😀'.repeat(1_000)), says: ['😀', ofNames], google: longNames },
+  {
+    what: 'a topic id of 1,000,000 characters',
+    ...topicNamed('é'.repeat(1_000_000)),
+    says: ['1000', ofNames],
+    google: longNames,
+  },
+  {
+    what: 'a topic id of 1,000 smileys',
+    ...topicNamed('😀'.repeat(1_000)),
+    says: ['😀', ofNames],
+    google: longNames,
+  },
   {
     what: 'a topic without a project',
     method: 'CreateTopic',
@@ -64,9 +92,20 @@ const refused: Refused[] = [
     google: { differs: 'lists nothing' },
   },
   ...['GetTopic', 'DeleteTopic'].map((method) => {
-    return { what: `${method} of a missing topic`, method, request: { topic: gone }, code: 'NOT_FOUND', says: [gone] };
+    return {
+      what: `${method} of a missing topic`,
+      method,
+      request: { topic: gone },
+      code: 'NOT_FOUND',
+      says: [gone],
+    };
   }),
-  { what: 'UpdateTopic without a mask', method: 'UpdateTopic', request: { topic: { name: topic } }, says: ['update_mask'] },
+  {
+    what: 'UpdateTopic without a mask',
+    method: 'UpdateTopic',
+    request: { topic: { name: topic } },
+    says: ['update_mask'],
+  },
   {
     what: 'UpdateTopic of an unknown field',
     method: 'UpdateTopic',
@@ -74,7 +113,13 @@ const refused: Refused[] = [
     says: ['update_mask', '"colour"'],
   },
   ...['GetSubscription', 'DeleteSubscription'].map((method) => {
-    return { what: `${method} of a missing one`, method, request: { subscription: missing }, code: 'NOT_FOUND', says: [`${missing}`] };
+    return {
+      what: `${method} of a missing one`,
+      method,
+      request: { subscription: missing },
+      code: 'NOT_FOUND',
+      says: [`${missing}`],
+    };
   }),
   {
     what: 'Pull of a missing subscription',
@@ -107,14 +152,23 @@ const refused: Refused[] = [
   },
   { what: 'an unknown mask path', ...updated({}, 'colour'), says: ['update_mask', '"colour"'] },
   { what: 'an empty mask', ...updated({}), says: ['update_mask'] },
-  { what: 'a filter in a mask', ...updated({ filter: 'attributes:b' }, 'filter'), says: ['update_mask', '"filter"'] },
+  {
+    what: 'a filter in a mask',
+    ...updated({ filter: 'attributes:b' }, 'filter'),
+    says: ['update_mask', '"filter"'],
+  },
   {
     what: 'a new dead-letter topic that is missing',
     ...updated({ deadLetterPolicy: { deadLetterTopic: gone } }, 'dead_letter_policy'),
     code: 'NOT_FOUND',
     says: [gone],
   },
-  { what: 'a pull of no messages', method: 'Pull', request: { subscription: worker, maxMessages: 0 }, says: ['max_messages', '0'] },
+  {
+    what: 'a pull of no messages',
+    method: 'Pull',
+    request: { subscription: worker, maxMessages: 0 },
+    says: ['max_messages', '0'],
+  },
   {
     what: 'a pull from a push subscription',
     method: 'Pull',
@@ -131,22 +185,39 @@ const refused: Refused[] = [
     says: ['detached'],
     google: noDetach,
   },
-  { what: 'what is no ack id', method: 'Acknowledge', request: { subscription: worker, ackIds: ['a'] }, says: ['ack_ids', '"a"'] },
+  {
+    what: 'what is no ack id',
+    method: 'Acknowledge',
+    request: { subscription: worker, ackIds: ['a'] },
+    says: ['ack_ids', '"a"'],
+  },
   {
     what: 'what is no ack id to extend',
     method: 'ModifyAckDeadline',
     request: { subscription: worker, ackIds: ['a'] },
     says: ['ack_ids', '"a"'],
   },
-  { what: 'what is no ack id on a stream', ...streamed({ ackIds: ['a'] }), says: ['ack_ids', '"a"'] },
+  {
+    what: 'what is no ack id on a stream',
+    ...streamed({ ackIds: ['a'] }),
+    says: ['ack_ids', '"a"'],
+  },
   {
     what: '5,000 stale ack ids under exactly-once delivery',
     method: 'Acknowledge',
-    request: { subscription: once, ackIds: Array.from({ length: 5_000 }, (_, index) => `0-${index}`) },
+    request: {
+      subscription: once,
+      ackIds: Array.from({ length: 5_000 }, (_, index) => `0-${index}`),
+    },
     says: ['ErrorInfo'],
     google: ofItsOwn,
   },
-  { what: 'no ack ids', method: 'Acknowledge', request: { subscription: worker }, says: ['ack_ids'] },
+  {
+    what: 'no ack ids',
+    method: 'Acknowledge',
+    request: { subscription: worker },
+    says: ['ack_ids'],
+  },
   {
     what: 'ack ids of 524,289 bytes',
     method: 'Acknowledge',
@@ -168,7 +239,11 @@ const refused: Refused[] = [
       says: ['ack_deadline_seconds', `${ackDeadlineSeconds}`, '0 to 600'],
     };
   }),
-  { what: 'a subscription set again on a stream', ...streamed({ subscription: worker }), says: ['subscription', 'again'] },
+  {
+    what: 'a subscription set again on a stream',
+    ...streamed({ subscription: worker }),
+    says: ['subscription', 'again'],
+  },
   {
     what: 'flow control set again on a stream',
     ...streamed({ maxOutstandingMessages: 7 }),
@@ -192,19 +267,37 @@ const refused: Refused[] = [
       says: ['stream_ack_deadline_seconds', `${streamAckDeadlineSeconds}`, '10 to 600'],
     };
   }),
-  { what: 'a negative page size', ...paged({ pageSize: -1 }), says: ['page_size', '-1'], google: anyPage },
-  { what: 'a page token of no page', ...paged({ pageToken: 'x' }), says: ['page_token', '"x"'], google: anyPage },
+  {
+    what: 'a negative page size',
+    ...paged({ pageSize: -1 }),
+    says: ['page_size', '-1'],
+    google: anyPage,
+  },
+  {
+    what: 'a page token of no page',
+    ...paged({ pageToken: 'x' }),
+    says: ['page_token', '"x"'],
+    google: anyPage,
+  },
 ];
 
 const taken: Taken[] = [
-  ...['ord', 'o'.repeat(255), 'a-_.~+%9'].map((id) => ({ what: `a topic id that is "${id.slice(0, 12)}"`, ...topicNamed(id) })),
+  ...['ord', 'o'.repeat(255), 'a-_.~+%9'].map((id) => ({
+    what: `a topic id that is "${id.slice(0, 12)}"`,
+    ...topicNamed(id),
+  })),
   {
     what: 'a stale ack id without exactly-once delivery',
     method: 'Acknowledge',
     request: { subscription: worker, ackIds: ['0-1'] },
     google: ofItsOwn,
   },
-  { what: 'ack ids of 524,288 bytes', method: 'Acknowledge', request: { subscription: worker, ackIds: ackIds(524_288) }, google: ofItsOwn },
+  {
+    what: 'ack ids of 524,288 bytes',
+    method: 'Acknowledge',
+    request: { subscription: worker, ackIds: ackIds(524_288) },
+    google: ofItsOwn,
+  },
   ...[0, 600].map((ackDeadlineSeconds) => {
     return {
       what: `a lease of ${ackDeadlineSeconds} s`,
@@ -224,11 +317,21 @@ for (const target of pubsubTargets(embedded)) {
     const client = wireClient(target.address);
     const ask = asking(client, methods);
     beforeAll(async () => {
-      const created = [{ name: worker }, { name: pushed, pushConfig }, { name: detached }, { name: once, enableExactlyOnceDelivery: true }];
+      const created = [
+        { name: worker },
+        { name: pushed, pushConfig },
+        { name: detached },
+        { name: once, enableExactlyOnceDelivery: true },
+      ];
       await prepare(ask, [
         topicNamed('orders'),
-        ...created.map((settings) => ({ method: 'CreateSubscription', request: { topic, ...settings } })),
-        ...(target.name === 'embedded' ? [{ method: 'DetachSubscription', request: { subscription: detached } }] : []),
+        ...created.map((settings) => ({
+          method: 'CreateSubscription',
+          request: { topic, ...settings },
+        })),
+        ...(target.name === 'embedded'
+          ? [{ method: 'DetachSubscription', request: { subscription: detached } }]
+          : []),
       ]);
     });
     afterAll(() => client.close());

@@ -4,7 +4,11 @@ import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
 
-type Answer = { readonly status: number | undefined; readonly headers: IncomingHttpHeaders; readonly text: string };
+type Answer = {
+  readonly status: number | undefined;
+  readonly headers: IncomingHttpHeaders;
+  readonly text: string;
+};
 
 const startedAtMs = Date.UTC(2026, 0, 1);
 const topic = 'projects/shop/topics/orders';
@@ -12,7 +16,13 @@ const backlog = '{"messages":1}';
 let emulator: Emulator<ManualTime>;
 
 /** `fetch` sets neither Host nor Origin. */
-function send(address: string, method: string, path: string, headers: OutgoingHttpHeaders, body = ''): Promise<Answer> {
+function send(
+  address: string,
+  method: string,
+  path: string,
+  headers: OutgoingHttpHeaders,
+  body = '',
+): Promise<Answer> {
   return new Promise((resolve, reject) => {
     request(
       `http://${address}${path}`,
@@ -20,7 +30,11 @@ function send(address: string, method: string, path: string, headers: OutgoingHt
       async (response) => {
         const chunks: Buffer[] = [];
         for await (const chunk of response) chunks.push(chunk);
-        resolve({ status: response.statusCode, headers: response.headers, text: Buffer.concat(chunks).toString() });
+        resolve({
+          status: response.statusCode,
+          headers: response.headers,
+          text: Buffer.concat(chunks).toString(),
+        });
       },
     )
       .once('error', reject)
@@ -28,11 +42,18 @@ function send(address: string, method: string, path: string, headers: OutgoingHt
   });
 }
 
-const addresses = () => [emulator.pubsub.address, emulator.firestore.address, emulator.tasks.address];
+const addresses = () => [
+  emulator.pubsub.address,
+  emulator.firestore.address,
+  emulator.tasks.address,
+];
 const portOf = (address: string) => address.split(':')[1];
 
 beforeAll(async () => {
-  emulator = await startEmulator({ time: manualTime(startedAtMs), allowedHosts: ['Emulator.Shop.Example:8085'] });
+  emulator = await startEmulator({
+    time: manualTime(startedAtMs),
+    allowedHosts: ['Emulator.Shop.Example:8085'],
+  });
   const pubsub = pubsubClient({ name: 'embedded', address: emulator.pubsub.address }, 'shop');
   const [created] = await pubsub.createTopic('orders');
   await created.createSubscription('orders');
@@ -56,11 +77,23 @@ const changes = [
 
 /** What the browser of a developer says of a page that the developer visits. */
 const pages = {
-  'a page of another site': (address: string) => ({ host: address, origin: 'https://evil.example' }),
-  'a page on another port of this machine': (address: string) => ({ host: address, origin: 'http://127.0.0.1:3000' }),
+  'a page of another site': (address: string) => ({
+    host: address,
+    origin: 'https://evil.example',
+  }),
+  'a page on another port of this machine': (address: string) => ({
+    host: address,
+    origin: 'http://127.0.0.1:3000',
+  }),
   'a page without an origin of its own': (address: string) => ({ host: address, origin: 'null' }),
-  'a page whose browser tells the site alone': (address: string) => ({ host: address, 'sec-fetch-site': 'cross-site' }),
-  'a page of another port whose browser tells the site alone': (address: string) => ({ host: address, 'sec-fetch-site': 'same-site' }),
+  'a page whose browser tells the site alone': (address: string) => ({
+    host: address,
+    'sec-fetch-site': 'cross-site',
+  }),
+  'a page of another port whose browser tells the site alone': (address: string) => ({
+    host: address,
+    'sec-fetch-site': 'same-site',
+  }),
   'a page whose name was made to point here': (address: string) => {
     const host = `evil.example:${portOf(address)}`;
     return { host, origin: `http://${host}` };
@@ -76,7 +109,11 @@ describe('a web page that a developer visits', () => {
     for (const address of addresses())
       for (const [method, path, body] of changes) {
         const { status, headers } = await send(address, method, path, headersFor(address), body);
-        expect([path, status, headers['access-control-allow-origin']]).toEqual([path, 403, undefined]);
+        expect([path, status, headers['access-control-allow-origin']]).toEqual([
+          path,
+          403,
+          undefined,
+        ]);
       }
     expect(emulator.pubsub.backlog()).toBe(1);
     expect(emulator.firestore.documentCount()).toBe(1);
@@ -86,15 +123,23 @@ describe('a web page that a developer visits', () => {
 
   test('reads nothing, by a name that was made to point here', async () => {
     for (const address of addresses()) {
-      const { status, text } = await send(address, 'GET', '/backlog', { host: `evil.example:${portOf(address)}` });
+      const { status, text } = await send(address, 'GET', '/backlog', {
+        host: `evil.example:${portOf(address)}`,
+      });
       expect(status).toBe(403);
-      expect(text).toBe('the host evil.example is not allowed; to allow it, start the emulator with --allow-host evil.example\n');
+      expect(text).toBe(
+        'the host evil.example is not allowed; to allow it, start the emulator with --allow-host evil.example\n',
+      );
     }
   });
 
   test('gets no permission by asking first', async () => {
     for (const address of addresses()) {
-      const asking = { host: address, origin: 'https://evil.example', 'access-control-request-method': 'PUT' };
+      const asking = {
+        host: address,
+        origin: 'https://evil.example',
+        'access-control-request-method': 'PUT',
+      };
       const { status, headers } = await send(address, 'OPTIONS', '/faults', asking);
       expect(status).toBe(403);
       expect(Object.keys(headers).filter((name) => name.startsWith('access-control-'))).toEqual([]);
@@ -116,13 +161,18 @@ describe('a program reaches the emulator', () => {
     ['by a name that was allowed', 'emulator.shop.example:9000'],
   ])('%s', async (_, host) => {
     for (const address of addresses()) {
-      const answer = await send(address, 'GET', '/backlog', { host: host.replace('PORT', portOf(address) ?? '') });
+      const answer = await send(address, 'GET', '/backlog', {
+        host: host.replace('PORT', portOf(address) ?? ''),
+      });
       expect(answer).toMatchObject({ status: 200, text: backlog });
     }
   });
 
   test('with what fetch of Node sends, to change it too', async () => {
-    const response = await fetch(`http://${emulator.tasks.address}/time`, { method: 'POST', body: '{"advanceMs":0}' });
+    const response = await fetch(`http://${emulator.tasks.address}/time`, {
+      method: 'POST',
+      body: '{"advanceMs":0}',
+    });
     expect(response.status).toBe(200);
   });
 
@@ -131,19 +181,30 @@ describe('a program reaches the emulator', () => {
       ['emulator.shop.example:9000', 200],
       ['emulator:9000', 403],
     ] as const)
-      expect(await send(emulator.pubsub.address, 'GET', '/console/', { host, 'sec-fetch-site': 'none' })).toMatchObject({ status });
+      expect(
+        await send(emulator.pubsub.address, 'GET', '/console/', { host, 'sec-fetch-site': 'none' }),
+      ).toMatchObject({ status });
   });
 
   test('as a page of its own, and by a link', async () => {
     const address = emulator.pubsub.address;
     const own = { host: address, origin: `http://${address}`, 'sec-fetch-site': 'same-origin' };
-    expect(await send(address, 'POST', '/time', own, '{"advanceMs":0}')).toMatchObject({ status: 200 });
+    expect(await send(address, 'POST', '/time', own, '{"advanceMs":0}')).toMatchObject({
+      status: 200,
+    });
     const link = { host: address, 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' };
     expect(await send(address, 'GET', '/', link)).toMatchObject({ status: 200, text: 'Ok\n' });
-    expect(await send(address, 'POST', '/time', link, '{"advanceMs":0}')).toMatchObject({ status: 403 });
+    expect(await send(address, 'POST', '/time', link, '{"advanceMs":0}')).toMatchObject({
+      status: 403,
+    });
   });
 });
 
-test.each(['*', '', 'http://emulator.example', 'a b', 'emulator.example/x'])('%j is refused as an allowed host', async (host) => {
-  await expect(startEmulator({ allowedHosts: [host] })).rejects.toThrow(`the allowed host is "${host}"; it must be one name`);
-});
+test.each(['*', '', 'http://emulator.example', 'a b', 'emulator.example/x'])(
+  '%j is refused as an allowed host',
+  async (host) => {
+    await expect(startEmulator({ allowedHosts: [host] })).rejects.toThrow(
+      `the allowed host is "${host}"; it must be one name`,
+    );
+  },
+);

@@ -27,7 +27,12 @@ async function conflict() {
       ? emulator().pubsub.backlog(name)
       : 0;
   await vi.waitUntil(() => letters() === 1, { timeout: hangMs });
-  return { got, until, letters, pages: consolePages(`http://${emulator().tasks.address}/console/`) };
+  return {
+    got,
+    until,
+    letters,
+    pages: consolePages(`http://${emulator().tasks.address}/console/`),
+  };
 }
 
 describe('dead letters, from their page', () => {
@@ -47,10 +52,16 @@ describe('dead letters, from their page', () => {
     const { got, until, letters, pages } = await conflict();
     const { markup } = await pages.press(page, 'Fetch up to 50');
     const trial = await pages.pressOn(markup, page, 'Send again …');
-    expect(trial).toMatchObject({ kind: 'done', text: expect.stringContaining('would be accepted') });
+    expect(trial).toMatchObject({
+      kind: 'done',
+      text: expect.stringContaining('would be accepted'),
+    });
     expect([letters(), got]).toEqual([1, ['20 EUR']]);
     const sent = await pages.pressOn(trial.markup, page, 'Send them again');
-    expect(sent).toMatchObject({ kind: 'done', text: expect.stringContaining('1 letter sent again.') });
+    expect(sent).toMatchObject({
+      kind: 'done',
+      text: expect.stringContaining('1 letter sent again.'),
+    });
     await until(2);
     expect(await pages.again()).toMatchObject({ kind: 'nothing', text: sent.text });
     expect([letters(), got]).toEqual([0, ['20 EUR', '21 EUR']]);
@@ -77,7 +88,10 @@ describe('dead letters, from their page', () => {
     await topic.publishMessage({ data: Buffer.from('20 EUR') });
     const pages = consolePages(`http://${emulator().tasks.address}/console/`);
     const fetched = await pages.press('dead-letters?subscription=billing', 'Fetch up to 50');
-    expect(fetched).toMatchObject({ kind: 'refused', text: expect.stringContaining('uses up one of its 5 delivery attempts') });
+    expect(fetched).toMatchObject({
+      kind: 'refused',
+      text: expect.stringContaining('uses up one of its 5 delivery attempts'),
+    });
     expect(emulator().pubsub.messages(subscription.name)).toMatchObject([{ deliveryAttempts: 0 }]);
   });
 });

@@ -7,7 +7,9 @@ import { schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { consolePages } from './console-page.ts';
 
 const hourMs = 3_600_000;
-const { emulator, backlog, connected, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
+const { emulator, backlog, connected, connectedAnew } = connections({
+  time: manualTime(Date.UTC(2026, 0, 1)),
+});
 afterEach(() => emulator().reset());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
@@ -37,10 +39,18 @@ describe('a delayed message, from its page', () => {
     expect(await pages.text('delayed')).toMatch(/in 2 h\ncall-17\n.*\ncalls\n/);
     const old = await pages.markup('delayed');
     const asked = await pages.press('delayed', 'Due now');
-    expect(asked).toMatchObject({ kind: 'question', text: expect.stringMatching(/Key\ncall-17\n.*Due\n[\d: -]+ UTC\n\(\nin 2 h/s) });
+    expect(asked).toMatchObject({
+      kind: 'question',
+      text: expect.stringMatching(/Key\ncall-17\n.*Due\n[\d: -]+ UTC\n\(\nin 2 h/s),
+    });
     expect(await ptk.delays.get(id)).toMatchObject({ generation: 1 });
-    expect(await pages.pressOn(asked.markup, 'delayed', 'Confirm: Due now')).toMatchObject({ kind: 'done' });
-    expect(await pages.again()).toMatchObject({ kind: 'nothing', text: expect.stringContaining('is due at') });
+    expect(await pages.pressOn(asked.markup, 'delayed', 'Confirm: Due now')).toMatchObject({
+      kind: 'done',
+    });
+    expect(await pages.again()).toMatchObject({
+      kind: 'nothing',
+      text: expect.stringContaining('is due at'),
+    });
     await advance(0);
     await until(1);
     await expect.poll(() => backlog('reminders')).toBe(0);
@@ -86,22 +96,36 @@ describe('a delayed message, from its page', () => {
 
   test('is on the overview with the error while its release fails', async () => {
     const setup = await connectedAnew();
-    await setup.publish('calls', { key: 'other', delayMs: hourMs, text: 'creates the topic and the queue' });
+    await setup.publish('calls', {
+      key: 'other',
+      delayMs: hourMs,
+      text: 'creates the topic and the queue',
+    });
     await setup.close();
     // Otherwise the release would create its topic again.
     const ptk = await connected({ projectId: setup.projectId, create: false });
-    await ptk.publish('calls', { key: 'call-17', id: 'call-17', delayMs: 1_000, text: 'call back' });
+    await ptk.publish('calls', {
+      key: 'call-17',
+      id: 'call-17',
+      delayMs: 1_000,
+      text: 'call back',
+    });
     await ptk.pubsub.topic('calls').delete();
     await ptk.pubsub.createTopic('other');
     const pages = consolePages(`http://${emulator().tasks.address}/console/`);
-    await expect.poll(() => advance(1_000).then(() => pages.text(''))).toMatch(/release failed\ncall-17\ncalls\n.*\n.*NOT_FOUND/);
+    await expect
+      .poll(() => advance(1_000).then(() => pages.text('')))
+      .toMatch(/release failed\ncall-17\ncalls\n.*\n.*NOT_FOUND/);
     expect(await pages.text('delayed')).toContain('publishing it failed');
   });
 
   test('is cancelled after a question, and once', async () => {
     const { got, pages, page } = await delayedCall();
     expect(await pages.press(page, 'Cancel')).toMatchObject({ kind: 'done' });
-    expect(await pages.again()).toMatchObject({ kind: 'nothing', text: 'The message was cancelled.' });
+    expect(await pages.again()).toMatchObject({
+      kind: 'nothing',
+      text: 'The message was cancelled.',
+    });
     await advance(3 * hourMs);
     // The backlog too: a message that was released may not have reached the handler yet.
     expect([backlog('reminders'), got]).toEqual([0, []]);
@@ -122,10 +146,20 @@ describe('a delayed message, from its page', () => {
     '"Due now" on %s publishes no other message that has taken its id',
     async (path) => {
       const ptk = await connectedAnew();
-      await ptk.publish('jobs', { key: 'reminder', id: 'next-step', delayMs: hourMs, text: 'remind' });
+      await ptk.publish('jobs', {
+        key: 'reminder',
+        id: 'next-step',
+        delayMs: hourMs,
+        text: 'remind',
+      });
       const pages = consolePages(`http://${emulator().tasks.address}/console/`);
       const [old, asked] = [await pages.markup(path), await pages.press(path, 'Due now')];
-      await ptk.publish('jobs', { key: 'close-account', id: 'next-step', delayMs: 720 * hourMs, text: 'close' });
+      await ptk.publish('jobs', {
+        key: 'close-account',
+        id: 'next-step',
+        delayMs: 720 * hourMs,
+        text: 'close',
+      });
       const before = await ptk.delays.get('next-step');
       const refused = { kind: 'refused', text: expect.stringContaining('close-account') };
       expect(await pages.pressOn(old, path, 'Due now')).toMatchObject(refused);
@@ -143,9 +177,13 @@ describe('a delayed message, from its page', () => {
       await client.pauseQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
       await client.close();
       const paused = expect.stringContaining('Queue ptk is paused');
-      for (const path of ['', 'delayed', 'message?key=call-17']) expect(await pages.text(path)).toEqual(paused);
+      for (const path of ['', 'delayed', 'message?key=call-17'])
+        expect(await pages.text(path)).toEqual(paused);
       expect(await pages.text('delayed')).not.toContain('Due now');
-      expect(await pages.pressOn(asked.markup, 'delayed', 'Confirm: Due now')).toMatchObject({ kind: 'refused', text: paused });
+      expect(await pages.pressOn(asked.markup, 'delayed', 'Confirm: Due now')).toMatchObject({
+        kind: 'refused',
+        text: paused,
+      });
       expect(await ptk.delays.get(id)).toMatchObject({ generation: 1 });
     });
 });
@@ -155,7 +193,11 @@ test('pages of delayed messages hold each once, though earlier ones are added be
   const delay = (first: number, count: number, delayMs: number) =>
     ptk.publish(
       'calls',
-      Array.from({ length: count }, (_, index) => ({ key: `call-${first + index}`, text: 'call back', delayMs: delayMs + index * 1_000 })),
+      Array.from({ length: count }, (_, index) => ({
+        key: `call-${first + index}`,
+        text: 'call back',
+        delayMs: delayMs + index * 1_000,
+      })),
     );
   await delay(1_000, 120, hourMs);
   const pages = consolePages(`http://${emulator().tasks.address}/console/`);

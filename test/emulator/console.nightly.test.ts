@@ -4,7 +4,12 @@ import { connections, recorder } from '../support/connected.ts';
 import { consolePages } from './console-page.ts';
 
 const startMs = Date.UTC(2026, 0, 1);
-const { emulator, backlog, connected: connectedAgain, connectedAnew } = connections({ time: manualTime(startMs) });
+const {
+  emulator,
+  backlog,
+  connected: connectedAgain,
+  connectedAnew,
+} = connections({ time: manualTime(startMs) });
 afterEach(() => emulator().reset());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
@@ -48,14 +53,25 @@ describe('the console on an emulator', () => {
       ['@my-shop/', 'Overview · my-shop'],
       ['@example.com%3Ashop/streams', 'Streams · example.com:shop'],
     ])
-      expect(await (await fetch(`http://${emulator().tasks.address}/console/${path}`)).text()).toContain(`<title>${title}</title>`);
+      expect(
+        await (await fetch(`http://${emulator().tasks.address}/console/${path}`)).text(),
+      ).toContain(`<title>${title}</title>`);
   });
 
   test('publishes a message once, however often its form is sent, and tells what became of it', async () => {
     const { got, until, pages } = await shop();
-    const typed = { body: '{"order":17}', attributes: 'colour=red\r\nshape=a=b', orderingKey: '', key: 'order-17', due: '' };
+    const typed = {
+      body: '{"order":17}',
+      attributes: 'colour=red\r\nshape=a=b',
+      orderingKey: '',
+      key: 'order-17',
+      due: '',
+    };
     const published = await pages.press('emulator', 'Publish', typed);
-    expect(published).toMatchObject({ kind: 'done', text: expect.stringMatching(/^Published as\n\d+\n\.$/) });
+    expect(published).toMatchObject({
+      kind: 'done',
+      text: expect.stringMatching(/^Published as\n\d+\n\.$/),
+    });
     expect(await pages.again()).toMatchObject({ kind: 'nothing', text: published.text });
     await until(1);
     const id = /\d{5,}/.exec(published.text)?.[0];
@@ -64,7 +80,10 @@ describe('the console on an emulator', () => {
     expect(life.match(/published|delivered|acked/g)).toEqual(['published', 'delivered', 'acked']);
     expect(got).toEqual(['{"order":17}']);
     expect(await pages.press('emulator', 'Publish', { ...typed, attributes: 'colour' })).toEqual(
-      expect.objectContaining({ kind: 'refused', text: 'the attribute "colour" has no "=" between name and value' }),
+      expect.objectContaining({
+        kind: 'refused',
+        text: 'the attribute "colour" has no "=" between name and value',
+      }),
     );
   });
 
@@ -74,7 +93,9 @@ describe('the console on an emulator', () => {
       kind: 'refused',
       text: expect.stringMatching(/^at is "soon"/),
     });
-    expect(await pages.press('emulator', 'Publish', { body: 'later', due: '2h' })).toMatchObject({ kind: 'done' });
+    expect(await pages.press('emulator', 'Publish', { body: 'later', due: '2h' })).toMatchObject({
+      kind: 'done',
+    });
     const program = await connectedAgain();
     await program.publish('orders', { key: 'other', text: 'other', delayMs: 60_000 });
     await emulator().time.advance(60_000);
@@ -104,7 +125,9 @@ describe('the console on an emulator', () => {
     const typed = { kind: 'duplicate', resource: 'worker', times: '2' };
     expect(await pages.press('emulator', 'Add rule', typed)).toMatchObject({ kind: 'done' });
     expect(await pages.again()).toMatchObject({ kind: 'nothing' });
-    expect(emulator().faults.rules()).toEqual([{ kind: 'duplicate', resource: 'worker', probability: 1, times: 2 }]);
+    expect(emulator().faults.rules()).toEqual([
+      { kind: 'duplicate', resource: 'worker', probability: 1, times: 2 },
+    ]);
     expect(await pages.press('emulator', 'Add rule', { kind: 'delay' })).toMatchObject({
       kind: 'refused',
       text: expect.stringContaining('needs delayMs'),

@@ -12,7 +12,10 @@ import { tasksClient } from '../support/emulator-tasks.ts';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
 import { refusingAddress } from './refusing-port.ts';
 
-const [deadApp, leavingApp] = [`http://${await refusingAddress()}`, `http://${await refusingAddress()}`];
+const [deadApp, leavingApp] = [
+  `http://${await refusingAddress()}`,
+  `http://${await refusingAddress()}`,
+];
 
 let emulator: Emulator | undefined;
 afterEach(async () => {
@@ -24,7 +27,10 @@ async function started(options: EmulatorOptions = {}) {
   emulator = await startEmulator(options);
   const { pubsub, firestore, tasks } = emulator;
   const ask = async (method: string, path: string, body?: string, address = tasks.address) => {
-    const response = await fetch(`http://${address}${path}`, { method, ...(body !== undefined && { body }) });
+    const response = await fetch(`http://${address}${path}`, {
+      method,
+      ...(body !== undefined && { body }),
+    });
     return { status: response.status, body: await response.text() };
   };
   return { ask, emulator, addresses: [pubsub.address, firestore.address, tasks.address] };
@@ -33,7 +39,8 @@ async function started(options: EmulatorOptions = {}) {
 describe('the HTTP side of the emulator', () => {
   test('answers GET / on the port of each service, beside gRPC', async () => {
     const { ask, addresses } = await started();
-    for (const address of addresses) expect(await ask('GET', '/', undefined, address)).toEqual({ status: 200, body: 'Ok\n' });
+    for (const address of addresses)
+      expect(await ask('GET', '/', undefined, address)).toEqual({ status: 200, body: 'Ok\n' });
     const pubsub = pubsubClient({ name: 'embedded', address: addresses[0] ?? '' }, 'ptk-http');
     await pubsub.createTopic('beside');
     await pubsub.close();
@@ -51,7 +58,11 @@ describe('the HTTP side of the emulator', () => {
   });
 
   test('shuts down on POST /shutdown, and the ports are free again', async () => {
-    const { ask, emulator: running, addresses } = await started({ ports: { pubsub: await freePort() } });
+    const {
+      ask,
+      emulator: running,
+      addresses,
+    } = await started({ ports: { pubsub: await freePort() } });
     expect((await ask('POST', '/shutdown')).status).toBe(200);
     await running.closed;
     const again = await startEmulator({ ports: { pubsub: Number(addresses[0]?.split(':')[1]) } });
@@ -62,18 +73,27 @@ describe('the HTTP side of the emulator', () => {
   test('sets faults and tells the seed and how often each fired', async () => {
     const { ask, addresses } = await started({ faults: { seed: 42, rules: [] } });
     const rules = JSON.stringify([{ kind: 'answer-lost', rpc: 'Publisher.CreateTopic', times: 1 }]);
-    expect(await ask('PUT', '/faults', rules)).toEqual({ status: 200, body: '{"seed":42,"rules":1}' });
+    expect(await ask('PUT', '/faults', rules)).toEqual({
+      status: 200,
+      body: '{"seed":42,"rules":1}',
+    });
     const pubsub = pubsubClient({ name: 'embedded', address: addresses[0] ?? '' }, 'ptk-http');
     // Applied, its answer lost, and tried again by the client.
     await expect(pubsub.createTopic('lost')).rejects.toThrow('ALREADY_EXISTS');
     await pubsub.close();
-    expect(JSON.parse((await ask('GET', '/faults')).body)).toMatchObject({ seed: 42, counts: { 'answer-lost': 1, duplicate: 0 } });
+    expect(JSON.parse((await ask('GET', '/faults')).body)).toMatchObject({
+      seed: 42,
+      counts: { 'answer-lost': 1, duplicate: 0 },
+    });
   });
 
   test('takes a file of fault rules as people save it', async () => {
     const { ask } = await started({ faults: { seed: 42, rules: [] } });
     const rules = '\ufeff[\r\n  // at staging alone\r\n  {"kind":"duplicate"},\r\n]\r\n';
-    expect(await ask('PUT', '/faults', rules)).toEqual({ status: 200, body: '{"seed":42,"rules":1}' });
+    expect(await ask('PUT', '/faults', rules)).toEqual({
+      status: 200,
+      body: '{"seed":42,"rules":1}',
+    });
   });
 
   test.each([
@@ -81,7 +101,13 @@ describe('the HTTP side of the emulator', () => {
     ['PUT', '/faults', '{}', 400, 'the fault rules must be an array'],
     ['PUT', '/faults', '[', 400, 'the body is not valid JSON'],
     ['DELETE', '/faults', undefined, 404, 'there is no DELETE /faults; there are GET /'],
-    ['POST', '/time', '{"advanceMs":1}', 400, 'the emulator uses real time; start it with --time manual'],
+    [
+      'POST',
+      '/time',
+      '{"advanceMs":1}',
+      400,
+      'the emulator uses real time; start it with --time manual',
+    ],
   ])('%s %s with %s is refused', async (method, path, body, status, reason) => {
     const { ask } = await started();
     const answer = await ask(method, path, body);
@@ -91,8 +117,13 @@ describe('the HTTP side of the emulator', () => {
 
   test('moves manual time', async () => {
     const { ask } = await started({ time: manualTime(Date.UTC(2026, 0, 1)) });
-    expect(await ask('POST', '/time', '{"advanceMs":-1}')).toEqual({ status: 400, body: 'advanceMs is -1; it must be a number from 0' });
-    expect((await ask('POST', '/time', '{"advanceMs":2592000000}')).body).toBe('{"now":"2026-01-31T00:00:00.000Z"}');
+    expect(await ask('POST', '/time', '{"advanceMs":-1}')).toEqual({
+      status: 400,
+      body: 'advanceMs is -1; it must be a number from 0',
+    });
+    expect((await ask('POST', '/time', '{"advanceMs":2592000000}')).body).toBe(
+      '{"now":"2026-01-31T00:00:00.000Z"}',
+    );
     expect((await ask('GET', '/time')).body).toBe('{"now":"2026-01-31T00:00:00.000Z"}');
   });
 
@@ -124,13 +155,20 @@ describe('App Engine tasks', () => {
     server.closeAllConnections();
     server.close();
   });
-  const urlOf = (of: typeof server) => `http://127.0.0.1:${(of.address() as { port: number }).port}`;
+  const urlOf = (of: typeof server) =>
+    `http://127.0.0.1:${(of.address() as { port: number }).port}`;
   const withTask = async (options?: EmulatorOptions) => {
     taken.length = 0;
     const stack = await started(options);
     const client = tasksClient(stack.emulator.tasks.address);
-    await client.createQueue({ parent: 'projects/p/locations/l', queue: { name: queue, retryConfig: { minBackoff: { seconds: 3_000 } } } });
-    await client.createTask({ parent: queue, task: { appEngineHttpRequest: { relativeUri: '/tasks/release' } } });
+    await client.createQueue({
+      parent: 'projects/p/locations/l',
+      queue: { name: queue, retryConfig: { minBackoff: { seconds: 3_000 } } },
+    });
+    await client.createTask({
+      parent: queue,
+      task: { appEngineHttpRequest: { relativeUri: '/tasks/release' } },
+    });
     await client.close();
     return stack;
   };
@@ -138,7 +176,9 @@ describe('App Engine tasks', () => {
   test('that found no app go at once to the process that says later that it takes them', async () => {
     const { ask, emulator: running } = await withTask();
     await expect.poll(() => running.tasks.pending()[0]?.dispatchCount).toBe(1);
-    expect(await ask('PUT', '/app-engine', JSON.stringify({ url: urlOf(server) }))).toMatchObject({ status: 200 });
+    expect(await ask('PUT', '/app-engine', JSON.stringify({ url: urlOf(server) }))).toMatchObject({
+      status: 200,
+    });
     await expect.poll(() => running.tasks.pending().length).toBe(0);
     expect(taken).toEqual(['/tasks/release']);
   });
@@ -152,11 +192,15 @@ describe('App Engine tasks', () => {
 
   test('go to the process before, once the last one has left or died', async () => {
     const { ask, emulator: running } = await started();
-    for (const url of [urlOf(server), deadApp, leavingApp]) await ask('PUT', '/app-engine', JSON.stringify({ url }));
+    for (const url of [urlOf(server), deadApp, leavingApp])
+      await ask('PUT', '/app-engine', JSON.stringify({ url }));
     await ask('DELETE', '/app-engine', JSON.stringify({ url: leavingApp }));
     const client = tasksClient(running.tasks.address);
     await client.createQueue({ parent: 'projects/p/locations/l', queue: { name: queue } });
-    await client.createTask({ parent: queue, task: { appEngineHttpRequest: { relativeUri: '/second' } } });
+    await client.createTask({
+      parent: queue,
+      task: { appEngineHttpRequest: { relativeUri: '/second' } },
+    });
     await expect.poll(() => running.tasks.pending().length).toBe(0);
     expect(taken).toContain('/second');
     await client.close();
@@ -168,7 +212,9 @@ describe('App Engine tasks', () => {
     [{ standby: 'yes' }, 'standby must be true or false'],
   ])('are not routed by %j', async (scope, reason) => {
     const { ask } = await started();
-    expect(await ask('PUT', '/app-engine', JSON.stringify({ url: 'http://127.0.0.1:9', ...scope }))).toEqual({ status: 400, body: reason });
+    expect(
+      await ask('PUT', '/app-engine', JSON.stringify({ url: 'http://127.0.0.1:9', ...scope })),
+    ).toEqual({ status: 400, body: reason });
   });
 
   test.each(['{"url":"http://example.com"}', '{"url":"ftp://127.0.0.1"}', '{}', 'null'])(
@@ -185,7 +231,9 @@ describe('App Engine tasks', () => {
 
 test('one Firestore database is emptied as in Google’s emulator', async () => {
   const { ask, emulator: running, addresses } = await started();
-  const [one, other] = ['ptk-one', 'ptk-other'].map((projectId) => firestoreClient(addresses[1] ?? '', projectId));
+  const [one, other] = ['ptk-one', 'ptk-other'].map((projectId) =>
+    firestoreClient(addresses[1] ?? '', projectId),
+  );
   await one?.doc('orders/1').set({ a: 1 });
   await other?.doc('orders/1').set({ a: 1 });
   const path = '/emulator/v1/projects/ptk-one/databases/(default)/documents';
@@ -208,7 +256,9 @@ describe('starting', () => {
   test('leaves a data folder free where another option is refused', async () => {
     const dataDir = mkdtempSync(join(tmpdir(), 'ptk-refused-'));
     const indexes = { indexes: [{}] } as unknown as IndexDefinitions;
-    await expect(startEmulator({ dataDir, firestore: { indexes } })).rejects.toThrow('indexes[0] needs collectionGroup');
+    await expect(startEmulator({ dataDir, firestore: { indexes } })).rejects.toThrow(
+      'indexes[0] needs collectionGroup',
+    );
     await started({ dataDir });
     await emulator?.close();
     rmSync(dataDir, { recursive: true });
@@ -217,6 +267,8 @@ describe('starting', () => {
   test('names a port in use, and frees the others', async () => {
     const { emulator: running } = await started();
     const port = Number(running.tasks.address.split(':')[1]);
-    await expect(startEmulator({ ports: { tasks: port } })).rejects.toThrow(`port ${port} is in use`);
+    await expect(startEmulator({ ports: { tasks: port } })).rejects.toThrow(
+      `port ${port} is in use`,
+    );
   });
 });

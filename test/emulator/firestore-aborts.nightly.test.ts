@@ -17,7 +17,12 @@ describe.concurrent('Firestore aborts: embedded', () => {
       77,
       `a transaction whose commit is ABORTED ${aborts} times ends after five runs with ${code}`,
       withFirestore(target, async (db, projectId) => {
-        faults.add({ kind: 'abort-transaction', rpc: 'Firestore.Commit', resource: projectId, times: aborts });
+        faults.add({
+          kind: 'abort-transaction',
+          rpc: 'Firestore.Commit',
+          resource: projectId,
+          times: aborts,
+        });
         let runs = 0;
         const increment = db.runTransaction(async (transaction) => {
           runs += 1;

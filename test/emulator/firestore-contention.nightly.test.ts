@@ -3,7 +3,13 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { barrier } from './barrier.ts';
-import { attemptsOn, codeOf, embeddedFirestore, firestoreTargets, withFirestore } from './firestore-targets.ts';
+import {
+  attemptsOn,
+  codeOf,
+  embeddedFirestore,
+  firestoreTargets,
+  withFirestore,
+} from './firestore-targets.ts';
 
 /** Time stands still, so a transaction that waited for a lock to time out would hang. */
 const emulator = await embeddedFirestore(manualTime(Date.now()));
@@ -18,8 +24,9 @@ for (const target of firestoreTargets(emulator)) {
       '50 that add to one counter at once lose nothing, and none fails',
       withFirestore(target, async (db) => {
         const counter = db.doc('c/counter');
-        // The client's random back-off separates retries only on a machine that is fast enough, which `npm run bench -- emulator` checks.
-        // Here all first attempts collide, and retries take turns. Google's emulator decides by its locks.
+        // The client's random back-off separates retries only on a machine that is fast enough,
+        // which `npm run bench -- emulator` checks. Here all first attempts collide, and retries
+        // take turns. Google's emulator decides by its locks.
         const isForced = target.name === 'embedded';
         const allHaveRead = barrier(50);
         const ends: Promise<unknown>[] = [];
@@ -37,13 +44,18 @@ for (const target of firestoreTargets(emulator)) {
             transaction.set(counter, { n: n + 1 });
           };
         };
-        for (let index = 0; index < 50; index++) ends.push(codeOf(db.runTransaction(incrementOf(index))));
-        // All end before the client does: one that tries again after that throws outside of the test.
+        for (let index = 0; index < 50; index++)
+          ends.push(codeOf(db.runTransaction(incrementOf(index))));
+        // All end before the client does: one that tries again after that throws outside of the
+        // test.
         const codes = await Promise.all(ends);
         expect(new Set(codes)).toEqual(new Set(['OK']));
         expect((await counter.get()).get('n')).toBe(50);
       }),
-      { differs: 'lets the commits wait for each other until their locks time out, so that some fail after five attempts' },
+      {
+        differs:
+          'lets the commits wait for each other until their locks time out, so that some fail after five attempts',
+      },
     );
 
     test(
@@ -57,7 +69,9 @@ for (const target of firestoreTargets(emulator)) {
             return by;
           }, attemptsOn(target));
         const ends = await Promise.all(Array.from({ length: 16 }, (_, by) => claim(by)));
-        expect(ends.filter((end) => end !== 'taken')).toEqual([(await db.doc('c/a').get()).get('by')]);
+        expect(ends.filter((end) => end !== 'taken')).toEqual([
+          (await db.doc('c/a').get()).get('by'),
+        ]);
       }),
     );
   });

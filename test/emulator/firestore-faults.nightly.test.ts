@@ -10,7 +10,8 @@ const emulator = await embeddedFirestore();
 const { target, faults } = emulator;
 afterAll(() => emulator.stop());
 
-const failCommits = (kind: FaultKind, resource: string, times: number) => faults.add({ kind, rpc: 'Firestore.Commit', resource, times });
+const failCommits = (kind: FaultKind, resource: string, times: number) =>
+  faults.add({ kind, rpc: 'Firestore.Commit', resource, times });
 
 /** At once, since most of their time is the client's own wait between tries. */
 describe.concurrent('Firestore faults: embedded', () => {
@@ -64,7 +65,12 @@ describe.concurrent('Firestore faults: embedded', () => {
       const name = `${database}/documents/c/a`;
       const [begun] = await raw('BeginTransaction', { database });
       const transaction = begun?.transaction;
-      const writes = [{ update: { name }, updateTransforms: [{ fieldPath: 'n', increment: { integerValue: 1 } }] }];
+      const writes = [
+        {
+          update: { name },
+          updateTransforms: [{ fieldPath: 'n', increment: { integerValue: 1 } }],
+        },
+      ];
       const first = await raw('Commit', { database, transaction, writes });
       expect(await raw('Commit', { database, transaction, writes })).toEqual(first);
       const [doc] = await raw('GetDocument', { name });
@@ -93,7 +99,13 @@ describe('Firestore faults of one: embedded', async () => {
   test(
     'a slow call is applied after its delay, and the reads beside it are not held up',
     withFirestore(own.target, async (db, resource) => {
-      own.faults.add({ kind: 'slow-call', rpc: 'Firestore.Commit', resource, times: 1, delayMs: 5_000 });
+      own.faults.add({
+        kind: 'slow-call',
+        rpc: 'Firestore.Commit',
+        resource,
+        times: 1,
+        delayMs: 5_000,
+      });
       let written = false;
       const write = db
         .doc('c/a')
@@ -117,7 +129,13 @@ describe('Firestore faults of one: embedded', async () => {
       const batch = db.batch();
       for (let n = 0; n < 20; n++) batch.set(db.doc(`c/${n}`), { n });
       await batch.commit();
-      const remove = own.faults.add({ kind: 'close-stream', rpc: 'Firestore.RunQuery', resource: projectId, probability: 0.2, times: 5 });
+      const remove = own.faults.add({
+        kind: 'close-stream',
+        rpc: 'Firestore.RunQuery',
+        resource: projectId,
+        probability: 0.2,
+        times: 5,
+      });
       const numbers: number[] = [];
       for await (const row of db.collection('c').orderBy('n').stream()) {
         numbers.push((row as unknown as QueryDocumentSnapshot).get('n'));
@@ -132,8 +150,14 @@ describe('Firestore faults of one: embedded', async () => {
     'a stream that is closed ends with UNAVAILABLE',
     withRawFirestore(own.target, async (raw, database) => {
       own.faults.add({ kind: 'close-stream', resource: database, times: 1 });
-      const query = { parent: `${database}/documents`, structuredQuery: { from: [{ collectionId: 'c' }] } };
-      expect([await codeOf(raw('RunQuery', query)), await codeOf(raw('RunQuery', query))]).toEqual(['UNAVAILABLE', 'OK']);
+      const query = {
+        parent: `${database}/documents`,
+        structuredQuery: { from: [{ collectionId: 'c' }] },
+      };
+      expect([await codeOf(raw('RunQuery', query)), await codeOf(raw('RunQuery', query))]).toEqual([
+        'UNAVAILABLE',
+        'OK',
+      ]);
     }),
   );
 });

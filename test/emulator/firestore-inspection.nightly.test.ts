@@ -12,13 +12,27 @@ describe('Firestore inspection: embedded', () => {
     'a document and a collection are read as plain values, by a path or a whole name',
     withFirestore(target, async (db, projectId) => {
       const at = new Date(1_700_000_000_123);
-      const data = { n: 7, big: 2n ** 60n, half: 0.5, none: null, yes: true, text: 'x', list: [1, { a: 2 }], bytes: Buffer.from('b') };
+      const data = {
+        n: 7,
+        big: 2n ** 60n,
+        half: 0.5,
+        none: null,
+        yes: true,
+        text: 'x',
+        list: [1, { a: 2 }],
+        bytes: Buffer.from('b'),
+      };
       const special = { at: Timestamp.fromDate(at), place: new GeoPoint(1, 2), ref: db.doc('c/b') };
       await db.doc('c/a').set({ ...data, ...special });
       await db.doc('c/b').set({ vector: FieldValue.vector([1, 2]) });
       await db.doc('c/a/below/x').set({});
       const root = `projects/${projectId}/databases/(default)/documents`;
-      expect(emulator.document('c/a')).toEqual({ ...data, at, place: { latitude: 1, longitude: 2 }, ref: `${root}/c/b` });
+      expect(emulator.document('c/a')).toEqual({
+        ...data,
+        at,
+        place: { latitude: 1, longitude: 2 },
+        ref: `${root}/c/b`,
+      });
       expect(emulator.document(`${root}/c/b`)).toEqual({ vector: [1, 2] });
       expect(Object.keys(emulator.collection('c'))).toEqual(['a', 'b']);
       expect(emulator.collection(`${root}/c/a/below`)).toEqual({ x: {} });
@@ -32,7 +46,8 @@ describe('Firestore inspection: embedded', () => {
     withFirestore(target, async (db, projectId) => {
       for (const id of ['b', 'd', 'a', 'c', 'e']) await db.doc(`c/${id}`).set({ id });
       await db.doc('c/a/below/x').set({});
-      const ids = (part: Parameters<typeof emulator.collection>[1]) => Object.keys(emulator.collection('c', part));
+      const ids = (part: Parameters<typeof emulator.collection>[1]) =>
+        Object.keys(emulator.collection('c', part));
       expect(ids({ limit: 2 })).toEqual(['a', 'b']);
       await db.doc('c/aa').set({});
       await db.doc('c/b').delete();
@@ -57,8 +72,12 @@ describe('Firestore inspection: embedded', () => {
     expect(() => emulator.document('c/a')).toThrow(
       '"c/a" may be in any of projects/one/databases/(default), projects/two/databases/(default)',
     );
-    expect(emulator.document('projects/two/databases/(default)/documents/c/a')).toEqual({ project: 'two' });
-    expect(() => emulator.document('projects/one/databases/(default)/documents/c')).toThrow('lacks a document id');
+    expect(emulator.document('projects/two/databases/(default)/documents/c/a')).toEqual({
+      project: 'two',
+    });
+    expect(() => emulator.document('projects/one/databases/(default)/documents/c')).toThrow(
+      'lacks a document id',
+    );
   });
 
   test(
@@ -98,7 +117,9 @@ describe('Firestore inspection: embedded', () => {
       const [billed, nested] = [db.doc('billed/a'), db.doc('billed/a/nested/b')];
       await billed.set({ n: 1 });
       await db.batch().set(billed, { n: 1 }).delete(nested).commit();
-      await expect(db.batch().set(nested, {}).create(billed, {}).commit()).rejects.toThrow('already exists');
+      await expect(db.batch().set(nested, {}).create(billed, {}).commit()).rejects.toThrow(
+        'already exists',
+      );
       await db.runTransaction(async (transaction) => {
         await transaction.getAll(billed, nested);
         transaction.update(billed, { n: 2 });
@@ -137,8 +158,14 @@ describe('Firestore inspection: embedded', () => {
       await expect.poll(() => emulator.waitingCommits()).toBe(1);
       emulator.reset();
       expect(await waiting).toBe('UNAVAILABLE');
-      expect([emulator.documentCount(), emulator.liveTransactions(), emulator.waitingCommits()]).toEqual([0, 0, 0]);
-      await expect(raw('Commit', { database, transaction, writes })).rejects.toThrow('transaction has expired');
+      expect([
+        emulator.documentCount(),
+        emulator.liveTransactions(),
+        emulator.waitingCommits(),
+      ]).toEqual([0, 0, 0]);
+      await expect(raw('Commit', { database, transaction, writes })).rejects.toThrow(
+        'transaction has expired',
+      );
       expect(emulator.documentCount()).toBe(0);
     }),
   );

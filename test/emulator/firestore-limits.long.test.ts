@@ -1,29 +1,61 @@
-import { AggregateField, type CollectionReference, FieldPath, FieldValue, Filter, type Query } from '@google-cloud/firestore';
+import {
+  AggregateField,
+  type CollectionReference,
+  FieldPath,
+  FieldValue,
+  Filter,
+  type Query,
+} from '@google-cloud/firestore';
 import { afterAll, describe, expect } from 'vitest';
 import { statement } from '../support/targets.ts';
-import { codeOf, embeddedFirestore, fill, firestoreTargets, idsIn, onWire, withFirestore, withRawFirestore } from './firestore-targets.ts';
+import {
+  codeOf,
+  embeddedFirestore,
+  fill,
+  firestoreTargets,
+  idsIn,
+  onWire,
+  withFirestore,
+  withRawFirestore,
+} from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore();
 afterAll(() => emulator.stop());
 
 const id = FieldPath.documentId();
 const numbers = (length: number) => Array.from({ length }, (_, index) => index);
-const onFields = (query: Query, count: number, op: '==' | '>') => numbers(count).reduce((all, n) => all.where(`f${n}`, op, 1), query);
+const onFields = (query: Query, count: number, op: '==' | '>') =>
+  numbers(count).reduce((all, n) => all.where(`f${n}`, op, 1), query);
 const contains = (field: string) => Filter.where(field, 'array-contains', 1);
 const isOne = (field: string) => Filter.where(field, '==', 1);
 
 /** Each limit with a query that breaks it, and one that only just keeps it. */
-const limitsOf = (c: CollectionReference): Record<string, readonly [refused: Query, taken?: Query]> => ({
-  'two array-contains': [c.where(contains('a')).where(contains('b')), c.where(Filter.or(contains('a'), contains('b')))],
+const limitsOf = (
+  c: CollectionReference,
+): Record<string, readonly [refused: Query, taken?: Query]> => ({
+  'two array-contains': [
+    c.where(contains('a')).where(contains('b')),
+    c.where(Filter.or(contains('a'), contains('b'))),
+  ],
   'array-contains-any beside one': [
     c.where(contains('a')).where('a', 'array-contains-any', [2]),
     c.where(contains('a')).where(contains('a')),
   ],
-  'array-contains inside and outside or': [c.where(contains('a')).where(Filter.or(contains('b'), isOne('d')))],
-  'two !=': [c.where('a', '!=', 1).where('b', '!=', null), c.where('a', '!=', 1).where('b', 'in', [1])],
-  'not-in with !=': [c.where('a', 'not-in', [1]).where('b', '!=', 1), c.where('a', 'not-in', [1]).where(contains('b'))],
+  'array-contains inside and outside or': [
+    c.where(contains('a')).where(Filter.or(contains('b'), isOne('d'))),
+  ],
+  'two !=': [
+    c.where('a', '!=', 1).where('b', '!=', null),
+    c.where('a', '!=', 1).where('b', 'in', [1]),
+  ],
+  'not-in with !=': [
+    c.where('a', 'not-in', [1]).where('b', '!=', 1),
+    c.where('a', 'not-in', [1]).where(contains('b')),
+  ],
   'not-in with in': [c.where('a', 'not-in', [1]).where('b', 'in', [1])],
-  'not-in with array-contains-any': [c.where('a', 'not-in', [1]).where('b', 'array-contains-any', [1])],
+  'not-in with array-contains-any': [
+    c.where('a', 'not-in', [1]).where('b', 'array-contains-any', [1]),
+  ],
   'not-in with or': [c.where('a', 'not-in', [1]).where(Filter.or(isOne('b'), isOne('d')))],
   disjunctions: [
     c.where('a', 'in', numbers(6)).where('b', 'in', numbers(6)),
@@ -31,20 +63,40 @@ const limitsOf = (c: CollectionReference): Record<string, readonly [refused: Que
   ],
   'fields with inequalities': [onFields(c, 11, '>'), onFields(c, 10, '>').where('f0', '<', 5)],
   'filters and orders': [onFields(c, 100, '==').orderBy('a'), onFields(c, 100, '==')],
-  'filters and a parent': [onFields(c.doc('a').collection('d'), 100, '=='), onFields(c.doc('a').collection('d'), 99, '==')],
+  'filters and a parent': [
+    onFields(c.doc('a').collection('d'), 100, '=='),
+    onFields(c.doc('a').collection('d'), 99, '=='),
+  ],
   'one order twice': [c.orderBy('a').orderBy('a', 'desc')],
   'an order behind the name': [c.orderBy(id).orderBy('a')],
-  'an inequality behind the name': [c.where('a', '>', 1).orderBy(id), c.where('a', '>', 1).orderBy('a').orderBy(id)],
-  'an equal name with an inequality': [c.where(id, '==', 'a').where('a', '>', 1), c.where(id, '>', 'a').where('a', '>', 1)],
-  'a long text': [c.where('a', '==', 'ä'.repeat(750)), c.where('a', 'in', ['x'.repeat(1_499), 'y'.repeat(1_499)])],
-  'long bytes': [c.where('a', 'in', [Buffer.alloc(1_501)]), c.where('a', '==', Buffer.alloc(1_500))],
-  'a long vector': [c.where('a', '==', FieldValue.vector(numbers(188))), c.where('a', '==', FieldValue.vector(numbers(187)))],
+  'an inequality behind the name': [
+    c.where('a', '>', 1).orderBy(id),
+    c.where('a', '>', 1).orderBy('a').orderBy(id),
+  ],
+  'an equal name with an inequality': [
+    c.where(id, '==', 'a').where('a', '>', 1),
+    c.where(id, '>', 'a').where('a', '>', 1),
+  ],
+  'a long text': [
+    c.where('a', '==', 'ä'.repeat(750)),
+    c.where('a', 'in', ['x'.repeat(1_499), 'y'.repeat(1_499)]),
+  ],
+  'long bytes': [
+    c.where('a', 'in', [Buffer.alloc(1_501)]),
+    c.where('a', '==', Buffer.alloc(1_500)),
+  ],
+  'a long vector': [
+    c.where('a', '==', FieldValue.vector(numbers(188))),
+    c.where('a', '==', FieldValue.vector(numbers(187))),
+  ],
   'a reserved field': [c.where(isOne('__a__')), c.where(isOne('a.__type__'))],
   'a reserved id': [c.orderBy(id).startAt('__a__'), c.orderBy(id).startAt('x'.repeat(1_501))],
 });
 
 const vector = (values: object[]) => ({
-  mapValue: { fields: { __type__: { stringValue: '__vector__' }, value: { arrayValue: { values } } } },
+  mapValue: {
+    fields: { __type__: { stringValue: '__vector__' }, value: { arrayValue: { values } } },
+  },
 });
 
 for (const target of firestoreTargets(emulator)) {
@@ -54,7 +106,16 @@ for (const target of firestoreTargets(emulator)) {
       97,
       'numeric ids come before all others, by their numbers; only documents have them',
       withFirestore(target, async (db) => {
-        const ids = ['__id-9223372036854775808__', '__id-2__', '__id9__', '__id10__', '1', 'Z', '__id9', 'a'];
+        const ids = [
+          '__id-9223372036854775808__',
+          '__id-2__',
+          '__id9__',
+          '__id10__',
+          '1',
+          'Z',
+          '__id9',
+          'a',
+        ];
         const c = await fill(db, Object.fromEntries(ids.toReversed().map((each) => [each, {}])));
         expect(await idsIn(c)).toEqual(ids);
         expect(await idsIn(c.where(id, '>', '__id9__'))).toEqual(ids.slice(3));
@@ -71,7 +132,11 @@ for (const target of firestoreTargets(emulator)) {
         const c = await fill(db, { 1: {}, Z: {}, a: {}, 'B/d/E': {} });
         await db.doc('c2/A').set({});
         await db.recursiveDelete(c);
-        expect([await idsIn(c), await idsIn(db.collectionGroup('d')), await idsIn(db.collection('c2'))]).toEqual([[], [], ['A']]);
+        expect([
+          await idsIn(c),
+          await idsIn(db.collectionGroup('d')),
+          await idsIn(db.collection('c2')),
+        ]).toEqual([[], [], ['A']]);
       }),
     );
 
@@ -111,12 +176,21 @@ for (const target of firestoreTargets(emulator)) {
           { where: onName('EQUAL', 'projects/other/databases/(default)/documents/c/a') },
           { from: [{ allDescendants: true }], orderBy: [by('a')] },
         ])
-          expect(await codeOf(raw('RunQuery', { parent, structuredQuery: { from, ...query } })), JSON.stringify(query)).toBe(
-            'INVALID_ARGUMENT',
-          );
-        for (const aggregation of [{ count: { upTo: { value: -1 } } }, { alias: '__a__', count: {} }]) {
-          const structuredAggregationQuery = { structuredQuery: { from }, aggregations: [aggregation] };
-          expect(await codeOf(raw('RunAggregationQuery', { parent, structuredAggregationQuery }))).toBe('INVALID_ARGUMENT');
+          expect(
+            await codeOf(raw('RunQuery', { parent, structuredQuery: { from, ...query } })),
+            JSON.stringify(query),
+          ).toBe('INVALID_ARGUMENT');
+        for (const aggregation of [
+          { count: { upTo: { value: -1 } } },
+          { alias: '__a__', count: {} },
+        ]) {
+          const structuredAggregationQuery = {
+            structuredQuery: { from },
+            aggregations: [aggregation],
+          };
+          expect(
+            await codeOf(raw('RunAggregationQuery', { parent, structuredAggregationQuery })),
+          ).toBe('INVALID_ARGUMENT');
         }
       }),
     );
@@ -127,16 +201,25 @@ for (const target of firestoreTargets(emulator)) {
       'a value outside what its type allows is not stored',
       withRawFirestore(target, async (raw, database) => {
         const written = (a: object) =>
-          codeOf(raw('Commit', { database, writes: [{ update: { name: `${database}/documents/c/a`, fields: { a } } }] }));
+          codeOf(
+            raw('Commit', {
+              database,
+              writes: [{ update: { name: `${database}/documents/c/a`, fields: { a } } }],
+            }),
+          );
         const one = { doubleValue: 1 };
         const refused = [
           { arrayValue: { values: [vector([one])] } },
-          ...[[], Array(2_049).fill(one), [{ integerValue: 1 }], [{ doubleValue: Number.NaN }]].map(vector),
+          ...[[], Array(2_049).fill(one), [{ integerValue: 1 }], [{ doubleValue: Number.NaN }]].map(
+            vector,
+          ),
           { geoPointValue: { latitude: 91 } },
           { timestampValue: { seconds: 253_402_300_800 } },
           { referenceValue: `${database}/documents/c` },
         ];
-        expect(await Promise.all(refused.map(written))).toEqual(refused.map(() => 'INVALID_ARGUMENT'));
+        expect(await Promise.all(refused.map(written))).toEqual(
+          refused.map(() => 'INVALID_ARGUMENT'),
+        );
         expect(await written(vector(Array(2_048).fill(one)))).toBe('OK');
       }),
     );
@@ -146,7 +229,9 @@ for (const target of firestoreTargets(emulator)) {
       100,
       'arrayUnion brings no vector into an array',
       withFirestore(target, async (db) => {
-        expect(await codeOf(db.doc('c/a').set({ all: FieldValue.arrayUnion(FieldValue.vector([1])) }))).toBe('INVALID_ARGUMENT');
+        expect(
+          await codeOf(db.doc('c/a').set({ all: FieldValue.arrayUnion(FieldValue.vector([1])) })),
+        ).toBe('INVALID_ARGUMENT');
       }),
       { differs: 'lets arrayUnion put a vector into an array' },
     );
@@ -157,7 +242,12 @@ for (const target of firestoreTargets(emulator)) {
       'long texts are sorted by their beginning alone',
       withFirestore(target, async (db) => {
         const long = 'x'.repeat(1_498);
-        const c = await fill(db, { a: { s: `${long}x2` }, b: { s: `${long}x1` }, c: { s: `${long}2` }, d: { s: `${long}1` } });
+        const c = await fill(db, {
+          a: { s: `${long}x2` },
+          b: { s: `${long}x1` },
+          c: { s: `${long}2` },
+          d: { s: `${long}1` },
+        });
         expect(await idsIn(c.orderBy('s'))).toEqual(['d', 'c', 'a', 'b']);
         expect(await idsIn(c.orderBy('s').startAfter(await c.doc('a').get()))).toEqual(['b']);
       }),
@@ -168,9 +258,14 @@ for (const target of firestoreTargets(emulator)) {
       101,
       'null and NaN are not found among choices',
       withFirestore(target, async (db) => {
-        const c = await fill(db, { a: { n: Number.NaN, all: [null, Number.NaN] }, b: { n: 1, all: [1] } });
+        const c = await fill(db, {
+          a: { n: Number.NaN, all: [null, Number.NaN] },
+          b: { n: 1, all: [1] },
+        });
         expect(await idsIn(c.where('n', 'in', [Number.NaN, 1]))).toEqual(['b']);
-        expect(await idsIn(c.where('all', 'array-contains-any', [null, Number.NaN, 1]))).toEqual(['b']);
+        expect(await idsIn(c.where('all', 'array-contains-any', [null, Number.NaN, 1]))).toEqual([
+          'b',
+        ]);
       }),
     );
 

@@ -21,11 +21,16 @@ const inC = { parent, structuredQuery: { from: [{ collectionId: 'c' }] } };
 function openListen() {
   const method = firestoreDefinition.Listen;
   if (!method) throw new Error('the protos hold no Listen');
-  const stream = client.makeBidiStreamRequest(method.path, method.requestSerialize, method.responseDeserialize);
+  const stream = client.makeBidiStreamRequest(
+    method.path,
+    method.requestSerialize,
+    method.responseDeserialize,
+  );
   const answers = stream[Symbol.asyncIterator]();
   return {
     send: (request: object) => stream.write({ database, ...request }),
-    add: (addTarget: object) => stream.write({ database, addTarget: { targetId: 2, ...addTarget } }),
+    add: (addTarget: object) =>
+      stream.write({ database, addTarget: { targetId: 2, ...addTarget } }),
     end: () => stream.end(),
     cancel: () => stream.cancel(),
     /** The next answers as short texts, each kind with the targets and the document it is about. */
@@ -39,20 +44,31 @@ function openListen() {
 }
 
 type Answer = {
-  readonly targetChange?: { targetChangeType: string; targetIds: number[]; cause: { code: number; message: string } | null } | null;
+  readonly targetChange?: {
+    targetChangeType: string;
+    targetIds: number[];
+    cause: { code: number; message: string } | null;
+  } | null;
   readonly documentChange?: { document: { name: string }; targetIds: number[] } | null;
   readonly documentDelete?: { document: string; removedTargetIds: number[] } | null;
   readonly documentRemove?: { document: string; removedTargetIds: number[] } | null;
 };
 
-function shortened({ targetChange, documentChange, documentDelete, documentRemove }: Answer): string {
+function shortened({
+  targetChange,
+  documentChange,
+  documentDelete,
+  documentRemove,
+}: Answer): string {
   if (targetChange) {
     const { targetChangeType, targetIds, cause } = targetChange;
     return `${targetChangeType} ${targetIds}${cause ? ` ${grpc.status[cause.code]}: ${cause.message}` : ''}`.trim();
   }
   const short = (document = '') => document.replace(`${parent}/`, '');
-  if (documentChange) return `changed ${short(documentChange.document.name)} for ${documentChange.targetIds}`;
-  if (documentDelete) return `deleted ${short(documentDelete.document)} for ${documentDelete.removedTargetIds}`;
+  if (documentChange)
+    return `changed ${short(documentChange.document.name)} for ${documentChange.targetIds}`;
+  if (documentDelete)
+    return `deleted ${short(documentDelete.document)} for ${documentDelete.removedTargetIds}`;
   return `removed ${short(documentRemove?.document)} for ${documentRemove?.removedTargetIds}`;
 }
 
@@ -60,12 +76,18 @@ function commit(...writes: object[]): Promise<unknown> {
   const method = firestoreDefinition.Commit;
   if (!method) throw new Error('the protos hold no Commit');
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(method.path, method.requestSerialize, method.responseDeserialize, { database, writes }, (error, answer) =>
-      error ? reject(error) : resolve(answer),
+    client.makeUnaryRequest(
+      method.path,
+      method.requestSerialize,
+      method.responseDeserialize,
+      { database, writes },
+      (error, answer) => (error ? reject(error) : resolve(answer)),
     );
   });
 }
-const set = (path: string, n: number) => ({ update: { name: name(path), fields: { n: { integerValue: n } } } });
+const set = (path: string, n: number) => ({
+  update: { name: name(path), fields: { n: { integerValue: n } } },
+});
 
 describe('Firestore.Listen on the wire: embedded', () => {
   test('a target is added, shown, current, and then everything is as of one instant', async () => {
@@ -78,7 +100,10 @@ describe('Firestore.Listen on the wire: embedded', () => {
   });
 
   test('a quiet stream gets a heartbeat every 45 s of real time, which reads nothing and ends with the stream', async () => {
-    const [started, cleared] = [vi.spyOn(globalThis, 'setInterval'), vi.spyOn(globalThis, 'clearInterval')];
+    const [started, cleared] = [
+      vi.spyOn(globalThis, 'setInterval'),
+      vi.spyOn(globalThis, 'clearInterval'),
+    ];
     onTestFinished(() => {
       for (const spy of [started, cleared]) spy.mockRestore();
     });
@@ -95,7 +120,9 @@ describe('Firestore.Listen on the wire: embedded', () => {
     expect(await listen.next(2)).toEqual(['changed c/a for 2', 'NO_CHANGE']);
     listen.end();
     expect(await listen.isOver()).toBe(true);
-    expect(cleared.mock.calls.some(([timer]) => timer === started.mock.results[heartbeat]?.value)).toBe(true);
+    expect(
+      cleared.mock.calls.some(([timer]) => timer === started.mock.results[heartbeat]?.value),
+    ).toBe(true);
   });
 
   test('a commit is one snapshot for all targets, and what concerns none of them is not told', async () => {
@@ -113,7 +140,12 @@ describe('Firestore.Listen on the wire: embedded', () => {
     ]);
     expect(await listen.next(1)).toEqual(['NO_CHANGE']);
     await commit(set('c/a', 1), set('c/b', 1), set('elsewhere/a', 1));
-    expect(await listen.next(4)).toEqual(['changed c/a for 2', 'changed c/b for 2', 'changed c/a for 4', 'NO_CHANGE']);
+    expect(await listen.next(4)).toEqual([
+      'changed c/a for 2',
+      'changed c/b for 2',
+      'changed c/a for 4',
+      'NO_CHANGE',
+    ]);
     await commit(set('elsewhere/a', 2));
     await commit(set('c/b', 1));
     await commit({ delete: name('c/a') });
@@ -124,7 +156,11 @@ describe('Firestore.Listen on the wire: embedded', () => {
   test('a document that still exists is removed from a view, one that does not is deleted', async () => {
     await commit(set('c/a', 1), set('c/b', 2));
     const listen = openListen();
-    const structuredQuery = { ...inC.structuredQuery, orderBy: [{ field: { fieldPath: 'n' } }], limit: { value: 1 } };
+    const structuredQuery = {
+      ...inC.structuredQuery,
+      orderBy: [{ field: { fieldPath: 'n' } }],
+      limit: { value: 1 },
+    };
     listen.add({ query: { parent, structuredQuery } });
     await listen.next(4);
     await commit(set('c/a', 3));
@@ -137,7 +173,12 @@ describe('Firestore.Listen on the wire: embedded', () => {
   test('with an offset the window moves on when a document before it goes', async () => {
     await commit(set('c/a', 1), set('c/b', 2), set('c/c', 3));
     const listen = openListen();
-    listen.add({ query: { parent, structuredQuery: { ...inC.structuredQuery, offset: 1, limit: { value: 1 } } } });
+    listen.add({
+      query: {
+        parent,
+        structuredQuery: { ...inC.structuredQuery, offset: 1, limit: { value: 1 } },
+      },
+    });
     expect(await listen.next(4)).toEqual(['ADD 2', 'changed c/b for 2', 'CURRENT 2', 'NO_CHANGE']);
     await commit({ delete: name('c/a') });
     expect(await listen.next(3)).toEqual(['changed c/c for 2', 'removed c/b for 2', 'NO_CHANGE']);
@@ -149,7 +190,13 @@ describe('Firestore.Listen on the wire: embedded', () => {
     for (const resume of [{ resumeToken: Buffer.from('any') }, { readTime: { seconds: '1' } }]) {
       const listen = openListen();
       listen.add({ query: inC, ...resume });
-      expect(await listen.next(5)).toEqual(['ADD 2', 'RESET 2', 'changed c/a for 2', 'CURRENT 2', 'NO_CHANGE']);
+      expect(await listen.next(5)).toEqual([
+        'ADD 2',
+        'RESET 2',
+        'changed c/a for 2',
+        'CURRENT 2',
+        'NO_CHANGE',
+      ]);
       listen.end();
     }
   });
@@ -173,22 +220,30 @@ describe('Firestore.Listen on the wire: embedded', () => {
     { target: { targetId: -2, query: inC }, says: 'target_id is -2; it must not be negative' },
     { target: {}, says: 'a target needs documents or a structured query' },
     { target: { query: { parent } }, says: 'a target needs documents or a structured query' },
-    { target: { query: { ...inC, parent: 'projects/other/databases/d/documents' } }, says: 'is not below' },
+    {
+      target: { query: { ...inC, parent: 'projects/other/databases/d/documents' } },
+      says: 'is not below',
+    },
     { target: { documents: { documents: ['c/a'] } }, says: 'document name "c/a" is not below' },
     {
-      target: { query: { parent, structuredQuery: { ...inC.structuredQuery, limit: { value: -1 } } } },
+      target: {
+        query: { parent, structuredQuery: { ...inC.structuredQuery, limit: { value: -1 } } },
+      },
       says: 'limit -1; neither may be negative',
     },
-  ])('a target that is wrong is removed with the reason and the stream goes on: $says', async ({ target, says }) => {
-    const listen = openListen();
-    listen.add(target);
-    const [refused] = await listen.next(1);
-    expect(refused).toMatch(/^REMOVE -?2 INVALID_ARGUMENT: /);
-    expect(refused).toContain(says);
-    listen.add({ query: inC });
-    expect(await listen.next(1)).toEqual(['ADD 2']);
-    listen.end();
-  });
+  ])(
+    'a target that is wrong is removed with the reason and the stream goes on: $says',
+    async ({ target, says }) => {
+      const listen = openListen();
+      listen.add(target);
+      const [refused] = await listen.next(1);
+      expect(refused).toMatch(/^REMOVE -?2 INVALID_ARGUMENT: /);
+      expect(refused).toContain(says);
+      listen.add({ query: inC });
+      expect(await listen.next(1)).toEqual(['ADD 2']);
+      listen.end();
+    },
+  );
 
   test('a target id that is taken or unknown is refused, and stands for no target then', async () => {
     const listen = openListen();
@@ -206,16 +261,26 @@ describe('Firestore.Listen on the wire: embedded', () => {
 
   test.for([
     { title: 'no target', requests: [{}], says: 'needs add_target or remove_target' },
-    { title: 'no database', requests: [{ database: '', removeTarget: 1 }], says: '"" is not a database' },
+    {
+      title: 'no database',
+      requests: [{ database: '', removeTarget: 1 }],
+      says: '"" is not a database',
+    },
     {
       title: 'two databases',
-      requests: [{ addTarget: { query: inC } }, { database: 'projects/p/databases/other', removeTarget: 1 }],
+      requests: [
+        { addTarget: { query: inC } },
+        { database: 'projects/p/databases/other', removeTarget: 1 },
+      ],
       says: 'database is "projects/p/databases/other"; this stream listens to',
     },
   ])('a request that concerns no target ends the stream: $title', async ({ requests, says }) => {
     const listen = openListen();
     for (const request of requests) listen.send(request);
-    await expect(listen.next(4)).rejects.toMatchObject({ code: grpc.status.INVALID_ARGUMENT, details: expect.stringContaining(says) });
+    await expect(listen.next(4)).rejects.toMatchObject({
+      code: grpc.status.INVALID_ARGUMENT,
+      details: expect.stringContaining(says),
+    });
     expect(emulator.openListens()).toEqual([]);
   });
 

@@ -15,7 +15,11 @@ for (const target of firestoreTargets(emulator)) {
         expect((await snapshots.next()).exists).toBe(false);
         const { writeTime } = await document.create({ n: 1 });
         const created = await snapshots.next();
-        expect([created.data(), created.createTime, created.updateTime]).toEqual([{ n: 1 }, writeTime, writeTime]);
+        expect([created.data(), created.createTime, created.updateTime]).toEqual([
+          { n: 1 },
+          writeTime,
+          writeTime,
+        ]);
         await document.update({ n: 2 });
         expect((await snapshots.next()).data()).toEqual({ n: 2 });
         await document.delete();
@@ -27,7 +31,11 @@ for (const target of firestoreTargets(emulator)) {
       'a query tells what was added, modified and removed, whether the document was deleted or no longer matches',
       withFirestore(target, async (db) => {
         const of = db.collection('c');
-        await Promise.all([of.doc('a').set({ n: 1 }), of.doc('b').set({ n: 2 }), of.doc('far').set({ n: 9 })]);
+        await Promise.all([
+          of.doc('a').set({ n: 1 }),
+          of.doc('b').set({ n: 2 }),
+          of.doc('far').set({ n: 9 }),
+        ]);
         using snapshots = querySnapshots(of.where('n', '<', 5).orderBy('n'));
         expect(changesOf(await snapshots.next())).toEqual(['added a 1', 'added b 2']);
         await of.doc('c').set({ n: 3 });
@@ -50,7 +58,11 @@ for (const target of firestoreTargets(emulator)) {
       'with an order and a limit the document that falls out is removed and the one that moves in is added',
       withFirestore(target, async (db) => {
         const of = db.collection('c');
-        await Promise.all([of.doc('a').set({ n: 1 }), of.doc('b').set({ n: 2 }), of.doc('c').set({ n: 3 })]);
+        await Promise.all([
+          of.doc('a').set({ n: 1 }),
+          of.doc('b').set({ n: 2 }),
+          of.doc('c').set({ n: 3 }),
+        ]);
         using snapshots = querySnapshots(of.orderBy('n').limit(2));
         expect(idsOf(await snapshots.next())).toEqual(['a', 'b']);
         await of.doc('first').set({ n: 0 });
@@ -89,14 +101,20 @@ for (const target of firestoreTargets(emulator)) {
             db.runTransaction(
               async (transaction) => {
                 const [from, to] = await transaction.getAll(left, right);
-                transaction.update(left, { n: from?.get('n') - 1 }).update(right, { n: to?.get('n') + 1 });
+                transaction
+                  .update(left, { n: from?.get('n') - 1 })
+                  .update(right, { n: to?.get('n') + 1 });
               },
               { maxAttempts: 20 },
             ),
           ),
         );
-        const seen = await snapshots.until(({ docs }) => docs.some((doc) => doc.id === 'right' && doc.get('n') === 4));
-        expect(new Set(seen.map(({ docs }) => docs.reduce((sum, doc) => sum + doc.get('n'), 0)))).toEqual(new Set([100]));
+        const seen = await snapshots.until(({ docs }) =>
+          docs.some((doc) => doc.id === 'right' && doc.get('n') === 4),
+        );
+        expect(
+          new Set(seen.map(({ docs }) => docs.reduce((sum, doc) => sum + doc.get('n'), 0))),
+        ).toEqual(new Set([100]));
         await moved;
         if (target.name === 'embedded') expect(seen.length).toBe(5);
       }),
@@ -109,15 +127,28 @@ describe('Firestore listeners: embedded only', () => {
     'a stream that was closed is opened again and misses nothing',
     withFirestore(emulator.target, async (db, projectId) => {
       const of = db.collection('c');
-      await Promise.all([of.doc('a').set({ n: 1 }), of.doc('b').set({ n: 2 }), of.doc('same').set({ n: 0 })]);
+      await Promise.all([
+        of.doc('a').set({ n: 1 }),
+        of.doc('b').set({ n: 2 }),
+        of.doc('same').set({ n: 0 }),
+      ]);
       using snapshots = querySnapshots(of);
       await snapshots.next();
-      const remove = emulator.faults.add({ kind: 'close-stream', rpc: 'Firestore.Listen', resource: projectId, times: 1 });
+      const remove = emulator.faults.add({
+        kind: 'close-stream',
+        rpc: 'Firestore.Listen',
+        resource: projectId,
+        times: 1,
+      });
       await of.doc('new').set({ n: 3 });
       await db.batch().delete(of.doc('a')).update(of.doc('b'), { n: 9 }).commit();
       const seen = await snapshots.until(({ docs }) => docs.some((doc) => doc.get('n') === 9));
       expect(emulator.faults.counts()['close-stream']).toBe(1);
-      expect(seen.flatMap(changesOf).sort()).toEqual(['added new 3', 'modified b 9', 'removed a 1']);
+      expect(seen.flatMap(changesOf).sort()).toEqual([
+        'added new 3',
+        'modified b 9',
+        'removed a 1',
+      ]);
       remove();
     }),
   );
@@ -125,7 +156,12 @@ describe('Firestore listeners: embedded only', () => {
   test(
     'a listener that could not be opened is opened at the next try',
     withFirestore(emulator.target, async (db, projectId) => {
-      emulator.faults.add({ kind: 'fail-before', rpc: 'Firestore.Listen', resource: projectId, times: 1 });
+      emulator.faults.add({
+        kind: 'fail-before',
+        rpc: 'Firestore.Listen',
+        resource: projectId,
+        times: 1,
+      });
       using snapshots = documentSnapshots(db.doc('c/a'));
       expect((await snapshots.next()).exists).toBe(false);
     }),
@@ -138,7 +174,9 @@ describe('Firestore listeners: embedded only', () => {
       await noneOpen();
       using snapshots = documentSnapshots(db.doc('c/a'));
       await snapshots.next();
-      expect(emulator.openListens()).toEqual([`projects/${projectId}/databases/(default)/documents/c/a`]);
+      expect(emulator.openListens()).toEqual([
+        `projects/${projectId}/databases/(default)/documents/c/a`,
+      ]);
       snapshots.stop();
       await noneOpen();
     }),

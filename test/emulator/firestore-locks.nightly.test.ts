@@ -3,16 +3,26 @@ import { afterAll, describe, expect } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
 import { statement } from '../support/targets.ts';
-import { codeOf, embeddedFirestore, type RawFirestore, withFirestore, withRawFirestore } from './firestore-targets.ts';
+import {
+  codeOf,
+  embeddedFirestore,
+  type RawFirestore,
+  withFirestore,
+  withRawFirestore,
+} from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore(manualTime());
 const { target, time } = emulator;
 afterAll(() => emulator.stop());
 
-const waitingCommits = (count: number) => expect.poll(() => emulator.waitingCommits(), { interval: 1 }).toBe(count);
+const waitingCommits = (count: number) =>
+  expect.poll(() => emulator.waitingCommits(), { interval: 1 }).toBe(count);
 
 /** A transaction that has read, and stays open until it is told how to end. */
-async function openTransaction(db: Firestore, path: string): Promise<{ end(how: 'commit' | 'rollback'): Promise<void> }> {
+async function openTransaction(
+  db: Firestore,
+  path: string,
+): Promise<{ end(how: 'commit' | 'rollback'): Promise<void> }> {
   const read = Promise.withResolvers<void>();
   const end = Promise.withResolvers<'commit' | 'rollback'>();
   const done = db
@@ -38,7 +48,9 @@ async function openTransaction(db: Firestore, path: string): Promise<{ end(how: 
 }
 
 const nameOf = (database: string, id: string) => `${database}/documents/c/${id}`;
-const setOf = (database: string, id: string, n: number) => ({ update: { name: nameOf(database, id), fields: { n: { integerValue: n } } } });
+const setOf = (database: string, id: string, n: number) => ({
+  update: { name: nameOf(database, id), fields: { n: { integerValue: n } } },
+});
 
 async function begin(raw: RawFirestore, database: string): Promise<Buffer> {
   const [answer] = await raw('BeginTransaction', { database });
@@ -66,7 +78,9 @@ describe('Firestore locks: embedded', () => {
         await db.doc('c/other').set({ n: 1 });
         await transaction.end(how);
         await write;
-        expect((await db.doc('c/a').get()).data()).toEqual(how === 'commit' ? { n: 2, by: 'transaction' } : { n: 2 });
+        expect((await db.doc('c/a').get()).data()).toEqual(
+          how === 'commit' ? { n: 2, by: 'transaction' } : { n: 2 },
+        );
       }),
     );
   }
@@ -138,11 +152,20 @@ describe('Firestore locks: embedded', () => {
         await c.doc('d3').delete();
         await db.doc('other/d').set({ n: 1 });
         expect(emulator.waitingCommits()).toBe(0);
-        blocked = Promise.all([c.doc('before').set({ n: 1.5 }), c.doc('d1').delete(), c.doc('d4').update({ n: 0 })]);
+        blocked = Promise.all([
+          c.doc('before').set({ n: 1.5 }),
+          c.doc('d1').delete(),
+          c.doc('d4').update({ n: 0 }),
+        ]);
         await waitingCommits(3);
       });
       await blocked;
-      expect((await c.orderBy('n').get()).docs.map(({ id }) => id)).toEqual(['d4', 'before', 'd2', 'behind']);
+      expect((await c.orderBy('n').get()).docs.map(({ id }) => id)).toEqual([
+        'd4',
+        'before',
+        'd2',
+        'behind',
+      ]);
     }),
   );
 
@@ -174,8 +197,15 @@ describe('Firestore locks: embedded', () => {
       await time.advance(59_999);
       expect(await read(raw, database, inTime)).toBe('OK');
       await time.advance(1);
-      const refused = raw('Commit', { database, transaction: late, writes: [setOf(database, 'b', 2)] });
-      await expect(refused).rejects.toMatchObject({ code: 3, message: expect.stringContaining('transaction has expired') });
+      const refused = raw('Commit', {
+        database,
+        transaction: late,
+        writes: [setOf(database, 'b', 2)],
+      });
+      await expect(refused).rejects.toMatchObject({
+        code: 3,
+        message: expect.stringContaining('transaction has expired'),
+      });
       expect(await commit(raw, database, inTime)).toBe('OK');
     }),
   );
@@ -195,7 +225,10 @@ describe('Firestore locks: embedded', () => {
       expect(await read(raw, database, transaction)).toBe('OK');
       await time.advance(1);
       const refused = raw('Commit', { database, transaction, writes: [setOf(database, 'a', 1)] });
-      await expect(refused).rejects.toMatchObject({ code: 3, message: expect.stringContaining('transaction has expired') });
+      await expect(refused).rejects.toMatchObject({
+        code: 3,
+        message: expect.stringContaining('transaction has expired'),
+      });
     }),
   );
 

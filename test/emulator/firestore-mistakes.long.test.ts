@@ -13,9 +13,24 @@ describe('Firestore mistakes: embedded', () => {
   test(
     'an empty request is INVALID_ARGUMENT, whatever the call',
     withRawFirestore(target, async (raw) => {
-      const calls = ['Commit', 'BatchWrite', 'BeginTransaction', 'Rollback', 'GetDocument', 'ListDocuments', 'ListCollectionIds'];
+      const calls = [
+        'Commit',
+        'BatchWrite',
+        'BeginTransaction',
+        'Rollback',
+        'GetDocument',
+        'ListDocuments',
+        'ListCollectionIds',
+      ];
       const streams = ['BatchGetDocuments', 'RunQuery', 'RunAggregationQuery', 'Listen', 'Write'];
-      for (const call of [...calls, 'CreateDocument', 'UpdateDocument', 'DeleteDocument', 'PartitionQuery', ...streams]) {
+      for (const call of [
+        ...calls,
+        'CreateDocument',
+        'UpdateDocument',
+        'DeleteDocument',
+        'PartitionQuery',
+        ...streams,
+      ]) {
         expect([call, await codeOf(raw(call))]).toEqual([call, 'INVALID_ARGUMENT']);
       }
     }),
@@ -31,7 +46,10 @@ describe('Firestore mistakes: embedded', () => {
         ['order_by', 'ListDocuments', { parent, collectionId: 'c', orderBy: 'a' }],
       ];
       for (const [missing, method, request] of calls) {
-        await expect(raw(method, request)).rejects.toMatchObject({ code: 12, message: expect.stringContaining(missing) });
+        await expect(raw(method, request)).rejects.toMatchObject({
+          code: 12,
+          message: expect.stringContaining(missing),
+        });
       }
     }),
   );
@@ -40,8 +58,15 @@ describe('Firestore mistakes: embedded', () => {
     'a mistake in a query reaches the caller of the client at once, without the tries of its own transport',
     withFirestore(target, async (db, projectId) => {
       // It counts the calls.
-      const stop = faults.add({ kind: 'slow-call', rpc: 'Firestore.RunQuery', resource: projectId, delayMs: 1 });
-      expect(await codeOf(db.collection('c').where('a', 'in', Array(31).fill(1)).get())).toBe('INVALID_ARGUMENT');
+      const stop = faults.add({
+        kind: 'slow-call',
+        rpc: 'Firestore.RunQuery',
+        resource: projectId,
+        delayMs: 1,
+      });
+      expect(await codeOf(db.collection('c').where('a', 'in', Array(31).fill(1)).get())).toBe(
+        'INVALID_ARGUMENT',
+      );
       expect(faults.counts()['slow-call']).toBe(1);
       stop();
     }),
@@ -56,12 +81,32 @@ describe('Firestore mistakes: embedded', () => {
     ['a reserved id', (name) => ({ delete: `${name}/c/__x__` })],
     ['a reserved field', (name) => ({ update: { name, fields: { __x__: text } } })],
     ['a value without a type', (name) => ({ update: { name, fields: { a: {} } } })],
-    ['an array in an array', (name) => ({ update: { name, fields: { a: { arrayValue: { values: [{ arrayValue: {} }] } } } } })],
-    ['a mask that is no path', (name) => ({ update: { name }, updateMask: { fieldPaths: ['a..b'] } })],
-    ['a mask of which one path holds another', (name) => ({ update: { name }, updateMask: { fieldPaths: ['a.b', 'a'] } })],
-    ['a transform without a kind', (name) => ({ update: { name }, updateTransforms: [{ fieldPath: 'a' }] })],
-    ['a transform without a path', (name) => ({ update: { name }, updateTransforms: [{ increment: { integerValue: 1 } }] })],
-    ['an increment by a text', (name) => ({ update: { name }, updateTransforms: [{ fieldPath: 'a', increment: text }] })],
+    [
+      'an array in an array',
+      (name) => ({
+        update: { name, fields: { a: { arrayValue: { values: [{ arrayValue: {} }] } } } },
+      }),
+    ],
+    [
+      'a mask that is no path',
+      (name) => ({ update: { name }, updateMask: { fieldPaths: ['a..b'] } }),
+    ],
+    [
+      'a mask of which one path holds another',
+      (name) => ({ update: { name }, updateMask: { fieldPaths: ['a.b', 'a'] } }),
+    ],
+    [
+      'a transform without a kind',
+      (name) => ({ update: { name }, updateTransforms: [{ fieldPath: 'a' }] }),
+    ],
+    [
+      'a transform without a path',
+      (name) => ({ update: { name }, updateTransforms: [{ increment: { integerValue: 1 } }] }),
+    ],
+    [
+      'an increment by a text',
+      (name) => ({ update: { name }, updateTransforms: [{ fieldPath: 'a', increment: text }] }),
+    ],
   ])('a write with %s is INVALID_ARGUMENT', async (_, write) => {
     await withRawFirestore(target, async (raw, database) => {
       const writes = [write(`${database}/documents/c/a`)];
@@ -80,7 +125,13 @@ describe('Firestore mistakes: embedded', () => {
     ['an empty unary filter', { from, where: { unaryFilter: { field } } }],
     ['an empty composite filter', { from, where: { compositeFilter: { op: 'AND' } } }],
     ['in without an array', { from, where: { fieldFilter: { field, op: 'IN', value: text } } }],
-    ['a name compared with a text', { from, where: { fieldFilter: { field: { fieldPath: '__name__' }, op: 'EQUAL', value: text } } }],
+    [
+      'a name compared with a text',
+      {
+        from,
+        where: { fieldFilter: { field: { fieldPath: '__name__' }, op: 'EQUAL', value: text } },
+      },
+    ],
     ['an order without a field', { from, orderBy: [{}] }],
     ['a cursor longer than the order', { from, startAt: { values: [text, text] } }],
     ['a cursor with an empty value', { from, startAt: { values: [{}] } }],
@@ -89,7 +140,9 @@ describe('Firestore mistakes: embedded', () => {
     ['a projection that is no path', { from, select: { fields: [{ fieldPath: '1' }] } }],
   ])('a query with %s is INVALID_ARGUMENT', async (_, query) => {
     await withRawFirestore(target, async (raw, database) => {
-      expect(await codeOf(raw('RunQuery', { parent: `${database}/documents`, structuredQuery: query }))).toBe('INVALID_ARGUMENT');
+      expect(
+        await codeOf(raw('RunQuery', { parent: `${database}/documents`, structuredQuery: query })),
+      ).toBe('INVALID_ARGUMENT');
     })();
   });
 
@@ -99,10 +152,16 @@ describe('Firestore mistakes: embedded', () => {
       const name = `${database}/documents/c/a`;
       const transaction = Buffer.from('never begun');
       expect(await codeOf(raw('GetDocument', { name, transaction }))).toBe('INVALID_ARGUMENT');
-      expect(await codeOf(raw('Commit', { database, transaction, writes: [] }))).toBe('INVALID_ARGUMENT');
+      expect(await codeOf(raw('Commit', { database, transaction, writes: [] }))).toBe(
+        'INVALID_ARGUMENT',
+      );
       const [begun] = await raw('BeginTransaction', { database, options: { readOnly: {} } });
       const readOnly = begun?.transaction;
-      expect(await codeOf(raw('Commit', { database, transaction: readOnly, writes: [{ update: { name } }] }))).toBe('INVALID_ARGUMENT');
+      expect(
+        await codeOf(
+          raw('Commit', { database, transaction: readOnly, writes: [{ update: { name } }] }),
+        ),
+      ).toBe('INVALID_ARGUMENT');
       expect(await codeOf(raw('GetDocument', { name }))).toBe('NOT_FOUND');
     }),
   );
@@ -114,8 +173,12 @@ describe('Firestore mistakes: embedded', () => {
       const [answer] = await raw('Commit', { database, writes: [{ update: { name } }] });
       const seconds = Number(answer?.commitTime?.seconds);
       expect(await codeOf(raw('GetDocument', { name, readTime: answer?.commitTime }))).toBe('OK');
-      expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds + 60 } }))).toBe('INVALID_ARGUMENT');
-      expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds - 1 } }))).toBe('NOT_FOUND');
+      expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds + 60 } }))).toBe(
+        'INVALID_ARGUMENT',
+      );
+      expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds - 1 } }))).toBe(
+        'NOT_FOUND',
+      );
       await raw('Commit', { database, writes: [{ delete: name }] });
     }),
   );

@@ -3,7 +3,14 @@ import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { createDocuments } from '../../src/emulator/firestore/documents.ts';
 import { planQuery, queryAmong, runQuery } from '../../src/emulator/firestore/query.ts';
 import type { Filter, StructuredQuery } from '../../src/emulator/firestore/structured-query.ts';
-import { type Fields, integerOf, nullOf, referenceOf, type StoredDocument, type Value } from '../../src/emulator/firestore/values.ts';
+import {
+  type Fields,
+  integerOf,
+  nullOf,
+  referenceOf,
+  type StoredDocument,
+  type Value,
+} from '../../src/emulator/firestore/values.ts';
 import { seed } from '../support/seed.ts';
 
 const parent = 'projects/p/databases/d/documents';
@@ -19,22 +26,43 @@ test('a limited query finds by its order what a look at every document finds, wh
   const random = seededRandom(seed);
   const below = (most: number) => Math.floor(random() * most);
   const pick = <T>(items: readonly T[]) => items[below(items.length)] as T;
-  const value = () => pick([() => integerOf(below(50)), () => integerOf(below(50)), () => text(pick(['a', 'b'])), () => nullOf()])();
-  const draw = (): Fields => ({ state: text('pending'), ...(random() < 0.9 && { n: value() }), m: integerOf(below(5)) });
+  const value = () =>
+    pick([
+      () => integerOf(below(50)),
+      () => integerOf(below(50)),
+      () => text(pick(['a', 'b'])),
+      () => nullOf(),
+    ])();
+  const draw = (): Fields => ({
+    state: text('pending'),
+    ...(random() < 0.9 && { n: value() }),
+    m: integerOf(below(5)),
+  });
   const fieldFilter = (fieldPath: string, op: string, held: Value): Filter => ({
     filterType: 'fieldFilter',
     fieldFilter: { field: { fieldPath }, op, value: held },
   });
-  const inequalities = ['LESS_THAN', 'LESS_THAN_OR_EQUAL', 'GREATER_THAN', 'GREATER_THAN_OR_EQUAL', 'EQUAL'];
+  const inequalities = [
+    'LESS_THAN',
+    'LESS_THAN_OR_EQUAL',
+    'GREATER_THAN',
+    'GREATER_THAN_OR_EQUAL',
+    'EQUAL',
+  ];
   const query = (): StructuredQuery => {
     const orders = pick([['n'], ['n', 'm'], ['m', 'n'], ['__name__']]);
     const direction = pick(['ASCENDING', 'DESCENDING']);
-    const first = (): Value => (orders[0] === '__name__' ? referenceOf(`${parent}/c/${below(3_000)}`) : value());
+    const first = (): Value =>
+      orders[0] === '__name__' ? referenceOf(`${parent}/c/${below(3_000)}`) : value();
     const cursor = () => (random() < 0.4 ? { values: [first()], before: random() < 0.5 } : null);
     const filters = [
       fieldFilter('state', 'EQUAL', text('pending')),
       ...Array.from({ length: below(3) }, (_, index) =>
-        fieldFilter(orders[0] ?? '', pick(index === 0 ? [...inequalities, 'NOT_EQUAL'] : inequalities), first()),
+        fieldFilter(
+          orders[0] ?? '',
+          pick(index === 0 ? [...inequalities, 'NOT_EQUAL'] : inequalities),
+          first(),
+        ),
       ),
     ];
     return {
@@ -50,7 +78,9 @@ test('a limited query finds by its order what a look at every document finds, wh
     };
   };
 
-  const documents = createDocuments(Array.from({ length: 3_000 }, (_, id) => document(id, draw(), 0)));
+  const documents = createDocuments(
+    Array.from({ length: 3_000 }, (_, id) => document(id, draw(), 0)),
+  );
   let sorted = 0;
   for (let step = 1; step <= 2_000; step++) {
     const id = below(5_000);
@@ -65,7 +95,9 @@ test('a limited query finds by its order what a look at every document finds, wh
       skipped,
       last?.document.name,
     ];
-    expect(seen(runQuery(plan, documents))).toEqual(seen(queryAmong(plan, documents.scan(plan.scope))));
+    expect(seen(runQuery(plan, documents))).toEqual(
+      seen(queryAmong(plan, documents.scan(plan.scope))),
+    );
   }
   expect(sorted).toBeGreaterThan(150);
 });

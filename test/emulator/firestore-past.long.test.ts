@@ -6,7 +6,14 @@ import { createDatabase } from '../../src/emulator/firestore/database.ts';
 import { databaseJournal, type KeptDatabase } from '../../src/emulator/firestore/journaled.ts';
 import { integerOf, type Value } from '../../src/emulator/firestore/values.ts';
 import { statement } from '../support/targets.ts';
-import { codeOf, embeddedFirestore, fill, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
+import {
+  codeOf,
+  embeddedFirestore,
+  fill,
+  firestoreTargets,
+  withFirestore,
+  withRawFirestore,
+} from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore();
 afterAll(() => emulator.stop());
@@ -32,7 +39,9 @@ for (const target of firestoreTargets(emulator)) {
           async (transaction) => {
             await transaction.get(c.doc('other'));
             await c.doc('a/d/e').delete();
-            expect([(await db.listCollections()).length, (await c.listDocuments()).length]).toEqual([0, 0]);
+            expect([(await db.listCollections()).length, (await c.listDocuments()).length]).toEqual(
+              [0, 0],
+            );
             expect((await transaction.get(c.doc('a/d/e'))).exists).toBe(true);
           },
           { readOnly: true },
@@ -67,11 +76,14 @@ for (const target of firestoreTargets(emulator)) {
         const parent = `${database}/documents`;
         const update = (path: string) => ({ update: { name: `${parent}/${path}` } });
         const [first] = await raw('Commit', { database, writes: [update('c/a/d/e')] });
-        await raw('Commit', { database, writes: [{ delete: `${parent}/c/a/d/e` }, update('c/b/d/e'), update('later/a')] });
+        await raw('Commit', {
+          database,
+          writes: [{ delete: `${parent}/c/a/d/e` }, update('c/b/d/e'), update('later/a')],
+        });
         const then = { parent, readTime: first?.commitTime };
-        expect(await raw('ListDocuments', { ...then, collectionId: 'c', showMissing: true })).toMatchObject([
-          { documents: [{ name: `${parent}/c/a` }] },
-        ]);
+        expect(
+          await raw('ListDocuments', { ...then, collectionId: 'c', showMissing: true }),
+        ).toMatchObject([{ documents: [{ name: `${parent}/c/a` }] }]);
         expect(await raw('ListCollectionIds', then)).toMatchObject([{ collectionIds: ['c'] }]);
       }),
     );
@@ -83,7 +95,10 @@ for (const target of firestoreTargets(emulator)) {
       withRawFirestore(target, async (raw, database) => {
         const back = (seconds: number, nanos = 0) =>
           codeOf(
-            raw('GetDocument', { name: `${database}/documents/c/a`, readTime: { seconds: Timestamp.now().seconds - seconds, nanos } }),
+            raw('GetDocument', {
+              name: `${database}/documents/c/a`,
+              readTime: { seconds: Timestamp.now().seconds - seconds, nanos },
+            }),
           );
         expect([await back(3_000), await back(3_000, 1), await back(3_700)]).toEqual([
           'NOT_FOUND',
@@ -101,10 +116,27 @@ describe('what is kept of the past', () => {
   const document = `${name}/documents/c/a`;
   const opened = (kept?: KeptDatabase) => {
     const journal = databaseJournal(noJournal, name);
-    const database = createDatabase({ name, time: manualTime(20_000), journal, kept, lockTimeoutMs: 0, abortsNext: () => false });
-    const plain = { operation: 'update', updateMask: null, updateTransforms: [], currentDocument: null } as const;
+    const database = createDatabase({
+      name,
+      time: manualTime(20_000),
+      journal,
+      kept,
+      lockTimeoutMs: 0,
+      abortsNext: () => false,
+    });
+    const plain = {
+      operation: 'update',
+      updateMask: null,
+      updateTransforms: [],
+      currentDocument: null,
+    } as const;
     const write = async (n: number, load: Value = integerOf(0)) =>
-      (await database.commit([{ ...plain, update: { name: document, fields: { n: integerOf(n), load } } }], Buffer.alloc(0))).commitTime;
+      (
+        await database.commit(
+          [{ ...plain, update: { name: document, fields: { n: integerOf(n), load } } }],
+          Buffer.alloc(0),
+        )
+      ).commitTime;
     return { ...database, write };
   };
   const megabyte: Value = { valueType: 'bytesValue', bytesValue: Buffer.alloc(1_000_000) };
@@ -112,22 +144,27 @@ describe('what is kept of the past', () => {
   test.each([
     ['10,000 versions', 10_000, undefined],
     ['8 MiB', 8, megabyte],
-  ])('beyond %s a read is refused, but live read-only transactions keep what they see', async (_, count, load) => {
-    const { write, read, begin, rollback } = opened();
-    const readTime = await write(0, load);
-    for (let n = 1; n <= count; n++) await write(n, load);
-    expect(read({ readTime }).get(document)?.fields.n).toEqual(integerOf(0));
-    const options = { mode: 'readOnly', readOnly: { readTime } } as const;
-    const [transaction, later] = [begin(options), begin(options)];
-    await write(-1, load);
-    expect(() => read({ readTime })).toThrow('too old for the embedded emulator');
-    rollback(later);
-    expect(read({ transaction }).get(document)?.fields.n).toEqual(integerOf(0));
-  });
+  ])(
+    'beyond %s a read is refused, but live read-only transactions keep what they see',
+    async (_, count, load) => {
+      const { write, read, begin, rollback } = opened();
+      const readTime = await write(0, load);
+      for (let n = 1; n <= count; n++) await write(n, load);
+      expect(read({ readTime }).get(document)?.fields.n).toEqual(integerOf(0));
+      const options = { mode: 'readOnly', readOnly: { readTime } } as const;
+      const [transaction, later] = [begin(options), begin(options)];
+      await write(-1, load);
+      expect(() => read({ readTime })).toThrow('too old for the embedded emulator');
+      rollback(later);
+      expect(read({ transaction }).get(document)?.fields.n).toEqual(integerOf(0));
+    },
+  );
 
   test('after a restart it begins with the last commit before', () => {
     const { read } = opened({ name, committedAtMicros: 10_000_000, documents: [], outcomes: [] });
     expect(read({ readTime: { seconds: '10', nanos: 0 } }).get(document)).toBeUndefined();
-    expect(() => read({ readTime: { seconds: '9', nanos: 0 } })).toThrow('reads back to 1970-01-01T00:00:10.000Z');
+    expect(() => read({ readTime: { seconds: '9', nanos: 0 } })).toThrow(
+      'reads back to 1970-01-01T00:00:10.000Z',
+    );
   });
 });

@@ -21,7 +21,10 @@ for (const target of firestoreTargets(emulator)) {
         const { writeTime } = await db.doc('c/a').set({ a: 1 });
         await db.doc('c/b').set({ a: 1 });
         const rows = await db.collection('c').get();
-        expect(rows.docs.map(({ readTime }) => readTime.valueOf() >= writeTime.valueOf())).toEqual([true, true]);
+        expect(rows.docs.map(({ readTime }) => readTime.valueOf() >= writeTime.valueOf())).toEqual([
+          true,
+          true,
+        ]);
       }),
     );
 
@@ -45,10 +48,16 @@ for (const target of firestoreTargets(emulator)) {
         batch.set(outbox.doc('other-type'), { status: 'pending', dueAt: 4 });
         await batch.commit();
 
-        const query = outbox.where('status', '==', 'pending').where('dueAt', '<=', due(500)).orderBy('dueAt');
+        const query = outbox
+          .where('status', '==', 'pending')
+          .where('dueAt', '<=', due(500))
+          .orderBy('dueAt');
         expect(await idsOf(query)).toBe('first tie-B tie-a tie-b edge');
         expect(await idsOf(query.limit(3))).toBe('first tie-B tie-a');
-        const descending = outbox.where('status', '==', 'pending').where('dueAt', '<=', due(500)).orderBy('dueAt', 'desc');
+        const descending = outbox
+          .where('status', '==', 'pending')
+          .where('dueAt', '<=', due(500))
+          .orderBy('dueAt', 'desc');
         expect(await idsOf(descending)).toBe('edge tie-b tie-a tie-B first');
 
         const paged: string[] = [];
@@ -77,7 +86,9 @@ for (const target of firestoreTargets(emulator)) {
         expect(await idsOf(query.offset(1).limit(2))).toBe('d2 d3');
         expect(await idsOf(query.offset(9))).toBe('');
         expect(await idsOf(c.orderBy(FieldPath.documentId()).startAfter('d4'))).toBe('d5');
-        expect(await idsOf(c.where(FieldPath.documentId(), 'in', ['d5', 'd1', 'none']))).toBe('d1 d5');
+        expect(await idsOf(c.where(FieldPath.documentId(), 'in', ['d5', 'd1', 'none']))).toBe(
+          'd1 d5',
+        );
       }),
     );
 
@@ -106,7 +117,9 @@ for (const target of firestoreTargets(emulator)) {
         expect(await idsOf(c.where('v', '>=', 'a'))).toBe('text');
         expect(await idsOf(c.where('tags', 'array-contains', 'b'))).toBe('one two');
         expect(await idsOf(c.where('tags', 'array-contains-any', ['a', 'z']))).toBe('one');
-        expect(await idsOf(c.where(Filter.or(Filter.where('v', '==', 1), Filter.where('w', '==', 1))))).toBe('none one');
+        expect(
+          await idsOf(c.where(Filter.or(Filter.where('v', '==', 1), Filter.where('w', '==', 1)))),
+        ).toBe('none one');
         const either = Filter.or(
           Filter.where('v', '>', 1),
           Filter.and(Filter.where('v', '==', 1), Filter.where('tags', 'array-contains', 'a')),
@@ -138,7 +151,11 @@ for (const target of firestoreTargets(emulator)) {
         expect((await group.count().get()).data().count).toBe(4);
         expect((await group.limit(3).count().get()).data().count).toBe(3);
         const sums = await group
-          .aggregate({ count: AggregateField.count(), sum: AggregateField.sum('n'), mean: AggregateField.average('n') })
+          .aggregate({
+            count: AggregateField.count(),
+            sum: AggregateField.sum('n'),
+            mean: AggregateField.average('n'),
+          })
           .get();
         expect(sums.data()).toEqual({ count: 3, sum: 6.5, mean: 6.5 / 3 });
         const none = await db
@@ -165,7 +182,9 @@ for (const target of firestoreTargets(emulator)) {
         await db.doc('d/a/deep/x').set({});
         await db.doc('d/b/deep/x').set({});
         await db.recursiveDelete(db.doc('d/a'));
-        expect((await db.collectionGroup('deep').get()).docs.map(({ ref }) => ref.path)).toEqual(['d/b/deep/x']);
+        expect((await db.collectionGroup('deep').get()).docs.map(({ ref }) => ref.path)).toEqual([
+          'd/b/deep/x',
+        ]);
       }),
     );
   });

@@ -14,8 +14,14 @@ afterAll(() => rmSync(root, { recursive: true, force: true }));
 let folders = 0;
 const newFolder = () => join(root, String(folders++));
 
-/** Runs with an emulator on a folder; time starts at the same instant for each, as a clock that was set back would. */
-async function on(folder: string, run: (emulator: EmbeddedFirestore<ReturnType<typeof manualTime>>) => Promise<void>): Promise<void> {
+/**
+ * Runs with an emulator on a folder; time starts at the same instant for each, as a clock that was
+ * set back would.
+ */
+async function on(
+  folder: string,
+  run: (emulator: EmbeddedFirestore<ReturnType<typeof manualTime>>) => Promise<void>,
+): Promise<void> {
   const journal = sqliteJournal(folder);
   const emulator = await embeddedFirestore(manualTime(), { journal });
   try {
@@ -33,11 +39,18 @@ function killed(folder: string): string {
   return copy;
 }
 
-const incremented = (name: string) => ({ update: { name }, updateTransforms: [{ fieldPath: 'n', increment: { integerValue: 1 } }] });
+const incremented = (name: string) => ({
+  update: { name },
+  updateTransforms: [{ fieldPath: 'n', increment: { integerValue: 1 } }],
+});
 
 async function beginCommit(raw: RawFirestore, database: string) {
   const [begun] = await raw('BeginTransaction', { database });
-  return { database, transaction: begun?.transaction, writes: [incremented(`${database}/documents/c/a`)] };
+  return {
+    database,
+    transaction: begun?.transaction,
+    writes: [incremented(`${database}/documents/c/a`)],
+  };
 }
 
 describe('Firestore after kill -9', () => {
@@ -67,7 +80,9 @@ describe('Firestore after kill -9', () => {
             expect(a.createTime).toEqual(writeTime);
             expect((await again.doc('c/gone').get()).exists).toBe(false);
             const below = (await again.collectionGroup('below').get()).docs;
-            expect(below.map((doc) => [doc.ref.path, doc.data()])).toEqual([['c/kept/below/b', { n: 2 }]]);
+            expect(below.map((doc) => [doc.ref.path, doc.data()])).toEqual([
+              ['c/kept/below/b', { n: 2 }],
+            ]);
           })();
         });
       })();

@@ -14,7 +14,13 @@ import { seed } from '../support/seed.ts';
 const name = 'projects/p/databases/d';
 const parent = `${name}/documents`;
 const time = manualTime();
-const database = createDatabase({ name, time, journal: databaseJournal(noJournal, name), lockTimeoutMs: 1_000, abortsNext: () => false });
+const database = createDatabase({
+  name,
+  time,
+  journal: databaseJournal(noJournal, name),
+  lockTimeoutMs: 1_000,
+  abortsNext: () => false,
+});
 afterEach(() => {
   database.close();
   time.close();
@@ -33,7 +39,14 @@ function documentQuestion(id: number): Question {
 function queryQuestion(least: number, limit: number, descending: boolean): Question {
   const structured: StructuredQuery = {
     from: [{ collectionId: 'c', allDescendants: false }],
-    where: { filterType: 'fieldFilter', fieldFilter: { field: { fieldPath: 'n' }, op: 'GREATER_THAN_OR_EQUAL', value: integerOf(least) } },
+    where: {
+      filterType: 'fieldFilter',
+      fieldFilter: {
+        field: { fieldPath: 'n' },
+        op: 'GREATER_THAN_OR_EQUAL',
+        value: integerOf(least),
+      },
+    },
     orderBy: [{ field: { fieldPath: 'n' }, direction: descending ? 'DESCENDING' : 'ASCENDING' }],
     select: null,
     startAt: null,
@@ -51,20 +64,38 @@ function queryQuestion(least: number, limit: number, descending: boolean): Quest
 
 function setOf(id: number, n: number): Write {
   const update = { name: `${parent}/c/${id}`, fields: { n: integerOf(n) } };
-  return { operation: 'update', update, updateMask: null, updateTransforms: [], currentDocument: null };
+  return {
+    operation: 'update',
+    update,
+    updateMask: null,
+    updateTransforms: [],
+    currentDocument: null,
+  };
 }
 
 function deleteOf(id: number): Write {
-  return { operation: 'delete', delete: `${parent}/c/${id}`, updateMask: null, updateTransforms: [], currentDocument: null };
+  return {
+    operation: 'delete',
+    delete: `${parent}/c/${id}`,
+    updateMask: null,
+    updateTransforms: [],
+    currentDocument: null,
+  };
 }
 
-type Running = { readonly id: Buffer; readonly asked: { readonly question: Question; readonly answer: string }[] };
+type Running = {
+  readonly id: Buffer;
+  readonly asked: { readonly question: Question; readonly answer: string }[];
+};
 
 describe('Firestore transactions in any interleaving', () => {
   test('every commit that succeeds has read only what still holds, and no plain write waits for ever', async () => {
     const random = seededRandom(seed);
     const pick = (count: number) => Math.floor(random() * count);
-    const question = () => (random() < 0.5 ? documentQuestion(pick(12)) : queryQuestion(pick(20), 1 + pick(4), random() < 0.5));
+    const question = () =>
+      random() < 0.5
+        ? documentQuestion(pick(12))
+        : queryQuestion(pick(20), 1 + pick(4), random() < 0.5);
     const write = () => (random() < 0.7 ? setOf(pick(12), pick(20)) : deleteOf(pick(12)));
     const running: Running[] = [];
     const plain: Promise<unknown>[] = [];
@@ -74,12 +105,17 @@ describe('Firestore transactions in any interleaving', () => {
     const step = async (transaction: Running): Promise<void> => {
       if (random() < 0.5) {
         const next = question();
-        transaction.asked.push({ question: next, answer: next({ transaction: transaction.id }).answer });
+        transaction.asked.push({
+          question: next,
+          answer: next({ transaction: transaction.id }).answer,
+        });
       } else if (random() < 0.2) {
         plain.push(Promise.resolve(database.commit([write()], Buffer.alloc(0))));
       } else {
         running.splice(running.indexOf(transaction), 1);
-        const holds = transaction.asked.every(({ question: asked, answer }) => asked({}).answer === answer);
+        const holds = transaction.asked.every(
+          ({ question: asked, answer }) => asked({}).answer === answer,
+        );
         await database.commit([write(), write()], transaction.id);
         expect(holds).toBe(true);
         committed += 1;

@@ -1,4 +1,9 @@
-import type { DocumentReference, DocumentSnapshot, Query, QuerySnapshot } from '@google-cloud/firestore';
+import type {
+  DocumentReference,
+  DocumentSnapshot,
+  Query,
+  QuerySnapshot,
+} from '@google-cloud/firestore';
 
 /** The snapshots of a listener, one after the other; it stops at the end of the block. */
 export type Snapshots<Snapshot> = Disposable & {
@@ -11,7 +16,8 @@ export type Snapshots<Snapshot> = Disposable & {
 export const documentSnapshots = (document: DocumentReference): Snapshots<DocumentSnapshot> =>
   collect((onNext, onError) => document.onSnapshot(onNext, onError));
 
-export const querySnapshots = (query: Query): Snapshots<QuerySnapshot> => collect((onNext, onError) => query.onSnapshot(onNext, onError));
+export const querySnapshots = (query: Query): Snapshots<QuerySnapshot> =>
+  collect((onNext, onError) => query.onSnapshot(onNext, onError));
 
 function collect<Snapshot>(
   listen: (onNext: (snapshot: Snapshot) => void, onError: (error: Error) => void) => () => void,

@@ -6,7 +6,11 @@ import { noJournal } from '../../src/emulator/core/journal.ts';
 import { realTime, type Time } from '../../src/emulator/core/time.ts';
 import type { Timestamp } from '../../src/emulator/firestore/instants.ts';
 import { firestoreProtos } from '../../src/emulator/firestore/protos.ts';
-import { createFirestoreEmulator, type FirestoreEmulator, type FirestoreOptions } from '../../src/emulator/firestore/service.ts';
+import {
+  createFirestoreEmulator,
+  type FirestoreEmulator,
+  type FirestoreOptions,
+} from '../../src/emulator/firestore/service.ts';
 import type { Fields } from '../../src/emulator/firestore/values.ts';
 import type { WriteResult } from '../../src/emulator/firestore/writes.ts';
 import { listen } from '../../src/emulator/listen.ts';
@@ -46,7 +50,10 @@ export function firestoreTargets(embedded: { readonly target: Target }): Target[
   return google ? [embedded.target, google] : [embedded.target];
 }
 
-/** On Google's emulator competing transactions time each other out, so the client's five attempts may not be enough there. */
+/**
+ * On Google's emulator competing transactions time each other out, so the client's five attempts
+ * may not be enough there.
+ */
 export const attemptsOn = ({ name }: Target) => ({ maxAttempts: name === 'google' ? 50 : 5 });
 
 /** A test with a client and a project of its own. */
@@ -80,14 +87,26 @@ export type RawAnswer = {
   readonly streamToken?: Buffer;
 };
 
-/** One call on the wire, tried once; a stream may take further requests, and its answers are collected. */
-export type RawFirestore = (method: string, request?: object, ...further: object[]) => Promise<readonly RawAnswer[]>;
+/**
+ * One call on the wire, tried once; a stream may take further requests, and its answers are
+ * collected.
+ */
+export type RawFirestore = (
+  method: string,
+  request?: object,
+  ...further: object[]
+) => Promise<readonly RawAnswer[]>;
 
 export const firestoreDefinition = serviceOf(firestoreProtos(), 'google.firestore.v1.Firestore');
 const RawClient = grpc.makeGenericClientConstructor(firestoreDefinition, 'Firestore');
 
-/** A test below the client: every field of a request and an answer in the open, nothing tried again. */
-export function withRawFirestore(target: Target, run: (raw: RawFirestore, database: string) => Promise<void>): () => Promise<void> {
+/**
+ * A test below the client: every field of a request and an answer in the open, nothing tried again.
+ */
+export function withRawFirestore(
+  target: Target,
+  run: (raw: RawFirestore, database: string) => Promise<void>,
+): () => Promise<void> {
   return async () => {
     const client = new RawClient(target.address, grpc.credentials.createInsecure());
     try {
@@ -101,26 +120,47 @@ export function withRawFirestore(target: Target, run: (raw: RawFirestore, databa
   };
 }
 
-function callOnce(client: grpc.Client, name: string, request: object, further: readonly object[]): Promise<RawAnswer[]> {
+function callOnce(
+  client: grpc.Client,
+  name: string,
+  request: object,
+  further: readonly object[],
+): Promise<RawAnswer[]> {
   const method = firestoreDefinition[name];
   if (!method) throw new Error(`the protos hold no method ${name}`);
   const { path, requestSerialize, responseDeserialize } = method;
   // Google's emulator lists only for the owner, and takes the database of a stream from a header.
   const metadata = new grpc.Metadata();
   metadata.set('authorization', 'Bearer owner');
-  if (method.requestStream && 'database' in request) metadata.set('google-cloud-resource-prefix', String(request.database));
+  if (method.requestStream && 'database' in request)
+    metadata.set('google-cloud-resource-prefix', String(request.database));
   return new Promise((resolve, reject) => {
     if (!method.responseStream) {
-      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, metadata, (error, answer) =>
-        error ? reject(error) : resolve([answer]),
+      client.makeUnaryRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        metadata,
+        (error, answer) => (error ? reject(error) : resolve([answer])),
       );
       return;
     }
     const answers: RawAnswer[] = [];
-    const both = method.requestStream ? client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata) : undefined;
+    const both = method.requestStream
+      ? client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
+      : undefined;
     for (const each of [request, ...further]) both?.write(each);
     both?.end();
-    const stream = both ?? client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request, metadata);
+    const stream =
+      both ??
+      client.makeServerStreamRequest(
+        path,
+        requestSerialize,
+        responseDeserialize,
+        request,
+        metadata,
+      );
     stream.on('data', (answer: RawAnswer) => answers.push(answer));
     stream.on('end', () => resolve(answers));
     stream.on('error', reject);
@@ -130,15 +170,22 @@ function callOnce(client: grpc.Client, name: string, request: object, further: r
 export function codeOf(promise: Promise<unknown>): Promise<unknown> {
   return promise.then(
     () => 'OK',
-    (error: { code?: unknown }) => (typeof error.code === 'number' ? grpc.status[error.code] : error),
+    (error: { code?: unknown }) =>
+      typeof error.code === 'number' ? grpc.status[error.code] : error,
   );
 }
 
-/** The request of a query, for `RawFirestore`: the client would ask Google's emulator three times for each refusal, over seconds. */
+/**
+ * The request of a query, for `RawFirestore`: the client would ask Google's emulator three times
+ * for each refusal, over seconds.
+ */
 export const onWire = (query: object) => (query as { toProto(): object }).toProto();
 
 /** The collection `c` with documents, given by their paths in it. */
-export async function fill(db: Firestore, documents: Readonly<Record<string, object>>): Promise<CollectionReference> {
+export async function fill(
+  db: Firestore,
+  documents: Readonly<Record<string, object>>,
+): Promise<CollectionReference> {
   const c = db.collection('c');
   await Object.entries(documents)
     .reduce((batch, [path, fields]) => batch.set(c.doc(path), fields), db.batch())
@@ -146,6 +193,8 @@ export async function fill(db: Firestore, documents: Readonly<Record<string, obj
   return c;
 }
 
-export async function idsIn(query: { get(): Promise<{ readonly docs: readonly { readonly id: string }[] }> }): Promise<string[]> {
+export async function idsIn(query: {
+  get(): Promise<{ readonly docs: readonly { readonly id: string }[] }>;
+}): Promise<string[]> {
   return (await query.get()).docs.map(({ id }) => id);
 }

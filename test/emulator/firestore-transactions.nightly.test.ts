@@ -3,7 +3,14 @@ import { afterAll, describe, expect } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { barrier } from './barrier.ts';
-import { attemptsOn, codeOf, embeddedFirestore, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
+import {
+  attemptsOn,
+  codeOf,
+  embeddedFirestore,
+  firestoreTargets,
+  withFirestore,
+  withRawFirestore,
+} from './firestore-targets.ts';
 
 /** Time stands still, so a transaction that waited for a lock to time out would hang. */
 const emulator = await embeddedFirestore(manualTime(Date.now()));
@@ -33,7 +40,10 @@ for (const target of firestoreTargets(emulator)) {
         await db.runTransaction(async (transaction) => {
           transaction.create(db.doc('c/b'), { n: 1 });
         });
-        expect((await db.collection('c').get()).docs.map((doc) => doc.data())).toEqual([{ n: 3, count: 1 }, { n: 1 }]);
+        expect((await db.collection('c').get()).docs.map((doc) => doc.data())).toEqual([
+          { n: 3, count: 1 },
+          { n: 1 },
+        ]);
       }),
     );
 
@@ -63,7 +73,10 @@ for (const target of firestoreTargets(emulator)) {
           },
           { readOnly: true },
         );
-        expect((await db.collection('c').get()).docs.map(({ id }) => id)).toEqual(['changed', 'created']);
+        expect((await db.collection('c').get()).docs.map(({ id }) => id)).toEqual([
+          'changed',
+          'created',
+        ]);
       }),
     );
 
@@ -86,10 +99,14 @@ for (const target of firestoreTargets(emulator)) {
         await Promise.all([add('one'), add('other')]);
         expect((await db.doc('c/a').get()).data()).toEqual({ one: true, other: true });
         expect(runs).toBe(3);
-        // Only `npm run conformance` gets here, and expects this to fail: no machine brings Google's emulator below its lock timeout.
+        // Only `npm run conformance` gets here, and expects this to fail: no machine brings
+        // Google's emulator below its lock timeout.
         if (target.name === 'google') expect(performance.now() - startedAtMs).toBeLessThan(2_000);
       }),
-      { differs: 'needs three runs too, but lets the commits wait for each other until a lock times out after more than 2 s' },
+      {
+        differs:
+          'needs three runs too, but lets the commits wait for each other until a lock times out after more than 2 s',
+      },
     );
 
     statement(
@@ -121,7 +138,8 @@ for (const target of firestoreTargets(emulator)) {
           db.runTransaction(async (transaction) => {
             const duty = await transaction.getAll(db.doc('duty/ann'), db.doc('duty/bob'));
             await bothHaveRead();
-            if (duty.filter((doc) => doc.get('on')).length === 2) transaction.update(db.doc(`duty/${who}`), { on: false });
+            if (duty.filter((doc) => doc.get('on')).length === 2)
+              transaction.update(db.doc(`duty/${who}`), { on: false });
           }, attemptsOn(target));
         await Promise.all([leave('ann'), leave('bob')]);
         expect((await db.collection('duty').where('on', '==', true).get()).size).toBe(1);
@@ -136,7 +154,9 @@ for (const target of firestoreTargets(emulator)) {
         const bothHaveRead = barrier(2);
         const claim = (id: string) =>
           db.runTransaction(async (transaction) => {
-            const open = await transaction.get(db.collection('claims').where('open', '==', true).limit(1));
+            const open = await transaction.get(
+              db.collection('claims').where('open', '==', true).limit(1),
+            );
             await bothHaveRead();
             if (open.empty) transaction.create(db.doc(`claims/${id}`), { open: true });
           }, attemptsOn(target));
@@ -168,7 +188,9 @@ for (const target of firestoreTargets(emulator)) {
       74,
       'a rollback of an unknown transaction is OK',
       withRawFirestore(target, async (raw, database) => {
-        expect(await codeOf(raw('Rollback', { database, transaction: Buffer.from('never begun') }))).toBe('OK');
+        expect(
+          await codeOf(raw('Rollback', { database, transaction: Buffer.from('never begun') })),
+        ).toBe('OK');
       }),
       { differs: 'answers INVALID_ARGUMENT, which the client ignores' },
     );

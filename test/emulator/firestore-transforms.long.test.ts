@@ -1,9 +1,20 @@
 import { FieldValue } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { transformed } from '../../src/emulator/firestore/transforms.ts';
-import { arrayOf, doubleOf, integerOf, nullOf, type Value } from '../../src/emulator/firestore/values.ts';
+import {
+  arrayOf,
+  doubleOf,
+  integerOf,
+  nullOf,
+  type Value,
+} from '../../src/emulator/firestore/values.ts';
 import { statement } from '../support/targets.ts';
-import { embeddedFirestore, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
+import {
+  embeddedFirestore,
+  firestoreTargets,
+  withFirestore,
+  withRawFirestore,
+} from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore();
 afterAll(() => emulator.stop());
@@ -32,7 +43,14 @@ for (const target of firestoreTargets(emulator)) {
         batch.set(db.doc('c/b'), { at: FieldValue.serverTimestamp() });
         await batch.commit();
         const read = await doc.get();
-        expect(read.data()).toMatchObject({ i: 3, d: 1.5, text: 3, none: 4, items: [1, 'a', { b: 2 }, 'b'], noItems: ['a'] });
+        expect(read.data()).toMatchObject({
+          i: 3,
+          d: 1.5,
+          text: 3,
+          none: 4,
+          items: [1, 'a', { b: 2 }, 'b'],
+          noItems: ['a'],
+        });
         const at = read.get('at');
         expect(at.isEqual(read.get('m.at'))).toBe(true);
         expect(at.isEqual((await db.doc('c/b').get()).get('at'))).toBe(true);
@@ -72,7 +90,10 @@ describe('Firestore transforms', () => {
       expect(answer?.writeResults?.[0]?.transformResults).toEqual([
         integerOf(42),
         nullOf(),
-        { valueType: 'timestampValue', timestampValue: expect.objectContaining({ seconds: answer?.commitTime?.seconds }) },
+        {
+          valueType: 'timestampValue',
+          timestampValue: expect.objectContaining({ seconds: answer?.commitTime?.seconds }),
+        },
         doubleOf(42.5),
       ]);
     }),
@@ -85,13 +106,20 @@ describe('Firestore transforms', () => {
     ['saturates at the top', max, integerOf(1), max],
     ['saturates at the bottom', min, integerOf(-1), min],
     ['reaches the top', integerOf(9_223_372_036_854_775_806n), integerOf(1), max],
-    ['is exact beyond 2^53', integerOf(9_007_199_254_740_993n), integerOf(2), integerOf(9_007_199_254_740_995n)],
+    [
+      'is exact beyond 2^53',
+      integerOf(9_007_199_254_740_993n),
+      integerOf(2),
+      integerOf(9_007_199_254_740_995n),
+    ],
     ['turns to double with a double', integerOf(1), doubleOf(0.5), doubleOf(1.5)],
     ['stays double with an integer', doubleOf(0.5), integerOf(1), doubleOf(1.5)],
     ['replaces what is no number', text, integerOf(7), integerOf(7)],
     ['starts at the operand', undefined, doubleOf(7), doubleOf(7)],
   ])('increment %s', (_, current, increment, value) => {
-    expect(transformed(current, { fieldPath: 'n', transformType: 'increment', increment }, 0).value).toEqual(value);
+    expect(
+      transformed(current, { fieldPath: 'n', transformType: 'increment', increment }, 0).value,
+    ).toEqual(value);
   });
 
   test.each<[Value | undefined, Value, Value, Value]>([
@@ -105,20 +133,34 @@ describe('Firestore transforms', () => {
   ])(
     'maximum and minimum keep the larger and the smaller number with its type, the stored one when equal (%#)',
     (current, operand, larger, smaller) => {
-      expect(transformed(current, { fieldPath: 'n', transformType: 'maximum', maximum: operand }, 0).value).toEqual(larger);
-      expect(transformed(current, { fieldPath: 'n', transformType: 'minimum', minimum: operand }, 0).value).toEqual(smaller);
+      expect(
+        transformed(current, { fieldPath: 'n', transformType: 'maximum', maximum: operand }, 0)
+          .value,
+      ).toEqual(larger);
+      expect(
+        transformed(current, { fieldPath: 'n', transformType: 'minimum', minimum: operand }, 0)
+          .value,
+      ).toEqual(smaller);
     },
   );
 
   test('array transforms take 3 and 3.0 as equal, and NaN as equal to NaN', () => {
     const current = arrayOf([integerOf(3), doubleOf(Number.NaN), text]);
     const items = { values: [doubleOf(3), doubleOf(Number.NaN)] };
-    expect(transformed(current, { fieldPath: 'n', transformType: 'appendMissingElements', appendMissingElements: items }, 0).value).toEqual(
-      current,
-    );
-    expect(transformed(current, { fieldPath: 'n', transformType: 'removeAllFromArray', removeAllFromArray: items }, 0).value).toEqual(
-      arrayOf([text]),
-    );
+    expect(
+      transformed(
+        current,
+        { fieldPath: 'n', transformType: 'appendMissingElements', appendMissingElements: items },
+        0,
+      ).value,
+    ).toEqual(current);
+    expect(
+      transformed(
+        current,
+        { fieldPath: 'n', transformType: 'removeAllFromArray', removeAllFromArray: items },
+        0,
+      ).value,
+    ).toEqual(arrayOf([text]));
   });
 
   test('a server time is cut to milliseconds', () => {
@@ -127,6 +169,9 @@ describe('Firestore transforms', () => {
       { fieldPath: 'n', transformType: 'setToServerValue', setToServerValue: 'REQUEST_TIME' },
       1_700_000_000_123_999,
     ).value;
-    expect(at).toEqual({ valueType: 'timestampValue', timestampValue: { seconds: '1700000000', nanos: 123_000_000 } });
+    expect(at).toEqual({
+      valueType: 'timestampValue',
+      timestampValue: { seconds: '1700000000', nanos: 123_000_000 },
+    });
   });
 });

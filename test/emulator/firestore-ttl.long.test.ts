@@ -16,7 +16,9 @@ afterEach(() => emulator.reset());
 afterAll(() => emulator.stop());
 
 const inMs = (ms: number) => Timestamp.fromMillis(time.nowMs() + ms);
-const google = { notApplicable: 'it deletes nothing that has expired, and its time cannot be moved' };
+const google = {
+  notApplicable: 'it deletes nothing that has expired, and its time cannot be moved',
+};
 const policy = { collectionGroup: 'records', field: 'expireAt' };
 
 describe('Firestore TTL: embedded', () => {
@@ -78,10 +80,17 @@ describe('Firestore TTL: embedded', () => {
       const named = (id: string) => `${database}/documents/records/${id}`;
       const expiring = { expireAt: { timestampValue: { seconds: '1' } } };
       const update = (id: string, fields: object) => ({ update: { name: named(id), fields } });
-      await raw('Commit', { database, writes: [update('kept', expiring), update('gone', expiring)] });
+      await raw('Commit', {
+        database,
+        writes: [update('kept', expiring), update('gone', expiring)],
+      });
       const [begun] = await raw('BeginTransaction', { database });
       const transaction = begun?.transaction;
-      await raw('BatchGetDocuments', { database, documents: [named('kept'), named('gone')], transaction });
+      await raw('BatchGetDocuments', {
+        database,
+        documents: [named('kept'), named('gone')],
+        transaction,
+      });
       const sweeping = emulator.sweep();
       await expect.poll(() => emulator.waitingCommits()).toBe(2);
       await raw('Commit', { database, transaction, writes: [update('kept', {})] });

@@ -14,11 +14,18 @@ import {
 } from '../../src/emulator/firestore/values.ts';
 
 const text = (value: string): Value => ({ valueType: 'stringValue', stringValue: value });
-const bytes = (...values: number[]): Value => ({ valueType: 'bytesValue', bytesValue: Buffer.from(values) });
+const bytes = (...values: number[]): Value => ({
+  valueType: 'bytesValue',
+  bytesValue: Buffer.from(values),
+});
 const bool = (value: boolean): Value => ({ valueType: 'booleanValue', booleanValue: value });
-const point = (latitude: number, longitude: number): Value => ({ valueType: 'geoPointValue', geoPointValue: { latitude, longitude } });
+const point = (latitude: number, longitude: number): Value => ({
+  valueType: 'geoPointValue',
+  geoPointValue: { latitude, longitude },
+});
 const at = (seconds: string, nanos = 0) => timestampValueOf({ seconds, nanos });
-const vector = (...items: number[]) => mapOf({ __type__: text('__vector__'), value: arrayOf(items.map(doubleOf)) });
+const vector = (...items: number[]) =>
+  mapOf({ __type__: text('__vector__'), value: arrayOf(items.map(doubleOf)) });
 const document = (path: string) => referenceOf(`projects/p/databases/d/documents/${path}`);
 
 describe('Firestore values', () => {
@@ -72,7 +79,11 @@ describe('Firestore values', () => {
     ];
     for (const [index, value] of sorted.entries()) {
       for (const [other, against] of sorted.entries())
-        expect([index, other, Math.sign(compareValues(value, against))]).toEqual([index, other, Math.sign(index - other)]);
+        expect([index, other, Math.sign(compareValues(value, against))]).toEqual([
+          index,
+          other,
+          Math.sign(index - other),
+        ]);
     }
   });
 
@@ -80,7 +91,11 @@ describe('Firestore values', () => {
     ['3 and 3.0', integerOf(3), doubleOf(3)],
     ['0 and -0', doubleOf(0), doubleOf(-0)],
     ['NaN and NaN', doubleOf(Number.NaN), doubleOf(Number.NaN)],
-    ['maps whatever the order of their fields', mapOf({ a: nullOf(), b: nullOf() }), mapOf({ b: nullOf(), a: nullOf() })],
+    [
+      'maps whatever the order of their fields',
+      mapOf({ a: nullOf(), b: nullOf() }),
+      mapOf({ b: nullOf(), a: nullOf() }),
+    ],
   ])('%s are equal', (_, left, right) => {
     expect(compareValues(left, right)).toBe(0);
   });
@@ -100,7 +115,10 @@ describe('Firestore values', () => {
     expect(parseFieldPath(path)).toEqual(segments);
   });
 
-  test.each(['', '.', 'a.', '.a', 'a..b', '1a', 'a-b', '`a', '``', '`a`b', 'a b'])('"%s" is no path', (path) => {
-    expect(() => parseFieldPath(path)).toThrow('is not a field path');
-  });
+  test.each(['', '.', 'a.', '.a', 'a..b', '1a', 'a-b', '`a', '``', '`a`b', 'a b'])(
+    '"%s" is no path',
+    (path) => {
+      expect(() => parseFieldPath(path)).toThrow('is not a field path');
+    },
+  );
 });

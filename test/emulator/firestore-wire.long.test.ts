@@ -1,6 +1,12 @@
 import { afterAll, describe, expect } from 'vitest';
 import { statement } from '../support/targets.ts';
-import { codeOf, embeddedFirestore, firestoreTargets, type RawAnswer, withRawFirestore } from './firestore-targets.ts';
+import {
+  codeOf,
+  embeddedFirestore,
+  firestoreTargets,
+  type RawAnswer,
+  withRawFirestore,
+} from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore();
 afterAll(() => emulator.stop());
@@ -12,7 +18,13 @@ const inC = { from: [{ collectionId: 'c' }] };
 
 /** What one answer of a stream holds. */
 const heldBy = ({ transaction, document, found, missing, readTime }: RawAnswer) =>
-  [transaction?.length && 'transaction', document && 'document', found && 'found', missing && 'missing', readTime && 'read time']
+  [
+    transaction?.length && 'transaction',
+    document && 'document',
+    found && 'found',
+    missing && 'missing',
+    readTime && 'read time',
+  ]
     .filter(Boolean)
     .join(', ');
 
@@ -25,7 +37,10 @@ for (const target of firestoreTargets(emulator)) {
       withRawFirestore(target, async (raw, database) => {
         const name = `${database}/documents/c/a`;
         const made = async (start: string, by: number) => {
-          const write = { update: { name, fields: { n: integer(start) } }, updateTransforms: [increment(by)] };
+          const write = {
+            update: { name, fields: { n: integer(start) } },
+            updateTransforms: [increment(by)],
+          };
           const [answer] = await raw('Commit', { database, writes: [write] });
           const [document] = await raw('GetDocument', { name });
           expect(answer?.writeResults?.[0]?.transformResults).toEqual([document?.fields?.n]);
@@ -33,8 +48,12 @@ for (const target of firestoreTargets(emulator)) {
         };
         expect(await made('9223372036854775806', 1)).toMatchObject(integer('9223372036854775807'));
         expect(await made('9223372036854775806', 2)).toMatchObject(integer('9223372036854775807'));
-        expect(await made('-9223372036854775807', -1)).toMatchObject(integer('-9223372036854775808'));
-        expect(await made('-9223372036854775807', -2)).toMatchObject(integer('-9223372036854775808'));
+        expect(await made('-9223372036854775807', -1)).toMatchObject(
+          integer('-9223372036854775808'),
+        );
+        expect(await made('-9223372036854775807', -2)).toMatchObject(
+          integer('-9223372036854775808'),
+        );
       }),
     );
 
@@ -48,13 +67,22 @@ for (const target of firestoreTargets(emulator)) {
         const same = { values: [{ doubleValue: 3 }, { doubleValue: Number.NaN }] };
         const itemsAfter = async (transform: object) => {
           const fields = { items: { arrayValue: { values: held } } };
-          const write = { update: { name, fields }, updateTransforms: [{ fieldPath: 'items', ...transform }] };
+          const write = {
+            update: { name, fields },
+            updateTransforms: [{ fieldPath: 'items', ...transform }],
+          };
           await raw('Commit', { database, writes: [write] });
           const [document] = await raw('GetDocument', { name });
           const items = document?.fields?.items;
-          return items?.valueType === 'arrayValue' ? items.arrayValue.values.map(({ valueType }) => valueType) : undefined;
+          return items?.valueType === 'arrayValue'
+            ? items.arrayValue.values.map(({ valueType }) => valueType)
+            : undefined;
         };
-        expect(await itemsAfter({ appendMissingElements: same })).toEqual(['integerValue', 'doubleValue', 'stringValue']);
+        expect(await itemsAfter({ appendMissingElements: same })).toEqual([
+          'integerValue',
+          'doubleValue',
+          'stringValue',
+        ]);
         expect(await itemsAfter({ removeAllFromArray: same })).toEqual(['stringValue']);
       }),
     );
@@ -65,9 +93,11 @@ for (const target of firestoreTargets(emulator)) {
       'every row of RunQuery has a read time, and an empty result is one answer with a read time',
       withRawFirestore(target, async (raw, database) => {
         const parent = `${database}/documents`;
-        const rows = async () => (await raw('RunQuery', { parent, structuredQuery: inC })).map(heldBy);
+        const rows = async () =>
+          (await raw('RunQuery', { parent, structuredQuery: inC })).map(heldBy);
         expect(await rows()).toEqual(['read time']);
-        for (const id of ['a', 'b']) await raw('Commit', { database, writes: [{ update: { name: `${parent}/c/${id}` } }] });
+        for (const id of ['a', 'b'])
+          await raw('Commit', { database, writes: [{ update: { name: `${parent}/c/${id}` } }] });
         expect(await rows()).toEqual(['document, read time', 'document, read time']);
       }),
     );
@@ -88,9 +118,15 @@ for (const target of firestoreTargets(emulator)) {
           const [first, ...others] = await raw(method, { ...request, ...readWrite });
           expect(first?.transaction?.length).toBeGreaterThan(0);
           expect(others.filter((answer) => answer.transaction?.length)).toEqual([]);
-          const commit = { database, transaction: first?.transaction, writes: [{ update: { name, fields: { n: integer(1) } } }] };
+          const commit = {
+            database,
+            transaction: first?.transaction,
+            writes: [{ update: { name, fields: { n: integer(1) } } }],
+          };
           expect(await codeOf(raw('Commit', commit))).toBe('OK');
-          expect(await codeOf(raw('GetDocument', { name, transaction: first?.transaction }))).toBe('INVALID_ARGUMENT');
+          expect(await codeOf(raw('GetDocument', { name, transaction: first?.transaction }))).toBe(
+            'INVALID_ARGUMENT',
+          );
         }
       }),
     );

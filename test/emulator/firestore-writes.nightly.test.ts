@@ -17,7 +17,9 @@ for (const target of firestoreTargets(emulator)) {
         expect(await codeOf(db.doc('c/a').create({ by: 'second' }))).toBe('ALREADY_EXISTS');
         expect((await db.doc('c/a').get()).data()).toEqual({ by: 'first' });
 
-        const codes = await Promise.all(Array.from({ length: 100 }, (_, by) => codeOf(db.doc('c/raced').create({ by }))));
+        const codes = await Promise.all(
+          Array.from({ length: 100 }, (_, by) => codeOf(db.doc('c/raced').create({ by }))),
+        );
         expect(codes.filter((code) => code === 'OK')).toHaveLength(1);
         expect(codes.filter((code) => code === 'ALREADY_EXISTS')).toHaveLength(99);
         expect((await db.doc('c/raced').get()).get('by')).toBe(codes.indexOf('OK'));
@@ -37,8 +39,12 @@ for (const target of firestoreTargets(emulator)) {
         const doc = db.doc('c/a');
         const first = await doc.set({ n: 1 });
         const second = await doc.update({ n: 2 }, { lastUpdateTime: first.writeTime });
-        expect(await codeOf(doc.update({ n: 3 }, { lastUpdateTime: first.writeTime }))).toBe('FAILED_PRECONDITION');
-        expect(await codeOf(doc.delete({ lastUpdateTime: first.writeTime }))).toBe('FAILED_PRECONDITION');
+        expect(await codeOf(doc.update({ n: 3 }, { lastUpdateTime: first.writeTime }))).toBe(
+          'FAILED_PRECONDITION',
+        );
+        expect(await codeOf(doc.delete({ lastUpdateTime: first.writeTime }))).toBe(
+          'FAILED_PRECONDITION',
+        );
         expect((await doc.get()).data()).toEqual({ n: 2 });
         expect(await codeOf(doc.delete({ lastUpdateTime: second.writeTime }))).toBe('OK');
         expect((await doc.get()).exists).toBe(false);
@@ -59,7 +65,9 @@ for (const target of firestoreTargets(emulator)) {
         expect(await codeOf(doc.update({ n: 2 }, tooFine))).toBe('INVALID_ARGUMENT');
         expect((await doc.get()).data()).toEqual({ n: 1 });
         // A writer whose document was deleted has lost a race, and made no mistake.
-        expect(await codeOf(db.doc('c/missing').update({ n: 2 }, ahead))).toBe('FAILED_PRECONDITION');
+        expect(await codeOf(db.doc('c/missing').update({ n: 2 }, ahead))).toBe(
+          'FAILED_PRECONDITION',
+        );
       }),
     );
 
@@ -105,8 +113,16 @@ for (const target of firestoreTargets(emulator)) {
         await doc.set({ m: { x: 3 } }, { merge: true });
         expect((await doc.get()).data()).toEqual({ a: 1, m: { x: 3, y: 2 } });
         await doc.update({ 'm.y': 4, 'n.deep.er': 5 });
-        expect((await doc.get()).data()).toEqual({ a: 1, m: { x: 3, y: 4 }, n: { deep: { er: 5 } } });
-        await doc.update({ a: FieldValue.delete(), 'm.x': FieldValue.delete(), 'none.such': FieldValue.delete() });
+        expect((await doc.get()).data()).toEqual({
+          a: 1,
+          m: { x: 3, y: 4 },
+          n: { deep: { er: 5 } },
+        });
+        await doc.update({
+          a: FieldValue.delete(),
+          'm.x': FieldValue.delete(),
+          'none.such': FieldValue.delete(),
+        });
         expect((await doc.get()).data()).toEqual({ m: { y: 4 }, n: { deep: { er: 5 } } });
         await doc.set({ m: { z: 6 } }, { mergeFields: ['m'] });
         expect((await doc.get()).data()).toEqual({ m: { z: 6 }, n: { deep: { er: 5 } } });
@@ -136,10 +152,27 @@ for (const target of firestoreTargets(emulator)) {
       'field names with dots, backticks, backslashes and the names of object methods come back as they were',
       withFirestore(target, async (db) => {
         const doc = db.doc('c/a');
-        const awkward = { 'a.b': 1, 'c`d': 2, 'e\\f': 3, '1g': 4, 'h i': { 'j.k': 5, l: 6 }, constructor: 7, é: 8 };
+        const awkward = {
+          'a.b': 1,
+          'c`d': 2,
+          'e\\f': 3,
+          '1g': 4,
+          'h i': { 'j.k': 5, l: 6 },
+          constructor: 7,
+          é: 8,
+        };
         await doc.set(awkward);
         expect((await doc.get()).data()).toEqual(awkward);
-        await doc.update(new FieldPath('a.b'), 10, new FieldPath('c`d'), 20, new FieldPath('e\\f'), 30, new FieldPath('h i', 'j.k'), 50);
+        await doc.update(
+          new FieldPath('a.b'),
+          10,
+          new FieldPath('c`d'),
+          20,
+          new FieldPath('e\\f'),
+          30,
+          new FieldPath('h i', 'j.k'),
+          50,
+        );
         await doc.set({ valueOf: 9 }, { merge: true });
         expect((await doc.get()).data()).toEqual({
           ...awkward,
@@ -183,7 +216,11 @@ for (const target of firestoreTargets(emulator)) {
       62,
       'every commit has a later time than the one before, however fast they come',
       withFirestore(target, async (db) => {
-        const times = await Promise.all(Array.from({ length: 50 }, async (_, n) => (await db.doc('c/a').set({ n })).writeTime.valueOf()));
+        const times = await Promise.all(
+          Array.from({ length: 50 }, async (_, n) =>
+            (await db.doc('c/a').set({ n })).writeTime.valueOf(),
+          ),
+        );
         expect(new Set(times).size).toBe(50);
         expect((await db.doc('c/a').get()).updateTime?.valueOf()).toBe(times.sort().at(-1));
       }),
@@ -196,14 +233,25 @@ for (const target of firestoreTargets(emulator)) {
       withFirestore(target, async (db) => {
         await db.doc('c/a').set({ x: 1, y: { z: 2, w: 3 } });
         await db.doc('c/b').set({ x: 4 });
-        const read = await db.getAll(db.doc('c/b'), db.doc('c/none'), db.doc('c/a'), db.doc('c/b'), { fieldMask: ['y.z', 'none'] });
+        const read = await db.getAll(
+          db.doc('c/b'),
+          db.doc('c/none'),
+          db.doc('c/a'),
+          db.doc('c/b'),
+          { fieldMask: ['y.z', 'none'] },
+        );
         expect(read.map(({ id, exists }) => [id, exists])).toEqual([
           ['b', true],
           ['none', false],
           ['a', true],
           ['b', true],
         ]);
-        expect(read.map((snapshot) => snapshot.data())).toEqual([{}, undefined, { y: { z: 2 } }, {}]);
+        expect(read.map((snapshot) => snapshot.data())).toEqual([
+          {},
+          undefined,
+          { y: { z: 2 } },
+          {},
+        ]);
       }),
     );
 
@@ -233,9 +281,13 @@ for (const target of firestoreTargets(emulator)) {
         // 20 for the name c/a, 5 + 1 for text, 2 + 1 for b, 32 for the document.
         const a = 'x'.repeat(500_000);
         expect(await codeOf(db.doc('c/a').set({ text: a, b: 'x'.repeat(548_515) }))).toBe('OK');
-        expect(await codeOf(db.doc('c/a').set({ text: a, b: 'x'.repeat(548_516) }))).toBe('INVALID_ARGUMENT');
+        expect(await codeOf(db.doc('c/a').set({ text: a, b: 'x'.repeat(548_516) }))).toBe(
+          'INVALID_ARGUMENT',
+        );
         expect(await codeOf(db.doc('c/a').set({ text: 'x'.repeat(1_048_487) }))).toBe('OK');
-        expect(await codeOf(db.doc('c/a').set({ text: 'x'.repeat(1_048_488) }))).toBe('INVALID_ARGUMENT');
+        expect(await codeOf(db.doc('c/a').set({ text: 'x'.repeat(1_048_488) }))).toBe(
+          'INVALID_ARGUMENT',
+        );
       }),
     );
 
@@ -248,7 +300,10 @@ for (const target of firestoreTargets(emulator)) {
         for (let n = 0; n < 11; n++) batch.set(db.doc(`c/${n}`), { text: 'x'.repeat(1_000_000) });
         expect(await codeOf(batch.commit())).toBe('INVALID_ARGUMENT');
       }),
-      { differs: 'takes no request above 4 MiB and answers RESOURCE_EXHAUSTED, which the client tries again for ten minutes' },
+      {
+        differs:
+          'takes no request above 4 MiB and answers RESOURCE_EXHAUSTED, which the client tries again for ten minutes',
+      },
     );
   });
 }

@@ -26,18 +26,30 @@ const operators = ['EQUAL', 'LESS_THAN', 'GREATER_THAN_OR_EQUAL', 'NOT_EQUAL', '
 /** Transactions that may be over. */
 const begun: Uint8Array[] = [];
 /** One of them, or none. */
-const transaction = (pick: number) => (begun.length === 0 || pick % 2 === 0 ? {} : { transaction: picked(begun, pick) });
+const transaction = (pick: number) =>
+  begun.length === 0 || pick % 2 === 0 ? {} : { transaction: picked(begun, pick) };
 
 const write = ([which, kind, value]: readonly [number, number, number]) => {
   const name = picked(documents, which);
   const currentDocument = picked(conditions, value);
-  const fields = { a: picked(values, value), m: { mapValue: { fields: { x: picked(values, which) } } } };
+  const fields = {
+    a: picked(values, value),
+    m: { mapValue: { fields: { x: picked(values, which) } } },
+  };
   return picked(
     [
       { update: { name, fields } },
       { update: { name, fields }, updateMask: { fieldPaths: ['m.x', 'gone'] } },
-      { update: { name }, updateMask: {}, updateTransforms: [{ fieldPath: 'a', increment: { integerValue: 1 } }] },
-      { update: { name }, updateMask: {}, updateTransforms: [{ fieldPath: 'a', appendMissingElements: { values } }] },
+      {
+        update: { name },
+        updateMask: {},
+        updateTransforms: [{ fieldPath: 'a', increment: { integerValue: 1 } }],
+      },
+      {
+        update: { name },
+        updateMask: {},
+        updateTransforms: [{ fieldPath: 'a', appendMissingElements: { values } }],
+      },
       { delete: name },
     ].map((each) => ({ ...each, currentDocument })),
     kind,
@@ -45,13 +57,20 @@ const write = ([which, kind, value]: readonly [number, number, number]) => {
 };
 const query = ([, op, value]: readonly [number, number, number]) => ({
   from: [{ collectionId: picked(['c', 'd', 'other'], value), allDescendants: op % 2 === 0 }],
-  where: { fieldFilter: { field: { fieldPath: picked(['a', 'm.x'], op) }, op: picked(operators, op), value: picked(values, value) } },
+  where: {
+    fieldFilter: {
+      field: { fieldPath: picked(['a', 'm.x'], op) },
+      op: picked(operators, op),
+      value: picked(values, value),
+    },
+  },
   limit: { value: value % 4 },
 });
 
 const steps: Steps = {
   commit: (picks) => ask('Commit', { database, writes: [write(picks)] }),
-  commitTwo: ([a, b, c]) => ask('Commit', { database, writes: [write([a, b, c]), write([b, c, a])], ...transaction(a) }),
+  commitTwo: ([a, b, c]) =>
+    ask('Commit', { database, writes: [write([a, b, c]), write([b, c, a])], ...transaction(a) }),
   batchWrite: ([a, b, c]) => ask('BatchWrite', { database, writes: [write([a, b, c])] }),
   async begin([kind]) {
     const options = picked([{ readWrite: {} }, { readOnly: {} }], kind);
@@ -68,13 +87,23 @@ const steps: Steps = {
   get: ([which, id]) => ask('GetDocument', { name: picked(documents, which), ...transaction(id) }),
   getAll: ([id]) => ask('BatchGetDocuments', { database, documents, ...transaction(id) }),
   list: ([id, showMissing]) =>
-    ask('ListDocuments', { parent: root, collectionId: 'c', showMissing: showMissing % 2 === 0, ...transaction(id) }),
-  collections: ([which]) => ask('ListCollectionIds', { parent: picked([root, ...documents], which) }),
-  query: (picks) => ask('RunQuery', { parent: root, structuredQuery: query(picks), ...transaction(picks[0]) }),
+    ask('ListDocuments', {
+      parent: root,
+      collectionId: 'c',
+      showMissing: showMissing % 2 === 0,
+      ...transaction(id),
+    }),
+  collections: ([which]) =>
+    ask('ListCollectionIds', { parent: picked([root, ...documents], which) }),
+  query: (picks) =>
+    ask('RunQuery', { parent: root, structuredQuery: query(picks), ...transaction(picks[0]) }),
   count: (picks) =>
     ask('RunAggregationQuery', {
       parent: root,
-      structuredAggregationQuery: { structuredQuery: query(picks), aggregations: [{ count: {} }, { sum: { field: { fieldPath: 'a' } } }] },
+      structuredAggregationQuery: {
+        structuredQuery: query(picks),
+        aggregations: [{ count: {} }, { sum: { field: { fieldPath: 'a' } } }],
+      },
     }),
 };
 

@@ -53,8 +53,14 @@ fuzzService({
   },
   async prepare() {
     embedded.reset();
-    const stored = { a: { integerValue: '1' }, m: { mapValue: { fields: { x: { stringValue: 'y' } } } } };
-    await ask('Commit', { database, writes: documents.slice(0, 3).map((name) => ({ update: { name, fields: stored } })) });
+    const stored = {
+      a: { integerValue: '1' },
+      m: { mapValue: { fields: { x: { stringValue: 'y' } } } },
+    };
+    await ask('Commit', {
+      database,
+      writes: documents.slice(0, 3).map((name) => ({ update: { name, fields: stored } })),
+    });
   },
   live: () => ask('ListCollectionIds', { parent: root }),
   alsoAllowed: ['ABORTED'],
@@ -62,5 +68,6 @@ fuzzService({
 
 // One for all: a suite of Google's emulator would hold no test but in the conformance run.
 describe('Firestore, empty requests', () => {
-  for (const target of firestoreTargets(embedded)) takesEmptyRequests(target, methods, { differs: 'answers UNKNOWN to ExecutePipeline' });
+  for (const target of firestoreTargets(embedded))
+    takesEmptyRequests(target, methods, { differs: 'answers UNKNOWN to ExecutePipeline' });
 });

@@ -11,7 +11,9 @@ afterAll(embedded.stop);
 const { ask } = wireService('pubsub', embedded.target.address);
 
 const topics = ['orders', 'dead'].map((id) => `projects/walk/topics/${id}`);
-const subscriptions = ['plain', 'ordered', 'once', 'dying'].map((id) => `projects/walk/subscriptions/${id}`);
+const subscriptions = ['plain', 'ordered', 'once', 'dying'].map(
+  (id) => `projects/walk/subscriptions/${id}`,
+);
 const snapshots = ['one', 'two'].map((id) => `projects/walk/snapshots/${id}`);
 const settings = [
   {},
@@ -29,13 +31,22 @@ type Received = { readonly receivedMessages: readonly { readonly ackId: string }
 
 const steps: Steps = {
   async publish([which, count, key]) {
-    const messages = Array.from({ length: 1 + (count % 5) }, () => ({ data: Buffer.from('a'), orderingKey: picked(['', 'k', 'l'], key) }));
+    const messages = Array.from({ length: 1 + (count % 5) }, () => ({
+      data: Buffer.from('a'),
+      orderingKey: picked(['', 'k', 'l'], key),
+    }));
     return ask('Publish', { topic: picked(topics, which), messages });
   },
   async pull([which, count]) {
-    const request = { subscription: picked(subscriptions, which), maxMessages: 1 + (count % 10), returnImmediately: true };
+    const request = {
+      subscription: picked(subscriptions, which),
+      maxMessages: 1 + (count % 10),
+      returnImmediately: true,
+    };
     const answer = await ask('Pull', request);
-    for (const { receivedMessages } of answer.messages as readonly unknown[] as readonly Received[]) {
+    for (const {
+      receivedMessages,
+    } of answer.messages as readonly unknown[] as readonly Received[]) {
       held.push(...receivedMessages.map(({ ackId }) => ackId));
     }
     return answer;
@@ -43,16 +54,32 @@ const steps: Steps = {
   acknowledge: async ([which, count]) =>
     held.length === 0
       ? undefined
-      : ask('Acknowledge', { subscription: picked(subscriptions, which), ackIds: held.splice(0, 1 + (count % 5)) }),
+      : ask('Acknowledge', {
+          subscription: picked(subscriptions, which),
+          ackIds: held.splice(0, 1 + (count % 5)),
+        }),
   async modifyDeadline([which, count, seconds]) {
     if (held.length === 0) return undefined;
     const ackIds = held.slice(-1 - (count % 5));
     const ackDeadlineSeconds = picked([0, 0, 10, 600], seconds);
-    return ask('ModifyAckDeadline', { subscription: picked(subscriptions, which), ackIds, ackDeadlineSeconds });
+    return ask('ModifyAckDeadline', {
+      subscription: picked(subscriptions, which),
+      ackIds,
+      ackDeadlineSeconds,
+    });
   },
-  stream: ([which]) => ask('StreamingPull', { subscription: picked(subscriptions, which), streamAckDeadlineSeconds: 10 }),
-  snapshot: ([which, name]) => ask('CreateSnapshot', { name: picked(snapshots, name), subscription: picked(subscriptions, which) }),
-  seekToSnapshot: ([which, name]) => ask('Seek', { subscription: picked(subscriptions, which), snapshot: picked(snapshots, name) }),
+  stream: ([which]) =>
+    ask('StreamingPull', {
+      subscription: picked(subscriptions, which),
+      streamAckDeadlineSeconds: 10,
+    }),
+  snapshot: ([which, name]) =>
+    ask('CreateSnapshot', {
+      name: picked(snapshots, name),
+      subscription: picked(subscriptions, which),
+    }),
+  seekToSnapshot: ([which, name]) =>
+    ask('Seek', { subscription: picked(subscriptions, which), snapshot: picked(snapshots, name) }),
   seekToTime: ([which, ago]) =>
     ask('Seek', {
       subscription: picked(subscriptions, which),
@@ -61,9 +88,20 @@ const steps: Steps = {
   deleteSnapshot: ([name]) => ask('DeleteSnapshot', { snapshot: picked(snapshots, name) }),
   update: ([which, seconds]) =>
     ask('UpdateSubscription', {
-      subscription: { name: picked(subscriptions, which), ackDeadlineSeconds: picked([10, 60, 600], seconds) },
+      subscription: {
+        name: picked(subscriptions, which),
+        ackDeadlineSeconds: picked([10, 60, 600], seconds),
+      },
       updateMask: {
-        paths: picked([['ack_deadline_seconds'], ['dead_letter_policy'], ['retry_policy'], ['enable_exactly_once_delivery']], seconds),
+        paths: picked(
+          [
+            ['ack_deadline_seconds'],
+            ['dead_letter_policy'],
+            ['retry_policy'],
+            ['enable_exactly_once_delivery'],
+          ],
+          seconds,
+        ),
       },
     }),
   async recreateSubscription([which]) {
@@ -76,7 +114,9 @@ const steps: Steps = {
     return ask('CreateTopic', { name: picked(topics, which) });
   },
   detach: ([which, again]) =>
-    again % 10 > 0 ? Promise.resolve(undefined) : ask('DetachSubscription', { subscription: picked(subscriptions, which) }),
+    again % 10 > 0
+      ? Promise.resolve(undefined)
+      : ask('DetachSubscription', { subscription: picked(subscriptions, which) }),
   async wait([span]) {
     await time.advance(picked(spansMs, span));
     return undefined;

@@ -11,11 +11,24 @@ const { client, methods, ask } = wireService('pubsub', embedded.target.address);
 
 const project = 'projects/fuzz';
 const nobody = await refusingAddress();
-const [topic, dead, endpoint] = [`${project}/topics/orders`, `${project}/topics/dead`, `http://${nobody}/`];
-const [plain, ordered, once, pushed] = ['plain', 'ordered', 'once', 'pushed'].map((id) => `${project}/subscriptions/${id}`);
+const [topic, dead, endpoint] = [
+  `${project}/topics/orders`,
+  `${project}/topics/dead`,
+  `http://${nobody}/`,
+];
+const [plain, ordered, once, pushed] = ['plain', 'ordered', 'once', 'pushed'].map(
+  (id) => `${project}/subscriptions/${id}`,
+);
 const subscriptions = [plain, ordered, once, pushed].map(String);
 const snapshots = [`${project}/snapshots/kept`, `${project}/snapshots/new`];
-const masks = ['labels', 'ack_deadline_seconds', 'push_config', 'message_retention_duration', 'dead_letter_policy', 'retry_policy'];
+const masks = [
+  'labels',
+  'ack_deadline_seconds',
+  'push_config',
+  'message_retention_duration',
+  'dead_letter_policy',
+  'retry_policy',
+];
 
 fuzzService({
   name: 'Pub/Sub',
@@ -42,7 +55,14 @@ fuzzService({
     pageToken: ['', '1'],
     paths: [...masks, ...masks, 'filter', 'state', 'pushConfig'],
     pushEndpoint: ['', endpoint, 'http://[', `ftp://${nobody}/`],
-    filter: ['', 'attributes:a', 'NOT attributes.a = "b"', 'hasPrefix(attributes.a, "")', '((attributes:a', 'attributes.a != "\\'],
+    filter: [
+      '',
+      'attributes:a',
+      'NOT attributes.a = "b"',
+      'hasPrefix(attributes.a, "")',
+      '((attributes:a',
+      'attributes.a != "\\',
+    ],
     ackIds: ['1', '2', 'orders-1'],
     orderingKey: ['', 'k'],
     'attributes.key': ['a', 'x-goog-version'],
@@ -50,12 +70,21 @@ fuzzService({
   async prepare() {
     embedded.reset();
     for (const name of [topic, dead]) await ask('CreateTopic', { name });
-    await ask('CreateSubscription', { topic, name: plain, deadLetterPolicy: { deadLetterTopic: dead } });
+    await ask('CreateSubscription', {
+      topic,
+      name: plain,
+      deadLetterPolicy: { deadLetterTopic: dead },
+    });
     await ask('CreateSubscription', { topic, name: ordered, enableMessageOrdering: true });
     await ask('CreateSubscription', { topic, name: once, enableExactlyOnceDelivery: true });
     // A push that fails is tried again at once, and nobody listens there.
     const retryPolicy = { minimumBackoff: { seconds: 600 } };
-    await ask('CreateSubscription', { topic, name: pushed, pushConfig: { pushEndpoint: endpoint }, retryPolicy });
+    await ask('CreateSubscription', {
+      topic,
+      name: pushed,
+      pushConfig: { pushEndpoint: endpoint },
+      retryPolicy,
+    });
     await ask('CreateSnapshot', { name: snapshots[0], subscription: plain });
   },
   live: () => ask('ListTopics', { project }),

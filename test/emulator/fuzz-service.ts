@@ -21,47 +21,88 @@ export type FuzzedService = {
 };
 
 /** What a client's mistake may answer: nothing that a client tries again. */
-const permanent = ['OK', 'INVALID_ARGUMENT', 'NOT_FOUND', 'ALREADY_EXISTS', 'FAILED_PRECONDITION', 'OUT_OF_RANGE', 'UNIMPLEMENTED'];
+const permanent = [
+  'OK',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'ALREADY_EXISTS',
+  'FAILED_PRECONDITION',
+  'OUT_OF_RANGE',
+  'UNIMPLEMENTED',
+];
 const waitMs = 100;
 
-/** Ten times as many runs at night. `FUZZ_RUNS` and `FUZZ_SEED` override both values; a failure prints seed and path. */
+/**
+ * Ten times as many runs at night. `FUZZ_RUNS` and `FUZZ_SEED` override both values; a failure
+ * prints seed and path.
+ */
 export function fuzzing(runs: number): { readonly numRuns: number; readonly seed: number } {
   const { FUZZ_RUNS, FUZZ_SEED } = process.env;
-  return { numRuns: Number(FUZZ_RUNS ?? searchSize({ usual: runs, nightly: 10 * runs })), seed: Number(FUZZ_SEED ?? seed) };
+  return {
+    numRuns: Number(FUZZ_RUNS ?? searchSize({ usual: runs, nightly: 10 * runs })),
+    seed: Number(FUZZ_SEED ?? seed),
+  };
 }
 
 /** `FUZZ_RUNS` of a thousand and more take minutes. */
 export const fuzzTimeoutMs = 600_000;
 
-export function expectPermanent({ code, details }: Answer, alsoAllowed: readonly string[] = []): void {
+export function expectPermanent(
+  { code, details }: Answer,
+  alsoAllowed: readonly string[] = [],
+): void {
   expect([...permanent, ...alsoAllowed], `answered with ${details}`).toContain(code);
   if (code !== 'OK') expect(details).not.toBe('');
-  if (code === 'UNIMPLEMENTED') expect(details).toMatch(/^the embedded emulator does not support \w/);
+  if (code === 'UNIMPLEMENTED')
+    expect(details).toMatch(/^the embedded emulator does not support \w/);
 }
 
 /** The request of which no field is set, for every method of a service. */
-export function takesEmptyRequests(target: Target, methods: readonly WireMethod[], google?: Exception): void {
+export function takesEmptyRequests(
+  target: Target,
+  methods: readonly WireMethod[],
+  google?: Exception,
+): void {
   const run = async () => {
     const client = wireClient(target.address);
     try {
       for (const method of methods) {
         const answer = await client.ask(method, [{}]);
-        expect(permanent, `${method.name} answers ${answer.code}: ${answer.details}`).toContain(answer.code);
+        expect(permanent, `${method.name} answers ${answer.code}: ${answer.details}`).toContain(
+          answer.code,
+        );
       }
     } finally {
       client.close();
     }
   };
-  statement(target, 4, 'no method answers an empty request with a code that is tried again', run, google);
+  statement(
+    target,
+    4,
+    'no method answers an empty request with a code that is tried again',
+    run,
+    google,
+  );
 }
 
 /** Every method of a service with requests of its type, and with bodies of no type. */
-export function fuzzService({ client, methods, plausible, live, waiting = [], alsoAllowed = [], ...service }: FuzzedService): void {
+export function fuzzService({
+  client,
+  methods,
+  plausible,
+  live,
+  waiting = [],
+  alsoAllowed = [],
+  ...service
+}: FuzzedService): void {
   const judged = async (method: WireMethod, bodies: readonly Uint8Array[]) => {
     const waits = waiting.includes(method.name);
     const answer = await client.send(method, bodies, waits ? waitMs : undefined);
     // IAM answers ABORTED to a policy with a stale etag.
-    const ofMethod = [...(waits ? ['DEADLINE_EXCEEDED'] : []), ...(method.name === 'SetIamPolicy' ? ['ABORTED'] : [])];
+    const ofMethod = [
+      ...(waits ? ['DEADLINE_EXCEEDED'] : []),
+      ...(method.name === 'SetIamPolicy' ? ['ABORTED'] : []),
+    ];
     expectPermanent(answer, [...alsoAllowed, ...ofMethod]);
     expect(await live()).toMatchObject({ code: 'OK' });
     return answer.code;
@@ -70,22 +111,35 @@ export function fuzzService({ client, methods, plausible, live, waiting = [], al
   describe(`${service.name}, requests that nobody wrote`, () => {
     beforeEach(service.prepare);
     for (const method of methods) {
-      const requests = fc.array(arbitraryRequest(method.requestType, plausible), { minLength: 1, maxLength: method.takesStream ? 4 : 1 });
-      test(`${method.name} answers a permanent code to any request`, { timeout: fuzzTimeoutMs }, async () => {
+      const requests = fc.array(arbitraryRequest(method.requestType, plausible), {
+        minLength: 1,
+        maxLength: method.takesStream ? 4 : 1,
+      });
+      test(`${method.name} answers a permanent code to any request`, {
+        timeout: fuzzTimeoutMs,
+      }, async () => {
         const property = fc.asyncProperty(requests, async (asked) => {
           await judged(
             method,
-            asked.map((request) => method.requestType.encode(method.requestType.fromObject(request)).finish()),
+            asked.map((request) =>
+              method.requestType.encode(method.requestType.fromObject(request)).finish(),
+            ),
           );
         });
         await fc.assert(property, fuzzing(30));
       });
     }
 
-    test('a body that is no request answers a permanent code, whatever the method', { timeout: fuzzTimeoutMs }, async () => {
-      const property = fc.asyncProperty(fc.constantFrom(...methods.map(({ name }) => name)), randomBytes, async (name, body) => {
-        for (const method of methods) if (method.name === name) await judged(method, [body]);
-      });
+    test('a body that is no request answers a permanent code, whatever the method', {
+      timeout: fuzzTimeoutMs,
+    }, async () => {
+      const property = fc.asyncProperty(
+        fc.constantFrom(...methods.map(({ name }) => name)),
+        randomBytes,
+        async (name, body) => {
+          for (const method of methods) if (method.name === name) await judged(method, [body]);
+        },
+      );
       await fc.assert(property, fuzzing(200));
     });
   });

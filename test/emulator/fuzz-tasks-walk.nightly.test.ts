@@ -18,28 +18,50 @@ const httpRequest = { url: `http://${await refusingAddress()}/`, body: Buffer.fr
 const retryConfig = { maxAttempts: 3 };
 
 const steps: Steps = {
-  createQueue: ([which]) => ask('CreateQueue', { parent, queue: { name: picked(queues, which), retryConfig } }),
+  createQueue: ([which]) =>
+    ask('CreateQueue', { parent, queue: { name: picked(queues, which), retryConfig } }),
   updateQueue: ([which, rate]) =>
     ask('UpdateQueue', {
-      queue: { name: picked(queues, which), retryConfig, rateLimits: { maxDispatchesPerSecond: picked([1, 500], rate) } },
+      queue: {
+        name: picked(queues, which),
+        retryConfig,
+        rateLimits: { maxDispatchesPerSecond: picked([1, 500], rate) },
+      },
       updateMask: { paths: ['rate_limits', 'retry_config'] },
     }),
   changeQueue: ([which, change]) =>
-    ask(picked(['PauseQueue', 'ResumeQueue', 'ResumeQueue', 'PurgeQueue'], change), { name: picked(queues, which) }),
-  deleteQueue: ([which, again]) => (again % 5 > 0 ? Promise.resolve(undefined) : ask('DeleteQueue', { name: picked(queues, which) })),
+    ask(picked(['PauseQueue', 'ResumeQueue', 'ResumeQueue', 'PurgeQueue'], change), {
+      name: picked(queues, which),
+    }),
+  deleteQueue: ([which, again]) =>
+    again % 5 > 0
+      ? Promise.resolve(undefined)
+      : ask('DeleteQueue', { name: picked(queues, which) }),
   createTask: ([which, later]) =>
     ask('CreateTask', {
       parent: picked(queues, which),
-      task: { httpRequest, scheduleTime: { seconds: Math.floor((time.nowMs() + picked(spansMs, later)) / 1_000) } },
+      task: {
+        httpRequest,
+        scheduleTime: { seconds: Math.floor((time.nowMs() + picked(spansMs, later)) / 1_000) },
+      },
     }),
   createNamedTask: ([which, id, view]) =>
-    ask('CreateTask', { parent: picked(queues, which), task: { name: task(which, id), httpRequest }, responseView: picked(views, view) }),
+    ask('CreateTask', {
+      parent: picked(queues, which),
+      task: { name: task(which, id), httpRequest },
+      responseView: picked(views, view),
+    }),
   createAppEngineTask: ([which, id]) =>
-    ask('CreateTask', { parent: picked(queues, which), task: { name: task(which, id), appEngineHttpRequest: {} } }),
-  getTask: ([which, id, view]) => ask('GetTask', { name: task(which, id), responseView: picked(views, view) }),
+    ask('CreateTask', {
+      parent: picked(queues, which),
+      task: { name: task(which, id), appEngineHttpRequest: {} },
+    }),
+  getTask: ([which, id, view]) =>
+    ask('GetTask', { name: task(which, id), responseView: picked(views, view) }),
   runTask: ([which, id]) => ask('RunTask', { name: task(which, id) }),
   deleteTask: ([which, id]) => ask('DeleteTask', { name: task(which, id) }),
-  listTasks: ([which, size]) => ask('ListTasks', { parent: picked(queues, which), pageSize: size % 4 }),
+  listTasks: ([which, size]) =>
+    ask('ListTasks', { parent: picked(queues, which), pageSize: size % 4 }),
   listQueues: ([size]) => ask('ListQueues', { parent, pageSize: size % 4 }),
   async wait([span]) {
     await time.advance(picked(spansMs, span));

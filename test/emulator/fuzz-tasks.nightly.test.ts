@@ -18,7 +18,12 @@ fuzzService({
   plausible: {
     queue: [],
     task: [],
-    ...Object.fromEntries(['Get', 'Delete', 'Purge', 'Pause', 'Resume'].map((verb) => [`${verb}QueueRequest.name`, queues])),
+    ...Object.fromEntries(
+      ['Get', 'Delete', 'Purge', 'Pause', 'Resume'].map((verb) => [
+        `${verb}QueueRequest.name`,
+        queues,
+      ]),
+    ),
     'Queue.name': [`${location}/queues/new`, ...queues],
     'Task.name': ['', ...tasks],
     name: tasks,
@@ -28,7 +33,15 @@ fuzzService({
     messageType: [],
     payloadType: [],
     resource: queues,
-    paths: ['rate_limits', 'rate_limits.max_burst_size', 'retry_config.max_backoff', 'retry_config', 'state', 'name', 'rateLimits'],
+    paths: [
+      'rate_limits',
+      'rate_limits.max_burst_size',
+      'retry_config.max_backoff',
+      'retry_config',
+      'state',
+      'name',
+      'rateLimits',
+    ],
     url: [`http://${nobody}/`, `http://${nobody}/a?b#c`, 'http://[', `ftp://${nobody}/`],
     relativeUri: ['', '/', '/a?b', '//', '/%', 'a'],
     host: ['127.0.0.1'],
@@ -43,7 +56,10 @@ fuzzService({
     for (const name of queues.slice(0, 2)) {
       await ask('CreateQueue', { parent: location, queue: { name } });
       for (const id of ['a', 'b']) {
-        await ask('CreateTask', { parent: name, task: { name: `${name}/tasks/${id}`, httpRequest: { url: `http://${nobody}/` } } });
+        await ask('CreateTask', {
+          parent: name,
+          task: { name: `${name}/tasks/${id}`, httpRequest: { url: `http://${nobody}/` } },
+        });
       }
     }
     await ask('PauseQueue', { name: queues[1] });

@@ -29,7 +29,10 @@ const hello = frame(note('hello'));
 async function start() {
   const One = vi.fn<ServedMethod['handle']>((call, answer) => answer(null, call.request ?? {}));
   const { promise: many, resolve: Many } = Promise.withResolvers<WireCall>();
-  const server = await listen((registry) => addService(registry, serviceOf(root, 'Notes'), { One, Many }), 0);
+  const server = await listen(
+    (registry) => addService(registry, serviceOf(root, 'Notes'), { One, Many }),
+    0,
+  );
   const session = connect(`http://${server.address}`).on('error', () => {});
   const client = wireClient(server.address);
   onTestFinished(() => {
@@ -38,13 +41,24 @@ async function start() {
     return server.close();
   });
   const open = (name: string, headers: OutgoingHttpHeaders = {}) => {
-    const stream = session.request({ ':method': 'POST', ':path': `/Notes/${name}`, 'content-type': 'application/grpc', ...headers });
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': `/Notes/${name}`,
+      'content-type': 'application/grpc',
+      ...headers,
+    });
     const said: Record<string, unknown> = {};
-    for (const event of ['response', 'trailers']) stream.on(event, (more) => Object.assign(said, more));
+    for (const event of ['response', 'trailers'])
+      stream.on(event, (more) => Object.assign(said, more));
     stream.on('error', () => {});
     const read = async () => {
       const body = Buffer.concat(await stream.toArray());
-      return { body, said, code: status[Number(said['grpc-status'])], details: decodeURI(String(said['grpc-message'])) };
+      return {
+        body,
+        said,
+        code: status[Number(said['grpc-status'])],
+        details: decodeURI(String(said['grpc-message'])),
+      };
     };
     return { stream, read };
   };
@@ -93,27 +107,54 @@ describe('a gRPC request', () => {
   ])('may be compressed with %s, or not though its call says so', async (encoding, compress) => {
     const { send } = await start();
     for (const body of [frame(compress(note('hello')), 1), hello])
-      expect(await send(body, { 'grpc-encoding': encoding })).toMatchObject({ code: 'OK', body: hello });
+      expect(await send(body, { 'grpc-encoding': encoding })).toMatchObject({
+        code: 'OK',
+        body: hello,
+      });
   });
 
   const gzip = { 'grpc-encoding': 'gzip' };
   const inflating = Buffer.concat(Array(33).fill(gzipSync(Buffer.alloc(2 ** 20))));
   test.each([
-    ['is too large', frame(note('x'), 0, maxRequestBytes + 1), {}, 'RESOURCE_EXHAUSTED', '33554433 bytes; at most 33554432'],
+    [
+      'is too large',
+      frame(note('x'), 0, maxRequestBytes + 1),
+      {},
+      'RESOURCE_EXHAUSTED',
+      '33554433 bytes; at most 33554432',
+    ],
     ['decompresses to too much', frame(inflating, 1), gzip, 'RESOURCE_EXHAUSTED', '33554432'],
-    ['is not compressed as it says', frame(note('hello'), 1), gzip, 'INTERNAL', 'is not valid gzip'],
-    ['has an unknown compression', frame(note('x'), 1), { 'grpc-encoding': 'zstd' }, 'UNIMPLEMENTED', '"zstd"'],
+    [
+      'is not compressed as it says',
+      frame(note('hello'), 1),
+      gzip,
+      'INTERNAL',
+      'is not valid gzip',
+    ],
+    [
+      'has an unknown compression',
+      frame(note('x'), 1),
+      { 'grpc-encoding': 'zstd' },
+      'UNIMPLEMENTED',
+      '"zstd"',
+    ],
     ['is cut short', hello.subarray(0, 5), {}, 'INTERNAL', 'ends within a request'],
     ['is missing', Buffer.alloc(0), {}, 'UNIMPLEMENTED', 'got none'],
     ['comes twice', Buffer.concat([hello, hello]), {}, 'UNIMPLEMENTED', 'got a second'],
     ['has a timeout that is none', hello, { 'grpc-timeout': '5s' }, 'INTERNAL', '"5s"'],
     ['names an unknown method', hello, { ':path': '/Other/One' }, 'UNIMPLEMENTED', '/Other/One'],
-  ])('that %s reaches no handler, and leaves the connection usable', async (_, body, headers, code, words) => {
-    const { send, One, roundTrip } = await start();
-    expect(await send(body, headers)).toMatchObject({ code, details: expect.stringContaining(words) });
-    expect(One).not.toHaveBeenCalled();
-    expect((await roundTrip()).code).toBe('OK');
-  });
+  ])(
+    'that %s reaches no handler, and leaves the connection usable',
+    async (_, body, headers, code, words) => {
+      const { send, One, roundTrip } = await start();
+      expect(await send(body, headers)).toMatchObject({
+        code,
+        details: expect.stringContaining(words),
+      });
+      expect(One).not.toHaveBeenCalled();
+      expect((await roundTrip()).code).toBe('OK');
+    },
+  );
 
   test('of another content type gets 415', async () => {
     const { send } = await start();
@@ -138,14 +179,22 @@ describe('a gRPC request', () => {
 describe('a gRPC answer', () => {
   test('arrives whole at every size, beside others', async () => {
     const { client } = await start();
-    const notes = [1, 4_087, 4_088, 20_000, 70_000, 1_000_000].map((bytes, index) => ({ text: String(index).repeat(bytes) }));
+    const notes = [1, 4_087, 4_088, 20_000, 70_000, 1_000_000].map((bytes, index) => ({
+      text: String(index).repeat(bytes),
+    }));
     const answers = await Promise.all(notes.map((one) => client.ask(method('One'), [one])));
     expect(answers).toMatchObject(notes.map((one) => ({ code: 'OK', messages: [one] })));
   });
 
   test('keeps every digit of an int64', async () => {
     const { client } = await start();
-    const counts = ['1', '4294967296', '9007199254740991', '9007199254740993', '9223372036854775807'].flatMap((one) => [one, `-${one}`]);
+    const counts = [
+      '1',
+      '4294967296',
+      '9007199254740991',
+      '9007199254740993',
+      '9223372036854775807',
+    ].flatMap((one) => [one, `-${one}`]);
     expect((await client.ask(method('One'), [{ counts }])).messages).toMatchObject([{ counts }]);
   });
 
@@ -158,7 +207,12 @@ describe('a gRPC answer', () => {
     call.write({ text: 'hello' });
     call.emit('error', { code: status.ABORTED, details: '100 % größer\n', metadata });
     call.write({ text: 'late' });
-    expect(await read()).toMatchObject({ body: hello, code: 'ABORTED', details: '100 % größer\n', said: { 'why-bin': 'AP8B' } });
+    expect(await read()).toMatchObject({
+      body: hello,
+      code: 'ABORTED',
+      details: '100 % größer\n',
+      said: { 'why-bin': 'AP8B' },
+    });
   });
 
   test('is not encoded while its client does not read, and holds up no other call', async () => {
@@ -179,7 +233,10 @@ describe('a gRPC answer', () => {
     call.end();
     expect(encoded.size).toBeLessThan(30);
     const { body, code } = await read();
-    expect([code, body.equals(Buffer.concat(texts.map((text) => frame(note(text)))))]).toEqual(['OK', true]);
+    expect([code, body.equals(Buffer.concat(texts.map((text) => frame(note(text)))))]).toEqual([
+      'OK',
+      true,
+    ]);
   });
 
   test('that cannot be encoded is INTERNAL', async () => {
@@ -187,13 +244,18 @@ describe('a gRPC answer', () => {
     const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
     onTestFinished(() => logged.mockRestore());
     One.mockImplementation((_, answer) => answer(null, { text: 7 }));
-    expect(await roundTrip()).toMatchObject({ code: 'INTERNAL', details: expect.stringContaining('emulator defect') });
+    expect(await roundTrip()).toMatchObject({
+      code: 'INTERNAL',
+      details: expect.stringContaining('emulator defect'),
+    });
   });
 });
 
 describe('a gRPC call', () => {
   test('has its timeout in any unit', () => {
-    expect(['2H', '2M', '2S', '2m', '2000u', '2000000n'].map(timeoutMsOf)).toEqual([7_200_000, 120_000, 2_000, 2, 2, 2]);
+    expect(['2H', '2M', '2S', '2m', '2000u', '2000000n'].map(timeoutMsOf)).toEqual([
+      7_200_000, 120_000, 2_000, 2, 2, 2,
+    ]);
   });
 
   test('is cancelled at its deadline, and is not OK while answers are unsent', async () => {
@@ -214,30 +276,41 @@ describe('a gRPC call', () => {
     const { open, many, session } = await start();
     const { read } = open('Many', { 'grpc-timeout': '720H' });
     const call = await many;
-    for (let count = 0; count < 20; count++) expect(await new Promise((resolve) => session.ping(resolve))).toBeNull();
+    for (let count = 0; count < 20; count++)
+      expect(await new Promise((resolve) => session.ping(resolve))).toBeNull();
     expect(call.getDeadline()).toBeGreaterThan(Date.now() + 719 * 3_600_000);
     call.end();
     expect((await read()).code).toBe('OK');
   });
 
-  test.each(['cancels', 'fails', 'hangs up'])('is cancelled when its client %s, and takes late answers', async (how) => {
-    const { open, many, session } = await start();
-    const { stream } = open('Many');
-    const call = await many;
-    call.pause();
-    if (how === 'hangs up') session.destroy();
-    else stream.close(how === 'cancels' ? constants.NGHTTP2_CANCEL : constants.NGHTTP2_INTERNAL_ERROR);
-    await once(call, 'cancelled');
-    call.write({ text: 'late' });
-    call.end();
-    expect(call.cancelled).toBe(true);
-  });
+  test.each(['cancels', 'fails', 'hangs up'])(
+    'is cancelled when its client %s, and takes late answers',
+    async (how) => {
+      const { open, many, session } = await start();
+      const { stream } = open('Many');
+      const call = await many;
+      call.pause();
+      if (how === 'hangs up') session.destroy();
+      else
+        stream.close(
+          how === 'cancels' ? constants.NGHTTP2_CANCEL : constants.NGHTTP2_INTERNAL_ERROR,
+        );
+      await once(call, 'cancelled');
+      call.write({ text: 'late' });
+      call.end();
+      expect(call.cancelled).toBe(true);
+    },
+  );
 
   test('of a burst is handled in its order, and the first are answered before the last is handled', async () => {
     const { send, One } = await start();
     const texts = Array.from({ length: 100 }, (_, index) => String(index));
-    const handledByThen = await Promise.all(texts.map((text) => send(frame(note(text))).then(() => One.mock.calls.length)));
-    expect(One.mock.calls.map(([call]) => call.request)).toMatchObject(texts.map((text) => ({ text })));
+    const handledByThen = await Promise.all(
+      texts.map((text) => send(frame(note(text))).then(() => One.mock.calls.length)),
+    );
+    expect(One.mock.calls.map(([call]) => call.request)).toMatchObject(
+      texts.map((text) => ({ text })),
+    );
     expect(handledByThen[0]).toBeLessThan(100);
   });
 

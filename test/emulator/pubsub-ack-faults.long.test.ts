@@ -16,7 +16,9 @@ describe('Pub/Sub faults: acks', () => {
         const { topic, subscription } = await worker(raw, { enableExactlyOnceDelivery });
         await raw.publish(topic, ['1']);
         faults.add({ kind: 'drop-ack', times: 1 });
-        expect(await codeOf(raw.acknowledge(subscription, await raw.pull(subscription)))).toBe('OK');
+        expect(await codeOf(raw.acknowledge(subscription, await raw.pull(subscription)))).toBe(
+          'OK',
+        );
         await time.advance(9_999);
         expect(await raw.pull(subscription)).toEqual([]);
         await time.advance(1);
@@ -33,7 +35,8 @@ describe('Pub/Sub faults: acks', () => {
         const received = await raw.pull(subscription);
         faults.add({ kind: 'refuse-ack', times: 1 });
         const code = enableExactlyOnceDelivery ? 'INVALID_ARGUMENT' : 'OK';
-        for (const _ of [1, 2]) expect(await codeOf(raw.acknowledge(subscription, received))).toBe(code);
+        for (const _ of [1, 2])
+          expect(await codeOf(raw.acknowledge(subscription, received))).toBe(code);
         await raw.acknowledge(subscription, await raw.pull(subscription));
         expect(backlog(subscription)).toBe(0);
       }),
@@ -43,7 +46,9 @@ describe('Pub/Sub faults: acks', () => {
   test(
     'a refused ack counts as a failed delivery',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { deadLetterPolicy: { deadLetterTopic: await raw.createTopic('dead') } });
+      const { topic, subscription } = await worker(raw, {
+        deadLetterPolicy: { deadLetterTopic: await raw.createTopic('dead') },
+      });
       await raw.publish(topic, ['1']);
       faults.add({ kind: 'refuse-ack', times: 1 });
       await raw.acknowledge(subscription, await raw.pull(subscription));
@@ -54,7 +59,9 @@ describe('Pub/Sub faults: acks', () => {
   test(
     'after an ack that counted a message comes once more, as the same attempt, and then no more',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { deadLetterPolicy: { deadLetterTopic: await raw.createTopic('dead') } });
+      const { topic, subscription } = await worker(raw, {
+        deadLetterPolicy: { deadLetterTopic: await raw.createTopic('dead') },
+      });
       const [id] = await raw.publish(topic, ['1']);
       faults.add({ kind: 'redeliver-after-ack' });
       await raw.acknowledge(subscription, await raw.pull(subscription));
@@ -95,7 +102,9 @@ describe('Pub/Sub faults: acks', () => {
     'a push whose answer is lost comes again, as after a nack',
     withRawPubsub(target, async (raw) => {
       const endpoint = await pushEndpoint(204);
-      const { topic, subscription } = await worker(raw, { pushConfig: { pushEndpoint: endpoint.url } });
+      const { topic, subscription } = await worker(raw, {
+        pushConfig: { pushEndpoint: endpoint.url },
+      });
       faults.add({ kind: 'lost-push-answer', times: 1 });
       await raw.publish(topic, ['1']);
       await expect.poll(() => backlog(subscription)).toBe(0);

@@ -1,7 +1,13 @@
 import { afterAll, describe, expect, test } from 'vitest';
 import { statement } from '../support/targets.ts';
 import { rawPubsub, textsOf } from './pubsub-raw.ts';
-import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import {
+  codeOf,
+  embeddedPubsub,
+  pubsubTargets,
+  withPubsub,
+  withRawPubsub,
+} from './pubsub-targets.ts';
 import { refusingAddress } from './refusing-port.ts';
 
 const nobody = await refusingAddress();
@@ -31,7 +37,9 @@ for (const target of pubsubTargets(embedded)) {
       'a subscription is made once, needs its topic, and has an ack deadline of 10 s by default',
       withPubsub(target, async (pubsub) => {
         const [topic] = await pubsub.createTopic('orders');
-        expect(await codeOf(pubsub.topic('missing').createSubscription('of-missing'))).toBe('NOT_FOUND');
+        expect(await codeOf(pubsub.topic('missing').createSubscription('of-missing'))).toBe(
+          'NOT_FOUND',
+        );
         const [subscription] = await topic.createSubscription('worker', { ackDeadlineSeconds: 0 });
         expect(await codeOf(topic.createSubscription('worker'))).toBe('ALREADY_EXISTS');
         const [metadata] = await subscription.getMetadata();
@@ -45,7 +53,8 @@ for (const target of pubsubTargets(embedded)) {
       'an ack deadline lies from 10 to 600 s',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
-        const create = (ackDeadlineSeconds: number) => raw.createSubscription(`asks-${ackDeadlineSeconds}`, topic, { ackDeadlineSeconds });
+        const create = (ackDeadlineSeconds: number) =>
+          raw.createSubscription(`asks-${ackDeadlineSeconds}`, topic, { ackDeadlineSeconds });
         expect(await Promise.all([9, 10, 600, 601].map((asked) => codeOf(create(asked))))).toEqual([
           'INVALID_ARGUMENT',
           'OK',
@@ -74,7 +83,11 @@ for (const target of pubsubTargets(embedded)) {
           deadLetterPolicy: { deadLetterTopic: dead, maxDeliveryAttempts: 7 },
         };
         const subscription = await raw.createSubscription('worker', topic, settings);
-        expect(await raw.call('GetSubscription', { subscription })).toMatchObject({ name: subscription, topic, ...settings });
+        expect(await raw.call('GetSubscription', { subscription })).toMatchObject({
+          name: subscription,
+          topic,
+          ...settings,
+        });
       }),
     );
 
@@ -84,13 +97,22 @@ for (const target of pubsubTargets(embedded)) {
       'an update changes what its mask names and nothing else',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
-        const name = await raw.createSubscription('worker', topic, { ackDeadlineSeconds: 30, labels: { team: 'a' } });
+        const name = await raw.createSubscription('worker', topic, {
+          ackDeadlineSeconds: 30,
+          labels: { team: 'a' },
+        });
         const asked = { name, ackDeadlineSeconds: 60, labels: { team: 'b' } };
-        await raw.call('UpdateSubscription', { subscription: asked, updateMask: { paths: ['ack_deadline_seconds'] } });
+        await raw.call('UpdateSubscription', {
+          subscription: asked,
+          updateMask: { paths: ['ack_deadline_seconds'] },
+        });
         const kept = { ackDeadlineSeconds: 60, labels: { team: 'a' } };
         expect(await raw.call('GetSubscription', { subscription: name })).toMatchObject(kept);
         for (const paths of [[], ['no_such_field'], ['filter'], ['ackDeadlineSeconds']]) {
-          const update = raw.call('UpdateSubscription', { subscription: { ...asked, filter: 'attributes:a' }, updateMask: { paths } });
+          const update = raw.call('UpdateSubscription', {
+            subscription: { ...asked, filter: 'attributes:a' },
+            updateMask: { paths },
+          });
           expect(await codeOf(update), `mask ${paths}`).toBe('INVALID_ARGUMENT');
         }
         expect(await raw.call('GetSubscription', { subscription: name })).toMatchObject(kept);
@@ -106,7 +128,9 @@ for (const target of pubsubTargets(embedded)) {
         const subscription = await raw.createSubscription('worker', topic);
         await raw.publish(topic, ['before']);
         await raw.call('DeleteTopic', { topic });
-        expect(await raw.call('GetSubscription', { subscription })).toMatchObject({ topic: '_deleted-topic_' });
+        expect(await raw.call('GetSubscription', { subscription })).toMatchObject({
+          topic: '_deleted-topic_',
+        });
         await raw.createTopic('orders');
         await raw.publish(topic, ['after']);
         const received = await raw.pull(subscription);
@@ -127,7 +151,9 @@ for (const target of pubsubTargets(embedded)) {
           deadLetterPolicy: { deadLetterTopic: `${raw.project}/topics/missing` },
         });
         expect(await codeOf(refused)).toBe('NOT_FOUND');
-        const subscription = await raw.createSubscription('worker', topic, { deadLetterPolicy: { deadLetterTopic: dead } });
+        const subscription = await raw.createSubscription('worker', topic, {
+          deadLetterPolicy: { deadLetterTopic: dead },
+        });
         const { deadLetterPolicy } = await raw.call('GetSubscription', { subscription });
         expect(deadLetterPolicy).toEqual({ deadLetterTopic: dead, maxDeliveryAttempts: 5 });
       }),
@@ -160,7 +186,9 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const ids = ['aaa', 'bbb', 'ccc'];
         const topics = await Promise.all(ids.map((id) => raw.createTopic(id)));
-        const subscriptions = await Promise.all(ids.map((id) => raw.createSubscription(id, topics[0] ?? '')));
+        const subscriptions = await Promise.all(
+          ids.map((id) => raw.createSubscription(id, topics[0] ?? '')),
+        );
         const stranger = rawPubsub(target, `${raw.project.slice('projects/'.length)}-stranger`);
         await stranger.createSubscription('aaa', await stranger.createTopic('aaa'));
         stranger.close();
@@ -168,16 +196,26 @@ for (const target of pubsubTargets(embedded)) {
           const pages: string[][] = [];
           let pageToken = '';
           do {
-            const answer: Record<string, unknown> = { ...(await raw.call(method, { ...request, pageSize: 2, pageToken })) };
-            pages.push((answer[field] as (string | { name: string })[]).map((one) => (typeof one === 'string' ? one : one.name)));
+            const answer: Record<string, unknown> = {
+              ...(await raw.call(method, { ...request, pageSize: 2, pageToken })),
+            };
+            pages.push(
+              (answer[field] as (string | { name: string })[]).map((one) =>
+                typeof one === 'string' ? one : one.name,
+              ),
+            );
             pageToken = String(answer.nextPageToken);
           } while (pageToken !== '');
           expect(pages.map(({ length }) => length)).toEqual([2, 1]);
           return pages.flat().sort();
         };
         expect(await listed('ListTopics', { project: raw.project }, 'topics')).toEqual(topics);
-        expect(await listed('ListSubscriptions', { project: raw.project }, 'subscriptions')).toEqual(subscriptions);
-        expect(await listed('ListTopicSubscriptions', { topic: topics[0] }, 'subscriptions')).toEqual(subscriptions);
+        expect(
+          await listed('ListSubscriptions', { project: raw.project }, 'subscriptions'),
+        ).toEqual(subscriptions);
+        expect(
+          await listed('ListTopicSubscriptions', { topic: topics[0] }, 'subscriptions'),
+        ).toEqual(subscriptions);
       }),
     );
   });
@@ -203,14 +241,21 @@ describe('Pub/Sub administration: detach', () => {
 describe('Pub/Sub administration: what is missing', () => {
   for (const [what, settings] of Object.entries({
     'message transforms': { messageTransforms: [{ disabled: true }] },
-    'x-goog-version v1beta1 of push': { pushConfig: { pushEndpoint: `http://${nobody}/`, attributes: { 'x-goog-version': 'v1beta1' } } },
+    'x-goog-version v1beta1 of push': {
+      pushConfig: {
+        pushEndpoint: `http://${nobody}/`,
+        attributes: { 'x-goog-version': 'v1beta1' },
+      },
+    },
   })) {
     test(
       `refuses by name: ${what}`,
       withRawPubsub(embeddedTarget, async (raw) => {
         const topic = await raw.createTopic('orders');
         const refused = raw.createSubscription('worker', topic, settings);
-        await expect(refused).rejects.toMatchObject({ details: `the embedded emulator does not support ${what}` });
+        await expect(refused).rejects.toMatchObject({
+          details: `the embedded emulator does not support ${what}`,
+        });
         expect(await codeOf(refused)).toBe('UNIMPLEMENTED');
       }),
     );

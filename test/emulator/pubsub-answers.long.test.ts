@@ -15,10 +15,16 @@ const embedded = await embeddedPubsub(manualTime());
 afterAll(embedded.stop);
 
 /** Publishes a few times, each time while `arrival` waits for the message. */
-async function expectIdFirst(publish: () => Promise<unknown>, arrival: () => Promise<unknown>): Promise<void> {
+async function expectIdFirst(
+  publish: () => Promise<unknown>,
+  arrival: () => Promise<unknown>,
+): Promise<void> {
   for (let round = 0; round < 4; round++) {
     const order: string[] = [];
-    await Promise.all([arrival().then(() => order.push('message')), publish().then(() => order.push('id'))]);
+    await Promise.all([
+      arrival().then(() => order.push('message')),
+      publish().then(() => order.push('id')),
+    ]);
     expect(order).toEqual(['id', 'message']);
   }
 }
@@ -35,9 +41,15 @@ async function throughClient(pubsub: PubSub): Promise<void> {
 }
 
 for (const target of pubsubTargets(embedded)) {
-  statement(target, 111, 'a publisher has its id before a stream has the message', withPubsub(target, throughClient), {
-    notApplicable: 'the order is left to chance there',
-  });
+  statement(
+    target,
+    111,
+    'a publisher has its id before a stream has the message',
+    withPubsub(target, throughClient),
+    {
+      notApplicable: 'the order is left to chance there',
+    },
+  );
 
   statement(
     target,

@@ -11,7 +11,12 @@ import { timestampOf } from '../../src/emulator/pubsub/messages.ts';
 import { normalized, type SubscriptionSettings } from '../../src/emulator/pubsub/settings.ts';
 import { searchSize, seed } from '../support/seed.ts';
 
-type Mode = { readonly ordered: boolean; readonly exactlyOnce: boolean; readonly retains: boolean; readonly keyBatch: number };
+type Mode = {
+  readonly ordered: boolean;
+  readonly exactlyOnce: boolean;
+  readonly retains: boolean;
+  readonly keyBatch: number;
+};
 type Step =
   | { readonly kind: 'publish'; readonly key: string }
   | { readonly kind: 'pull'; readonly most: number }
@@ -21,11 +26,40 @@ type Step =
 
 const steps = fc.array(
   fc.oneof(
-    { weight: 4, arbitrary: fc.record({ kind: fc.constant('publish' as const), key: fc.constantFrom('', 'a', 'b') }) },
-    { weight: 4, arbitrary: fc.record({ kind: fc.constant('pull' as const), most: fc.integer({ min: 1, max: 4 }) }) },
-    { weight: 8, arbitrary: fc.record({ kind: fc.constantFrom('ack' as const, 'nack' as const, 'extend' as const), which: fc.nat(6) }) },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant('pass' as const), ms: fc.constantFrom(1_000, 10_000, 300_000) }) },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom('settings' as const, 'restart' as const, 'replay' as const) }) },
+    {
+      weight: 4,
+      arbitrary: fc.record({
+        kind: fc.constant('publish' as const),
+        key: fc.constantFrom('', 'a', 'b'),
+      }),
+    },
+    {
+      weight: 4,
+      arbitrary: fc.record({
+        kind: fc.constant('pull' as const),
+        most: fc.integer({ min: 1, max: 4 }),
+      }),
+    },
+    {
+      weight: 8,
+      arbitrary: fc.record({
+        kind: fc.constantFrom('ack' as const, 'nack' as const, 'extend' as const),
+        which: fc.nat(6),
+      }),
+    },
+    {
+      weight: 1,
+      arbitrary: fc.record({
+        kind: fc.constant('pass' as const),
+        ms: fc.constantFrom(1_000, 10_000, 300_000),
+      }),
+    },
+    {
+      weight: 1,
+      arbitrary: fc.record({
+        kind: fc.constantFrom('settings' as const, 'restart' as const, 'replay' as const),
+      }),
+    },
   ),
   { minLength: 30, maxLength: 100 },
 );
@@ -39,10 +73,12 @@ const modes = fc.record({
 /** Keeps what was noted as a disk would: no object is shared. */
 function memoryJournal(): Journal {
   const kinds = new Map<string, Map<string, Buffer>>();
-  const of = (kind: string) => kinds.get(kind) ?? kinds.set(kind, new Map()).get(kind) ?? new Map<string, Buffer>();
+  const of = (kind: string) =>
+    kinds.get(kind) ?? kinds.set(kind, new Map()).get(kind) ?? new Map<string, Buffer>();
   return {
     *load<Value>(kind: string) {
-      for (const key of [...of(kind).keys()].sort()) yield [key, deserialize(of(kind).get(key) ?? Buffer.of()) as Value] as const;
+      for (const key of [...of(kind).keys()].sort())
+        yield [key, deserialize(of(kind).get(key) ?? Buffer.of()) as Value] as const;
     },
     put: (kind, key, value) => void of(kind).set(key, serialize(value)),
     delete: (kind, key) => void of(kind).delete(key),
@@ -96,7 +132,11 @@ function world(mode: Mode) {
     const taken: Delivery[] = [];
     const consumer: Consumer = {
       keyBatch: mode.keyBatch,
-      room: () => ({ messages: most - taken.length, bytes: Number.POSITIVE_INFINITY, isIdle: taken.length === 0 }),
+      room: () => ({
+        messages: most - taken.length,
+        bytes: Number.POSITIVE_INFINITY,
+        isIdle: taken.length === 0,
+      }),
       leaseMs: () => 10_000,
       deliver(deliveries) {
         taken.push(...deliveries);
@@ -114,7 +154,12 @@ function world(mode: Mode) {
   };
   const run = async (step: Step): Promise<void> => {
     if (step.kind === 'publish') {
-      const message = { data: Buffer.of(1), attributes: {}, orderingKey: step.key, messageId: String(++serial) };
+      const message = {
+        data: Buffer.of(1),
+        attributes: {},
+        orderingKey: step.key,
+        messageId: String(++serial),
+      };
       backlog.add({ ...message, publishTime: timestampOf(time.nowMs()) });
     } else if (step.kind === 'pull') await pull(step.most);
     else if (step.kind === 'pass') await time.advance(step.ms);
@@ -124,7 +169,9 @@ function world(mode: Mode) {
       const before = backlog.messages();
       backlog.close();
       backlog = create();
-      expect(backlog.messages().map(({ message }) => message)).toEqual(before.map(({ message }) => message));
+      expect(backlog.messages().map(({ message }) => message)).toEqual(
+        before.map(({ message }) => message),
+      );
     } else if ('which' in step) {
       const ackId = all.at(-1 - step.which)?.ackId ?? 'none';
       if (step.kind === 'ack') backlog.acknowledge(ackId);
@@ -141,7 +188,8 @@ function checkOrder(backlog: Backlog): void {
     const { orderingKey } = message;
     if (orderingKey === '') continue;
     if (!lease) waiting.add(orderingKey);
-    else expect(waiting, `${message.messageId} overtakes one of its key`).not.toContain(orderingKey);
+    else
+      expect(waiting, `${message.messageId} overtakes one of its key`).not.toContain(orderingKey);
   }
 }
 
@@ -152,11 +200,16 @@ describe('Pub/Sub backlog', () => {
       for (const step of script) {
         await run(step);
         const messages = backlog().messages();
-        expect([messages.length, messages.filter(({ lease }) => lease).length]).toEqual([backlog().size(), out()]);
+        expect([messages.length, messages.filter(({ lease }) => lease).length]).toEqual([
+          backlog().size(),
+          out(),
+        ]);
         if (mode.ordered) checkOrder(backlog());
       }
-      // What is out is given back; then all that is left comes, each message once, and that of a key in order.
-      for (const { lease } of backlog().messages()) if (lease) backlog().modifyDeadline(lease.ackId, 0);
+      // What is out is given back; then all that is left comes, each message once, and that of a
+      // key in order.
+      for (const { lease } of backlog().messages())
+        if (lease) backlog().modifyDeadline(lease.ackId, 0);
       const left = backlog()
         .messages()
         .map(({ message }) => message.messageId);

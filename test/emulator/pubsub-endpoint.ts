@@ -31,7 +31,9 @@ export async function pushEndpoint(status: number): Promise<PushEndpoint> {
     url: `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
     requests,
     get texts() {
-      return requests.map(({ body }) => Buffer.from(JSON.parse(body.toString()).message.data, 'base64').toString());
+      return requests.map(({ body }) =>
+        Buffer.from(JSON.parse(body.toString()).message.data, 'base64').toString(),
+      );
     },
     aborted: () => aborted,
     close() {

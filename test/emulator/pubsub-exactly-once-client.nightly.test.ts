@@ -11,25 +11,45 @@ afterAll(faithful.stop);
 const clean = await embeddedPubsub(undefined, { exactlyOnce: 'clean' });
 afterAll(clean.stop);
 
-const outcomeOf = (ack: Promise<string>) => ack.catch((error: unknown) => (error instanceof AckError ? error.errorCode : error));
+const outcomeOf = (ack: Promise<string>) =>
+  ack.catch((error: unknown) => (error instanceof AckError ? error.errorCode : error));
 
 /** A subscription whose messages are collected. */
 async function collected(
   pubsub: PubSub,
   settings: object = {},
-): Promise<{ subscription: Subscription; received: Message[]; publish(text: string): Promise<unknown> }> {
+): Promise<{
+  subscription: Subscription;
+  received: Message[];
+  publish(text: string): Promise<unknown>;
+}> {
   const [topic] = await pubsub.createTopic('orders');
-  const [subscription] = await topic.createSubscription('worker', { enableExactlyOnceDelivery: true, ...settings });
+  const [subscription] = await topic.createSubscription('worker', {
+    enableExactlyOnceDelivery: true,
+    ...settings,
+  });
   subscription.setOptions(neverExtending);
   const received: Message[] = [];
   subscription.on('message', (message) => received.push(message));
-  return { subscription, received, publish: (text) => topic.publishMessage({ data: Buffer.from(text) }) };
+  return {
+    subscription,
+    received,
+    publish: (text) => topic.publishMessage({ data: Buffer.from(text) }),
+  };
 }
 
 /** From elsewhere, so that the client does not know. */
-async function nack(target: Target, { name }: Subscription, ackId: string | undefined): Promise<void> {
+async function nack(
+  target: Target,
+  { name }: Subscription,
+  ackId: string | undefined,
+): Promise<void> {
   const raw = rawPubsub(target, 'elsewhere');
-  await raw.call('ModifyAckDeadline', { subscription: name, ackIds: [ackId], ackDeadlineSeconds: 0 });
+  await raw.call('ModifyAckDeadline', {
+    subscription: name,
+    ackIds: [ackId],
+    ackDeadlineSeconds: 0,
+  });
   raw.close();
 }
 
@@ -60,9 +80,18 @@ describe('Pub/Sub exactly-once delivery: the client', () => {
     'an ack whose answer is lost is sent again and succeeds',
     withPubsub(target, async (pubsub) => {
       const [topic] = await pubsub.createTopic('orders');
-      const [subscription] = await topic.createSubscription('worker', { enableExactlyOnceDelivery: true });
-      faults.add({ kind: 'answer-lost', rpc: 'Subscriber.Acknowledge', resource: subscription.name, times: 1 });
-      const outcome = new Promise((resolve) => subscription.on('message', (message) => resolve(outcomeOf(message.ackWithResponse()))));
+      const [subscription] = await topic.createSubscription('worker', {
+        enableExactlyOnceDelivery: true,
+      });
+      faults.add({
+        kind: 'answer-lost',
+        rpc: 'Subscriber.Acknowledge',
+        resource: subscription.name,
+        times: 1,
+      });
+      const outcome = new Promise((resolve) =>
+        subscription.on('message', (message) => resolve(outcomeOf(message.ackWithResponse()))),
+      );
       await topic.publishMessage({ data: Buffer.from('a') });
       expect(await outcome).toBe('SUCCESS');
       expect(faults.counts()['answer-lost']).toBe(1);
@@ -77,7 +106,13 @@ describe('Pub/Sub exactly-once delivery: the client', () => {
       // The second delivery waits until the first extension has been refused.
       const retryPolicy = { minimumBackoff: { seconds: 2 }, maximumBackoff: { seconds: 2 } };
       const { subscription, received, publish } = await collected(pubsub, { retryPolicy });
-      faults.add({ kind: 'slow-call', rpc: 'Subscriber.ModifyAckDeadline', resource: subscription.name, times: 1, delayMs: 1_000 });
+      faults.add({
+        kind: 'slow-call',
+        rpc: 'Subscriber.ModifyAckDeadline',
+        resource: subscription.name,
+        times: 1,
+        delayMs: 1_000,
+      });
       await expect.poll(() => faithful.openStreams()).toContain(subscription.name);
       await publish('a');
       // The emulator holds the client's first extension back, so the nack overtakes it.
@@ -112,7 +147,9 @@ for (const { mode, emulator, good } of [
         const [stale, other] = [...received].sort((a, b) => (textOf(a) < textOf(b) ? 1 : -1));
         await nack(target, subscription, stale?.ackId);
         await expect.poll(() => received.length).toBe(3);
-        const outcomes = [stale, other].map((message) => message && outcomeOf(message.ackWithResponse()));
+        const outcomes = [stale, other].map(
+          (message) => message && outcomeOf(message.ackWithResponse()),
+        );
         expect(await Promise.all(outcomes)).toEqual(['INVALID', good]);
         expect(backlog(subscription.name)).toBe(1);
         expect(received[2] && (await outcomeOf(received[2].ackWithResponse()))).toBe('SUCCESS');

@@ -30,8 +30,9 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
       await raw.modifyDeadline(subscription, [bad], 0);
       const refused = raw.acknowledge(subscription, [bad, good]);
       expect(await codeOf(refused)).toBe('INVALID_ARGUMENT');
-      const trailer: unknown = await refused.catch((error: { metadata: { get(name: string): Buffer[] } }) =>
-        error.metadata.get('grpc-status-details-bin')[0]?.toString('latin1'),
+      const trailer: unknown = await refused.catch(
+        (error: { metadata: { get(name: string): Buffer[] } }) =>
+          error.metadata.get('grpc-status-details-bin')[0]?.toString('latin1'),
       );
       expect(trailer).toContain('EXACTLY_ONCE_ACKID_FAILURE');
       expect(trailer).toMatch(new RegExp(`${bad.ackId}.{2}PERMANENT_FAILURE_INVALID_ACK_ID`, 's'));
@@ -76,7 +77,8 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
         const acked = received.filter(() => random() < 0.3);
         const rest = received.filter((one) => !acked.includes(one));
         const nacked = rest.filter(() => random() < 0.5);
-        if (stale.length > 0) expect(await codeOf(raw.acknowledge(subscription, stale))).toBe('INVALID_ARGUMENT');
+        if (stale.length > 0)
+          expect(await codeOf(raw.acknowledge(subscription, stale))).toBe('INVALID_ARGUMENT');
         if (acked.length > 0) await raw.acknowledge(subscription, acked);
         if (nacked.length > 0) await raw.modifyDeadline(subscription, nacked, 0);
         for (const text of textsOf(acked)) done.add(text);
@@ -96,12 +98,23 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
       const stream = raw.stream(subscription);
       const [one, two] = (await stream.count(2)).map(({ ackId }) => ackId);
       if (!one || !two) throw new Error('two messages were published');
-      stream.write({ ackIds: [one, 'stale'], modifyDeadlineAckIds: [two, 'gone'], modifyDeadlineSeconds: [20, 20] });
+      stream.write({
+        ackIds: [one, 'stale'],
+        modifyDeadlineAckIds: [two, 'gone'],
+        modifyDeadlineSeconds: [20, 20],
+      });
       await expect.poll(() => stream.answers.length).toBe(4);
       const [acks, deadlines] = stream.answers.slice(-2);
-      expect(acks).toMatchObject({ acknowledgeConfirmation: { ackIds: [one], invalidAckIds: ['stale'] } });
-      expect(deadlines).toMatchObject({ modifyAckDeadlineConfirmation: { ackIds: [two], invalidAckIds: ['gone'] } });
-      expect(stream.answers[0]?.subscriptionProperties).toEqual({ exactlyOnceDeliveryEnabled: true, messageOrderingEnabled: false });
+      expect(acks).toMatchObject({
+        acknowledgeConfirmation: { ackIds: [one], invalidAckIds: ['stale'] },
+      });
+      expect(deadlines).toMatchObject({
+        modifyAckDeadlineConfirmation: { ackIds: [two], invalidAckIds: ['gone'] },
+      });
+      expect(stream.answers[0]?.subscriptionProperties).toEqual({
+        exactlyOnceDeliveryEnabled: true,
+        messageOrderingEnabled: false,
+      });
       stream.cancel();
     }),
   );
@@ -111,9 +124,13 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const pushConfig = { pushEndpoint: `http://${nobody}/` };
-      expect(await codeOf(raw.createSubscription('pusher', topic, { ...exactlyOnce, pushConfig }))).toBe('INVALID_ARGUMENT');
+      expect(
+        await codeOf(raw.createSubscription('pusher', topic, { ...exactlyOnce, pushConfig })),
+      ).toBe('INVALID_ARGUMENT');
       const subscription = await raw.createSubscription('worker', topic, exactlyOnce);
-      expect(await codeOf(raw.call('ModifyPushConfig', { subscription, pushConfig }))).toBe('INVALID_ARGUMENT');
+      expect(await codeOf(raw.call('ModifyPushConfig', { subscription, pushConfig }))).toBe(
+        'INVALID_ARGUMENT',
+      );
       const removeFault = manual.faults.add({ kind: 'duplicate' });
       await raw.publish(topic, ['1']);
       removeFault();
@@ -125,7 +142,10 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
     'together with ordering, a nack takes the later messages of its key along, but none that is acked',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
-      const subscription = await raw.createSubscription('worker', topic, { ...exactlyOnce, enableMessageOrdering: true });
+      const subscription = await raw.createSubscription('worker', topic, {
+        ...exactlyOnce,
+        enableMessageOrdering: true,
+      });
       await raw.publish(topic, ['1', '2', '3', '4'], 'k');
       const received = await raw.pull(subscription);
       await raw.publish(topic, ['5'], 'k');
@@ -134,7 +154,9 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
         [received[0], received[2]].flatMap((one) => one ?? []),
       );
       await raw.modifyDeadline(subscription, received.slice(1, 2), 0);
-      expect(await codeOf(raw.acknowledge(subscription, received.slice(3)))).toBe('INVALID_ARGUMENT');
+      expect(await codeOf(raw.acknowledge(subscription, received.slice(3)))).toBe(
+        'INVALID_ARGUMENT',
+      );
       const again = await raw.pull(subscription);
       expect(textsOf(again)).toEqual(['2', '4', '5']);
       await raw.acknowledge(subscription, again);

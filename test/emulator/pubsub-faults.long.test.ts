@@ -62,7 +62,9 @@ describe('Pub/Sub faults: what is published', () => {
     'an ordered message is not held back, and its duplicate stays beside it',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
-      const subscription = await raw.createSubscription('worker', topic, { enableMessageOrdering: true });
+      const subscription = await raw.createSubscription('worker', topic, {
+        enableMessageOrdering: true,
+      });
       faults.add({ kind: 'reorder', delayMs: 1_000 });
       faults.add({ kind: 'duplicate', times: 1 });
       await raw.publish(topic, ['1', '2'], 'k');
@@ -74,7 +76,9 @@ describe('Pub/Sub faults: what is published', () => {
     'a delayed message comes after delayMs and not before, and takes its ordering key with it but nothing else',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
-      const subscription = await raw.createSubscription('worker', topic, { enableMessageOrdering: true });
+      const subscription = await raw.createSubscription('worker', topic, {
+        enableMessageOrdering: true,
+      });
       faults.add({ kind: 'delay', times: 1, delayMs: 30_000 });
       await raw.publish(topic, ['k1', 'k2'], 'k');
       await raw.publish(topic, ['l1'], 'l');

@@ -10,7 +10,8 @@ const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 const { target } = embedded;
 
-const long = (bytes: number) => `attributes.a = "${'v'.repeat(bytes - 'attributes.a = ""'.length)}"`;
+const long = (bytes: number) =>
+  `attributes.a = "${'v'.repeat(bytes - 'attributes.a = ""'.length)}"`;
 
 describe('Pub/Sub filters', () => {
   for (const [filter, attributes, taken] of [
@@ -51,9 +52,14 @@ describe('Pub/Sub filters', () => {
     ['\n attributes : a ', { a: '' }, true],
     [long(256), {}, false],
   ] as const) {
-    statement(target, 52, `${JSON.stringify(filter)} ${taken ? 'takes' : 'leaves'} ${JSON.stringify(attributes)}`, async () => {
-      expect(parseFilter(filter)(attributes)).toBe(taken);
-    });
+    statement(
+      target,
+      52,
+      `${JSON.stringify(filter)} ${taken ? 'takes' : 'leaves'} ${JSON.stringify(attributes)}`,
+      async () => {
+        expect(parseFilter(filter)(attributes)).toBe(taken);
+      },
+    );
   }
 
   for (const filter of [
@@ -87,12 +93,16 @@ describe('Pub/Sub filters', () => {
     long(257),
   ]) {
     statement(target, 52, `${JSON.stringify(filter.slice(0, 60))} is no filter`, async () => {
-      expect(() => parseFilter(filter)).toThrow(expect.objectContaining({ code: status.INVALID_ARGUMENT }));
+      expect(() => parseFilter(filter)).toThrow(
+        expect.objectContaining({ code: status.INVALID_ARGUMENT }),
+      );
     });
   }
 
   test('says where a filter cannot be read', () => {
-    expect(() => parseFilter('attributes:a AND attributes.b = c')).toThrow('no text in double quotes at its character 32');
+    expect(() => parseFilter('attributes:a AND attributes.b = c')).toThrow(
+      'no text in double quotes at its character 32',
+    );
   });
 
   statement(
@@ -125,7 +135,9 @@ describe('Pub/Sub filters', () => {
     'a subscription with a bad filter is refused and not made',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
-      expect(await codeOf(raw.createSubscription('worker', topic, { filter: 'kind = order' }))).toBe('INVALID_ARGUMENT');
+      expect(
+        await codeOf(raw.createSubscription('worker', topic, { filter: 'kind = order' })),
+      ).toBe('INVALID_ARGUMENT');
       expect(await codeOf(raw.createSubscription('worker', topic))).toBe('OK');
     }),
   );

@@ -5,8 +5,15 @@ import { embeddedPubsub, pubsubTargets, withRawPubsub } from './pubsub-targets.t
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
-const keepAlive = { subscription: '', streamAckDeadlineSeconds: 0, maxOutstandingMessages: '0', maxOutstandingBytes: '0' };
-const withoutFlowControl = { differs: 'takes no notice of max_outstanding_messages and max_outstanding_bytes' };
+const keepAlive = {
+  subscription: '',
+  streamAckDeadlineSeconds: 0,
+  maxOutstandingMessages: '0',
+  maxOutstandingBytes: '0',
+};
+const withoutFlowControl = {
+  differs: 'takes no notice of max_outstanding_messages and max_outstanding_bytes',
+};
 
 for (const target of pubsubTargets(embedded)) {
   describe(`Pub/Sub flow control: ${target.name}`, () => {
@@ -101,7 +108,9 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
         for (const orderingKey of ['', 'k']) {
-          const subscription = await raw.createSubscription(`key-${orderingKey}`, topic, { enableMessageOrdering: true });
+          const subscription = await raw.createSubscription(`key-${orderingKey}`, topic, {
+            enableMessageOrdering: true,
+          });
           const large = 'a'.repeat(3_000);
           const stream = raw.stream(subscription, { maxOutstandingBytes: '2000' });
           await raw.publish(topic, [large, large], orderingKey);

@@ -32,11 +32,20 @@ describe('the history of a message', () => {
       await time.advance(10_000);
       await raw.acknowledge(subscription, await raw.pull(subscription));
       expect(told(id)).toEqual([
-        ...['0 published orders', '0 delivered worker', '0 nacked worker', '1 delivered worker', '11 expired worker'],
-        ...['11 delivered worker', '11 acked worker'],
+        '0 published orders',
+        '0 delivered worker',
+        '0 nacked worker',
+        '1 delivered worker',
+        '11 expired worker',
+        '11 delivered worker',
+        '11 acked worker',
       ]);
       expect(told(other)).toEqual([
-        ...['0 published orders', '1 delivered worker', '11 expired worker', '11 delivered worker', '11 acked worker'],
+        '0 published orders',
+        '1 delivered worker',
+        '11 expired worker',
+        '11 delivered worker',
+        '11 acked worker',
       ]);
       expect(emulator.history()).toHaveLength(12);
       expect(emulator.history('1')).toEqual([]);
@@ -48,9 +57,13 @@ describe('the history of a message', () => {
     withRawPubsub(target, async (raw) => {
       const dead = await raw.createTopic('dead');
       const deadLetterPolicy = { deadLetterTopic: dead, maxDeliveryAttempts: 5 };
-      const { topic, subscription } = await worker(raw, { deadLetterPolicy, messageRetentionDuration: { seconds: 600 } });
+      const { topic, subscription } = await worker(raw, {
+        deadLetterPolicy,
+        messageRetentionDuration: { seconds: 600 },
+      });
       const id = firstOf(await raw.publish(topic, ['1']));
-      for (let attempt = 1; attempt <= 5; attempt++) await raw.modifyDeadline(subscription, await raw.pull(subscription), 0);
+      for (let attempt = 1; attempt <= 5; attempt++)
+        await raw.modifyDeadline(subscription, await raw.pull(subscription), 0);
       expect(told(id).slice(-2)).toEqual(['0 nacked worker', '0 dead worker']);
       expect(emulator.history().at(-2)).toMatchObject({ kind: 'published', resource: dead });
 
@@ -75,7 +88,10 @@ describe('the history of a message', () => {
       const id = firstOf(await raw.publish(topic, ['1']));
       await pulledAndAcked(raw, subscription);
       remove();
-      expect(emulator.history(id).map((event) => event.fault ?? event.kind)).toEqual(['published', ...after]);
+      expect(emulator.history(id).map((event) => event.fault ?? event.kind)).toEqual([
+        'published',
+        ...after,
+      ]);
     })();
   });
 
@@ -84,7 +100,8 @@ describe('the history of a message', () => {
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('busy');
       const ids: string[] = [];
-      for (let call = 0; call < 11; call++) ids.push(...(await raw.publish(topic, new Array(1_000).fill('x'))));
+      for (let call = 0; call < 11; call++)
+        ids.push(...(await raw.publish(topic, new Array(1_000).fill('x'))));
       expect(emulator.history().map(({ messageId }) => messageId)).toEqual(ids.slice(-10_000));
       expect(told(ids[0])).toEqual([]);
       emulator.reset();

@@ -14,7 +14,9 @@ describe('Pub/Sub inspection', () => {
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw, { ackDeadlineSeconds: 60 });
       expect(emulator.topics()).toMatchObject([{ name: topic }]);
-      expect(emulator.subscriptions()).toMatchObject([{ name: subscription, topic, ackDeadlineSeconds: 60 }]);
+      expect(emulator.subscriptions()).toMatchObject([
+        { name: subscription, topic, ackDeadlineSeconds: 60 },
+      ]);
     }),
   );
 
@@ -23,8 +25,13 @@ describe('Pub/Sub inspection', () => {
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const [first, second] = await raw.publish(topic, ['1', '2', '3']);
-      const shown = () => emulator.messages(subscription).map(({ message, ...rest }) => ({ messageId: message.messageId, ...rest }));
-      expect(shown().slice(0, 1)).toEqual([{ messageId: first, deliveryAttempts: 0, lease: undefined }]);
+      const shown = () =>
+        emulator
+          .messages(subscription)
+          .map(({ message, ...rest }) => ({ messageId: message.messageId, ...rest }));
+      expect(shown().slice(0, 1)).toEqual([
+        { messageId: first, deliveryAttempts: 0, lease: undefined },
+      ]);
       const received = await raw.pull(subscription, 2);
       await raw.modifyDeadline(subscription, received.slice(1), 0);
       await raw.acknowledge(
@@ -37,8 +44,14 @@ describe('Pub/Sub inspection', () => {
         deliveryAttempts: 1,
         lease: { ackId: received[0]?.ackId, untilMs: time.nowMs() + 10_000 },
       });
-      expect(again).toMatchObject({ messageId: second, deliveryAttempts: 2, lease: { untilMs: time.nowMs() + 10_000 } });
-      expect([shown().length, emulator.backlog(subscription), emulator.backlog()]).toEqual([2, 2, 2]);
+      expect(again).toMatchObject({
+        messageId: second,
+        deliveryAttempts: 2,
+        lease: { untilMs: time.nowMs() + 10_000 },
+      });
+      expect([shown().length, emulator.backlog(subscription), emulator.backlog()]).toEqual([
+        2, 2, 2,
+      ]);
       await time.advance(10_000);
       expect(shown().map(({ lease }) => lease)).toEqual([undefined, undefined]);
     }),
@@ -64,13 +77,18 @@ describe('Pub/Sub inspection', () => {
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
       const removeFault = emulator.faults.add({ kind: 'duplicate', times: 1 });
-      const ids = [...(await raw.publish(topic, ['0'])), ...(await raw.publish(topic, ['1', '2', '3']))];
+      const ids = [
+        ...(await raw.publish(topic, ['0'])),
+        ...(await raw.publish(topic, ['1', '2', '3'])),
+      ];
       removeFault();
       const shown = (part: Parameters<typeof emulator.messages>[1]) =>
         emulator.messages(subscription, part).map(({ message }) => ids.indexOf(message.messageId));
       expect(shown({ limit: 1 })).toEqual([0, 0]);
       expect(shown({ after: ids[0], limit: 2 })).toEqual([1, 2]);
-      const first = (await raw.pull(subscription)).filter(({ message }) => message.messageId === ids[2]);
+      const first = (await raw.pull(subscription)).filter(
+        ({ message }) => message.messageId === ids[2],
+      );
       await raw.acknowledge(subscription, first);
       expect(shown({ after: ids[2], limit: 2 })).toEqual([3]);
       expect(shown({ after: ids[3] })).toEqual([]);
@@ -78,8 +96,12 @@ describe('Pub/Sub inspection', () => {
   );
 
   test('says so where there is no such subscription', () => {
-    expect(() => emulator.messages('projects/p/subscriptions/none')).toThrow('projects/p/subscriptions/none does not exist');
-    expect(() => emulator.backlog('projects/p/subscriptions/none')).toThrow('projects/p/subscriptions/none does not exist');
+    expect(() => emulator.messages('projects/p/subscriptions/none')).toThrow(
+      'projects/p/subscriptions/none does not exist',
+    );
+    expect(() => emulator.backlog('projects/p/subscriptions/none')).toThrow(
+      'projects/p/subscriptions/none does not exist',
+    );
   });
 
   test(
@@ -92,8 +114,15 @@ describe('Pub/Sub inspection', () => {
       const [before] = await stream.count(1);
       emulator.reset();
       expect(await stream.ended).toBe('UNAVAILABLE');
-      expect([emulator.topics(), emulator.subscriptions(), emulator.openStreams(), emulator.backlog()]).toEqual([[], [], [], 0]);
-      expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({ snapshots: [] });
+      expect([
+        emulator.topics(),
+        emulator.subscriptions(),
+        emulator.openStreams(),
+        emulator.backlog(),
+      ]).toEqual([[], [], [], 0]);
+      expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({
+        snapshots: [],
+      });
       await worker(raw);
       expect(await raw.pull(subscription)).toEqual([]);
       const [later] = await raw.publish(topic, ['2']);

@@ -2,7 +2,13 @@ import { Duration } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
-import { longestAckSeconds, type RawPubsub, type RawReceived, textOf, textsOf } from './pubsub-raw.ts';
+import {
+  longestAckSeconds,
+  type RawPubsub,
+  type RawReceived,
+  textOf,
+  textsOf,
+} from './pubsub-raw.ts';
 import { embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
@@ -15,12 +21,19 @@ afterAll(strict.stop);
 const ordered = { enableMessageOrdering: true };
 const seconds = (count: number) => ({ seconds: String(count), nanos: 0 });
 
-async function orderedSubscription(raw: RawPubsub, settings: object = {}): Promise<{ topic: string; subscription: string }> {
+async function orderedSubscription(
+  raw: RawPubsub,
+  settings: object = {},
+): Promise<{ topic: string; subscription: string }> {
   const topic = await raw.createTopic('orders');
-  return { topic, subscription: await raw.createSubscription('worker', topic, { ...ordered, ...settings }) };
+  return {
+    topic,
+    subscription: await raw.createSubscription('worker', topic, { ...ordered, ...settings }),
+  };
 }
 
-const only = (received: readonly RawReceived[], ...texts: string[]) => received.filter((one) => texts.includes(textOf(one)));
+const only = (received: readonly RawReceived[], ...texts: string[]) =>
+  received.filter((one) => texts.includes(textOf(one)));
 
 for (const target of pubsubTargets(embedded)) {
   describe(`Pub/Sub ordering: ${target.name}`, () => {
@@ -30,7 +43,10 @@ for (const target of pubsubTargets(embedded)) {
       '1,000 messages of each of 20 keys come in order within their key, over five streams',
       withPubsub(target, async (pubsub) => {
         const [topic] = await pubsub.createTopic('orders');
-        const [subscription] = await topic.createSubscription('worker', { ...ordered, ackDeadlineSeconds: longestAckSeconds });
+        const [subscription] = await topic.createSubscription('worker', {
+          ...ordered,
+          ackDeadlineSeconds: longestAckSeconds,
+        });
         // On Google's emulator a deadline that a busy machine misses would bring messages twice.
         const deadline = Duration.from({ seconds: longestAckSeconds });
         subscription.setOptions({ minAckDeadline: deadline, maxAckDeadline: deadline });
@@ -47,7 +63,9 @@ for (const target of pubsubTargets(embedded)) {
           }),
         );
         const published = numbers.flatMap((text) =>
-          keys.map((orderingKey) => publisher.publishMessage({ data: Buffer.from(text), orderingKey })),
+          keys.map((orderingKey) =>
+            publisher.publishMessage({ data: Buffer.from(text), orderingKey }),
+          ),
         );
         await Promise.all([...published, all]);
         for (const [key, texts] of received) expect(texts, key).toEqual(numbers);
@@ -92,7 +110,9 @@ for (const target of pubsubTargets(embedded)) {
       'a dead-lettered message lets the rest of its key go on',
       withRawPubsub(target, async (raw) => {
         const deadLetterTopic = await raw.createTopic('dead');
-        const { topic, subscription } = await orderedSubscription(raw, { deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
+        const { topic, subscription } = await orderedSubscription(raw, {
+          deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 },
+        });
         await raw.publish(topic, ['poison', '1', '2'], 'k');
         for (let attempt = 1; attempt <= 5; attempt++) {
           const received = await raw.pull(subscription, 1);
@@ -181,7 +201,9 @@ describe('Pub/Sub ordering: manual time', () => {
     'a dead letter does not come again with the messages before it',
     withRawPubsub(target, async (raw) => {
       const deadLetterTopic = await raw.createTopic('dead');
-      const { topic, subscription } = await orderedSubscription(raw, { deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
+      const { topic, subscription } = await orderedSubscription(raw, {
+        deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 },
+      });
       await raw.publish(topic, ['1', '2', 'poison'], 'k');
       for (let attempt = 1; attempt <= 5; attempt++) {
         const received = await raw.pull(subscription);
@@ -198,7 +220,9 @@ describe('Pub/Sub ordering: manual time', () => {
   test(
     'a subscription without ordering takes no notice of keys',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await orderedSubscription(raw, { enableMessageOrdering: false });
+      const { topic, subscription } = await orderedSubscription(raw, {
+        enableMessageOrdering: false,
+      });
       await raw.publish(topic, ['1'], 'k');
       await raw.pull(subscription);
       await raw.publish(topic, ['2'], 'k');

@@ -2,7 +2,13 @@ import { afterAll, beforeEach, describe, expect } from 'vitest';
 import { realTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { textsOf } from './pubsub-raw.ts';
-import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import {
+  codeOf,
+  embeddedPubsub,
+  pubsubTargets,
+  withPubsub,
+  withRawPubsub,
+} from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
@@ -26,8 +32,13 @@ for (const target of pubsubTargets(embedded)) {
         const topic = await raw.createTopic('orders');
         const subscription = await raw.createSubscription('worker', topic);
         const ids = await raw.publish(topic, texts(50));
-        const received = (await raw.pull(subscription)).map(({ message }) => [message.messageId, message.data.toString()]);
-        expect(Object.fromEntries(received)).toEqual(Object.fromEntries(ids.map((id, index) => [id, String(index)])));
+        const received = (await raw.pull(subscription)).map(({ message }) => [
+          message.messageId,
+          message.data.toString(),
+        ]);
+        expect(Object.fromEntries(received)).toEqual(
+          Object.fromEntries(ids.map((id, index) => [id, String(index)])),
+        );
       }),
     );
 
@@ -39,7 +50,8 @@ for (const target of pubsubTargets(embedded)) {
         const topic = await raw.createTopic('orders');
         const batch = texts(1_000);
         const ids = new Set<string>();
-        for (let request = 0; request < 100; request++) for (const id of await raw.publish(topic, batch)) ids.add(id);
+        for (let request = 0; request < 100; request++)
+          for (const id of await raw.publish(topic, batch)) ids.add(id);
         expect(ids.size).toBe(100_000);
       }),
     );
@@ -50,11 +62,14 @@ for (const target of pubsubTargets(embedded)) {
       'publish times are near now and never go back within a key',
       withRawPubsub(target === embedded.target ? onRealTime.target : target, async (raw) => {
         const topic = await raw.createTopic('orders');
-        const subscription = await raw.createSubscription('worker', topic, { enableMessageOrdering: true });
+        const subscription = await raw.createSubscription('worker', topic, {
+          enableMessageOrdering: true,
+        });
         const earliestMs = Date.now() - 1_000;
         for (const text of texts(20)) await raw.publish(topic, [text], 'k');
         const times = (await raw.pull(subscription)).map(
-          ({ message }) => Number(message.publishTime.seconds) * 1_000 + message.publishTime.nanos / 1_000_000,
+          ({ message }) =>
+            Number(message.publishTime.seconds) * 1_000 + message.publishTime.nanos / 1_000_000,
         );
         expect(times).toEqual(times.toSorted((a, b) => a - b));
         expect(times[0]).toBeGreaterThan(earliestMs);
@@ -69,7 +84,9 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
         const subscription = await raw.createSubscription('worker', topic);
-        const messages = [{ data: Buffer.from('a'), messageId: 'mine', publishTime: { seconds: '1', nanos: 0 } }];
+        const messages = [
+          { data: Buffer.from('a'), messageId: 'mine', publishTime: { seconds: '1', nanos: 0 } },
+        ];
         const { messageIds } = await raw.call('Publish', { topic, messages });
         const [received] = await raw.pull(subscription);
         expect(received?.message.messageId).toBe(messageIds?.[0]);
@@ -79,10 +96,22 @@ for (const target of pubsubTargets(embedded)) {
     );
 
     for (const { what, messages, google } of [
-      { what: '1,001 messages', messages: texts(1_001).map((text) => ({ data: Buffer.from(text) })), google: undefined },
+      {
+        what: '1,001 messages',
+        messages: texts(1_001).map((text) => ({ data: Buffer.from(text) })),
+        google: undefined,
+      },
       { what: '101 attributes', messages: [{ attributes: attributes(101) }], google: accepted },
-      { what: 'an attribute name of 257 bytes', messages: [{ attributes: { [`é${'a'.repeat(255)}`]: '' } }], google: accepted },
-      { what: 'an attribute value of 1,025 bytes', messages: [{ attributes: { a: `é${'a'.repeat(1_023)}` } }], google: accepted },
+      {
+        what: 'an attribute name of 257 bytes',
+        messages: [{ attributes: { [`é${'a'.repeat(255)}`]: '' } }],
+        google: accepted,
+      },
+      {
+        what: 'an attribute value of 1,025 bytes',
+        messages: [{ attributes: { a: `é${'a'.repeat(1_023)}` } }],
+        google: accepted,
+      },
       { what: 'an empty message', messages: [{}], google: undefined },
     ]) {
       statement(
@@ -93,7 +122,9 @@ for (const target of pubsubTargets(embedded)) {
           const topic = await raw.createTopic('orders');
           const subscription = await raw.createSubscription('worker', topic);
           const good = { data: Buffer.from('good') };
-          expect(await codeOf(raw.call('Publish', { topic, messages: [good, ...messages] }))).toBe('INVALID_ARGUMENT');
+          expect(await codeOf(raw.call('Publish', { topic, messages: [good, ...messages] }))).toBe(
+            'INVALID_ARGUMENT',
+          );
           expect(await raw.pull(subscription)).toEqual([]);
         }),
         google,
@@ -119,7 +150,9 @@ for (const target of pubsubTargets(embedded)) {
       16,
       'a publish to a topic that is missing is refused at once',
       withPubsub(target, async (pubsub) => {
-        expect(await codeOf(pubsub.topic('missing').publishMessage({ data: Buffer.from('a') }))).toBe('NOT_FOUND');
+        expect(
+          await codeOf(pubsub.topic('missing').publishMessage({ data: Buffer.from('a') })),
+        ).toBe('NOT_FOUND');
         const [topic] = await pubsub.topic('missing').get({ autoCreate: true });
         const [subscription] = await topic.createSubscription('worker');
         const id = await topic.publishMessage({ data: Buffer.from('b') });
@@ -162,7 +195,11 @@ for (const target of pubsubTargets(embedded)) {
         const topic = await raw.createTopic('orders');
         const subscription = await raw.createSubscription('worker', topic);
         const data = Buffer.from('a');
-        const publish = (...keys: string[]) => raw.call('Publish', { topic, messages: keys.map((orderingKey) => ({ data, orderingKey })) });
+        const publish = (...keys: string[]) =>
+          raw.call('Publish', {
+            topic,
+            messages: keys.map((orderingKey) => ({ data, orderingKey })),
+          });
         expect(await codeOf(publish('k', 'l'))).toBe('INVALID_ARGUMENT');
         expect(await codeOf(publish('k', ''))).toBe('INVALID_ARGUMENT');
         expect(await raw.pull(subscription)).toEqual([]);

@@ -18,9 +18,19 @@ async function endpointThatAnswers(status: number): Promise<PushEndpoint> {
   return endpoint;
 }
 
-async function pushedTo(raw: RawPubsub, { url }: PushEndpoint, settings: object = {}): Promise<{ topic: string; subscription: string }> {
+async function pushedTo(
+  raw: RawPubsub,
+  { url }: PushEndpoint,
+  settings: object = {},
+): Promise<{ topic: string; subscription: string }> {
   const topic = await raw.createTopic('orders');
-  return { topic, subscription: await raw.createSubscription('pusher', topic, { pushConfig: { pushEndpoint: url }, ...settings }) };
+  return {
+    topic,
+    subscription: await raw.createSubscription('pusher', topic, {
+      pushConfig: { pushEndpoint: url },
+      ...settings,
+    }),
+  };
 }
 
 describe('Pub/Sub push: changes while messages wait', () => {
@@ -31,7 +41,10 @@ describe('Pub/Sub push: changes while messages wait', () => {
       const { topic, subscription } = await pushedTo(raw, first);
       await raw.publish(topic, ['1']);
       await expect.poll(() => embedded.backlog(subscription)).toBe(0);
-      await raw.call('ModifyPushConfig', { subscription, pushConfig: { pushEndpoint: second.url } });
+      await raw.call('ModifyPushConfig', {
+        subscription,
+        pushConfig: { pushEndpoint: second.url },
+      });
       await raw.publish(topic, ['2']);
       await expect.poll(() => embedded.backlog(subscription)).toBe(0);
       expect([first.texts, second.texts]).toEqual([['1'], ['2']]);
@@ -64,7 +77,10 @@ describe('Pub/Sub push: changes while messages wait', () => {
       const stream = raw.stream(subscription, { maxOutstandingMessages: '1' });
       await raw.publish(topic, ['1', '2']);
       await stream.count(1);
-      await raw.call('ModifyPushConfig', { subscription, pushConfig: { pushEndpoint: endpoint.url } });
+      await raw.call('ModifyPushConfig', {
+        subscription,
+        pushConfig: { pushEndpoint: endpoint.url },
+      });
       expect(await stream.ended).toBe('FAILED_PRECONDITION');
       await expect.poll(() => endpoint.texts).toEqual(['2']);
       await time.advance(10_000);
@@ -78,7 +94,9 @@ describe('Pub/Sub push: changes while messages wait', () => {
       const endpoint = await endpointThatAnswers(500);
       const dead = await raw.createTopic('dead');
       const letters = await raw.createSubscription('letters', dead);
-      const { topic, subscription } = await pushedTo(raw, endpoint, { deadLetterPolicy: { deadLetterTopic: dead } });
+      const { topic, subscription } = await pushedTo(raw, endpoint, {
+        deadLetterPolicy: { deadLetterTopic: dead },
+      });
       await raw.publish(topic, ['1']);
       await expect.poll(() => embedded.backlog(letters)).toBe(1);
       expect(endpoint.texts).toEqual(Array(5).fill('1'));

@@ -13,7 +13,9 @@ const pushes: Push[] = [];
 const textOf = ({ message }: Push) => Buffer.from(String(message.data), 'base64').toString();
 const pushed = (text: string) => pushes.filter((push) => textOf(push) === text).length;
 
-/** Answers a message with the status that it is named by the first time, and with 204 after that. */
+/**
+ * Answers a message with the status that it is named by the first time, and with 204 after that.
+ */
 const endpoint = createServer(async (request, response) => {
   const chunks: Buffer[] = [];
   for await (const chunk of request) chunks.push(chunk);
@@ -33,7 +35,10 @@ afterAll(async () => {
 
 async function pusher(raw: RawPubsub, settings: object = {}): Promise<string> {
   const topic = await raw.createTopic('orders');
-  const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { nanos: 100_000_000 } };
+  const retryPolicy = {
+    minimumBackoff: { nanos: 100_000_000 },
+    maximumBackoff: { nanos: 100_000_000 },
+  };
   await raw.createSubscription('pusher', topic, {
     pushConfig: { pushEndpoint },
     ackDeadlineSeconds: longestAckSeconds,
@@ -52,14 +57,22 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const topic = await pusher(raw, { enableMessageOrdering: true });
         const data = Buffer.from(`${target.name} 204`);
-        await raw.call('Publish', { topic, messages: [{ data, attributes: { own: 'x' }, orderingKey: 'k' }] });
+        await raw.call('Publish', {
+          topic,
+          messages: [{ data, attributes: { own: 'x' }, orderingKey: 'k' }],
+        });
         await expect.poll(() => pushed(data.toString())).toBe(1);
         const push = pushes.find((other) => textOf(other) === data.toString());
         const { messageId, publishTime } = push?.message ?? {};
         expect(push).toEqual({
           message: {
-            ...{ data: data.toString('base64'), attributes: { own: 'x' }, orderingKey: 'k' },
-            ...{ messageId, message_id: messageId, publishTime, publish_time: publishTime },
+            data: data.toString('base64'),
+            attributes: { own: 'x' },
+            orderingKey: 'k',
+            messageId,
+            message_id: messageId,
+            publishTime,
+            publish_time: publishTime,
           },
           subscription: `${raw.project}/subscriptions/pusher`,
         });

@@ -5,7 +5,11 @@ import { statement } from '../support/targets.ts';
 import { type RawPubsub, rawPubsub } from './pubsub-raw.ts';
 import { embeddedPubsub } from './pubsub-targets.ts';
 
-type Push = { readonly message: Record<string, unknown>; readonly subscription: string; readonly deliveryAttempt?: number };
+type Push = {
+  readonly message: Record<string, unknown>;
+  readonly subscription: string;
+  readonly deliveryAttempt?: number;
+};
 
 const embedded = await embeddedPubsub<ManualTime>(manualTime());
 const { target, time } = embedded;
@@ -24,7 +28,8 @@ beforeAll(async () => {
     pushes.push(JSON.parse(Buffer.concat(chunks).toString()));
     const status = answer(pushes.length);
     if (status === 102) return response.writeProcessing();
-    if (status !== 0) response.writeHead(status, status === 301 ? { location: '/elsewhere' } : {}).end();
+    if (status !== 0)
+      response.writeHead(status, status === 301 ? { location: '/elsewhere' } : {}).end();
   });
   await new Promise<void>((resolve) => endpoint.listen(0, '127.0.0.1', resolve));
   const address = endpoint.address();
@@ -44,7 +49,10 @@ afterAll(async () => {
 
 async function pushed(settings: object = {}): Promise<{ topic: string; subscription: string }> {
   const topic = await raw.createTopic('orders');
-  const subscription = await raw.createSubscription('pusher', topic, { pushConfig: { pushEndpoint: url }, ...settings });
+  const subscription = await raw.createSubscription('pusher', topic, {
+    pushConfig: { pushEndpoint: url },
+    ...settings,
+  });
   return { topic, subscription };
 }
 
@@ -58,10 +66,18 @@ describe('Pub/Sub push', () => {
     async () => {
       const deadLetterTopic = await raw.createTopic('dead');
       const { topic } = await pushed();
-      await raw.createSubscription('counted', topic, { pushConfig: { pushEndpoint: url }, deadLetterPolicy: { deadLetterTopic } });
-      await raw.call('Publish', { topic, messages: [{ data: Buffer.from('hello'), attributes: { own: 'x' }, orderingKey: 'k' }] });
+      await raw.createSubscription('counted', topic, {
+        pushConfig: { pushEndpoint: url },
+        deadLetterPolicy: { deadLetterTopic },
+      });
+      await raw.call('Publish', {
+        topic,
+        messages: [{ data: Buffer.from('hello'), attributes: { own: 'x' }, orderingKey: 'k' }],
+      });
       await expect.poll(() => pushes.length).toBe(2);
-      const [counted, plain] = [...pushes].sort((a, b) => (a.subscription < b.subscription ? -1 : 1));
+      const [counted, plain] = [...pushes].sort((a, b) =>
+        a.subscription < b.subscription ? -1 : 1,
+      );
       const message = {
         data: 'aGVsbG8=',
         attributes: { own: 'x' },
@@ -72,7 +88,11 @@ describe('Pub/Sub push', () => {
         publish_time: '2026-01-01T00:00:00.000Z',
       };
       expect(plain).toEqual({ message, subscription: `${raw.project}/subscriptions/pusher` });
-      expect(counted).toEqual({ message, subscription: `${raw.project}/subscriptions/counted`, deliveryAttempt: 1 });
+      expect(counted).toEqual({
+        message,
+        subscription: `${raw.project}/subscriptions/counted`,
+        deliveryAttempt: 1,
+      });
     },
   );
 
@@ -87,18 +107,23 @@ describe('Pub/Sub push', () => {
   }
 
   for (const status of [203, 301, 400, 404, 409, 429, 500, 503]) {
-    statement(target, 53, `${status} is a nack, and the message comes again after its back-off`, async () => {
-      answer = (push) => (push === 1 ? status : 204);
-      const { topic, subscription } = await pushed({ retryPolicy });
-      await raw.publish(topic, ['a']);
-      await expect.poll(() => pushes.length).toBe(1);
-      await time.advance(9_999);
-      expect(pushes).toHaveLength(1);
-      expect(embedded.backlog(subscription)).toBe(1);
-      await time.advance(1);
-      await expect.poll(() => embedded.backlog(subscription)).toBe(0);
-      expect(pushes).toHaveLength(2);
-    });
+    statement(
+      target,
+      53,
+      `${status} is a nack, and the message comes again after its back-off`,
+      async () => {
+        answer = (push) => (push === 1 ? status : 204);
+        const { topic, subscription } = await pushed({ retryPolicy });
+        await raw.publish(topic, ['a']);
+        await expect.poll(() => pushes.length).toBe(1);
+        await time.advance(9_999);
+        expect(pushes).toHaveLength(1);
+        expect(embedded.backlog(subscription)).toBe(1);
+        await time.advance(1);
+        await expect.poll(() => embedded.backlog(subscription)).toBe(0);
+        expect(pushes).toHaveLength(2);
+      },
+    );
   }
 
   statement(target, 53, 'no answer within the ack deadline is a nack', async () => {
@@ -113,14 +138,21 @@ describe('Pub/Sub push', () => {
     expect(pushes).toHaveLength(2);
   });
 
-  statement(target, 53, 'an ordered key has one push under way, other keys have theirs', async () => {
-    answer = () => 0;
-    const { topic } = await pushed({ enableMessageOrdering: true });
-    await raw.publish(topic, ['a1', 'a2'], 'a');
-    await raw.publish(topic, ['b1'], 'b');
-    await expect.poll(() => pushes.length).toBe(2);
-    expect(pushes.map(({ message }) => Buffer.from(String(message.data), 'base64').toString()).sort()).toEqual(['a1', 'b1']);
-  });
+  statement(
+    target,
+    53,
+    'an ordered key has one push under way, other keys have theirs',
+    async () => {
+      answer = () => 0;
+      const { topic } = await pushed({ enableMessageOrdering: true });
+      await raw.publish(topic, ['a1', 'a2'], 'a');
+      await raw.publish(topic, ['b1'], 'b');
+      await expect.poll(() => pushes.length).toBe(2);
+      expect(
+        pushes.map(({ message }) => Buffer.from(String(message.data), 'base64').toString()).sort(),
+      ).toEqual(['a1', 'b1']);
+    },
+  );
 
   test('an endpoint that refuses everything gets ten in a row, then one after each pause', async () => {
     answer = () => 500;

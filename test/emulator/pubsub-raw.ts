@@ -5,8 +5,15 @@ import type { SubscriptionSettings } from '../../src/emulator/pubsub/settings.ts
 import type { StreamingPullRequest } from '../../src/emulator/pubsub/streaming.ts';
 import type { Target } from '../support/targets.ts';
 
-export type RawReceived = { readonly ackId: string; readonly message: PubsubMessage; readonly deliveryAttempt: number };
-type SubscriptionProperties = { readonly exactlyOnceDeliveryEnabled: boolean; readonly messageOrderingEnabled: boolean };
+export type RawReceived = {
+  readonly ackId: string;
+  readonly message: PubsubMessage;
+  readonly deliveryAttempt: number;
+};
+type SubscriptionProperties = {
+  readonly exactlyOnceDeliveryEnabled: boolean;
+  readonly messageOrderingEnabled: boolean;
+};
 
 /** What the answers of several calls hold. */
 export type RawAnswer = Partial<SubscriptionSettings> & {
@@ -37,12 +44,20 @@ export type RawPubsub = {
   createTopic(id: string): Promise<string>;
   createSubscription(id: string, topic: string, settings?: object): Promise<string>;
   /** Publishes texts, of one ordering key if one is given. */
-  publish(topic: string, texts: readonly string[], orderingKey?: string): Promise<readonly string[]>;
+  publish(
+    topic: string,
+    texts: readonly string[],
+    orderingKey?: string,
+  ): Promise<readonly string[]>;
   /** What is available at this moment. */
   pull(subscription: string, maxMessages?: number): Promise<readonly RawReceived[]>;
   acknowledge(subscription: string, received: readonly RawReceived[]): Promise<unknown>;
   /** Zero seconds nack. */
-  modifyDeadline(subscription: string, received: readonly RawReceived[], ackDeadlineSeconds: number): Promise<unknown>;
+  modifyDeadline(
+    subscription: string,
+    received: readonly RawReceived[],
+    ackDeadlineSeconds: number,
+  ): Promise<unknown>;
   stream(subscription: string, settings?: Partial<StreamingPullRequest>): RawStream;
   close(): void;
 };
@@ -67,11 +82,13 @@ const ackIdsOf = (received: readonly RawReceived[]) => received.map(({ ackId }) 
 export function rawPubsub(target: Target, projectId: string): RawPubsub {
   const client = new RawClient(target.address, grpc.credentials.createInsecure());
   const project = `projects/${projectId}`;
-  // Google's emulator runs in real time, where a busy machine could outlast the default deadline of 10 s.
+  // Google's emulator runs in real time, where a busy machine could outlast the default deadline of
+  // 10 s.
   const isGoogle = target.name === 'google';
   const defaults = isGoogle ? { ackDeadlineSeconds: longestAckSeconds } : {};
   const streamAckDeadlineSeconds = isGoogle ? longestAckSeconds : 10;
-  const call = (method: string, request: object, deadlineMs = Number.POSITIVE_INFINITY) => callOnce(client, method, request, deadlineMs);
+  const call = (method: string, request: object, deadlineMs = Number.POSITIVE_INFINITY) =>
+    callOnce(client, method, request, deadlineMs);
   return {
     project,
     call,
@@ -91,31 +108,51 @@ export function rawPubsub(target: Target, projectId: string): RawPubsub {
       return messageIds;
     },
     async pull(subscription, maxMessages = 1_000) {
-      const { receivedMessages = [] } = await call('Pull', { subscription, maxMessages, returnImmediately: true });
+      const { receivedMessages = [] } = await call('Pull', {
+        subscription,
+        maxMessages,
+        returnImmediately: true,
+      });
       return receivedMessages;
     },
-    acknowledge: (subscription, received) => call('Acknowledge', { subscription, ackIds: ackIdsOf(received) }),
+    acknowledge: (subscription, received) =>
+      call('Acknowledge', { subscription, ackIds: ackIdsOf(received) }),
     modifyDeadline: (subscription, received, ackDeadlineSeconds) =>
       call('ModifyAckDeadline', { subscription, ackIds: ackIdsOf(received), ackDeadlineSeconds }),
-    stream: (subscription, settings = {}) => openStream(client, { subscription, streamAckDeadlineSeconds, ...settings }),
+    stream: (subscription, settings = {}) =>
+      openStream(client, { subscription, streamAckDeadlineSeconds, ...settings }),
     close: () => client.close(),
   };
 }
 
 /** A topic and a subscription of it. */
-export async function worker(raw: RawPubsub, settings: object = {}): Promise<{ topic: string; subscription: string }> {
+export async function worker(
+  raw: RawPubsub,
+  settings: object = {},
+): Promise<{ topic: string; subscription: string }> {
   const topic = await raw.createTopic('orders');
   return { topic, subscription: await raw.createSubscription('worker', topic, settings) };
 }
 
-function callOnce(client: grpc.Client, name: string, request: object, deadlineMs: number): Promise<RawAnswer> {
+function callOnce(
+  client: grpc.Client,
+  name: string,
+  request: object,
+  deadlineMs: number,
+): Promise<RawAnswer> {
   const method = definitions[name];
   if (!method) throw new Error(`the protos hold no method ${name}`);
   return new Promise((resolve, reject) => {
     const { path, requestSerialize, responseDeserialize } = method;
     const options = { deadline: Date.now() + deadlineMs };
-    client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, new grpc.Metadata(), options, (error, answer) =>
-      error ? reject(error) : resolve(answer as RawAnswer),
+    client.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+      new grpc.Metadata(),
+      options,
+      (error, answer) => (error ? reject(error) : resolve(answer as RawAnswer)),
     );
   });
 }
@@ -123,7 +160,11 @@ function callOnce(client: grpc.Client, name: string, request: object, deadlineMs
 function openStream(client: grpc.Client, first: Partial<StreamingPullRequest>): RawStream {
   const method = definitions.StreamingPull;
   if (!method) throw new Error('the protos hold no StreamingPull');
-  const stream = client.makeBidiStreamRequest(method.path, method.requestSerialize, method.responseDeserialize);
+  const stream = client.makeBidiStreamRequest(
+    method.path,
+    method.requestSerialize,
+    method.responseDeserialize,
+  );
   const answers: RawAnswer[] = [];
   const received: RawReceived[] = [];
   const waiting = new Set<() => void>();

@@ -4,9 +4,18 @@ import { realTime } from '../../src/emulator/core/time.ts';
 import { neverExtending, statement } from '../support/targets.ts';
 import { hangMs } from '../support/until.ts';
 import { longestAckSeconds, type RawPubsub, rawPubsub, textsOf, worker } from './pubsub-raw.ts';
-import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import {
+  codeOf,
+  embeddedPubsub,
+  pubsubTargets,
+  withPubsub,
+  withRawPubsub,
+} from './pubsub-targets.ts';
 
-/** What other files show in manual time, here on any emulator: with real waits, which is why they run all at once. */
+/**
+ * What other files show in manual time, here on any emulator: with real waits, which is why they
+ * run all at once.
+ */
 const embedded = await embeddedPubsub(realTime());
 afterAll(embedded.stop);
 
@@ -26,7 +35,10 @@ const pullSome = (raw: RawPubsub, subscription: string) =>
     { timeout: hangMs, interval: 20 },
   );
 
-/** For lower bounds only. The call includes what starts the wait, so a busy machine can only lengthen the result. */
+/**
+ * For lower bounds only. The call includes what starts the wait, so a busy machine can only
+ * lengthen the result.
+ */
 async function msOf(call: () => Promise<unknown>): Promise<number> {
   const startedAtMs = performance.now();
   await call();
@@ -37,8 +49,16 @@ for (const target of pubsubTargets(embedded)) {
   // No `expect.poll` in concurrent tests: it would take another's for its own.
   describe.concurrent(`Pub/Sub in real time: ${target.name}`, () => {
     for (const { number, title, ackDeadlineSeconds } of [
-      { number: 29, title: 'the deadline of a stream wins over that of the subscription', ackDeadlineSeconds: longestAckSeconds },
-      { number: 32, title: 'an unacked message comes again after the deadline and not before', ackDeadlineSeconds: 10 },
+      {
+        number: 29,
+        title: 'the deadline of a stream wins over that of the subscription',
+        ackDeadlineSeconds: longestAckSeconds,
+      },
+      {
+        number: 32,
+        title: 'an unacked message comes again after the deadline and not before',
+        ackDeadlineSeconds: 10,
+      },
     ]) {
       statement(
         target,
@@ -84,9 +104,13 @@ for (const target of pubsubTargets(embedded)) {
       46,
       'other keys and messages without a key come while one key waits out its back-off',
       withRawPubsub(target, async (raw) => {
-        // The back-off outlasts the test; pubsub-ordering.nightly.test.ts shows its end in manual time.
+        // The back-off outlasts the test; pubsub-ordering.nightly.test.ts shows its end in manual
+        // time.
         const retryPolicy = { minimumBackoff: seconds(600), maximumBackoff: seconds(600) };
-        const { topic, subscription } = await worker(raw, { enableMessageOrdering: true, retryPolicy });
+        const { topic, subscription } = await worker(raw, {
+          enableMessageOrdering: true,
+          retryPolicy,
+        });
         await raw.publish(topic, ['k1', 'k2'], 'k');
         await raw.modifyDeadline(subscription, await raw.pull(subscription, 1), 0);
         await raw.publish(topic, ['l1'], 'l');
@@ -109,7 +133,11 @@ for (const target of pubsubTargets(embedded)) {
         await topic.publishMessage({ data: Buffer.from('a') });
         await vi.waitFor(() => expect(received.length).toBe(1), { timeout: hangMs });
         const raw = rawPubsub(target, pubsub.projectId);
-        await raw.call('ModifyAckDeadline', { subscription: subscription.name, ackIds: [received[0]?.ackId], ackDeadlineSeconds: 0 });
+        await raw.call('ModifyAckDeadline', {
+          subscription: subscription.name,
+          ackIds: [received[0]?.ackId],
+          ackDeadlineSeconds: 0,
+        });
         raw.close();
         await vi.waitFor(() => expect(received.length).toBe(2), { timeout: hangMs });
         const refused = await received[0]?.ackWithResponse().catch((error: unknown) => error);
@@ -152,7 +180,10 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const { topic, subscription } = await worker(raw, { filter: 'attributes.kind = "order"' });
         const kinds = ['order', 'other'];
-        await raw.call('Publish', { topic, messages: kinds.map((kind) => ({ data: Buffer.from(kind), attributes: { kind } })) });
+        await raw.call('Publish', {
+          topic,
+          messages: kinds.map((kind) => ({ data: Buffer.from(kind), attributes: { kind } })),
+        });
         expect(textsOf(await pullSome(raw, subscription))).toEqual(['order']);
       }),
       { differs: 'applies no filter' },
@@ -164,7 +195,9 @@ for (const target of pubsubTargets(embedded)) {
       'a subscription with a bad filter is not made',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
-        expect(await codeOf(raw.createSubscription('worker', topic, { filter: 'kind = order' }))).toBe('INVALID_ARGUMENT');
+        expect(
+          await codeOf(raw.createSubscription('worker', topic, { filter: 'kind = order' })),
+        ).toBe('INVALID_ARGUMENT');
       }),
       { differs: 'takes any filter' },
     );

@@ -29,7 +29,9 @@ describe('Pub/Sub reconnect', () => {
       const { texts, errors } = await acking(topic);
       await topic.publishMessage({ data: Buffer.from('before') });
       await expect.poll(() => texts).toEqual(['before']);
-      await expect.poll(() => emulator.backlog(`projects/${pubsub.projectId}/subscriptions/worker`)).toBe(0);
+      await expect
+        .poll(() => emulator.backlog(`projects/${pubsub.projectId}/subscriptions/worker`))
+        .toBe(0);
       await server.close();
       await expect.poll(() => emulator.openStreams()).toEqual([]);
       server = await listen(emulator.register, Number(target.address.split(':').at(-1)));

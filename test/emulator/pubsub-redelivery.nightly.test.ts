@@ -3,7 +3,13 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { longestAckSeconds, type RawPubsub, type RawReceived } from './pubsub-raw.ts';
-import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import {
+  codeOf,
+  embeddedPubsub,
+  pubsubTargets,
+  withPubsub,
+  withRawPubsub,
+} from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
@@ -30,7 +36,9 @@ for (const target of pubsubTargets(embedded)) {
       'a nack right after the delivery brings the message back well before its ack deadline',
       withPubsub(target, async (pubsub) => {
         const [topic] = await pubsub.createTopic('orders');
-        const [subscription] = await topic.createSubscription('worker', { ackDeadlineSeconds: longestAckSeconds });
+        const [subscription] = await topic.createSubscription('worker', {
+          ackDeadlineSeconds: longestAckSeconds,
+        });
         // No deadline ends within the test, so only a nack can bring the message back.
         const deadline = Duration.from({ seconds: longestAckSeconds });
         subscription.setOptions({ minAckDeadline: deadline, maxAckDeadline: deadline });
@@ -43,7 +51,8 @@ for (const target of pubsubTargets(embedded)) {
             resolve();
           }),
         );
-        if (target === embedded.target) await expect.poll(() => embedded.backlog(subscription.name)).toBe(0);
+        if (target === embedded.target)
+          await expect.poll(() => embedded.backlog(subscription.name)).toBe(0);
       }),
     );
 
@@ -56,11 +65,16 @@ for (const target of pubsubTargets(embedded)) {
         const stream = raw.stream(subscription);
         for (let count = 1; count <= 20; count++) {
           const current = (await stream.count(count)).slice(-1);
-          await Promise.all([raw.modifyDeadline(subscription, current, 0), raw.modifyDeadline(subscription, current, longestAckSeconds)]);
+          await Promise.all([
+            raw.modifyDeadline(subscription, current, 0),
+            raw.modifyDeadline(subscription, current, longestAckSeconds),
+          ]);
           await stream.count(count + 1);
         }
         stream.cancel();
-        expect(new Set(stream.received.map(({ ackId }) => ackId)).size).toBe(stream.received.length);
+        expect(new Set(stream.received.map(({ ackId }) => ackId)).size).toBe(
+          stream.received.length,
+        );
       }),
     );
 
@@ -101,11 +115,16 @@ for (const target of pubsubTargets(embedded)) {
       'deliveries are counted from 1 under a dead-letter policy, and not without one',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
-        const counting = await raw.createSubscription('counting', topic, { deadLetterPolicy: { deadLetterTopic: topic } });
+        const counting = await raw.createSubscription('counting', topic, {
+          deadLetterPolicy: { deadLetterTopic: topic },
+        });
         const plain = await raw.createSubscription('plain', topic);
         await raw.publish(topic, ['a']);
         for (const attempt of [1, 2, 3]) {
-          for (const [subscription, expected] of [[counting, attempt] as const, [plain, 0] as const]) {
+          for (const [subscription, expected] of [
+            [counting, attempt] as const,
+            [plain, 0] as const,
+          ]) {
             const received = await raw.pull(subscription);
             expect(received[0]?.deliveryAttempt).toBe(expected);
             await raw.modifyDeadline(subscription, received, 0);
@@ -157,7 +176,10 @@ describe('Pub/Sub redelivery: manual time', () => {
     'an unacked message comes back at its deadline and not before, and an extension counts as no attempt',
     withRawPubsub(target, async (raw) => {
       const deadLetterTopic = await raw.createTopic('dead');
-      const subscription = await oneMessage(raw, { ackDeadlineSeconds: 20, deadLetterPolicy: { deadLetterTopic } });
+      const subscription = await oneMessage(raw, {
+        ackDeadlineSeconds: 20,
+        deadLetterPolicy: { deadLetterTopic },
+      });
       const received = await raw.pull(subscription);
       await time.advance(19_999);
       expect(await raw.pull(subscription)).toEqual([]);
@@ -188,7 +210,11 @@ describe('Pub/Sub redelivery: manual time', () => {
   );
 
   for (const { number, cause, fail } of [
-    { number: 36, cause: 'a nack', fail: (raw: RawPubsub, ...held: Held) => raw.modifyDeadline(...held, 0) },
+    {
+      number: 36,
+      cause: 'a nack',
+      fail: (raw: RawPubsub, ...held: Held) => raw.modifyDeadline(...held, 0),
+    },
     { number: 37, cause: 'an expiry', fail: () => time.advance(10_000) },
   ]) {
     statement(
@@ -196,7 +222,9 @@ describe('Pub/Sub redelivery: manual time', () => {
       number,
       `under a retry policy of 1 s to 4 s, ${cause} holds the message back for 1, 2, 4, 4 s`,
       withRawPubsub(target, async (raw) => {
-        const subscription = await oneMessage(raw, { retryPolicy: { minimumBackoff: seconds(1), maximumBackoff: seconds(4) } });
+        const subscription = await oneMessage(raw, {
+          retryPolicy: { minimumBackoff: seconds(1), maximumBackoff: seconds(4) },
+        });
         for (const gapMs of [1_000, 2_000, 4_000, 4_000]) {
           const received = await raw.pull(subscription);
           expect(received).toHaveLength(1);
@@ -225,7 +253,9 @@ describe('Pub/Sub redelivery: manual time', () => {
     'a message whose dead-letter topic is gone stays',
     withRawPubsub(target, async (raw) => {
       const deadLetterTopic = await raw.createTopic('dead');
-      const subscription = await oneMessage(raw, { deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
+      const subscription = await oneMessage(raw, {
+        deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 },
+      });
       await raw.call('DeleteTopic', { topic: deadLetterTopic });
       for (const attempt of [1, 2, 3, 4, 5, 6, 7]) {
         const received = await raw.pull(subscription);

@@ -15,7 +15,9 @@ const storage = {
   kmsKeyName: 'projects/shop/locations/us-east1/keyRings/ring/cryptoKeys/key',
 };
 const table = { bigqueryConfig: { table: 'shop.data.orders', writeMetadata: true } };
-const bucket = { cloudStorageConfig: { bucket: 'orders', filenamePrefix: 'paid-', maxBytes: '1000' } };
+const bucket = {
+  cloudStorageConfig: { bucket: 'orders', filenamePrefix: 'paid-', maxBytes: '1000' },
+};
 const noIam = { differs: 'answers UNIMPLEMENTED' };
 
 describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) => {
@@ -26,18 +28,29 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
     withRawPubsub(target, async (raw) => {
       const create = async () => {
         const { topic, subscription } = await worker(raw);
-        const { name: snapshot } = await raw.call('CreateSnapshot', { name: `${raw.project}/snapshots/kept`, subscription });
+        const { name: snapshot } = await raw.call('CreateSnapshot', {
+          name: `${raw.project}/snapshots/kept`,
+          subscription,
+        });
         return { topic, subscription, snapshot, name: (await orderSchema(raw)).name };
       };
       const names = await create();
       for (const resource of Object.values(names)) {
         await raw.call('SetIamPolicy', { resource, policy: { bindings: [viewer] } });
-        expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({ version: 1, bindings: [viewer] });
+        expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({
+          version: 1,
+          bindings: [viewer],
+        });
       }
-      for (const kind of ['Snapshot', 'Subscription', 'Topic', 'Schema']) await raw.call(`Delete${kind}`, names);
-      for (const resource of Object.values(names)) expect(await codeOf(raw.call('GetIamPolicy', { resource }))).toBe('NOT_FOUND');
+      for (const kind of ['Snapshot', 'Subscription', 'Topic', 'Schema'])
+        await raw.call(`Delete${kind}`, names);
+      for (const resource of Object.values(names))
+        expect(await codeOf(raw.call('GetIamPolicy', { resource }))).toBe('NOT_FOUND');
       for (const resource of Object.values(await create()))
-        expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({ version: 0, bindings: [] });
+        expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({
+          version: 0,
+          bindings: [],
+        });
     }),
     noIam,
   );
@@ -56,9 +69,15 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
         expect(await set({ bindings: [{ ...viewer, ...wrong }] })).toBe('INVALID_ARGUMENT');
       expect(await set({ version: 3, bindings: [{ ...viewer, condition }] })).toBe('OK');
       const permissions = ['pubsub.topics.publish'];
-      expect(await raw.call('TestIamPermissions', { resource, permissions })).toEqual({ permissions });
-      expect(await raw.call('TestIamPermissions', { resource: `${resource}-2`, permissions })).toEqual({ permissions: [] });
-      expect(await codeOf(raw.call('TestIamPermissions', { resource, permissions: ['pubsub.*'] }))).toBe('INVALID_ARGUMENT');
+      expect(await raw.call('TestIamPermissions', { resource, permissions })).toEqual({
+        permissions,
+      });
+      expect(
+        await raw.call('TestIamPermissions', { resource: `${resource}-2`, permissions }),
+      ).toEqual({ permissions: [] });
+      expect(
+        await codeOf(raw.call('TestIamPermissions', { resource, permissions: ['pubsub.*'] })),
+      ).toBe('INVALID_ARGUMENT');
     }),
     noIam,
   );
@@ -69,13 +88,19 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
     'ingestion settings are checked, kept and changed',
     withRawPubsub(target, async (raw) => {
       const name = `${raw.project}/topics/orders`;
-      const from = (ingestionDataSourceSettings: object | null) => ({ name, ingestionDataSourceSettings });
+      const from = (ingestionDataSourceSettings: object | null) => ({
+        name,
+        ingestionDataSourceSettings,
+      });
       const bucket = (id: string) => from({ cloudStorage: { bucket: id, avroFormat: {} } });
       for (const wrong of [{}, { awsKinesis: { streamArn: 'a' } }])
         expect(await codeOf(raw.call('CreateTopic', from(wrong)))).toBe('INVALID_ARGUMENT');
       expect(await raw.call('CreateTopic', bucket('first'))).toMatchObject(bucket('first'));
       for (const topic of [bucket('second'), from(null)]) {
-        await raw.call('UpdateTopic', { topic, updateMask: { paths: ['ingestion_data_source_settings'] } });
+        await raw.call('UpdateTopic', {
+          topic,
+          updateMask: { paths: ['ingestion_data_source_settings'] },
+        });
         expect(await raw.call('GetTopic', { topic: name })).toMatchObject(topic);
       }
     }),
@@ -113,11 +138,17 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
       }
       const updateMask = { paths: ['bigquery_config', 'cloud_storage_config', 'bigtable_config'] };
       const update = (settings: object) =>
-        raw.call('UpdateSubscription', { subscription: { name: subscription, ...settings }, updateMask });
+        raw.call('UpdateSubscription', {
+          subscription: { name: subscription, ...settings },
+          updateMask,
+        });
       const none = { bigqueryConfig: null, cloudStorageConfig: null, bigtableConfig: null };
       for (const settings of [table, bucket, { bigtableConfig: { table: 'orders' } }])
         expect(await update(settings)).toMatchObject({ ...none, ...settings });
-      expect(await update({ ...table, cloudStorageConfig: {} })).toMatchObject({ ...none, bigqueryConfig: { state: 'ACTIVE' } });
+      expect(await update({ ...table, cloudStorageConfig: {} })).toMatchObject({
+        ...none,
+        bigqueryConfig: { state: 'ACTIVE' },
+      });
       expect(await update({ bigqueryConfig: {} })).toMatchObject(none);
     }),
     { differs: 'changes none of them' },
@@ -130,22 +161,34 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
       const refusal = (words: string) => ({ code: 3, details: expect.stringContaining(words) });
-      await expect(raw.call('CreateTopic', { name: `${topic}-2`, kmsKeyName: 'key' })).rejects.toMatchObject(refusal('kms_key_name'));
-      const inBucket = (settings: object) => ({ cloudStorageConfig: { bucket: 'orders', ...settings } });
+      await expect(
+        raw.call('CreateTopic', { name: `${topic}-2`, kmsKeyName: 'key' }),
+      ).rejects.toMatchObject(refusal('kms_key_name'));
+      const inBucket = (settings: object) => ({
+        cloudStorageConfig: { bucket: 'orders', ...settings },
+      });
       for (const [settings, words] of [
         [{ ...table, ...bucket }, 'bigquery_config and cloud_storage_config'],
-        [{ ...table, pushConfig: { pushEndpoint: `http://${nobody}/` } }, 'push_config and bigquery_config'],
+        [
+          { ...table, pushConfig: { pushEndpoint: `http://${nobody}/` } },
+          'push_config and bigquery_config',
+        ],
         [{ ...table, enableExactlyOnceDelivery: true }, 'exactly-once'],
         [{ bigqueryConfig: { table: 'orders' } }, 'PROJECT.DATASET.TABLE'],
         [{ bigqueryConfig: { writeMetadata: true } }, 'bigquery_config has no table'],
-        [{ bigqueryConfig: { table: 'a.b.c', useTopicSchema: true, useTableSchema: true } }, 'use_topic_schema'],
+        [
+          { bigqueryConfig: { table: 'a.b.c', useTopicSchema: true, useTableSchema: true } },
+          'use_topic_schema',
+        ],
         [inBucket({ bucket: 'gs://orders' }), 'gs://'],
         [inBucket({ filenameSuffix: 'a/' }), 'filename_suffix'],
         [inBucket({ maxDuration: { seconds: 59 } }), 'from 60 to 600'],
         [inBucket({ maxBytes: 999 }), 'max_bytes is 999'],
         [inBucket({ maxMessages: 999 }), 'max_messages is 999'],
       ] as const)
-        await expect(raw.createSubscription('export', topic, settings)).rejects.toMatchObject(refusal(words));
+        await expect(raw.createSubscription('export', topic, settings)).rejects.toMatchObject(
+          refusal(words),
+        );
     }),
     { differs: 'accepts any value' },
   );
@@ -162,10 +205,14 @@ describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) =>
         ['Schema', 'name'],
       ] as const) {
         const request = { [field]: `${raw.project}/${kind.toLowerCase()}s/none` };
-        await expect(raw.call(`Get${kind}`, request)).rejects.toThrow('Resource not found (resource=none).');
+        await expect(raw.call(`Get${kind}`, request)).rejects.toThrow(
+          'Resource not found (resource=none).',
+        );
       }
       await raw.createTopic('orders');
-      await expect(raw.createTopic('orders')).rejects.toThrow('Resource already exists in the project (resource=orders).');
+      await expect(raw.createTopic('orders')).rejects.toThrow(
+        'Resource already exists in the project (resource=orders).',
+      );
     }),
     { differs: 'has words of its own' },
   );

@@ -22,17 +22,22 @@ async function published(authorization: string) {
   let outcome: object = {};
   await withRawPubsub(target, async (raw) => {
     const { topic, subscription } = await worker(raw);
-    const { status, body: answer } = await askRest(target, publishPath(topic), body, { headers: { ...json, authorization } });
+    const { status, body: answer } = await askRest(target, publishPath(topic), body, {
+      headers: { ...json, authorization },
+    });
     outcome = { status, answer, texts: textsOf(await raw.pull(subscription)) };
   })();
   return outcome;
 }
 
 describe('Pub/Sub over REST, access tokens', () => {
-  test.each([cloud, pubsub, `${storage} ${pubsub}`])('one of the scope %s publishes', async (scope) => {
-    const token = identity.accessToken({ email, scope });
-    expect(await published(`Bearer ${token}`)).toMatchObject({ status: 200, texts: ['a'] });
-  });
+  test.each([cloud, pubsub, `${storage} ${pubsub}`])(
+    'one of the scope %s publishes',
+    async (scope) => {
+      const token = identity.accessToken({ email, scope });
+      expect(await published(`Bearer ${token}`)).toMatchObject({ status: 200, texts: ['a'] });
+    },
+  );
 
   test.each([storage, `${pubsub}.readonly`, ''])('one of the scope "%s" may not', async (scope) => {
     const token = identity.accessToken({ email, scope });
@@ -67,7 +72,8 @@ describe('Pub/Sub over REST, access tokens', () => {
       `Basic ${token}`,
       token,
     ];
-    for (const authorization of authorizations) expect(await published(authorization)).toMatchObject({ status: 401, texts: [] });
+    for (const authorization of authorizations)
+      expect(await published(authorization)).toMatchObject({ status: 401, texts: [] });
     expect(await published(`bearer ${token}`)).toMatchObject({ status: 200 });
   });
 
@@ -83,15 +89,20 @@ describe('Pub/Sub over REST, faults', () => {
   test.each([
     { kind: 'fail-before', texts: [], says: 'was not applied' },
     { kind: 'answer-lost', texts: ['a'], says: 'the answer of Publisher.Publish was lost' },
-  ] as const)('after $kind the answer is 503, and the subscription has $texts', async ({ kind, texts, says }) => {
-    await withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw);
-      faults.add({ kind, rpc: 'Publisher.Publish', resource: topic, times: 1 });
-      expect(await askRest(target, publishPath(topic), body)).toEqual(refusal(503, 'UNAVAILABLE', expect.stringContaining(says)));
-      expect(textsOf(await raw.pull(subscription))).toEqual(texts);
-      expect(await askRest(target, publishPath(topic), body)).toMatchObject({ status: 200 });
-    })();
-  });
+  ] as const)(
+    'after $kind the answer is 503, and the subscription has $texts',
+    async ({ kind, texts, says }) => {
+      await withRawPubsub(target, async (raw) => {
+        const { topic, subscription } = await worker(raw);
+        faults.add({ kind, rpc: 'Publisher.Publish', resource: topic, times: 1 });
+        expect(await askRest(target, publishPath(topic), body)).toEqual(
+          refusal(503, 'UNAVAILABLE', expect.stringContaining(says)),
+        );
+        expect(textsOf(await raw.pull(subscription))).toEqual(texts);
+        expect(await askRest(target, publishPath(topic), body)).toMatchObject({ status: 200 });
+      })();
+    },
+  );
 
   test('a message is delivered twice', async () => {
     await withRawPubsub(target, async (raw) => {

@@ -13,7 +13,11 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-type Run = { readonly raw: RawPubsub; readonly emulator: EmbeddedPubsub<ManualTime>; readonly folder: string };
+type Run = {
+  readonly raw: RawPubsub;
+  readonly emulator: EmbeddedPubsub<ManualTime>;
+  readonly folder: string;
+};
 
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-journal-'));
@@ -33,7 +37,10 @@ async function start(folder = newFolder(), time = manualTime()): Promise<Run> {
   return { raw, emulator, folder };
 }
 
-/** What a process finds that starts after the one before was killed at this moment: its folder, without a goodbye. */
+/**
+ * What a process finds that starts after the one before was killed at this moment: its folder,
+ * without a goodbye.
+ */
 function restart({ folder, emulator }: Run): Promise<Run> {
   const copy = newFolder();
   cpSync(folder, copy, { recursive: true });
@@ -61,9 +68,14 @@ describe('Pub/Sub after a kill', () => {
 
   test('topics, subscriptions and what was changed of them are there, and what was deleted is not', async () => {
     const before = await start();
-    const { topic, subscription } = await worker(before.raw, { filter: 'attributes:own', labels: { team: 'a' } });
+    const { topic, subscription } = await worker(before.raw, {
+      filter: 'attributes:own',
+      labels: { team: 'a' },
+    });
     await before.raw.createSubscription('deleted', topic);
-    await before.raw.call('DeleteSubscription', { subscription: `${before.raw.project}/subscriptions/deleted` });
+    await before.raw.call('DeleteSubscription', {
+      subscription: `${before.raw.project}/subscriptions/deleted`,
+    });
     await before.raw.createTopic('gone');
     await before.raw.createSubscription('orphan', `${before.raw.project}/topics/gone`);
     await before.raw.call('DeleteTopic', { topic: `${before.raw.project}/topics/gone` });
@@ -73,8 +85,13 @@ describe('Pub/Sub after a kill', () => {
     });
     const { raw, emulator } = await restart(before);
     expect(emulator.topics().map(({ name }) => name)).toEqual([topic]);
-    expect(await raw.call('GetSubscription', { subscription })).toMatchObject({ ackDeadlineSeconds: 60, labels: { team: 'a' } });
-    expect(emulator.subscriptions().map(({ name, topic: of }) => [name.split('/').at(-1), of])).toEqual([
+    expect(await raw.call('GetSubscription', { subscription })).toMatchObject({
+      ackDeadlineSeconds: 60,
+      labels: { team: 'a' },
+    });
+    expect(
+      emulator.subscriptions().map(({ name, topic: of }) => [name.split('/').at(-1), of]),
+    ).toEqual([
       ['orphan', '_deleted-topic_'],
       ['worker', topic],
     ]);
@@ -93,7 +110,10 @@ describe('Pub/Sub after a kill', () => {
     await before.raw.acknowledge(subscription, received.slice(0, 1));
     const { raw, emulator } = await restart(before);
     const again = await raw.pull(subscription);
-    expect(again.map(({ message: { data } }) => data)).toEqual([message.data, Buffer.from('leased')]);
+    expect(again.map(({ message: { data } }) => data)).toEqual([
+      message.data,
+      Buffer.from('leased'),
+    ]);
     expect(again[0]?.message).toEqual(sent?.message);
     expect(again[0]?.message.messageId).toBe(messageIds[0]);
     await raw.acknowledge(subscription, again);
@@ -132,7 +152,9 @@ describe('Pub/Sub after a kill', () => {
     let run = await start();
     const deadLetterTopic = await run.raw.createTopic('dead');
     const letters = await run.raw.createSubscription('letters', deadLetterTopic);
-    const { topic, subscription } = await worker(run.raw, { deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
+    const { topic, subscription } = await worker(run.raw, {
+      deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 },
+    });
     await run.raw.publish(topic, ['poison']);
     for (let attempt = 1; attempt <= 5; attempt++) {
       const received = await run.raw.pull(subscription);
@@ -174,12 +196,19 @@ describe('Pub/Sub after a kill', () => {
     const { topic, subscription } = await worker(before.raw, { retainAckedMessages: true });
     await before.raw.publish(topic, ['1', '2']);
     await before.raw.acknowledge(subscription, await before.raw.pull(subscription, 1));
-    await before.raw.call('CreateSnapshot', { name: `${before.raw.project}/snapshots/half`, subscription });
+    await before.raw.call('CreateSnapshot', {
+      name: `${before.raw.project}/snapshots/half`,
+      subscription,
+    });
     before.emulator.reset();
-    expect(await before.raw.call('ListTopics', { project: before.raw.project })).toMatchObject({ topics: [] });
+    expect(await before.raw.call('ListTopics', { project: before.raw.project })).toMatchObject({
+      topics: [],
+    });
     const { raw, emulator } = await restart(before);
     expect([emulator.topics(), emulator.subscriptions()]).toEqual([[], []]);
-    expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({ snapshots: [] });
+    expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({
+      snapshots: [],
+    });
     const again = await worker(raw);
     expect(await raw.pull(again.subscription)).toEqual([]);
   });

@@ -5,7 +5,9 @@ import { textsOf, worker } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from './pubsub-targets.ts';
 
 /** Days pass here: on the embedded emulator alone. */
-const { backlog, endStreams, stop, subscriptions, target, time } = await embeddedPubsub(manualTime());
+const { backlog, endStreams, stop, subscriptions, target, time } = await embeddedPubsub(
+  manualTime(),
+);
 afterAll(stop);
 
 const dayMs = 86_400_000;
@@ -71,7 +73,10 @@ describe('Pub/Sub retention', () => {
   test(
     'a message that is out is gone with its lease, and its ack id is stale',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { messageRetentionDuration: seconds(600), enableExactlyOnceDelivery: true });
+      const { topic, subscription } = await worker(raw, {
+        messageRetentionDuration: seconds(600),
+        enableExactlyOnceDelivery: true,
+      });
       await raw.publish(topic, ['1']);
       const received = await raw.pull(subscription);
       await raw.modifyDeadline(subscription, received, 600);
@@ -84,7 +89,10 @@ describe('Pub/Sub retention', () => {
   test(
     'the head of a key that is gone lets the rest of its key go on',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { messageRetentionDuration: seconds(600), enableMessageOrdering: true });
+      const { topic, subscription } = await worker(raw, {
+        messageRetentionDuration: seconds(600),
+        enableMessageOrdering: true,
+      });
       await raw.publish(topic, ['1'], 'k');
       await time.advance(300_000);
       await raw.modifyDeadline(subscription, await raw.pull(subscription), 600);
@@ -134,7 +142,9 @@ describe('Pub/Sub retention', () => {
         topic: { name: topic, messageRetentionDuration: seconds(3_600) },
         updateMask: { paths: ['message_retention_duration'] },
       });
-      expect(await raw.call('GetSubscription', { subscription })).toMatchObject({ topicMessageRetentionDuration: seconds(3_600) });
+      expect(await raw.call('GetSubscription', { subscription })).toMatchObject({
+        topicMessageRetentionDuration: seconds(3_600),
+      });
       await raw.publish(topic, ['1']);
       await time.advance(3_599_999);
       expect(backlog(subscription)).toBe(1);
@@ -149,8 +159,13 @@ describe('Pub/Sub retention', () => {
       withRawPubsub(target, async (raw) => {
         const messageRetentionDuration = seconds(retention);
         const topic = await raw.createTopic('orders');
-        expect(await codeOf(raw.createSubscription('worker', topic, { messageRetentionDuration }))).toBe('INVALID_ARGUMENT');
-        const refused = raw.call('CreateTopic', { name: `${raw.project}/topics/other`, messageRetentionDuration });
+        expect(
+          await codeOf(raw.createSubscription('worker', topic, { messageRetentionDuration })),
+        ).toBe('INVALID_ARGUMENT');
+        const refused = raw.call('CreateTopic', {
+          name: `${raw.project}/topics/other`,
+          messageRetentionDuration,
+        });
         await expect(refused).rejects.toMatchObject({
           details: expect.stringMatching(new RegExp(`retention.* ${retention};.*600 to 2678400`)),
         });
@@ -160,12 +175,15 @@ describe('Pub/Sub retention', () => {
 });
 
 describe('Pub/Sub expiration', () => {
-  const exists = (subscription: string) => subscriptions().some(({ name }) => name === subscription);
+  const exists = (subscription: string) =>
+    subscriptions().some(({ name }) => name === subscription);
 
   test(
     'a subscription that nobody uses for its time to live is deleted; a call is a use, and an open stream as long as it is open',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { expirationPolicy: { ttl: seconds(86_400) } });
+      const { topic, subscription } = await worker(raw, {
+        expirationPolicy: { ttl: seconds(86_400) },
+      });
       await time.advance(dayMs - 1);
       await raw.call('GetSubscription', { subscription });
       await raw.publish(topic, ['1']);
@@ -202,7 +220,9 @@ describe('Pub/Sub expiration', () => {
     'a time to live of less than a day is refused',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
-      const refused = raw.createSubscription('worker', topic, { expirationPolicy: { ttl: seconds(86_399) } });
+      const refused = raw.createSubscription('worker', topic, {
+        expirationPolicy: { ttl: seconds(86_399) },
+      });
       await expect(refused).rejects.toMatchObject({ details: expect.stringContaining('86399') });
       expect(await codeOf(refused)).toBe('INVALID_ARGUMENT');
     }),

@@ -16,14 +16,22 @@ export const note = { name: 'note', type: ['null', 'string'], default: null };
 
 /** A schema with its first revision, and what tests do with it. */
 export async function orderSchema(raw: RawPubsub, schema = avro(count)) {
-  const { name = '', revisionId: first } = await raw.call('CreateSchema', { parent: raw.project, schemaId: 'order', schema });
+  const { name = '', revisionId: first } = await raw.call('CreateSchema', {
+    parent: raw.project,
+    schemaId: 'order',
+    schema,
+  });
   return {
     name,
     first,
-    commit: async (next: Definition) => (await raw.call('CommitSchema', { name, schema: { name, ...next } })).revisionId,
+    commit: async (next: Definition) =>
+      (await raw.call('CommitSchema', { name, schema: { name, ...next } })).revisionId,
     async topicWith(settings: object, id = 'orders') {
       const topic = `${raw.project}/topics/${id}`;
-      await raw.call('CreateTopic', { name: topic, schemaSettings: { schema: name, encoding: 'JSON', ...settings } });
+      await raw.call('CreateTopic', {
+        name: topic,
+        schemaSettings: { schema: name, encoding: 'JSON', ...settings },
+      });
       return topic;
     },
   };

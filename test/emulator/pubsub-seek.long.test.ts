@@ -26,7 +26,11 @@ async function ackNext(subscription: Subscription, count: number): Promise<strin
   return received.map(({ data }) => data.toString()).sort();
 }
 
-async function withMessages(pubsub: PubSub, texts: readonly string[], settings: object = {}): Promise<Subscription> {
+async function withMessages(
+  pubsub: PubSub,
+  texts: readonly string[],
+  settings: object = {},
+): Promise<Subscription> {
   const [topic] = await pubsub.createTopic('orders');
   const [subscription] = await topic.createSubscription('worker', settings);
   for (const text of texts) await topic.publishMessage({ data: Buffer.from(text) });
@@ -41,8 +45,12 @@ for (const target of pubsubTargets(embedded)) {
     raw.close();
     return textsOf(received);
   };
-  const statementHere = (number: number, title: string, run: (pubsub: PubSub) => Promise<void>, google?: Exception) =>
-    statement(target, number, title, withPubsub(target, run), google);
+  const statementHere = (
+    number: number,
+    title: string,
+    run: (pubsub: PubSub) => Promise<void>,
+    google?: Exception,
+  ) => statement(target, number, title, withPubsub(target, run), google);
 
   describe(`Pub/Sub seek: ${target.name}`, () => {
     statementHere(41, 'a seek to the future takes all messages for acked', async (pubsub) => {
@@ -51,40 +59,52 @@ for (const target of pubsubTargets(embedded)) {
       expect(await there(pubsub, subscription)).toEqual([]);
     });
 
-    statementHere(41, 'a seek to the past brings acked messages again where they are retained', async (pubsub) => {
-      const subscription = await withMessages(pubsub, ['1', '2'], { retainAckedMessages: true });
-      expect(await ackNext(subscription, 2)).toEqual(['1', '2']);
-      const again = pubsub.subscription('worker');
-      await again.seek(fromNow(-hourMs));
-      expect(await ackNext(again, 2)).toEqual(['1', '2']);
-    });
+    statementHere(
+      41,
+      'a seek to the past brings acked messages again where they are retained',
+      async (pubsub) => {
+        const subscription = await withMessages(pubsub, ['1', '2'], { retainAckedMessages: true });
+        expect(await ackNext(subscription, 2)).toEqual(['1', '2']);
+        const again = pubsub.subscription('worker');
+        await again.seek(fromNow(-hourMs));
+        expect(await ackNext(again, 2)).toEqual(['1', '2']);
+      },
+    );
 
-    statementHere(41, 'a seek to the past brings only the unacked again where acked ones are not retained', async (pubsub) => {
-      const subscription = await withMessages(pubsub, ['1', '2']);
-      const raw = rawPubsub(target, pubsub.projectId);
-      const received = await raw.pull(subscription.name);
-      await raw.acknowledge(subscription.name, received.slice(0, 1));
-      raw.close();
-      await subscription.seek(fromNow(-hourMs));
-      expect(await there(pubsub, subscription)).toEqual(textsOf(received.slice(1)));
-    });
+    statementHere(
+      41,
+      'a seek to the past brings only the unacked again where acked ones are not retained',
+      async (pubsub) => {
+        const subscription = await withMessages(pubsub, ['1', '2']);
+        const raw = rawPubsub(target, pubsub.projectId);
+        const received = await raw.pull(subscription.name);
+        await raw.acknowledge(subscription.name, received.slice(0, 1));
+        raw.close();
+        await subscription.seek(fromNow(-hourMs));
+        expect(await there(pubsub, subscription)).toEqual(textsOf(received.slice(1)));
+      },
+    );
 
-    statementHere(42, 'a seek to a snapshot restores what was acked and what was not, and what came later is unacked', async (pubsub) => {
-      const subscription = await withMessages(pubsub, ['acked', 'held']);
-      const raw = rawPubsub(target, pubsub.projectId);
-      const received = await raw.pull(subscription.name);
-      await raw.acknowledge(
-        subscription.name,
-        received.filter(({ message }) => message.data.toString() === 'acked'),
-      );
-      raw.close();
-      await subscription.createSnapshot('half');
-      await pubsub.topic('orders').publishMessage({ data: Buffer.from('later') });
-      await subscription.seek(fromNow(hourMs));
-      expect(await there(pubsub, subscription)).toEqual([]);
-      await subscription.seek('half');
-      expect((await there(pubsub, subscription)).sort()).toEqual(['held', 'later']);
-    });
+    statementHere(
+      42,
+      'a seek to a snapshot restores what was acked and what was not, and what came later is unacked',
+      async (pubsub) => {
+        const subscription = await withMessages(pubsub, ['acked', 'held']);
+        const raw = rawPubsub(target, pubsub.projectId);
+        const received = await raw.pull(subscription.name);
+        await raw.acknowledge(
+          subscription.name,
+          received.filter(({ message }) => message.data.toString() === 'acked'),
+        );
+        raw.close();
+        await subscription.createSnapshot('half');
+        await pubsub.topic('orders').publishMessage({ data: Buffer.from('later') });
+        await subscription.seek(fromNow(hourMs));
+        expect(await there(pubsub, subscription)).toEqual([]);
+        await subscription.seek('half');
+        expect((await there(pubsub, subscription)).sort()).toEqual(['held', 'later']);
+      },
+    );
 
     statementHere(42, 'a snapshot of another topic is rejected', async (pubsub) => {
       const subscription = await withMessages(pubsub, []);

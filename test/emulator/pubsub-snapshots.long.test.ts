@@ -9,9 +9,15 @@ const { backlog, stop, target, time } = await embeddedPubsub(manualTime());
 afterAll(stop);
 
 const [hourMs, dayMs] = [3_600_000, 86_400_000];
-const at = (atMs: number) => ({ seconds: String(Math.floor(atMs / 1_000)), nanos: (atMs % 1_000) * 1_000_000 });
+const at = (atMs: number) => ({
+  seconds: String(Math.floor(atMs / 1_000)),
+  nanos: (atMs % 1_000) * 1_000_000,
+});
 
-async function worker(raw: RawPubsub, settings: object = {}): Promise<{ topic: string; subscription: string; snapshot: string }> {
+async function worker(
+  raw: RawPubsub,
+  settings: object = {},
+): Promise<{ topic: string; subscription: string; snapshot: string }> {
   const topic = await raw.createTopic('orders');
   const subscription = await raw.createSubscription('worker', topic, settings);
   return { topic, subscription, snapshot: `${raw.project}/snapshots/mine` };
@@ -43,7 +49,10 @@ describe('Pub/Sub seek: manual time', () => {
   test(
     'a seek makes the ack ids of before stale, and brings a key in order from its first wanted message on',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { retainAckedMessages: true, enableMessageOrdering: true });
+      const { topic, subscription } = await worker(raw, {
+        retainAckedMessages: true,
+        enableMessageOrdering: true,
+      });
       await raw.publish(topic, ['1', '2', '3', '4'], 'k');
       const received = await raw.pull(subscription);
       await raw.acknowledge(subscription, received.slice(0, 3));
@@ -70,13 +79,18 @@ describe('Pub/Sub seek: manual time', () => {
     'attempts of unacked messages are counted on, those of replayed ones from the start',
     withRawPubsub(target, async (raw) => {
       const deadLetterPolicy = { deadLetterTopic: await raw.createTopic('dead') };
-      const { topic, subscription } = await worker(raw, { retainAckedMessages: true, deadLetterPolicy });
+      const { topic, subscription } = await worker(raw, {
+        retainAckedMessages: true,
+        deadLetterPolicy,
+      });
       await raw.publish(topic, ['acked', 'unacked']);
       await raw.modifyDeadline(subscription, await raw.pull(subscription), 0);
       await raw.acknowledge(subscription, await raw.pull(subscription, 1));
       await raw.call('Seek', { subscription, time: at(0) });
       const again = await raw.pull(subscription);
-      expect(again.map(({ message, deliveryAttempt }) => [message.data.toString(), deliveryAttempt])).toEqual([
+      expect(
+        again.map(({ message, deliveryAttempt }) => [message.data.toString(), deliveryAttempt]),
+      ).toEqual([
         ['acked', 1],
         ['unacked', 2],
       ]);
@@ -91,10 +105,14 @@ describe('Pub/Sub seek: manual time', () => {
       const early = await raw.createSubscription('early', name);
       await raw.publish(name, ['old']);
       await time.advance(1);
-      await raw.call('Publish', { topic: name, messages: [{ data: Buffer.from('new'), attributes: { own: 'x' } }] });
+      await raw.call('Publish', {
+        topic: name,
+        messages: [{ data: Buffer.from('new'), attributes: { own: 'x' } }],
+      });
       await raw.acknowledge(early, await raw.pull(early));
       const filtered = await raw.createSubscription('filtered', name, { filter: 'attributes:own' });
-      for (const subscription of [early, filtered]) await raw.call('Seek', { subscription, time: at(0) });
+      for (const subscription of [early, filtered])
+        await raw.call('Seek', { subscription, time: at(0) });
       expect(textsOf(await raw.pull(early))).toEqual(['old', 'new']);
       expect(textsOf(await raw.pull(filtered))).toEqual(['new']);
       await time.advance(hourMs - 1);
@@ -107,7 +125,10 @@ describe('Pub/Sub seek: manual time', () => {
   test(
     'acked messages that are no longer retained do not come again',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription } = await worker(raw, { retainAckedMessages: true, messageRetentionDuration: { seconds: 600 } });
+      const { topic, subscription } = await worker(raw, {
+        retainAckedMessages: true,
+        messageRetentionDuration: { seconds: 600 },
+      });
       await raw.publish(topic, ['1']);
       await raw.acknowledge(subscription, await raw.pull(subscription));
       await time.advance(600_000);
@@ -145,7 +166,9 @@ describe('Pub/Sub snapshots: manual time', () => {
   test(
     'a snapshot lasts seven days less the age of its oldest message, and is refused where that is less than an hour',
     withRawPubsub(target, async (raw) => {
-      const { topic, subscription, snapshot } = await worker(raw, { messageRetentionDuration: { seconds: 864_000 } });
+      const { topic, subscription, snapshot } = await worker(raw, {
+        messageRetentionDuration: { seconds: 864_000 },
+      });
       await raw.publish(topic, ['1']);
       await time.advance(3 * dayMs);
       const made = await raw.call('CreateSnapshot', { name: snapshot, subscription });
@@ -154,7 +177,10 @@ describe('Pub/Sub snapshots: manual time', () => {
       const last = await raw.call('CreateSnapshot', { subscription });
       expect(last).toMatchObject({ name: expect.stringMatching(`^${raw.project}/snapshots/`) });
       await time.advance(1);
-      const refused = raw.call('CreateSnapshot', { name: `${raw.project}/snapshots/late`, subscription });
+      const refused = raw.call('CreateSnapshot', {
+        name: `${raw.project}/snapshots/late`,
+        subscription,
+      });
       await expect(refused).rejects.toMatchObject({ details: expect.stringContaining('3599999') });
       expect(await codeOf(refused)).toBe('FAILED_PRECONDITION');
       await time.advance(hourMs - 2);
@@ -186,7 +212,9 @@ describe('Pub/Sub snapshots: manual time', () => {
       await raw.call('CreateSnapshot', { name: snapshot, subscription });
       await raw.call('DeleteSubscription', { subscription });
       await raw.call('DeleteTopic', { topic });
-      expect(await raw.call('GetSnapshot', { snapshot })).toMatchObject({ topic: '_deleted-topic_' });
+      expect(await raw.call('GetSnapshot', { snapshot })).toMatchObject({
+        topic: '_deleted-topic_',
+      });
     }),
   );
 
@@ -195,8 +223,12 @@ describe('Pub/Sub snapshots: manual time', () => {
     withRawPubsub(target, async (raw) => {
       const { subscription, snapshot } = await worker(raw);
       await raw.call('DetachSubscription', { subscription });
-      expect(await codeOf(raw.call('CreateSnapshot', { name: snapshot, subscription }))).toBe('FAILED_PRECONDITION');
-      expect(await codeOf(raw.call('Seek', { subscription, time: at(0) }))).toBe('FAILED_PRECONDITION');
+      expect(await codeOf(raw.call('CreateSnapshot', { name: snapshot, subscription }))).toBe(
+        'FAILED_PRECONDITION',
+      );
+      expect(await codeOf(raw.call('Seek', { subscription, time: at(0) }))).toBe(
+        'FAILED_PRECONDITION',
+      );
     }),
   );
 
@@ -208,17 +240,25 @@ describe('Pub/Sub snapshots: manual time', () => {
       const name = `${raw.project}/snapshots/mine`;
       const made = await raw.call('CreateSnapshot', { name, subscription, labels: { a: '1' } });
       expect(made).toMatchObject({ name, topic, labels: { a: '1' } });
-      expect(await codeOf(raw.call('CreateSnapshot', { name, subscription }))).toBe('ALREADY_EXISTS');
-      expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({ snapshots: [made] });
+      expect(await codeOf(raw.call('CreateSnapshot', { name, subscription }))).toBe(
+        'ALREADY_EXISTS',
+      );
+      expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({
+        snapshots: [made],
+      });
       expect(await raw.call('ListTopicSnapshots', { topic })).toMatchObject({ snapshots: [name] });
       const relabelled = { ...made, labels: { b: '2' } };
       const updateMask = { paths: ['labels'] };
-      expect(await raw.call('UpdateSnapshot', { snapshot: relabelled, updateMask })).toEqual(relabelled);
+      expect(await raw.call('UpdateSnapshot', { snapshot: relabelled, updateMask })).toEqual(
+        relabelled,
+      );
       expect(await raw.call('GetSnapshot', { snapshot: name })).toEqual(relabelled);
       await raw.call('DeleteSnapshot', { snapshot: name });
       expect(await codeOf(raw.call('GetSnapshot', { snapshot: name }))).toBe('NOT_FOUND');
       expect(await codeOf(raw.call('Seek', { subscription, snapshot: name }))).toBe('NOT_FOUND');
-      expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({ snapshots: [] });
+      expect(await raw.call('ListSnapshots', { project: raw.project })).toMatchObject({
+        snapshots: [],
+      });
     }),
   );
 });

@@ -15,7 +15,10 @@ describe('Pub/Sub stream requests', () => {
     'a stream outlives silence, and the all-zero request that ends each 30 s of it changes nothing',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
-      const stream = raw.stream(subscription, { streamAckDeadlineSeconds: 20, maxOutstandingMessages: '2' });
+      const stream = raw.stream(subscription, {
+        streamAckDeadlineSeconds: 20,
+        maxOutstandingMessages: '2',
+      });
       await raw.call('GetSubscription', { subscription });
       for (const _ of [1, 2, 3]) {
         await time.advance(30_000);
@@ -147,7 +150,9 @@ describe('Pub/Sub stream requests', () => {
     'a pull that its client gives up takes no messages',
     withRawPubsub(target, async (raw) => {
       const { topic, subscription } = await worker(raw);
-      expect(await codeOf(raw.call('Pull', { subscription, maxMessages: 1 }, 100))).toBe('DEADLINE_EXCEEDED');
+      expect(await codeOf(raw.call('Pull', { subscription, maxMessages: 1 }, 100))).toBe(
+        'DEADLINE_EXCEEDED',
+      );
       await raw.publish(topic, ['1']);
       expect(await raw.pull(subscription)).toHaveLength(1);
     }),

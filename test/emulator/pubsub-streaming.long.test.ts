@@ -2,12 +2,20 @@ import type { Subscription } from '@google-cloud/pubsub';
 import { afterAll, describe, expect } from 'vitest';
 import { statement } from '../support/targets.ts';
 import { textOf, textsOf } from './pubsub-raw.ts';
-import { acking, codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import {
+  acking,
+  codeOf,
+  embeddedPubsub,
+  pubsubTargets,
+  withPubsub,
+  withRawPubsub,
+} from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
-const nextError = (subscription: Subscription) => new Promise<{ code: number }>((resolve) => subscription.once('error', resolve));
+const nextError = (subscription: Subscription) =>
+  new Promise<{ code: number }>((resolve) => subscription.once('error', resolve));
 
 for (const target of pubsubTargets(embedded)) {
   describe(`Pub/Sub streams: ${target.name}`, () => {
@@ -18,11 +26,18 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('orders');
         for (const enableMessageOrdering of [true, false]) {
-          const subscription = await raw.createSubscription(`ordered-${enableMessageOrdering}`, topic, { enableMessageOrdering });
+          const subscription = await raw.createSubscription(
+            `ordered-${enableMessageOrdering}`,
+            topic,
+            { enableMessageOrdering },
+          );
           const stream = raw.stream(subscription);
           await expect
             .poll(() => stream.answers[0]?.subscriptionProperties)
-            .toEqual({ exactlyOnceDeliveryEnabled: false, messageOrderingEnabled: enableMessageOrdering });
+            .toEqual({
+              exactlyOnceDeliveryEnabled: false,
+              messageOrderingEnabled: enableMessageOrdering,
+            });
           stream.cancel();
         }
       }),
@@ -93,7 +108,10 @@ for (const target of pubsubTargets(embedded)) {
       27,
       'the deletion of a subscription ends a waiting pull with NOT_FOUND',
       withRawPubsub(target, async (raw) => {
-        const subscription = await raw.createSubscription('worker', await raw.createTopic('orders'));
+        const subscription = await raw.createSubscription(
+          'worker',
+          await raw.createTopic('orders'),
+        );
         const pull = codeOf(raw.call('Pull', { subscription, maxMessages: 1 }));
         await raw.call('GetSubscription', { subscription });
         await raw.call('DeleteSubscription', { subscription });
@@ -115,7 +133,11 @@ for (const target of pubsubTargets(embedded)) {
         first.cancel();
         await first.ended;
         const second = raw.stream(subscription);
-        second.write({ ackIds: [one?.ackId ?? ''], modifyDeadlineAckIds: [three?.ackId ?? ''], modifyDeadlineSeconds: [0] });
+        second.write({
+          ackIds: [one?.ackId ?? ''],
+          modifyDeadlineAckIds: [three?.ackId ?? ''],
+          modifyDeadlineSeconds: [0],
+        });
         const [again] = await second.count(1);
         expect(again && textOf(again)).toBe(three && textOf(three));
         if (two && again) await raw.acknowledge(subscription, [two, again]);
@@ -140,7 +162,9 @@ for (const target of pubsubTargets(embedded)) {
             Array.from({ length: 20 }, () => String(published++)),
           );
         }
-        await expect.poll(() => streams.reduce((sum, { received }) => sum + received.length, 0)).toBe(published);
+        await expect
+          .poll(() => streams.reduce((sum, { received }) => sum + received.length, 0))
+          .toBe(published);
         expect(new Set(streams.flatMap(({ received }) => textsOf(received))).size).toBe(published);
         for (const { received, cancel } of streams) {
           expect(received.length).toBeGreaterThan(0);

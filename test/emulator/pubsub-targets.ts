@@ -4,7 +4,11 @@ import { createFaults, type Faults } from '../../src/emulator/core/faults.ts';
 import { noJournal } from '../../src/emulator/core/journal.ts';
 import { manualTime, type Time } from '../../src/emulator/core/time.ts';
 import { listen } from '../../src/emulator/listen.ts';
-import { createPubsubEmulator, type PubsubEmulator, type PubsubOptions } from '../../src/emulator/pubsub/service.ts';
+import {
+  createPubsubEmulator,
+  type PubsubEmulator,
+  type PubsubOptions,
+} from '../../src/emulator/pubsub/service.ts';
 import { googleTarget, pubsubClient, type Target } from '../support/targets.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { type RawPubsub, rawPubsub } from './pubsub-raw.ts';
@@ -16,7 +20,9 @@ export type EmbeddedPubsub<T extends Time> = PubsubEmulator & {
   stop(): Promise<void>;
 };
 
-export type EmbeddedOptions = Partial<Omit<PubsubOptions, 'time' | 'faults'>> & { readonly port?: number };
+export type EmbeddedOptions = Partial<Omit<PubsubOptions, 'time' | 'faults'>> & {
+  readonly port?: number;
+};
 
 /** Time stands still by default, so no ack deadline runs out on a busy machine. */
 export async function embeddedPubsub<T extends Time = Time>(
@@ -46,7 +52,10 @@ export function pubsubTargets(embedded: { readonly target: Target }): Target[] {
 }
 
 /** A test through the real client, with a project of its own. */
-export function withPubsub(target: Target, run: (pubsub: PubSub) => Promise<void>): () => Promise<void> {
+export function withPubsub(
+  target: Target,
+  run: (pubsub: PubSub) => Promise<void>,
+): () => Promise<void> {
   return async () => {
     const pubsub = pubsubClient(target, newProjectId());
     try {
@@ -57,8 +66,13 @@ export function withPubsub(target: Target, run: (pubsub: PubSub) => Promise<void
   };
 }
 
-/** A test below the client: every field of a request and an answer in the open, nothing tried again. */
-export function withRawPubsub(target: Target, run: (raw: RawPubsub) => Promise<void>): () => Promise<void> {
+/**
+ * A test below the client: every field of a request and an answer in the open, nothing tried again.
+ */
+export function withRawPubsub(
+  target: Target,
+  run: (raw: RawPubsub) => Promise<void>,
+): () => Promise<void> {
   return async () => {
     const raw = rawPubsub(target, newProjectId());
     try {
@@ -73,7 +87,8 @@ export function withRawPubsub(target: Target, run: (raw: RawPubsub) => Promise<v
 export function codeOf(promise: Promise<unknown>): Promise<unknown> {
   return promise.then(
     () => 'OK',
-    (error: { code?: unknown }) => (typeof error.code === 'number' ? grpc.status[error.code] : error),
+    (error: { code?: unknown }) =>
+      typeof error.code === 'number' ? grpc.status[error.code] : error,
   );
 }
 

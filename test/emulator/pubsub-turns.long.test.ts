@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { type Consumer, createConsumers, type Delivery } from '../../src/emulator/pubsub/delivery.ts';
+import {
+  type Consumer,
+  createConsumers,
+  type Delivery,
+} from '../../src/emulator/pubsub/delivery.ts';
 
 test('two consumers with room take turns at messages that come one by one', async () => {
   const ready: Delivery[] = [];

@@ -6,7 +6,13 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { statement } from '../support/targets.ts';
 import { hangMs } from '../support/until.ts';
 import { definitions } from './pubsub-raw.ts';
-import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import {
+  codeOf,
+  embeddedPubsub,
+  pubsubTargets,
+  withPubsub,
+  withRawPubsub,
+} from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
@@ -16,8 +22,12 @@ const { target: embeddedTarget } = embedded;
 const permanent = ['OK', 'INVALID_ARGUMENT', 'NOT_FOUND', 'UNIMPLEMENTED'];
 
 describe('Pub/Sub wiring: a whole emulator', () => {
-  statement(embeddedTarget, 5, 'a stop leaves nothing open: the process ends by itself, open streams and leases or not', async () => {
-    const script = `
+  statement(
+    embeddedTarget,
+    5,
+    'a stop leaves nothing open: the process ends by itself, open streams and leases or not',
+    async () => {
+      const script = `
       import { startEmulator } from '${new URL('../../src/emulator/server.ts', import.meta.url)}';
       import { rawPubsub } from '${new URL('pubsub-raw.ts', import.meta.url)}';
       const emulator = await startEmulator();
@@ -29,28 +39,38 @@ describe('Pub/Sub wiring: a whole emulator', () => {
       raw.close();
       await emulator.close();
       console.log('stopped');`;
-    const run = promisify(execFile)(process.execPath, ['--conditions=source', '--input-type=module', '--eval', script], {
-      timeout: hangMs,
-    });
-    expect((await run).stdout.trim()).toBe('stopped');
-  });
+      const run = promisify(execFile)(
+        process.execPath,
+        ['--conditions=source', '--input-type=module', '--eval', script],
+        {
+          timeout: hangMs,
+        },
+      );
+      expect((await run).stdout.trim()).toBe('stopped');
+    },
+  );
 
-  statement(embeddedTarget, 1, 'a client reaches the server that its environment named when it was built', async () => {
-    const [first, second] = await Promise.all([startEmulator(), startEmulator()]);
-    onTestFinished(() => void vi.unstubAllEnvs());
-    vi.stubEnv('PUBSUB_EMULATOR_HOST', first.env.PUBSUB_EMULATOR_HOST);
-    const early = new PubSub({ projectId: 'ptk-wiring' });
-    vi.stubEnv('PUBSUB_EMULATOR_HOST', second.env.PUBSUB_EMULATOR_HOST);
-    const late = new PubSub({ projectId: 'ptk-wiring' });
-    try {
-      await early.createTopic('made-early');
-      expect(await late.topic('made-early').exists()).toEqual([false]);
-      expect(await early.topic('made-early').exists()).toEqual([true]);
-    } finally {
-      await Promise.all([early.close(), late.close()]);
-      await Promise.all([first.close(), second.close()]);
-    }
-  });
+  statement(
+    embeddedTarget,
+    1,
+    'a client reaches the server that its environment named when it was built',
+    async () => {
+      const [first, second] = await Promise.all([startEmulator(), startEmulator()]);
+      onTestFinished(() => void vi.unstubAllEnvs());
+      vi.stubEnv('PUBSUB_EMULATOR_HOST', first.env.PUBSUB_EMULATOR_HOST);
+      const early = new PubSub({ projectId: 'ptk-wiring' });
+      vi.stubEnv('PUBSUB_EMULATOR_HOST', second.env.PUBSUB_EMULATOR_HOST);
+      const late = new PubSub({ projectId: 'ptk-wiring' });
+      try {
+        await early.createTopic('made-early');
+        expect(await late.topic('made-early').exists()).toEqual([false]);
+        expect(await early.topic('made-early').exists()).toEqual([true]);
+      } finally {
+        await Promise.all([early.close(), late.close()]);
+        await Promise.all([first.close(), second.close()]);
+      }
+    },
+  );
 });
 
 describe('Pub/Sub wiring: addresses', () => {
@@ -63,7 +83,9 @@ describe('Pub/Sub wiring: addresses', () => {
         emulatorMode: true,
       });
       await pubsub.createTopic('orders');
-      expect(embedded.topics().map(({ name }) => name)).toContain(`projects/ptk-${prefix.length}/topics/orders`);
+      expect(embedded.topics().map(({ name }) => name)).toContain(
+        `projects/ptk-${prefix.length}/topics/orders`,
+      );
       await pubsub.close();
     });
   }
@@ -99,7 +121,9 @@ for (const target of pubsubTargets(embedded)) {
       'no method answers an empty request with a code that is tried again',
       withRawPubsub(target, async (raw) => {
         for (const [method, { requestStream }] of Object.entries(definitions)) {
-          const code = requestStream ? await raw.stream('', { streamAckDeadlineSeconds: 0 }).ended : await codeOf(raw.call(method, {}));
+          const code = requestStream
+            ? await raw.stream('', { streamAckDeadlineSeconds: 0 }).ended
+            : await codeOf(raw.call(method, {}));
           expect(permanent, `${method} answers ${code}`).toContain(code);
         }
       }),

@@ -9,12 +9,23 @@ export async function askRest(
   { address }: Target,
   path: string,
   body: unknown,
-  { method = 'POST', headers = json }: { readonly method?: string; readonly headers?: Readonly<Record<string, string>> } = {},
+  {
+    method = 'POST',
+    headers = json,
+  }: { readonly method?: string; readonly headers?: Readonly<Record<string, string>> } = {},
 ): Promise<RestAnswer> {
-  const sent = method === 'GET' ? {} : { body: typeof body === 'string' ? Buffer.from(body) : JSON.stringify(body) };
+  const sent =
+    method === 'GET'
+      ? {}
+      : { body: typeof body === 'string' ? Buffer.from(body) : JSON.stringify(body) };
   const response = await fetch(`http://${address}${path}`, { method, headers, ...sent });
   const text = await response.text();
-  return { status: response.status, body: response.headers.get('content-type')?.startsWith('application/json') ? JSON.parse(text) : text };
+  return {
+    status: response.status,
+    body: response.headers.get('content-type')?.startsWith('application/json')
+      ? JSON.parse(text)
+      : text,
+  };
 }
 
 export const publishPath = (topic: string) => `/v1/${topic}:publish`;

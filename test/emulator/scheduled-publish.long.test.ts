@@ -10,7 +10,8 @@ const emulator = await startEmulator({ time: manualTime() });
 const { faults, tasks, time } = emulator;
 const target: Target = { name: 'embedded', address: emulator.pubsub.address };
 const client = tasksClient(tasks.address);
-// The key of OIDC tokens is made once; on a busy machine that takes longer than an advance waits for a task.
+// The key of OIDC tokens is made once; on a busy machine that takes longer than an advance waits
+// for a task.
 await emulator.identity.jwks();
 let raw: RawPubsub;
 afterAll(async () => {
@@ -30,13 +31,29 @@ beforeEach(async () => {
   await client.createQueue({ parent, queue: { name: `${parent}/queues/delay` } });
 });
 
-/** A task that publishes "later" by itself, and the queue forgets it once that is answered with a success. */
-async function schedule(topic: string, dueAtMs: number, httpRequest: TaskRequest['httpRequest'] = { oauthToken }): Promise<void> {
-  const messages = [{ data: Buffer.from('later').toString('base64'), attributes: { kind: 'reminder' }, orderingKey: 'k' }];
+/**
+ * A task that publishes "later" by itself, and the queue forgets it once that is answered with a
+ * success.
+ */
+async function schedule(
+  topic: string,
+  dueAtMs: number,
+  httpRequest: TaskRequest['httpRequest'] = { oauthToken },
+): Promise<void> {
+  const messages = [
+    {
+      data: Buffer.from('later').toString('base64'),
+      attributes: { kind: 'reminder' },
+      orderingKey: 'k',
+    },
+  ];
   const url = `http://${target.address}${publishPath(topic)}`;
   const body = Buffer.from(JSON.stringify({ messages }));
   const request = { url, headers: { 'Content-Type': 'application/json' }, body, ...httpRequest };
-  await client.createTask({ parent: `${parent}/queues/delay`, task: { scheduleTime: atTime(dueAtMs), httpRequest: request } });
+  await client.createTask({
+    parent: `${parent}/queues/delay`,
+    task: { scheduleTime: atTime(dueAtMs), httpRequest: request },
+  });
 }
 
 /** What is there to be pulled, by text, attributes and key. */
@@ -59,39 +76,59 @@ describe('a task that publishes by itself', () => {
   test.each([
     { kind: 'fail-before', copies: 1 },
     { kind: 'answer-lost', copies: 2 },
-  ] as const)('is tried again after $kind, which makes $copies of one message', async ({ kind, copies }) => {
-    const { topic, subscription } = await worker(raw);
-    faults.add({ kind, rpc: 'Publisher.Publish', times: 1 });
-    await schedule(topic, time.nowMs() + 1_000);
-    await time.advance(10_000);
-    expect(await there(subscription)).toHaveLength(copies);
-    expect(tasks.pending()).toEqual([]);
-  });
+  ] as const)(
+    'is tried again after $kind, which makes $copies of one message',
+    async ({ kind, copies }) => {
+      const { topic, subscription } = await worker(raw);
+      faults.add({ kind, rpc: 'Publisher.Publish', times: 1 });
+      await schedule(topic, time.nowMs() + 1_000);
+      await time.advance(10_000);
+      expect(await there(subscription)).toHaveLength(copies);
+      expect(tasks.pending()).toEqual([]);
+    },
+  );
 
   test.each([
     { what: 'an OIDC token', httpRequest: { oidcToken: oauthToken }, code: 16 },
     {
       what: 'a token of another scope',
-      httpRequest: { oauthToken: { ...oauthToken, scope: 'https://www.googleapis.com/auth/datastore' } },
+      httpRequest: {
+        oauthToken: { ...oauthToken, scope: 'https://www.googleapis.com/auth/datastore' },
+      },
       code: 7,
     },
-    { what: 'a body that is no JSON', httpRequest: { oauthToken, body: Buffer.from('later') }, code: 3 },
-  ])('with $what publishes nothing, and its last attempt tells the status', async ({ httpRequest, code }) => {
-    const { topic, subscription } = await worker(raw);
-    await schedule(topic, time.nowMs() + 1_000, httpRequest);
-    await time.advance(1_000);
-    expect(await there(subscription)).toEqual([]);
-    const [pending] = tasks.pending();
-    const [task] = await client.getTask({ name: pending?.name ?? '' });
-    expect(task.lastAttempt?.responseStatus).toMatchObject({ code });
-  });
+    {
+      what: 'a body that is no JSON',
+      httpRequest: { oauthToken, body: Buffer.from('later') },
+      code: 3,
+    },
+  ])(
+    'with $what publishes nothing, and its last attempt tells the status',
+    async ({ httpRequest, code }) => {
+      const { topic, subscription } = await worker(raw);
+      await schedule(topic, time.nowMs() + 1_000, httpRequest);
+      await time.advance(1_000);
+      expect(await there(subscription)).toEqual([]);
+      const [pending] = tasks.pending();
+      const [task] = await client.getTask({ name: pending?.name ?? '' });
+      expect(task.lastAttempt?.responseStatus).toMatchObject({ code });
+    },
+  );
 });
 
 test('REST is on the port of Pub/Sub alone, beside the control of the emulator', async () => {
   const { topic } = await worker(raw);
   const body = { messages: [{ data: 'YQ==' }] };
   expect(await askRest(target, publishPath(topic), body)).toMatchObject({ status: 200 });
-  expect(await askRest(target, '/backlog', undefined, { method: 'GET' })).toEqual({ status: 200, body: { messages: 1 } });
-  const { status } = await askRest({ ...target, address: tasks.address }, publishPath(topic), body, { headers: json });
+  expect(await askRest(target, '/backlog', undefined, { method: 'GET' })).toEqual({
+    status: 200,
+    body: { messages: 1 },
+  });
+  const { status } = await askRest(
+    { ...target, address: tasks.address },
+    publishPath(topic),
+    body,
+    { headers: json },
+  );
   expect(status).toBe(404);
 });

@@ -4,14 +4,21 @@ import { deadLetter } from '../../src/shared/core/delivery.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 
-const running = useEmulator({ beforeAll, afterEach, afterAll }, { strict: true, connect: { projectId: 'shop' } });
+const running = useEmulator(
+  { beforeAll, afterEach, afterAll },
+  { strict: true, connect: { projectId: 'shop' } },
+);
 
 test('the toolkit’s own queries pass on a strict emulator, and the owner’s permissions are listed', async () => {
   const { ptk, permissionsUsed } = running();
   const handled: unknown[] = [];
-  await ptk.subscribe('billing', (message) => void handled.push(message.json()), { topic: 'orders' });
+  await ptk.subscribe('billing', (message) => void handled.push(message.json()), {
+    topic: 'orders',
+  });
   for (const json of [1, 2])
-    await ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: `k${json}`, stream: 's', json }, { transaction }));
+    await ptk.firestore.runTransaction((transaction) =>
+      ptk.publish('orders', { key: `k${json}`, stream: 's', json }, { transaction }),
+    );
   await ptk.settled();
   expect(handled).toEqual([1, 2]);
   expect(permissionsUsed()).toContainEqual({
@@ -42,7 +49,11 @@ test('a dead letter is stored and acked although the account may not use the def
   const emulator = running();
   await (await emulator.ptk.pubsub.createTopic('orders'))[0].createSubscription('billing');
   const on = 'projects/shop/subscriptions/billing';
-  const grants = [{ role: 'roles/datastore.user' }, { role: 'roles/pubsub.subscriber', on }, { role: 'roles/pubsub.viewer', on }];
+  const grants = [
+    { role: 'roles/datastore.user' },
+    { role: 'roles/pubsub.subscriber', on },
+    { role: 'roles/pubsub.viewer', on },
+  ];
   const { env } = await emulator.account('app@shop.iam.gserviceaccount.com', grants);
   const ptk = await connect({ projectId: 'shop', emulator: { ...emulator, env }, log: silentLog });
   try {

@@ -28,12 +28,28 @@ afterEach(async () => {
 
 function clientsOf(env: Emulator['env']) {
   const port = Number(env.PUBSUB_EMULATOR_HOST?.split(':')[1]);
-  const settings = { servicePath: '127.0.0.1', port, sslCreds: grpc.credentials.createInsecure(), projectId };
-  const [publisher, subscriber] = [new v1.PublisherClient(settings), new v1.SubscriberClient(settings)];
+  const settings = {
+    servicePath: '127.0.0.1',
+    port,
+    sslCreds: grpc.credentials.createInsecure(),
+    projectId,
+  };
+  const [publisher, subscriber] = [
+    new v1.PublisherClient(settings),
+    new v1.SubscriberClient(settings),
+  ];
   const pubsub = new PubSub({ projectId, apiEndpoint: `127.0.0.1:${port}` });
   const db = new Firestore({ projectId, host: env.FIRESTORE_EMULATOR_HOST ?? '', ssl: false });
   const tasks = cloudTasksClient(projectId, env.CLOUD_TASKS_EMULATOR_HOST);
-  closers.push(() => Promise.all([publisher.close(), subscriber.close(), pubsub.close(), db.terminate(), tasks.close()]));
+  closers.push(() =>
+    Promise.all([
+      publisher.close(),
+      subscriber.close(),
+      pubsub.close(),
+      db.terminate(),
+      tasks.close(),
+    ]),
+  );
   return { publisher, subscriber, pubsub, db, tasks, env };
 }
 
@@ -59,7 +75,10 @@ function methodsOf(emulator: Emulator) {
   const methods: { readonly method: ProtoMethod; readonly address: string }[] = [];
   for (const { register, address } of [emulator.pubsub, emulator.firestore, emulator.tasks])
     register({
-      addService: (service) => void methods.push(...Object.values(service).map((method) => ({ method: method as ProtoMethod, address }))),
+      addService: (service) =>
+        void methods.push(
+          ...Object.values(service).map((method) => ({ method: method as ProtoMethod, address })),
+        ),
     });
   return methods;
 }
@@ -83,23 +102,33 @@ describe('the tables', () => {
     const { emulator } = await start();
     const missing: string[] = [];
     for (const { method, address } of methodsOf(emulator))
-      if (!methodRules[rpcNameOf(method)] && (await statusOf(address, method)) !== status.UNIMPLEMENTED) missing.push(method.path);
+      if (
+        !methodRules[rpcNameOf(method)] &&
+        (await statusOf(address, method)) !== status.UNIMPLEMENTED
+      )
+        missing.push(method.path);
     expect(missing).toEqual([]);
   });
 
   test('an account without grants is refused every method but the test of permissions', async () => {
     const { emulator } = await start();
     const { env } = await emulator.account(email);
-    const variableOf = (address: string) => Object.keys(env).find((name) => emulator.env[name] === address) ?? '';
+    const variableOf = (address: string) =>
+      Object.keys(env).find((name) => emulator.env[name] === address) ?? '';
     const passed: string[] = [];
     for (const { method, address } of methodsOf(emulator)) {
       const code = await statusOf(env[variableOf(address)] ?? '', method);
-      if (code !== status.PERMISSION_DENIED && code !== status.UNIMPLEMENTED) passed.push(rpcNameOf(method));
+      if (code !== status.PERMISSION_DENIED && code !== status.UNIMPLEMENTED)
+        passed.push(rpcNameOf(method));
     }
     // An empty Listen request adds no target; a test below adds one.
-    expect(passed.filter((rpc) => !rpc.endsWith('.TestIamPermissions'))).toEqual(['Firestore.Listen']);
+    expect(passed.filter((rpc) => !rpc.endsWith('.TestIamPermissions'))).toEqual([
+      'Firestore.Listen',
+    ]);
     const lacked = emulator.permissionsDenied().map(({ permission }) => permission);
-    expect(lacked.filter((permission) => !rolePermissions.get('roles/owner')?.has(permission))).toEqual([]);
+    expect(
+      lacked.filter((permission) => !rolePermissions.get('roles/owner')?.has(permission)),
+    ).toEqual([]);
   });
 });
 
@@ -117,8 +146,14 @@ describe('Pub/Sub', () => {
     });
     expect(emulator.pubsub.backlog(subscription)).toBe(1);
     const use = { account: email, permission: 'pubsub.topics.publish' };
-    expect(emulator.permissionsUsed().filter(({ account }) => account === email)).toEqual([{ ...use, resource: topic }]);
-    expect(emulator.permissionsUsed()).toContainEqual({ account: 'owner', permission: 'pubsub.topics.create', resource: 'projects/shop' });
+    expect(emulator.permissionsUsed().filter(({ account }) => account === email)).toEqual([
+      { ...use, resource: topic },
+    ]);
+    expect(emulator.permissionsUsed()).toContainEqual({
+      account: 'owner',
+      permission: 'pubsub.topics.create',
+      resource: 'projects/shop',
+    });
     expect(emulator.permissionsDenied()).toEqual([{ ...use, resource: other }]);
   });
 
@@ -129,7 +164,9 @@ describe('Pub/Sub', () => {
     await emulator.account(email, [{ role: 'roles/pubsub.publisher', on: 'projects/shop' }]);
     await emulator.account(email);
     await publisher.publish({ topic, messages });
-    await emulator.account(email, [{ role: 'projects/shop/roles/looker', permissions: ['pubsub.topics.get'] }]);
+    await emulator.account(email, [
+      { role: 'projects/shop/roles/looker', permissions: ['pubsub.topics.get'] },
+    ]);
     await publisher.getTopic({ topic });
     await expect(publisher.publish({ topic, messages })).rejects.toMatchObject(denied);
   });
@@ -145,9 +182,19 @@ describe('Pub/Sub', () => {
     await owner.pubsub.topic(topic).iam.setPolicy({ version: 3, bindings });
     await publisher.publish({ topic, messages });
     const asked = ['pubsub.topics.publish', 'pubsub.topics.get'];
-    expect((await pubsub.topic(topic).iam.testPermissions(asked))[1].permissions).toEqual(['pubsub.topics.publish']);
-    expect((await owner.pubsub.topic(topic).iam.testPermissions(asked))[1].permissions).toEqual(asked);
-    expect((await pubsub.subscription(subscription).iam.testPermissions(['pubsub.subscriptions.consume']))[1].permissions).toEqual([]);
+    expect((await pubsub.topic(topic).iam.testPermissions(asked))[1].permissions).toEqual([
+      'pubsub.topics.publish',
+    ]);
+    expect((await owner.pubsub.topic(topic).iam.testPermissions(asked))[1].permissions).toEqual(
+      asked,
+    );
+    expect(
+      (
+        await pubsub
+          .subscription(subscription)
+          .iam.testPermissions(['pubsub.subscriptions.consume'])
+      )[1].permissions,
+    ).toEqual([]);
     await expect(pubsub.topic(topic).iam.setPolicy({ bindings: [] })).rejects.toMatchObject(denied);
   });
 
@@ -164,10 +211,15 @@ describe('Pub/Sub', () => {
     expect(emulator.pubsub.usage().deliveries).toBe(0);
     await emulator.account(email, [{ role: 'roles/pubsub.subscriber', on: subscription }]);
     const { stream, ended } = open();
-    const ackId = await new Promise((resolve) => stream.on('data', ({ receivedMessages: [first] }) => first && resolve(first.ackId)));
+    const ackId = await new Promise((resolve) =>
+      stream.on('data', ({ receivedMessages: [first] }) => first && resolve(first.ackId)),
+    );
     await emulator.account(email, []);
     stream.write({ ackIds: [ackId] });
-    expect(await ended).toMatchObject({ ...denied, details: expect.stringContaining(subscription) });
+    expect(await ended).toMatchObject({
+      ...denied,
+      details: expect.stringContaining(subscription),
+    });
     expect(emulator.pubsub.backlog(subscription)).toBe(1);
     expect(emulator.pubsub.openStreams()).toEqual([]);
   });
@@ -175,14 +227,27 @@ describe('Pub/Sub', () => {
   test('a push subscription needs the topic and the account of its token too', async () => {
     const { emulator, as } = await start();
     const { subscriber } = await as({ role: 'roles/pubsub.editor', on: 'projects/other' });
-    const pushConfig = { pushEndpoint: 'http://127.0.0.1:9/', oidcToken: { serviceAccountEmail: pusher } };
-    const create = () => subscriber.createSubscription({ name: 'projects/other/subscriptions/pushed', topic, pushConfig });
+    const pushConfig = {
+      pushEndpoint: 'http://127.0.0.1:9/',
+      oidcToken: { serviceAccountEmail: pusher },
+    };
+    const create = () =>
+      subscriber.createSubscription({
+        name: 'projects/other/subscriptions/pushed',
+        topic,
+        pushConfig,
+      });
     await expect(create()).rejects.toMatchObject(denied);
-    expect(emulator.permissionsDenied().map(({ permission, resource }) => [permission, resource])).toEqual([
+    expect(
+      emulator.permissionsDenied().map(({ permission, resource }) => [permission, resource]),
+    ).toEqual([
       ['iam.serviceAccounts.actAs', `projects/shop/serviceAccounts/${pusher}`],
       ['pubsub.topics.attachSubscription', topic],
     ]);
-    await emulator.account(email, [{ role: 'roles/pubsub.editor' }, { role: 'roles/iam.serviceAccountUser', on: 'projects/shop' }]);
+    await emulator.account(email, [
+      { role: 'roles/pubsub.editor' },
+      { role: 'roles/iam.serviceAccountUser', on: 'projects/shop' },
+    ]);
     await create();
   });
 
@@ -192,13 +257,27 @@ describe('Pub/Sub', () => {
     const publish = (address: string | undefined, headers = {}) =>
       post(address, `/v1/${topic}:publish`, { messages: [{ data: 'aGk=' }] }, headers);
     expect(await (await publish(env.PUBSUB_EMULATOR_HOST)).json()).toMatchObject({
-      error: { code: 403, status: 'PERMISSION_DENIED', details: [{ reason: 'IAM_PERMISSION_DENIED', metadata: { resource: topic } }] },
+      error: {
+        code: 403,
+        status: 'PERMISSION_DENIED',
+        details: [{ reason: 'IAM_PERMISSION_DENIED', metadata: { resource: topic } }],
+      },
     });
-    const token = emulator.identity.accessToken({ email, scope: 'https://www.googleapis.com/auth/pubsub' });
+    const token = emulator.identity.accessToken({
+      email,
+      scope: 'https://www.googleapis.com/auth/pubsub',
+    });
     const authorization = `Bearer ${token}`;
     expect((await publish(emulator.pubsub.address, { authorization })).status).toBe(403);
     expect(
-      (await post(emulator.firestore.address, `/v1/${database}/documents:commit`, {}, { authorization: 'Bearer ya29.x' })).status,
+      (
+        await post(
+          emulator.firestore.address,
+          `/v1/${database}/documents:commit`,
+          {},
+          { authorization: 'Bearer ya29.x' },
+        )
+      ).status,
     ).toBe(401);
     await emulator.account(email, [{ role: 'roles/pubsub.publisher' }]);
     expect((await publish(emulator.pubsub.address, { authorization })).status).toBe(200);
@@ -209,52 +288,82 @@ describe('Pub/Sub', () => {
       const { owner } = await start(options);
       await owner.publisher.publish({ topic, messages: Array(30).fill(messages[0]) });
       const found: unknown[] = [];
-      while (found.length < 30) found.push((await owner.subscriber.pull({ subscription, maxMessages: 1 }))[0].receivedMessages?.length);
+      while (found.length < 30)
+        found.push(
+          (await owner.subscriber.pull({ subscription, maxMessages: 1 }))[0].receivedMessages
+            ?.length,
+        );
       return found;
     };
     const first = await counts({});
     expect(new Set(first)).toEqual(new Set([0, 1]));
     expect(await counts({})).toEqual(first);
     expect(await counts({ strict: false })).not.toContain(0);
-    expect(await counts({ faults: { seed: 1, rules: [{ kind: 'empty-pull', times: 1 }] } })).toEqual([0, ...Array(29).fill(1)]);
+    expect(
+      await counts({ faults: { seed: 1, rules: [{ kind: 'empty-pull', times: 1 }] } }),
+    ).toEqual([0, ...Array(29).fill(1)]);
   });
 });
 
 describe('Firestore', () => {
   test('a viewer reads and cannot write, and a grant on a database allows no other', async () => {
     const { emulator, as } = await start();
-    const { db } = await as({ role: 'roles/datastore.viewer' }, { role: 'roles/datastore.user', on: 'projects/shop/databases/other' });
+    const { db } = await as(
+      { role: 'roles/datastore.viewer' },
+      { role: 'roles/datastore.user', on: 'projects/shop/databases/other' },
+    );
     await db.collection('orders').get();
-    const refusal = { ...denied, details: expect.stringMatching(/^Missing or insufficient permissions\./) };
+    const refusal = {
+      ...denied,
+      details: expect.stringMatching(/^Missing or insufficient permissions\./),
+    };
     await expect(db.doc('orders/1').create({})).rejects.toMatchObject(refusal);
-    expect(emulator.permissionsDenied()).toEqual([{ account: email, permission: 'datastore.entities.create', resource: database }]);
+    expect(emulator.permissionsDenied()).toEqual([
+      { account: email, permission: 'datastore.entities.create', resource: database },
+    ]);
     await emulator.account(email, [{ role: 'roles/datastore.user', on: database }]);
-    await db.runTransaction(async (transaction) => transaction.set((await transaction.get(db.doc('orders/1'))).ref, {}));
+    await db.runTransaction(async (transaction) =>
+      transaction.set((await transaction.get(db.doc('orders/1'))).ref, {}),
+    );
     expect(emulator.firestore.documentCount()).toBe(1);
   });
 
   test('a listener needs a grant', async () => {
     const { emulator, as } = await start();
     const { db } = await as();
-    const error = await new Promise((resolve, reject) => db.collection('orders').onSnapshot(reject, resolve));
+    const error = await new Promise((resolve, reject) =>
+      db.collection('orders').onSnapshot(reject, resolve),
+    );
     expect(String(error)).toContain('Missing or insufficient permissions');
     expect(emulator.firestore.openListens()).toEqual([]);
   });
 
   test('the toolkit’s collections have the shipped indexes under any prefix, and others the automatic ones', async () => {
     const { emulator, owner } = await start();
-    const due = (collection: string) => owner.db.collection(collection).where('consumer', '==', 'a').orderBy('dueAt').get();
+    const due = (collection: string) =>
+      owner.db.collection(collection).where('consumer', '==', 'a').orderBy('dueAt').get();
     const needsIndex = { code: status.FAILED_PRECONDITION };
-    await Promise.all([due('ptk-parked'), due('test_ptk-parked'), owner.db.collection('orders').orderBy('dueAt').get()]);
+    await Promise.all([
+      due('ptk-parked'),
+      due('test_ptk-parked'),
+      owner.db.collection('orders').orderBy('dueAt').get(),
+    ]);
     await expect(due('orders')).rejects.toMatchObject(needsIndex);
-    await expect(owner.db.collection('test_ptk-parked').orderBy('dueAt').get()).rejects.toMatchObject(needsIndex);
-    for (const path of ['test_ptk-dedup/a', 'orders/a']) await owner.db.doc(path).set({ expireAt: new Date(0) });
+    await expect(
+      owner.db.collection('test_ptk-parked').orderBy('dueAt').get(),
+    ).rejects.toMatchObject(needsIndex);
+    for (const path of ['test_ptk-dedup/a', 'orders/a'])
+      await owner.db.doc(path).set({ expireAt: new Date(0) });
     expect(await emulator.firestore.sweep()).toBe(1);
   });
 
   test('indexes that are given replace the shipped ones', async () => {
     const { owner } = await start({ firestore: { indexes: {} } });
-    const due = owner.db.collection('ptk-parked').where('consumer', '==', 'a').orderBy('dueAt').get();
+    const due = owner.db
+      .collection('ptk-parked')
+      .where('consumer', '==', 'a')
+      .orderBy('dueAt')
+      .get();
     await expect(due).rejects.toMatchObject({ code: status.FAILED_PRECONDITION });
   });
 });
@@ -263,19 +372,28 @@ describe('Cloud Tasks', () => {
   const scheduleTime = { seconds: Math.floor(Date.now() / 1_000) + 86_400 };
   const enqueuer = { role: 'roles/cloudtasks.enqueuer', on: queue };
 
-  test.each(['oidcToken', 'oauthToken'])('a task with an %s needs actAs on its account', async (kind) => {
-    const { emulator, as } = await start();
-    const { tasks } = await as(enqueuer, { role: 'roles/iam.serviceAccountUser', on: `projects/shop/serviceAccounts/${email}` });
-    const httpRequest = { url: 'https://127.0.0.1:9/', [kind]: { serviceAccountEmail: pusher } };
-    const create = () => tasks.createTask({ parent: queue, task: { scheduleTime, httpRequest } });
-    await expect(create()).rejects.toMatchObject({
-      ...denied,
-      details: expect.stringContaining('lacks IAM permission "iam.serviceAccounts.actAs"'),
-    });
-    await emulator.account(email, [enqueuer, { role: 'roles/iam.serviceAccountUser', on: `projects/-/serviceAccounts/${pusher}` }]);
-    const [{ name }] = await create();
-    await expect(tasks.deleteTask({ name: name ?? '' })).rejects.toMatchObject(denied);
-  });
+  test.each(['oidcToken', 'oauthToken'])(
+    'a task with an %s needs actAs on its account',
+    async (kind) => {
+      const { emulator, as } = await start();
+      const { tasks } = await as(enqueuer, {
+        role: 'roles/iam.serviceAccountUser',
+        on: `projects/shop/serviceAccounts/${email}`,
+      });
+      const httpRequest = { url: 'https://127.0.0.1:9/', [kind]: { serviceAccountEmail: pusher } };
+      const create = () => tasks.createTask({ parent: queue, task: { scheduleTime, httpRequest } });
+      await expect(create()).rejects.toMatchObject({
+        ...denied,
+        details: expect.stringContaining('lacks IAM permission "iam.serviceAccounts.actAs"'),
+      });
+      await emulator.account(email, [
+        enqueuer,
+        { role: 'roles/iam.serviceAccountUser', on: `projects/-/serviceAccounts/${pusher}` },
+      ]);
+      const [{ name }] = await create();
+      await expect(tasks.deleteTask({ name: name ?? '' })).rejects.toMatchObject(denied);
+    },
+  );
 
   test('a task for App Engine needs to see the app, and a queue’s policy counts', async () => {
     const { emulator, owner, as } = await start();
@@ -285,8 +403,14 @@ describe('Cloud Tasks', () => {
       policy: { bindings: [{ role: enqueuer.role, members: [`serviceAccount:${email}`] }] },
     });
     const permissions = ['cloudtasks.tasks.create', 'cloudtasks.tasks.delete'];
-    expect((await tasks.testIamPermissions({ resource: queue, permissions }))[0].permissions).toEqual(['cloudtasks.tasks.create']);
-    const create = () => tasks.createTask({ parent: queue, task: { scheduleTime, appEngineHttpRequest: { relativeUri: '/' } } });
+    expect(
+      (await tasks.testIamPermissions({ resource: queue, permissions }))[0].permissions,
+    ).toEqual(['cloudtasks.tasks.create']);
+    const create = () =>
+      tasks.createTask({
+        parent: queue,
+        task: { scheduleTime, appEngineHttpRequest: { relativeUri: '/' } },
+      });
     await expect(create()).rejects.toMatchObject(denied);
     await emulator.account(email, [{ role: 'roles/appengine.appViewer' }]);
     await create();
@@ -296,7 +420,10 @@ describe('Cloud Tasks', () => {
 describe('accounts', () => {
   test.each([
     [{ email: 'app' }, 'must be an email address'],
-    [{ email, grants: [{ role: 'roles/pubsub.publish' }] }, 'unknown role "roles/pubsub.publish"; expected one of'],
+    [
+      { email, grants: [{ role: 'roles/pubsub.publish' }] },
+      'unknown role "roles/pubsub.publish"; expected one of',
+    ],
     [{ email, grants: [{ role: 'pubsub.publisher' }] }, 'unknown role'],
     [{ email, grants: [{ role: 'roles/owner', on: 'orders' }] }, 'must be a full resource name'],
     [{ email, grants: [{ role: 'roles/owner', resource: topic }] }, 'unknown field "resource"'],
@@ -311,20 +438,27 @@ describe('accounts', () => {
     const { emulator } = await start({ strict: false });
     await expect(emulator.account(email)).rejects.toThrow('strict: true or --strict');
     expect(emulator.permissionsUsed).toThrow('strict: true or --strict');
-    await expect(startEmulator({ accounts: [{ email }] })).rejects.toThrow('strict: true or --strict');
+    await expect(startEmulator({ accounts: [{ email }] })).rejects.toThrow(
+      'strict: true or --strict',
+    );
   });
 
   test('are defined and read over HTTP, outlast a reset, and close with the emulator', async () => {
     const { emulator } = await start();
     const url = `http://${emulator.tasks.address}`;
-    const body = JSON.stringify({ email, grants: [{ role: 'roles/pubsub.editor' }, { role: 'roles/logging.logWriter' }] });
+    const body = JSON.stringify({
+      email,
+      grants: [{ role: 'roles/pubsub.editor' }, { role: 'roles/logging.logWriter' }],
+    });
     const defined = await (await fetch(`${url}/accounts`, { method: 'PUT', body })).json();
     const account = await emulator.account(email);
     expect(defined).toEqual(account);
     await emulator.reset();
     expect(await (await fetch(`${url}/accounts`)).json()).toEqual({ accounts: [account] });
     await clientsOf(account.env).publisher.createTopic({ name: topic });
-    const used = expect.arrayContaining([{ account: email, permission: 'pubsub.topics.create', resource: 'projects/shop' }]);
+    const used = expect.arrayContaining([
+      { account: email, permission: 'pubsub.topics.create', resource: 'projects/shop' },
+    ]);
     expect(await (await fetch(`${url}/permissions`)).json()).toEqual({ used, denied: [] });
     await emulator.close();
     await expect(fetch(`http://${account.env.PUBSUB_EMULATOR_HOST}/ready`)).rejects.toThrow();

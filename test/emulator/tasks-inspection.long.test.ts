@@ -44,9 +44,19 @@ describe('Cloud Tasks, seen from a test', () => {
       headers: { 'X-Mine': 'kept' },
       dueAtMs: startMs + 60_000,
     };
-    const failed = { name: `${queue}/tasks/fails`, url: '/fails', dueAtMs: startMs + 10_000, dispatchCount: 1, responseCount: 1 };
+    const failed = {
+      name: `${queue}/tasks/fails`,
+      url: '/fails',
+      dueAtMs: startMs + 10_000,
+      dispatchCount: 1,
+      responseCount: 1,
+    };
     expect(emulator.pending(queue)).toMatchObject([failed, http]);
-    expect(emulator.pending().map(({ name }) => name)).toEqual([`${other}/tasks/other`, failed.name, http.name]);
+    expect(emulator.pending().map(({ name }) => name)).toEqual([
+      `${other}/tasks/other`,
+      failed.name,
+      http.name,
+    ]);
     const [first] = emulator.pending(undefined, { limit: 1 });
     expect(first?.name).toBe(`${other}/tasks/other`);
     expect(emulator.pending(undefined, { after: first, limit: 1 })).toMatchObject([failed]);
@@ -55,7 +65,9 @@ describe('Cloud Tasks, seen from a test', () => {
   });
 
   test('a reset forgets queues, tasks, requests under way and every name that was taken', async () => {
-    const brokenOff = new Promise<void>((resolve) => app.answer('/reset/held', (answer) => void answer.once('close', resolve)));
+    const brokenOff = new Promise<void>((resolve) =>
+      app.answer('/reset/held', (answer) => void answer.once('close', resolve)),
+    );
     const queue = await createQueue('reset');
     const { name } = await createTask(queue, '/reset/held');
     await createTask(queue, '/reset/done', { id: 'done' });
@@ -71,7 +83,10 @@ describe('Cloud Tasks, seen from a test', () => {
     expect(app.received('/reset/held')).toHaveLength(1);
     expect(app.received('/reset/later')).toEqual([]);
 
-    expect(await Promise.all(['reset', 'gone'].map((id) => codeOf(createQueue(id))))).toEqual(['OK', 'OK']);
+    expect(await Promise.all(['reset', 'gone'].map((id) => codeOf(createQueue(id))))).toEqual([
+      'OK',
+      'OK',
+    ]);
     expect(await codeOf(createTask(queue, '/reset/done', { id: 'done' }))).toBe('OK');
     expect((await createTask(queue, '/reset/done')).name).toBe(name);
     await time.advance(0);
@@ -80,10 +95,14 @@ describe('Cloud Tasks, seen from a test', () => {
 
   test('a closed emulator breaks off what is under way and sends nothing more', async () => {
     const closed = await startTasksStack();
-    const brokenOff = new Promise<void>((resolve) => closed.app.answer('/closed', (answer) => void answer.once('close', resolve)));
+    const brokenOff = new Promise<void>((resolve) =>
+      closed.app.answer('/closed', (answer) => void answer.once('close', resolve)),
+    );
     const queue = await closed.createQueue('closed');
     await closed.createTask(queue, '/closed');
-    await closed.createTask(queue, '/closed', { scheduleTime: atTime(closed.time.nowMs() + 1_000) });
+    await closed.createTask(queue, '/closed', {
+      scheduleTime: atTime(closed.time.nowMs() + 1_000),
+    });
     await closed.time.settled();
     closed.emulator.close();
     await brokenOff;

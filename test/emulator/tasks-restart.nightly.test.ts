@@ -15,11 +15,16 @@ let folders = 0;
 let first: Stack;
 const started: Stack[] = [];
 const start = async (folder: string, startAtMs?: number): Promise<Stack> => {
-  const stack = await startTasksStack({ journal: sqliteJournal(folder), ...(startAtMs !== undefined && { startAtMs }) });
+  const stack = await startTasksStack({
+    journal: sqliteJournal(folder),
+    ...(startAtMs !== undefined && { startAtMs }),
+  });
   started.push(stack);
   return stack;
 };
-/** A second process on what the first has on disk at this moment, as if that had been killed now. */
+/**
+ * A second process on what the first has on disk at this moment, as if that had been killed now.
+ */
 const killed = (awayMs = 0): Promise<Stack> => {
   const folder = join(root, `killed-${++folders}`);
   cpSync(join(root, 'first'), folder, { recursive: true });
@@ -36,7 +41,10 @@ afterAll(async () => {
 
 describe('Cloud Tasks, killed and started again on its data', () => {
   test('queues keep their settings and their pause', async () => {
-    const config = { rateLimits: { maxDispatchesPerSecond: 7 }, retryConfig: { maxAttempts: 3, minBackoff: seconds(5) } };
+    const config = {
+      rateLimits: { maxDispatchesPerSecond: 7 },
+      retryConfig: { maxAttempts: 3, minBackoff: seconds(5) },
+    };
     const name = await first.createQueue('settings', config);
     await first.client.pauseQueue({ name });
     const [before] = await first.client.getQueue({ name });
@@ -52,7 +60,10 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     const queue = await first.createQueue('delayed');
     const dueAtMs = first.time.nowMs() + 30 * dayMs;
     const appEngineHttpRequest = { relativeUri: '/delayed', body: Buffer.from([0, 1, 254, 255]) };
-    const { name } = await first.createTask(queue, '', { scheduleTime: atTime(dueAtMs), appEngineHttpRequest });
+    const { name } = await first.createTask(queue, '', {
+      scheduleTime: atTime(dueAtMs),
+      appEngineHttpRequest,
+    });
     const second = await killed(15 * dayMs);
     await second.time.advance(15 * dayMs - 1);
     expect(second.app.received('/delayed')).toEqual([]);
@@ -64,7 +75,10 @@ describe('Cloud Tasks, killed and started again on its data', () => {
 
   test('a task keeps for whom its access token is to be, and gets one of the process that sends it', async () => {
     const queue = await first.createQueue('oauth');
-    const oauthToken = { serviceAccountEmail: 'caller@ptk-test.iam.gserviceaccount.com', scope: 'https://www.googleapis.com/auth/pubsub' };
+    const oauthToken = {
+      serviceAccountEmail: 'caller@ptk-test.iam.gserviceaccount.com',
+      scope: 'https://www.googleapis.com/auth/pubsub',
+    };
     await first.createTask(queue, '', {
       scheduleTime: atTime(first.time.nowMs() + hourMs),
       appEngineHttpRequest: null,
@@ -72,14 +86,21 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     });
     const second = await killed(hourMs);
     await second.time.advance(0);
-    const [token = ''] = first.app.received('/oauth').map(({ headers }) => String(headers.authorization).replace(/^Bearer /, ''));
-    expect(second.identity.accessOf(token)).toEqual({ email: oauthToken.serviceAccountEmail, scope: oauthToken.scope });
+    const [token = ''] = first.app
+      .received('/oauth')
+      .map(({ headers }) => String(headers.authorization).replace(/^Bearer /, ''));
+    expect(second.identity.accessOf(token)).toEqual({
+      email: oauthToken.serviceAccountEmail,
+      scope: oauthToken.scope,
+    });
     expect(first.identity.accessOf(token)).toBeUndefined();
   });
 
   test('a task that came due meanwhile runs at once', async () => {
     const queue = await first.createQueue('overdue');
-    await first.createTask(queue, '/overdue', { scheduleTime: atTime(first.time.nowMs() + 40_000) });
+    await first.createTask(queue, '/overdue', {
+      scheduleTime: atTime(first.time.nowMs() + 40_000),
+    });
     const second = await killed(hourMs);
     await second.time.advance(0);
     expect(second.app.received('/overdue')).toHaveLength(1);
@@ -90,13 +111,18 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     first.app.answer('/under-way', () => {});
     first.app.answer('/run', () => {});
     await first.createTask(queue, '/under-way');
-    const { name } = await first.createTask(queue, '/run', { scheduleTime: atTime(first.time.nowMs() + hourMs) });
+    const { name } = await first.createTask(queue, '/run', {
+      scheduleTime: atTime(first.time.nowMs() + hourMs),
+    });
     await first.client.runTask({ name: name ?? '' });
     await first.time.advance(0);
-    expect([first.app.received('/under-way').length, first.app.received('/run').length]).toEqual([1, 1]);
+    expect([first.app.received('/under-way').length, first.app.received('/run').length]).toEqual([
+      1, 1,
+    ]);
     const second = await killed();
     await second.time.advance(0);
-    const counts = (path: string) => second.app.received(path).map(({ headers }) => headers['x-appengine-taskretrycount']);
+    const counts = (path: string) =>
+      second.app.received(path).map(({ headers }) => headers['x-appengine-taskretrycount']);
     expect([counts('/under-way'), counts('/run')]).toEqual([['1'], ['1']]);
   });
 
@@ -119,13 +145,19 @@ describe('Cloud Tasks, killed and started again on its data', () => {
   test('a task that has succeeded or was deleted stays gone, and its name stays taken until the hour is over', async () => {
     const queue = await first.createQueue('gone');
     await first.createTask(queue, '/gone', { id: 'done' });
-    await first.createTask(queue, '/gone', { id: 'deleted', scheduleTime: atTime(first.time.nowMs() + 60_000) });
+    await first.createTask(queue, '/gone', {
+      id: 'deleted',
+      scheduleTime: atTime(first.time.nowMs() + 60_000),
+    });
     await first.client.deleteTask({ name: `${queue}/tasks/deleted` });
     await first.time.advance(0);
     // Its answer waits for everything that came before it.
     await first.client.getQueue({ name: queue });
     const second = await killed(hourMs - 1);
-    const again = () => Promise.all(['done', 'deleted'].map((id) => codeOf(second.createTask(queue, '/gone', { id }))));
+    const again = () =>
+      Promise.all(
+        ['done', 'deleted'].map((id) => codeOf(second.createTask(queue, '/gone', { id }))),
+      );
     expect(await again()).toEqual(['ALREADY_EXISTS', 'ALREADY_EXISTS']);
     expect(second.app.received('/gone')).toEqual([]);
     await second.time.advance(1);
@@ -160,11 +192,14 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     const queue = await closed.createQueue('closed');
     closed.app.answer('/closed', () => {});
     const { name } = await closed.createTask(queue, '/closed');
-    await closed.createTask(queue, '/closed', { scheduleTime: atTime(closed.time.nowMs() + 1_000) });
+    await closed.createTask(queue, '/closed', {
+      scheduleTime: atTime(closed.time.nowMs() + 1_000),
+    });
     await closed.time.advance(0);
     await closed.close();
     const second = await start(folder, closed.time.nowMs());
-    const counts = () => second.app.received('/closed').map(({ headers }) => headers['x-appengine-taskretrycount']);
+    const counts = () =>
+      second.app.received('/closed').map(({ headers }) => headers['x-appengine-taskretrycount']);
     await second.time.advance(0);
     expect(counts()).toEqual(['1']);
     await second.time.advance(1_000);
@@ -185,7 +220,9 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     await reset.createQueue('reset');
     await reset.close();
     const second = await start(folder);
-    expect(second.emulator.queues()).toEqual([{ name: queue, state: 'RUNNING', tasks: 0, dispatching: 0 }]);
+    expect(second.emulator.queues()).toEqual([
+      { name: queue, state: 'RUNNING', tasks: 0, dispatching: 0 },
+    ]);
     expect(await codeOf(second.createQueue('deleted'))).toBe('OK');
     expect(await codeOf(second.createTask(queue, '/reset', { id: 'done' }))).toBe('OK');
     await second.time.advance(hourMs);

@@ -8,7 +8,12 @@ import { createTasksEmulator } from '../../src/emulator/tasks/service.ts';
 /** Cloud Tasks alone, on manual time and without an app, until the tests of the file are over. */
 export async function embeddedTasks() {
   const time = manualTime();
-  const emulator = createTasksEmulator({ time, faults: createFaults(), journal: noJournal, appEngineUrl: undefined });
+  const emulator = createTasksEmulator({
+    time,
+    faults: createFaults(),
+    journal: noJournal,
+    appEngineUrl: undefined,
+  });
   const server = await listen(emulator.register, 0);
   afterAll(async () => {
     emulator.close();

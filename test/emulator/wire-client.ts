@@ -29,9 +29,21 @@ export type WireClient = {
 export function methodsOf(protos: protobuf.Root, service: string): WireMethod[] {
   return protos.lookupService(service).methodsArray.map((method) => {
     method.resolve();
-    const { name, resolvedRequestType: requestType, resolvedResponseType: responseType, requestStream } = method;
-    if (!requestType || !responseType) throw new Error(`the protos do not know the types of ${service}.${name}`);
-    return { name, path: `/${service}/${name}`, requestType, responseType, takesStream: requestStream === true };
+    const {
+      name,
+      resolvedRequestType: requestType,
+      resolvedResponseType: responseType,
+      requestStream,
+    } = method;
+    if (!requestType || !responseType)
+      throw new Error(`the protos do not know the types of ${service}.${name}`);
+    return {
+      name,
+      path: `/${service}/${name}`,
+      requestType,
+      responseType,
+      takesStream: requestStream === true,
+    };
   });
 }
 
@@ -41,7 +53,8 @@ export function methodNamed(methods: readonly WireMethod[], name: string): WireM
   return found;
 }
 
-const encoded = ({ requestType }: WireMethod, request: object): Uint8Array => requestType.encode(requestType.fromObject(request)).finish();
+const encoded = ({ requestType }: WireMethod, request: object): Uint8Array =>
+  requestType.encode(requestType.fromObject(request)).finish();
 
 const asBytes = (bytes: Uint8Array) => Buffer.from(bytes);
 
@@ -51,12 +64,20 @@ export function wireClient(address: string, usualDeadlineMs = 60_000): WireClien
   // On the wire a call of one message is a stream of one message.
   const send: WireClient['send'] = ({ path, responseType }, bodies, deadlineMs = usualDeadlineMs) =>
     new Promise((resolve) => {
-      const call = client.makeBidiStreamRequest(path, asBytes, asBytes, new grpc.Metadata(), { deadline: Date.now() + deadlineMs });
+      const call = client.makeBidiStreamRequest(path, asBytes, asBytes, new grpc.Metadata(), {
+        deadline: Date.now() + deadlineMs,
+      });
       const messages: Record<string, unknown>[] = [];
-      call.on('data', (bytes: Buffer) => messages.push(responseType.toObject(responseType.decode(bytes), { longs: String, arrays: true })));
+      call.on('data', (bytes: Buffer) =>
+        messages.push(
+          responseType.toObject(responseType.decode(bytes), { longs: String, arrays: true }),
+        ),
+      );
       // The code comes with `status`.
       call.on('error', () => undefined);
-      call.on('status', ({ code, details }) => resolve({ code: grpc.status[code], details, messages }));
+      call.on('status', ({ code, details }) =>
+        resolve({ code: grpc.status[code], details, messages }),
+      );
       for (const body of bodies) call.write(body);
       call.end();
     });
@@ -90,7 +111,12 @@ export function wireService(name: keyof typeof services, address: string): WireS
   const protos = readProtos(packageName);
   const methods = names.flatMap((service) => methodsOf(protos, service));
   // Cloud Tasks refuses a deadline of more than 30 s, and accepts a call without one.
-  const client = name === 'tasks' ? wireClient(address, Number.POSITIVE_INFINITY) : wireClient(address);
+  const client =
+    name === 'tasks' ? wireClient(address, Number.POSITIVE_INFINITY) : wireClient(address);
   afterAll(() => client.close());
-  return { client, methods, ask: (method, request) => client.ask(methodNamed(methods, method), [request]) };
+  return {
+    client,
+    methods,
+    ask: (method, request) => client.ask(methodNamed(methods, method), [request]),
+  };
 }

@@ -24,7 +24,11 @@ beforeAll(async () => {
     env: {},
     untilReady: async (firstLine) => {
       const { pubsub, firestore, tasks } = JSON.parse(await firstLine);
-      env = { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks };
+      env = {
+        PUBSUB_EMULATOR_HOST: pubsub,
+        FIRESTORE_EMULATOR_HOST: firestore,
+        CLOUD_TASKS_EMULATOR_HOST: tasks,
+      };
     },
   });
 });
@@ -32,13 +36,19 @@ afterAll(() => emulator.kill());
 
 /** What a command prints and with which code it ends. */
 async function told(line: string, more: Readonly<Record<string, string>> = {}): Promise<string> {
-  const own = { ...more, GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'billing', TASK_QUEUES: 'projects/shop/locations/local/queues/q' };
+  const own = {
+    ...more,
+    GOOGLE_CLOUD_PROJECT: 'shop',
+    CONSUMER: 'billing',
+    TASK_QUEUES: 'projects/shop/locations/local/queues/q',
+  };
   const child = spawn(process.execPath, [command, ...line.split(' ')], {
     cwd: folder,
     env: { ...process.env, PROBE_TIMEOUT_MS: String(hangMs), ...own, ...env },
   });
   let text = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (text += chunk));
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk: Buffer) => (text += chunk));
   const code = await new Promise((resolve) => child.once('close', resolve));
   return `${code}: ${text}`;
 }
@@ -49,7 +59,10 @@ const uses: readonly (readonly [string, string])[] = [
   ['console --port none', '2: pubsub-toolkit console: --port is "none"'],
   ['demo', '1: pubsub-toolkit demo: the demo runs only in a checkout of the repository'],
   ['dead-letters groups', '0: 0 dead letters in the database'],
-  ['redrive --subscription dead --list', '1: pubsub-toolkit redrive: cannot pull dead letters from'],
+  [
+    'redrive --subscription dead --list',
+    '1: pubsub-toolkit redrive: cannot pull dead letters from',
+  ],
   ['fifo blocked', '0: no stream is blocked'],
   ['delay plan --rate 10', '0: 10 messages a second need 1 queue'],
   ['plan --rate 10', 'A month costs about'],
@@ -87,7 +100,9 @@ test('from the archive the console serves its pages', async () => {
       url = JSON.parse(await firstLine).console.url;
     },
   });
-  const asked = ['', 'script.js', 'look.css', 'delayed', 'dead-letters'].map(async (path) => (await fetch(url + path)).status);
+  const asked = ['', 'script.js', 'look.css', 'delayed', 'dead-letters'].map(
+    async (path) => (await fetch(url + path)).status,
+  );
   expect(await Promise.all(asked)).toEqual([200, 200, 200, 200, 200]);
   await pages.kill();
 });
@@ -99,11 +114,17 @@ test('a command that keeps keys in Redis names the package that is not installed
     ['topics/letters', {}],
     ['subscriptions/letters', { topic: 'projects/shop/topics/letters' }],
   ]) {
-    const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify(fields) };
+    const request = {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(fields),
+    };
     const response = await fetch(`${pubsub}/projects/shop/${name}`, request);
     expect(response.status, await response.text()).toBe(200);
   }
-  expect(await told('redrive --subscription letters --as keep-old --store redis', { REDIS_URL: `redis://${nobody}` })).toContain(
-    'keys in Redis need the package redis, which is not installed: npm install redis',
-  );
+  expect(
+    await told('redrive --subscription letters --as keep-old --store redis', {
+      REDIS_URL: `redis://${nobody}`,
+    }),
+  ).toContain('keys in Redis need the package redis, which is not installed: npm install redis');
 });

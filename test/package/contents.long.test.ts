@@ -20,8 +20,14 @@ function run(code: string, ...args: string[]) {
 }
 
 test('the archives that terraform/ deploys are where it looks for them', () => {
-  const places = [...readFileSync(join(own, 'terraform/main.tf'), 'utf8').matchAll(/\$\{path\.module\}\/([^"]+\.zip)"/g)];
-  expect(places.map(([, place = '']) => [place, existsSync(join(own, 'terraform', place))])).toEqual([
+  const places = [
+    ...readFileSync(join(own, 'terraform/main.tf'), 'utf8').matchAll(
+      /\$\{path\.module\}\/([^"]+\.zip)"/g,
+    ),
+  ];
+  expect(
+    places.map(([, place = '']) => [place, existsSync(join(own, 'terraform', place))]),
+  ).toEqual([
     ['../dist/deploy/functions.zip', true],
     ['../dist/deploy/appengine.zip', true],
   ]);
@@ -36,7 +42,9 @@ test('importing the package loads four files of its own at most, no other packag
     console.log(JSON.stringify({ files, built: process.moduleLoadList.filter((name) => /^NativeModule (http|https|http2|crypto)$/.test(name)) }));
   `);
   const { files, built } = JSON.parse(stdout || JSON.stringify({ files: [stderr] }));
-  expect(files.filter((url: string) => !url.includes('/node_modules/pubsub-toolkit/dist/'))).toEqual([]);
+  expect(
+    files.filter((url: string) => !url.includes('/node_modules/pubsub-toolkit/dist/')),
+  ).toEqual([]);
   expect(files.length).toBeLessThanOrEqual(4);
   expect(built).toEqual([]);
 });
@@ -61,6 +69,9 @@ test('on a Node that is too old one sentence says which it needs, whichever entr
 });
 
 test('with source maps a stack names the file and line of the source', () => {
-  const { stderr } = run(`import { createDedup } from 'pubsub-toolkit'; createDedup({});`, '--enable-source-maps');
+  const { stderr } = run(
+    `import { createDedup } from 'pubsub-toolkit'; createDedup({});`,
+    '--enable-source-maps',
+  );
   expect(stderr).toMatch(/at createDedup \(.*\/src\/shared\/dedup\/dedup\.ts:\d+:\d+\)/);
 });

@@ -6,7 +6,10 @@ import { inject } from 'vitest';
 
 export const root = dirname(dirname(import.meta.dirname));
 
-/** Google's clients at the two ends of the ranges in package.json, by their names in `node_modules` here. */
+/**
+ * Google's clients at the two ends of the ranges in package.json, by their names in `node_modules`
+ * here.
+ */
 export const ends = {
   newest: {},
   oldest: {
@@ -18,8 +21,8 @@ export const ends = {
 export type End = keyof typeof ends;
 
 /**
- * A project outside of the repository with the packed package, and beside it what npm would install: taken from `node_modules` here,
- * so that no registry is asked.
+ * A project outside of the repository with the packed package, and beside it what npm would
+ * install: taken from `node_modules` here, so that no registry is asked.
  */
 export function installed(end: End, without: readonly string[] = []): string {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));
@@ -29,7 +32,9 @@ export function installed(end: End, without: readonly string[] = []): string {
   execFileSync('tar', ['-xzf', inject('archive'), '-C', modules]);
   execFileSync('mv', ['package', 'pubsub-toolkit'], { cwd: modules });
   const own: Readonly<Record<string, string>> = ends[end];
-  for (const name of packagesIn(join(root, 'node_modules')).filter((one) => !without.includes(one))) {
+  for (const name of packagesIn(join(root, 'node_modules')).filter(
+    (one) => !without.includes(one),
+  )) {
     mkdirSync(dirname(join(modules, name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', own[name] ?? name), join(modules, name));
   }
@@ -40,4 +45,8 @@ export function installed(end: End, without: readonly string[] = []): string {
 const packagesIn = (modules: string): string[] =>
   readdirSync(modules)
     .filter((name) => !name.startsWith('.'))
-    .flatMap((name) => (name.startsWith('@') ? readdirSync(join(modules, name)).map((own) => `${name}/${own}`) : [name]));
+    .flatMap((name) =>
+      name.startsWith('@')
+        ? readdirSync(join(modules, name)).map((own) => `${name}/${own}`)
+        : [name],
+    );

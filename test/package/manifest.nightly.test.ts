@@ -7,7 +7,11 @@ test.each([
   ['attw', ['--no-definitely-typed'], 'No problems found'],
 ])('%s finds no problem in the archive', { timeout: 600_000 }, (tool, flags, verdict) => {
   const program = join(import.meta.dirname, '../../node_modules/.bin', tool);
-  const { status, stdout, stderr } = spawnSync(process.execPath, [program, ...flags, inject('archive')], { encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [program, ...flags, inject('archive')],
+    { encoding: 'utf8' },
+  );
   expect(stdout + stderr).toContain(verdict);
   expect(status).toBe(0);
 });

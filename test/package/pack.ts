@@ -15,7 +15,11 @@ declare module 'vitest' {
 export default function setup(project: TestProject): () => void {
   const folder = mkdtempSync(join(tmpdir(), 'packed-'));
   const cwd = join(import.meta.dirname, '../..');
-  const packed = execFileSync('npm', ['pack', '--ignore-scripts', '--json', `--pack-destination=${folder}`], { cwd, encoding: 'utf8' });
+  const packed = execFileSync(
+    'npm',
+    ['pack', '--ignore-scripts', '--json', `--pack-destination=${folder}`],
+    { cwd, encoding: 'utf8' },
+  );
   const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
   project.provide('archive', join(folder, filename));
   return () => rmSync(folder, { recursive: true });

@@ -9,7 +9,10 @@ const tsc = join(root, 'node_modules/typescript/bin/tsc');
 
 /** What a program of a project prints, or why it ended otherwise. */
 function run(folder: string, ...args: string[]): string {
-  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd: folder,
+    encoding: 'utf8',
+  });
   return status === 0 ? stdout.trim() : `ended with ${status}: ${stdout}${stderr}`;
 }
 
@@ -19,18 +22,23 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
   let folder: string;
   beforeAll(() => {
     folder = installed(end);
-    for (const name of ['once.mjs', 'once.cjs', 'clients.ts']) copyFileSync(join(programs, name), join(folder, name));
+    for (const name of ['once.mjs', 'once.cjs', 'clients.ts'])
+      copyFileSync(join(programs, name), join(folder, name));
     for (const name of ['dedup', 'delay', 'fifo', 'setting', 'shop', 'transaction'])
       copyFileSync(join(root, `examples/${name}.ts`), join(folder, `${name}.ts`));
     copyFileSync(join(root, 'examples/quickstart.mjs'), join(folder, 'quickstart.mjs'));
   });
 
   test('each message has its effect once, in order and later, from an ES module', () => {
-    expect(run(folder, 'once.mjs')).toBe('{"handled":["paid","packed","sent"],"later":true,"isOwn":true}');
+    expect(run(folder, 'once.mjs')).toBe(
+      '{"handled":["paid","packed","sent"],"later":true,"isOwn":true}',
+    );
   });
 
   test('the first program of the README says what the README says', () => {
-    const [, printed] = /It prints\n+```text\n([\s\S]*?)\n```/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+    const [, printed] =
+      /It prints\n+```text\n([\s\S]*?)\n```/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ??
+      [];
     // Only the lines of one stream have an order, which test/e2e/examples.nightly.test.ts checks.
     expect(run(folder, 'quickstart.mjs').split('\n').sort()).toEqual(printed?.split('\n').sort());
   });
@@ -42,13 +50,25 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
   test.each([
     ['nodenext', 'nodenext'],
     ['esnext', 'bundler'],
-  ])('the README’s examples, and clients passed to every function, compile for module %s', (module, moduleResolution) => {
-    const compilerOptions = {
-      ...{ module, moduleResolution, target: 'es2022', types: ['node'], strict: true, noEmit: true, allowImportingTsExtensions: true },
-      // The oldest clients have declarations that TypeScript 7 finds wrong.
-      skipLibCheck: end === 'oldest',
-    };
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.ts'] }));
-    expect(run(folder, tsc, '-p', '.', '--pretty', 'false')).toBe('');
-  });
+  ])(
+    'the README’s examples, and clients passed to every function, compile for module %s',
+    (module, moduleResolution) => {
+      const compilerOptions = {
+        module,
+        moduleResolution,
+        target: 'es2022',
+        types: ['node'],
+        strict: true,
+        noEmit: true,
+        allowImportingTsExtensions: true,
+        // The oldest clients have declarations that TypeScript 7 finds wrong.
+        skipLibCheck: end === 'oldest',
+      };
+      writeFileSync(
+        join(folder, 'tsconfig.json'),
+        JSON.stringify({ compilerOptions, include: ['*.ts'] }),
+      );
+      expect(run(folder, tsc, '-p', '.', '--pretty', 'false')).toBe('');
+    },
+  );
 });

@@ -20,23 +20,36 @@ const run = (cwd: string, ...args: string[]): Promise<string> =>
 test.each([
   ['ES modules', []],
   ['CommonJS files', ['--no-experimental-require-module']],
-])('with the %s of the package, connect on a pool loads neither Firestore nor Cloud Tasks', async (_, flags) => {
-  const folder = installed('newest');
-  copyFileSync(join(programs, 'postgres.cjs'), join(folder, 'app.cjs'));
-  const printed = await run(folder, ...flags, 'app.cjs', inject('postgresUrl'), newSchema());
-  expect(printed).toBe('{"handled":["now","later"],"clients":["pubsub"]}');
-});
+])(
+  'with the %s of the package, connect on a pool loads neither Firestore nor Cloud Tasks',
+  async (_, flags) => {
+    const folder = installed('newest');
+    copyFileSync(join(programs, 'postgres.cjs'), join(folder, 'app.cjs'));
+    const printed = await run(folder, ...flags, 'app.cjs', inject('postgresUrl'), newSchema());
+    expect(printed).toBe('{"handled":["now","later"],"clients":["pubsub"]}');
+  },
+);
 
 test('without pg, the first program of the README and the example on PGlite run', async () => {
   const folder = installed('newest', ['pg', '@types/pg']);
-  for (const name of ['quickstart.mjs', 'postgres.mjs']) copyFileSync(join(root, 'examples', name), join(folder, name));
-  const [first, onPGlite] = await Promise.all([run(folder, 'quickstart.mjs'), run(folder, 'postgres.mjs')]);
+  for (const name of ['quickstart.mjs', 'postgres.mjs'])
+    copyFileSync(join(root, 'examples', name), join(folder, name));
+  const [first, onPGlite] = await Promise.all([
+    run(folder, 'quickstart.mjs'),
+    run(folder, 'postgres.mjs'),
+  ]);
   expect(first).toMatch(/reminder \{ call: 'customer 17' \}$/);
   expect(onPGlite).toBe('order-17 placed\norder-17 paid\norder-17 reminded');
 });
 
 const compiled = (folder: string, files: readonly string[]) => {
-  const compilerOptions = { module: 'nodenext', target: 'es2022', types: ['node'], strict: true, noEmit: true };
+  const compilerOptions = {
+    module: 'nodenext',
+    target: 'es2022',
+    types: ['node'],
+    strict: true,
+    noEmit: true,
+  };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));
   return run(folder, join(root, 'node_modules/typescript/bin/tsc'), '-p', '.', '--pretty', 'false');
 };
@@ -50,6 +63,9 @@ test('its types compile in an ES module and in CommonJS', async () => {
 
 test('the types of the root and of the test helpers need no types of pg', async () => {
   const folder = installed('newest', ['pg', '@types/pg']);
-  writeFileSync(join(folder, 'app.ts'), "export * as ptk from 'pubsub-toolkit';\nexport * as testing from 'pubsub-toolkit/testing';");
+  writeFileSync(
+    join(folder, 'app.ts'),
+    "export * as ptk from 'pubsub-toolkit';\nexport * as testing from 'pubsub-toolkit/testing';",
+  );
   expect(await compiled(folder, ['app.ts'])).toBe('');
 });

@@ -20,10 +20,17 @@ module "toolkit" {
   );
   const provider = await startProvider();
   try {
-    const deployment = deploymentOf(terraform, folder, { name: 'installed', folder: '.', variables: { project_id: projectId } }, provider);
+    const deployment = deploymentOf(
+      terraform,
+      folder,
+      { name: 'installed', folder: '.', variables: { project_id: projectId } },
+      provider,
+    );
     expect(await deployment.init()).toEqual([]);
     expect(await deployment.apply()).toEqual([]);
-    expect(provider.cloud.all().map(({ type }) => type)).toContain('google_cloudfunctions2_function');
+    expect(provider.cloud.all().map(({ type }) => type)).toContain(
+      'google_cloudfunctions2_function',
+    );
   } finally {
     await provider.close();
   }

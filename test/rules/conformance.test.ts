@@ -28,12 +28,16 @@ describe('src/emulator/CONFORMANCE.md', () => {
   });
 
   test('notes what the tests say about Google’s emulator', () => {
-    expect(rows.map(({ number, note }) => [number, note])).toEqual(numbers.map((number) => [number, noteOf(number, tests.get(number))]));
+    expect(rows.map(({ number, note }) => [number, note])).toEqual(
+      numbers.map((number) => [number, noteOf(number, tests.get(number))]),
+    );
   });
 
   test('says that Google’s emulator differs exactly where a test does', () => {
     const differing = numbers.filter((number) => tests.get(number)?.differs.length);
-    expect(rows.filter(({ google }) => google === 'differs').map(({ number }) => number)).toEqual(differing);
+    expect(rows.filter(({ google }) => google === 'differs').map(({ number }) => number)).toEqual(
+      differing,
+    );
   });
 
   test('explains every difference, and every test that was not put to Google’s emulator', () => {
@@ -41,7 +45,9 @@ describe('src/emulator/CONFORMANCE.md', () => {
     expect(Object.keys(production).map(Number)).toEqual(differing);
     const unasked = rows.filter(({ google }) => google === 'not applicable');
     expect(nonEmpty(unasked).filter(({ note }) => note === '')).toEqual([]);
-    expect(rows.filter(({ google }) => !['pass', 'differs', 'not applicable'].includes(google))).toEqual([]);
+    expect(
+      rows.filter(({ google }) => !['pass', 'differs', 'not applicable'].includes(google)),
+    ).toEqual([]);
     expect(
       Object.keys(embeddedOnly)
         .map(Number)
@@ -56,20 +62,35 @@ describe('src/emulator/CONFORMANCE.md', () => {
 
 test.each([
   ["statement(target, 7, 'a', run);", { numbers: [7], differs: [], notApplicable: [] }],
-  ["statement(target, 7, 'a', run, { differs: 'b' });", { numbers: [7], differs: ['b'], notApplicable: [] }],
-  ["const c = { notApplicable: 'b' }; statement(target, 7, 'a', run, c);", { numbers: [7], differs: [], notApplicable: ['b'] }],
-  ["const c = { differs: 'b' }; statement(target, 7, 'a', run, x ? c : undefined);", { numbers: [7], differs: ['b'], notApplicable: [] }],
+  [
+    "statement(target, 7, 'a', run, { differs: 'b' });",
+    { numbers: [7], differs: ['b'], notApplicable: [] },
+  ],
+  [
+    "const c = { notApplicable: 'b' }; statement(target, 7, 'a', run, c);",
+    { numbers: [7], differs: [], notApplicable: ['b'] },
+  ],
+  [
+    "const c = { differs: 'b' }; statement(target, 7, 'a', run, x ? c : undefined);",
+    { numbers: [7], differs: ['b'], notApplicable: [] },
+  ],
   [
     "for (const { n, c } of [{ n: 7, c: { differs: 'b' } }, { n: 8, c: undefined }]) statement(target, n, 'a', run, c);",
     { numbers: [7, 8], differs: ['b'], notApplicable: [] },
   ],
-  ["statementHere(7, 'a', run, { differs: 'b' });", { numbers: [7], differs: ['b'], notApplicable: [] }],
+  [
+    "statementHere(7, 'a', run, { differs: 'b' });",
+    { numbers: [7], differs: ['b'], notApplicable: [] },
+  ],
   ["test('G7: a', run);", { numbers: [7], differs: [], notApplicable: [] }],
   ['test.each([1])(`G7: a`, run);', { numbers: [7], differs: [], notApplicable: [] }],
 ])('%s is a test of a statement', (text, call) => {
   expect(callsIn(text)).toEqual([call]);
 });
 
-test.each(["test('a', run);", "it('about G7: a');", "stated(target, 7, 'a', run);"])('%s is none', (text) => {
-  expect(callsIn(text)).toEqual([]);
-});
+test.each(["test('a', run);", "it('about G7: a');", "stated(target, 7, 'a', run);"])(
+  '%s is none',
+  (text) => {
+    expect(callsIn(text)).toEqual([]);
+  },
+);

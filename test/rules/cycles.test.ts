@@ -8,23 +8,40 @@ type Sources = Readonly<Record<string, string>>;
 type Edge = { readonly from: string; readonly to: string; readonly label: string };
 
 const byFile = (path: string) => path;
-/** Every directory is a node of its own, so a folder and its subfolder may not import each other either. */
+/**
+ * Every directory is a node of its own, so a folder and its subfolder may not import each other
+ * either.
+ */
 const byFolder = posix.dirname;
 
-/** The imports that form a shortest cycle, or none. Type imports, lazy imports and re-exports all count. */
+/**
+ * The imports that form a shortest cycle, or none. Type imports, lazy imports and re-exports all
+ * count.
+ */
 function shortestCycle(sources: Sources, nodeOf: (path: string) => string): readonly string[] {
   const edges = Object.entries(sources)
     .flatMap(([path, text]) => importsOf(path, text).map(({ target }) => ({ path, target })))
     .filter(({ target }) => Object.hasOwn(sources, target))
-    .map(({ path, target }): Edge => ({ from: nodeOf(path), to: nodeOf(target), label: `${path} imports ${target}` }))
+    .map(
+      ({ path, target }): Edge => ({
+        from: nodeOf(path),
+        to: nodeOf(target),
+        label: `${path} imports ${target}`,
+      }),
+    )
     .filter(({ from, to }) => from !== to);
   const graph = Map.groupBy(edges, ({ from }) => from);
-  const cycles = [...graph.keys()].map((node) => cycleThrough(node, graph)).filter((cycle) => cycle !== undefined);
+  const cycles = [...graph.keys()]
+    .map((node) => cycleThrough(node, graph))
+    .filter((cycle) => cycle !== undefined);
   return cycles.toSorted((left, right) => left.length - right.length)[0] ?? [];
 }
 
 /** Breadth-first, so the first path back to `start` is a shortest one. */
-function cycleThrough(start: string, graph: ReadonlyMap<string, readonly Edge[]>): readonly string[] | undefined {
+function cycleThrough(
+  start: string,
+  graph: ReadonlyMap<string, readonly Edge[]>,
+): readonly string[] | undefined {
   const paths = new Map<string, readonly string[]>([[start, []]]);
   for (const [node, path] of paths) {
     for (const { to, label } of graph.get(node) ?? []) {
@@ -58,22 +75,40 @@ describe('the cycle rule', () => {
     ['a lazy import', "const load = () => import('./a.ts');"],
     ['a re-export', "export type * from './a.ts';"],
   ])('finds a cycle that is closed by %s', (_, text) => {
-    expect(shortestCycle({ 'a.ts': "import './b.ts';", 'b.ts': text }, byFile)).toEqual(['a.ts imports b.ts', 'b.ts imports a.ts']);
+    expect(shortestCycle({ 'a.ts': "import './b.ts';", 'b.ts': text }, byFile)).toEqual([
+      'a.ts imports b.ts',
+      'b.ts imports a.ts',
+    ]);
   });
 
   test('finds a cycle between a folder and its subfolder whose files form none', () => {
-    const sources = { 'x/main.ts': "import './y/part.ts';", 'x/y/part.ts': "import '../util.ts';", 'x/util.ts': '' };
+    const sources = {
+      'x/main.ts': "import './y/part.ts';",
+      'x/y/part.ts': "import '../util.ts';",
+      'x/util.ts': '',
+    };
     expect(shortestCycle(sources, byFile)).toEqual([]);
-    expect(shortestCycle(sources, byFolder)).toEqual(['x/main.ts imports x/y/part.ts', 'x/y/part.ts imports x/util.ts']);
+    expect(shortestCycle(sources, byFolder)).toEqual([
+      'x/main.ts imports x/y/part.ts',
+      'x/y/part.ts imports x/util.ts',
+    ]);
   });
 
   test('reports the shortest of several cycles', () => {
-    const sources = { 'a.ts': "import './b.ts';", 'b.ts': "import './c.ts';", 'c.ts': "import './a.ts'; import './b.ts';" };
+    const sources = {
+      'a.ts': "import './b.ts';",
+      'b.ts': "import './c.ts';",
+      'c.ts': "import './a.ts'; import './b.ts';",
+    };
     expect(shortestCycle(sources, byFile)).toEqual(['b.ts imports c.ts', 'c.ts imports b.ts']);
   });
 
   test('accepts two paths to one file', () => {
-    const sources = { 'a.ts': "import './b.ts'; import './c.ts';", 'b.ts': "import './c.ts';", 'c.ts': '' };
+    const sources = {
+      'a.ts': "import './b.ts'; import './c.ts';",
+      'b.ts': "import './c.ts';",
+      'c.ts': '',
+    };
     expect(shortestCycle(sources, byFile)).toEqual([]);
   });
 });

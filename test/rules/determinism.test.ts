@@ -3,7 +3,9 @@ import { checks, linesBreaking, type Rule } from './determinism.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 /** The rules quote what they forbid. */
-const files = nonEmpty(ourFiles('test').filter((path) => /\.[cm]?[jt]s$/.test(path) && !path.startsWith('test/rules/')));
+const files = nonEmpty(
+  ourFiles('test').filter((path) => /\.[cm]?[jt]s$/.test(path) && !path.startsWith('test/rules/')),
+);
 const breaking = new Map(files.map((path) => [path, linesBreaking(textOf(path))]));
 
 const ownProcess = 'a program with a process of its own, whose clients read process.env';
@@ -11,12 +13,15 @@ const ownProcess = 'a program with a process of its own, whose clients read proc
 /** Files that may break a rule, each with its reason. */
 const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   sleeps: {
-    'test/emulator/manual-time.long.test.ts': 'it stalls its process on purpose, to stand in for a busy machine',
+    'test/emulator/manual-time.long.test.ts':
+      'it stalls its process on purpose, to stand in for a busy machine',
     'test/serverless/run.ts': 'it stands in for Cloud Scheduler',
-    'test/support/freezing-host/instance.ts': 'the idle time and the grace time are those of the platform that it stands in for',
+    'test/support/freezing-host/instance.ts':
+      'the idle time and the grace time are those of the platform that it stands in for',
   },
   'sleeps by the machine’s clock': {
-    'test/contract/inbox-copies.long.test.ts': 'its clock passes the product’s timeouts on, and replaces the pauses',
+    'test/contract/inbox-copies.long.test.ts':
+      'its clock passes the product’s timeouts on, and replaces the pauses',
     'test/contract/pull-close.test.ts': 'its clock shortens the product’s own back-off',
     'test/crash/dedup/clock.ts': 'it runs the product’s own back-off, whose length decides nothing',
     'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
@@ -29,9 +34,12 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/contract/connect-later.long.test.ts': 'reading the variables is the subject',
     'test/crash/delay/stage.ts': ownProcess,
     'test/crash/emulator-process.ts': ownProcess,
-    'test/e2e/console-http-access.nightly.test.ts': 'google-auth-library reads its variables from process.env alone',
-    'test/e2e/examples.nightly.test.ts': 'the examples make their clients from the environment, as users do',
-    'test/emulator/pubsub-wiring.nightly.test.ts': 'how the client reads the variables is the subject',
+    'test/e2e/console-http-access.nightly.test.ts':
+      'google-auth-library reads its variables from process.env alone',
+    'test/e2e/examples.nightly.test.ts':
+      'the examples make their clients from the environment, as users do',
+    'test/emulator/pubsub-wiring.nightly.test.ts':
+      'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,
     'test/package/programs/once.mjs': ownProcess,
     'test/soak/main.ts': ownProcess,
@@ -46,7 +54,10 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
 
 const realSystem = "import { pause, system } from '../core/time.ts';";
 
-const examples: Record<Rule, { readonly found: readonly string[]; readonly allowed: readonly string[] }> = {
+const examples: Record<
+  Rule,
+  { readonly found: readonly string[]; readonly allowed: readonly string[] }
+> = {
   sleeps: {
     found: [
       'setTimeout(f, 1);',
@@ -59,15 +70,35 @@ const examples: Record<Rule, { readonly found: readonly string[]; readonly allow
     allowed: ['setImmediate(f);', 'await time.advance(1);'],
   },
   'sleeps by the machine’s clock': {
-    found: [`${realSystem} await pause(system.clock, 1);`, `${realSystem} system.clock.after(1, f);`],
-    allowed: [`${realSystem} await pause(time, 1);`, 'const system = manualSystem(); await pause(system.clock, 1);'],
+    found: [
+      `${realSystem} await pause(system.clock, 1);`,
+      `${realSystem} system.clock.after(1, f);`,
+    ],
+    allowed: [
+      `${realSystem} await pause(time, 1);`,
+      'const system = manualSystem(); await pause(system.clock, 1);',
+    ],
   },
   'draws random values without a seed': {
-    found: ['Math.random();', 'f(Math.random);', 'randomInt(9);', 'fc.assert(property);', 'fc.assert(property, { numRuns: 9 });'],
-    allowed: ['seededRandom(seed)();', 'fc.assert(property, { seed });', 'fc.assert(property, fuzzing(9));'],
+    found: [
+      'Math.random();',
+      'f(Math.random);',
+      'randomInt(9);',
+      'fc.assert(property);',
+      'fc.assert(property, { numRuns: 9 });',
+    ],
+    allowed: [
+      'seededRandom(seed)();',
+      'fc.assert(property, { seed });',
+      'fc.assert(property, fuzzing(9));',
+    ],
   },
   'retries a test': {
-    found: ["test('a', { retry: 2 }, f);", "test.concurrent.each([1])('a', { retry: 2 }, f);", "describe('a', { retry: 1 }, f);"],
+    found: [
+      "test('a', { retry: 2 }, f);",
+      "test.concurrent.each([1])('a', { retry: 2 }, f);",
+      "describe('a', { retry: 1 }, f);",
+    ],
     allowed: ['publish(message, { retry: null });'],
   },
   'has a time limit that a busy machine can reach': {
@@ -80,10 +111,17 @@ const examples: Record<Rule, { readonly found: readonly string[]; readonly allow
       "test('a', f, 5_000);",
       'AbortSignal.timeout(5_000);',
     ],
-    allowed: ['vi.waitFor(f, { timeout: hangMs });', 'expect.poll(f);', "test('a', { timeout: 600_000 }, f);"],
+    allowed: [
+      'vi.waitFor(f, { timeout: hangMs });',
+      'expect.poll(f);',
+      "test('a', { timeout: 600_000 }, f);",
+    ],
   },
   'asserts on speed': {
-    found: ['expect(performance.now() - startMs).toBeLessThan(9);', 'expect(answer.tookMs).toBeLessThanOrEqual(9);'],
+    found: [
+      'expect(performance.now() - startMs).toBeLessThan(9);',
+      'expect(answer.tookMs).toBeLessThanOrEqual(9);',
+    ],
     allowed: ['expect(time.nowMs() - startMs).toBeLessThan(9);'],
   },
   'depends on garbage collection': {
@@ -101,7 +139,10 @@ const examples: Record<Rule, { readonly found: readonly string[]; readonly allow
     allowed: ['run({ env: { ...process.env, A } });', 'const a = process.env.A;'],
   },
   'passes a bare RegExp to toMatchObject, which cannot fail': {
-    found: ['expect(a).toMatchObject({ message: /b/ });', 'expect(a).rejects.toMatchObject([{ b: { c: /d/ } }]);'],
+    found: [
+      'expect(a).toMatchObject({ message: /b/ });',
+      'expect(a).rejects.toMatchObject([{ b: { c: /d/ } }]);',
+    ],
     allowed: ['expect(a).toMatchObject({ message: expect.stringMatching(/b/) });'],
   },
   'counts the backlog of a whole emulator': {
@@ -115,7 +156,11 @@ describe.each(Object.keys(checks) as Rule[])('no file under test/ %s', (rule) =>
   const linesOf = (path: string) => breaking.get(path)?.(rule) ?? [];
 
   test('unless it is listed with a reason', () => {
-    expect(files.filter((path) => !excepted.includes(path)).flatMap((path) => linesOf(path).map((line) => `${path}:${line}`))).toEqual([]);
+    expect(
+      files
+        .filter((path) => !excepted.includes(path))
+        .flatMap((path) => linesOf(path).map((line) => `${path}:${line}`)),
+    ).toEqual([]);
     expect(
       excepted.filter((path) => linesOf(path).length === 0),
       'these exceptions are no longer needed',
@@ -131,7 +176,8 @@ describe.each(Object.keys(checks) as Rule[])('no file under test/ %s', (rule) =>
 
 test('no contract or end-to-end test takes the real system, whose timeouts a busy machine can outlast', () => {
   const tests = nonEmpty(files.filter((path) => /^test\/(contract|e2e)\/.*\.test\.ts$/.test(path)));
-  const importsRealSystem = (text: string) => /import \{[^}]*\bsystem\b[^}]*\} from '[^']*core\/time\.ts'/.test(text);
+  const importsRealSystem = (text: string) =>
+    /import \{[^}]*\bsystem\b[^}]*\} from '[^']*core\/time\.ts'/.test(text);
   expect(importsRealSystem(realSystem)).toBe(true);
   expect(tests.filter((path) => importsRealSystem(textOf(path)))).toEqual([]);
 });

@@ -2,7 +2,9 @@ import { expect, test } from 'vitest';
 import { nameOf, nodesOf, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 const executor = 'src/shared/execution/executor.ts';
-const library = ['src/connect', 'src/runtime', 'src/shared'].flatMap((folder) => ourFiles(folder)).filter((path) => path.endsWith('.ts'));
+const library = ['src/connect', 'src/runtime', 'src/shared']
+  .flatMap((folder) => ourFiles(folder))
+  .filter((path) => path.endsWith('.ts'));
 
 type Finder = (nodes: readonly SyntaxNode[], text: string) => readonly SyntaxNode[];
 
@@ -11,13 +13,20 @@ const functionsWith = (find: Finder, paths = library): string[] =>
   paths.flatMap((path) => {
     const text = textOf(path);
     const nodes = nodesOf(text);
-    const functions = nodes.filter(({ type }) => type === 'FunctionDeclaration').sort((a, b) => Number(b.start) - Number(a.start));
+    const functions = nodes
+      .filter(({ type }) => type === 'FunctionDeclaration')
+      .sort((a, b) => Number(b.start) - Number(a.start));
     const around = (node: SyntaxNode) =>
-      functions.find(({ start, end }) => Number(start) <= Number(node.start) && Number(node.end) <= Number(end));
+      functions.find(
+        ({ start, end }) => Number(start) <= Number(node.start) && Number(node.end) <= Number(end),
+      );
     return find(nodes, text).map((node) => `${path}: ${nameOf(around(node)?.id)}`);
   });
 
-/** Calls of a variable or member that the file declares as a `UserHandler`, or that is named `handler`. */
+/**
+ * Calls of a variable or member that the file declares as a `UserHandler`, or that is named
+ * `handler`.
+ */
 const handlerCalls: Finder = (nodes, text) => {
   const names = ['handler', ...(text.match(/\w+(?=\??: UserHandler\b)/g) ?? [])];
   const isHandler = (callee: unknown) =>
@@ -33,20 +42,29 @@ const handlerCalls: Finder = (nodes, text) => {
 const callsWith =
   (literal: string): Finder =>
   (nodes) =>
-    nodes.filter((node) => node.type === 'CallExpression' && (node.arguments as SyntaxNode[]).some(({ value }) => value === literal));
+    nodes.filter(
+      (node) =>
+        node.type === 'CallExpression' &&
+        (node.arguments as SyntaxNode[]).some(({ value }) => value === literal),
+    );
 
 test('one function calls user handlers', () => {
   expect(functionsWith(handlerCalls)).toEqual([`${executor}: call`]);
 });
 
-test.each(['handler failed', 'ptk.dedup.handled'])('one function reports the outcome of a handler: %s', (literal) => {
-  // `createIdempotent` wraps ordinary functions, which have no message, retry or dead letter.
-  const paths = library.filter((path) => path !== 'src/shared/dedup/idempotent.ts');
-  expect(functionsWith(callsWith(literal), paths)).toEqual([`${executor}: report`]);
-});
+test.each(['handler failed', 'ptk.dedup.handled'])(
+  'one function reports the outcome of a handler: %s',
+  (literal) => {
+    // `createIdempotent` wraps ordinary functions, which have no message, retry or dead letter.
+    const paths = library.filter((path) => path !== 'src/shared/dedup/idempotent.ts');
+    expect(functionsWith(callsWith(literal), paths)).toEqual([`${executor}: report`]);
+  },
+);
 
 test('only the executor classifies what a handler returns or throws', () => {
-  const found = functionsWith((nodes) => nodes.filter(({ type, callee }) => type === 'CallExpression' && nameOf(callee) === 'classify'));
+  const found = functionsWith((nodes) =>
+    nodes.filter(({ type, callee }) => type === 'CallExpression' && nameOf(callee) === 'classify'),
+  );
   expect(new Set(found.map((one) => one.split(':')[0]))).toEqual(new Set([executor]));
 });
 

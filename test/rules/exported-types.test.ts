@@ -4,16 +4,23 @@ import { nestedMembersOf } from '../../scripts/api-members.ts';
 import { isType } from '../../scripts/api-sources.ts';
 import { nonEmpty } from './source.ts';
 
-/** The runtime passes these types between its own layers, so they attract members that users never need. */
+/**
+ * The runtime passes these types between its own layers, so they attract members that users never
+ * need.
+ */
 const isSharedWithRuntime = /(Parts|Context)$|^Sequencer$/;
 
 test('exported types that the runtime also uses gain no member by accident', async () => {
-  const types = entries.flatMap(({ exported }) => exported).filter((one) => isType(one) && isSharedWithRuntime.test(one.name));
+  const types = entries
+    .flatMap(({ exported }) => exported)
+    .filter((one) => isType(one) && isSharedWithRuntime.test(one.name));
   const lines = nonEmpty(types).map(({ file, name, node }) => {
     const members = new Set(nonEmpty(nestedMembersOf(file, node)).map((member) => member.name));
     return `${name}: ${[...members].sort().join(' ')}\n`;
   });
   const advice =
     'An exported member can never be removed. Put internal wiring in an unexported type, and list only members meant for users';
-  await expect([...new Set(lines)].sort().join(''), advice).toMatchFileSnapshot('exported-types.txt');
+  await expect([...new Set(lines)].sort().join(''), advice).toMatchFileSnapshot(
+    'exported-types.txt',
+  );
 });

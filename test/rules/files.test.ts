@@ -7,22 +7,30 @@ const typescript = files.filter((path) => path.endsWith('.ts'));
 const vague = /(^|\/)(utils?|helpers?|common|types|misc)(\/|\.[^/]*$)/;
 const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.((long|nightly)\.)?test|\.config|\.d)?\.ts$/;
 
-/** Calls by which a test is left out: `test.only(…)`, `describe.skip.each(…)(…)`, `test.skipIf(…)`. */
+/**
+ * Calls by which a test is left out: `test.only(…)`, `describe.skip.each(…)(…)`, `test.skipIf(…)`.
+ */
 function forbiddenCalls(text: string): string[] {
   return nodesOf(text)
     .filter(({ type }) => type === 'CallExpression')
     .map(({ callee }) => nameOf(callee))
-    .filter((name) => /^(test|it|describe|suite)\..*?(only|skip|skipIf|runIf|todo)(\.|$)/.test(name));
+    .filter((name) =>
+      /^(test|it|describe|suite)\..*?(only|skip|skipIf|runIf|todo)(\.|$)/.test(name),
+    );
 }
 
 describe('files', () => {
   test('are named by what they mean', () => {
     expect(typescript.length).toBeGreaterThan(100);
     expect(files.filter((path) => vague.test(path) && path !== 'docs/types.md')).toEqual([]);
-    expect(['src/utils.ts', 'src/shared/types/a.ts', 'test/helpers.test.ts', 'common/a.ts'].filter((path) => !vague.test(path))).toEqual(
+    expect(
+      ['src/utils.ts', 'src/shared/types/a.ts', 'test/helpers.test.ts', 'common/a.ts'].filter(
+        (path) => !vague.test(path),
+      ),
+    ).toEqual([]);
+    expect(['src/type-script.ts', 'src/commonly.ts'].filter((path) => vague.test(path))).toEqual(
       [],
     );
-    expect(['src/type-script.ts', 'src/commonly.ts'].filter((path) => vague.test(path))).toEqual([]);
   });
 
   test('have names in kebab case', () => {
@@ -32,21 +40,31 @@ describe('files', () => {
 
 describe('tests', () => {
   test('are all run, or end with the reason why not', () => {
-    const tests = nonEmpty(typescript.filter((path) => path.startsWith('test/') && path !== 'test/support/not-run.ts'));
-    expect(tests.flatMap((path) => forbiddenCalls(textOf(path)).map((call) => `${path} calls ${call}`))).toEqual([]);
+    const tests = nonEmpty(
+      typescript.filter((path) => path.startsWith('test/') && path !== 'test/support/not-run.ts'),
+    );
+    expect(
+      tests.flatMap((path) => forbiddenCalls(textOf(path)).map((call) => `${path} calls ${call}`)),
+    ).toEqual([]);
   });
 
-  test.each(["test.only('a', f);", "describe.skip('a', f);", "test.skip.each([1])('a', f);", "test.skipIf(a)('a', f);", "test.todo('a');"])(
-    '%s is found',
-    (text) => {
-      expect(forbiddenCalls(text)).toHaveLength(1);
-    },
-  );
+  test.each([
+    "test.only('a', f);",
+    "describe.skip('a', f);",
+    "test.skip.each([1])('a', f);",
+    "test.skipIf(a)('a', f);",
+    "test.todo('a');",
+  ])('%s is found', (text) => {
+    expect(forbiddenCalls(text)).toHaveLength(1);
+  });
 
-  test.each(["test('a', f);", "test.each([1])('a', f);", 'only(f);', 'messages.skip;', "commands().skip('s', 1);"])(
-    '%s is let through',
-    (text) => {
-      expect(forbiddenCalls(text)).toEqual([]);
-    },
-  );
+  test.each([
+    "test('a', f);",
+    "test.each([1])('a', f);",
+    'only(f);',
+    'messages.skip;',
+    "commands().skip('s', 1);",
+  ])('%s is let through', (text) => {
+    expect(forbiddenCalls(text)).toEqual([]);
+  });
 });

@@ -2,7 +2,15 @@ import { describe, expect, test } from 'vitest';
 import { nameOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 /** Time, chance and settings come in as arguments; these are the machine's own. */
-const machines = new Set(['setTimeout', 'setInterval', 'setImmediate', 'performance', 'process', 'crypto', 'globalThis']);
+const machines = new Set([
+  'setTimeout',
+  'setInterval',
+  'setImmediate',
+  'performance',
+  'process',
+  'crypto',
+  'globalThis',
+]);
 const members = new Set(['Date.now', 'Math.random', 'AbortSignal.timeout']);
 const modules = /^(node:)?(timers|timers\/promises|process|os|perf_hooks)$/;
 const chance = /^(random|getRandom)/;
@@ -11,7 +19,9 @@ const chance = /^(random|getRandom)/;
 function takenFromMachine(text: string): string[] {
   const nodes = nodesOf(text);
   /** `b` of `a.b` and of `{ b: 1 }` names no global. */
-  const labels = new Set(nodes.flatMap(({ computed, property, key }) => (computed ? [] : [property, key])));
+  const labels = new Set(
+    nodes.flatMap(({ computed, property, key }) => (computed ? [] : [property, key])),
+  );
   const isTaken = (node: SyntaxNode): boolean => {
     switch (node.type) {
       case 'Identifier':
@@ -19,7 +29,11 @@ function takenFromMachine(text: string): string[] {
       case 'MemberExpression':
         return members.has(nameOf(node));
       case 'NewExpression':
-        return nameOf(node.callee) === 'Date' && Array.isArray(node.arguments) && node.arguments.length === 0;
+        return (
+          nameOf(node.callee) === 'Date' &&
+          Array.isArray(node.arguments) &&
+          node.arguments.length === 0
+        );
       case 'CallExpression':
         return nameOf(node.callee) === 'Date';
       case 'ImportDeclaration':
@@ -35,10 +49,14 @@ function takenFromMachine(text: string): string[] {
 
 function offences(folder: string, except: readonly string[]): string[] {
   const needless = except.filter((path) => takenFromMachine(textOf(path)).length === 0);
-  const checked = nonEmpty(ourFiles(folder).filter((path) => path.endsWith('.ts') && !except.includes(path)));
+  const checked = nonEmpty(
+    ourFiles(folder).filter((path) => path.endsWith('.ts') && !except.includes(path)),
+  );
   return [
     ...needless.map((path) => `${path} needs no exception`),
-    ...checked.flatMap((path) => takenFromMachine(textOf(path)).map((what) => `${path} uses ${what}`)),
+    ...checked.flatMap((path) =>
+      takenFromMachine(textOf(path)).map((what) => `${path} uses ${what}`),
+    ),
   ];
 }
 
@@ -59,12 +77,19 @@ describe('time, chance and environment', () => {
   });
 
   test('of the emulator are its Time; ids that it gives, and when the event loop turns, are the machine’s', () => {
-    const withIds = ['firestore/transactions', 'firestore/write-methods', 'pubsub/serials', 'pubsub/snapshots'];
+    const withIds = [
+      'firestore/transactions',
+      'firestore/write-methods',
+      'pubsub/serials',
+      'pubsub/snapshots',
+    ];
     expect(
       offences(
         'src/emulator',
         // A listener's heartbeat keeps a real connection open.
-        ['core/time', 'core/journal', 'firestore/listen', ...withIds].map((file) => `src/emulator/${file}.ts`),
+        ['core/time', 'core/journal', 'firestore/listen', ...withIds].map(
+          (file) => `src/emulator/${file}.ts`,
+        ),
       ),
     ).toEqual([]);
   });

@@ -1,12 +1,21 @@
 import { describe, expect, test } from 'vitest';
-import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
+import {
+  type Import,
+  importsOf,
+  nodesOf,
+  nonEmpty,
+  ourFiles,
+  type SyntaxNode,
+  textOf,
+} from './source.ts';
 
 /** From the inside out; the layer of a file is its folder. */
 const layers = {
   core: /^src\/shared\/core\//,
   feature:
     /^src\/shared\/(batch|dead-letters|dedup|diagnosis|execution|fifo|delay|outbox|overview|keys|redrive|retries|scheduling|services|store|wake)\//,
-  backend: /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
+  backend:
+    /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
   entry: /^src\/entry\//,
   connect: /^src\/connect\//,
@@ -22,7 +31,10 @@ type Layer = keyof typeof layers;
 
 const library = ['core', 'feature', 'backend', 'transport'] as const;
 
-/** What each layer may import beside packages; `type` before a layer allows its types alone, `late` what is loaded once it is asked for. */
+/**
+ * What each layer may import beside packages; `type` before a layer allows its types alone, `late`
+ * what is loaded once it is asked for.
+ */
 const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${Layer}`)[]>> = {
   core: ['core'],
   feature: ['core', 'feature'],
@@ -39,11 +51,16 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   demo: [...library, 'emulator', 'runtime', 'command', 'demo'],
 };
 
-const layerOf = (path: string) => (Object.keys(layers) as Layer[]).find((layer) => layers[layer].test(path));
-const isOurs = (target: string) => /^(src|demo|functions|appengine|test|scripts|bench|examples)\//.test(target);
+const layerOf = (path: string) =>
+  (Object.keys(layers) as Layer[]).find((layer) => layers[layer].test(path));
+const isOurs = (target: string) =>
+  /^(src|demo|functions|appengine|test|scripts|bench|examples)\//.test(target);
 const isNodes = (target: string) => target.startsWith('node:');
 
-/** The credentials that a Cloud Tasks client takes are made by the gRPC package below it; JSON is plain data. */
+/**
+ * The credentials that a Cloud Tasks client takes are made by the gRPC package below it; JSON is
+ * plain data.
+ */
 const noSdks = new Set(['@grpc/grpc-js', 'canonicalize', 'json-p3']);
 
 const files = ourFiles().filter((path) => path.endsWith('.ts') && layerOf(path) !== undefined);
@@ -79,51 +96,85 @@ describe('imports', () => {
     for (const layer of Object.keys(layers)) expect(files.map(layerOf)).toContain(layer);
   });
 
-  test.each(Object.keys(layers) as Layer[])('%s files import only the layers that they may', (layer) => {
-    const mayImport = ({ target, typeOnly, isDeferred }: Import) => {
-      const other = layerOf(target);
-      if (other === undefined) return false;
-      // The one file that may touch private members of the Pub/Sub client. It loads no package.
-      if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts') return true;
-      const ways = [other, ...(typeOnly ? ([`type ${other}`] as const) : []), ...(isDeferred ? ([`late ${other}`] as const) : [])];
-      return ways.some((way) => allowed[layer].includes(way));
-    };
-    expect(offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported))).toEqual([]);
-  });
+  test.each(Object.keys(layers) as Layer[])(
+    '%s files import only the layers that they may',
+    (layer) => {
+      const mayImport = ({ target, typeOnly, isDeferred }: Import) => {
+        const other = layerOf(target);
+        if (other === undefined) return false;
+        // The one file that may touch private members of the Pub/Sub client. It loads no package.
+        if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts')
+          return true;
+        const ways = [
+          other,
+          ...(typeOnly ? ([`type ${other}`] as const) : []),
+          ...(isDeferred ? ([`late ${other}`] as const) : []),
+        ];
+        return ways.some((way) => allowed[layer].includes(way));
+      };
+      expect(
+        offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported)),
+      ).toEqual([]);
+    },
+  );
 
-  test.each(['core', 'feature'] as const)('%s files import no package and of Node only async contexts, digests and timers', (layer) => {
-    expect(
-      offences(
-        layer,
-        ({ target }) => !isOurs(target) && !['node:async_hooks', 'node:crypto', 'node:timers'].includes(target) && !noSdks.has(target),
-      ),
-    ).toEqual([]);
-  });
+  test.each(['core', 'feature'] as const)(
+    '%s files import no package and of Node only async contexts, digests and timers',
+    (layer) => {
+      expect(
+        offences(
+          layer,
+          ({ target }) =>
+            !isOurs(target) &&
+            !['node:async_hooks', 'node:crypto', 'node:timers'].includes(target) &&
+            !noSdks.has(target),
+        ),
+      ).toEqual([]);
+    },
+  );
 
   test('ports are types alone', () => {
-    expect(nonEmpty(importsIn('src/shared/core/ports.ts')).filter(({ typeOnly }) => !typeOnly)).toEqual([]);
+    expect(
+      nonEmpty(importsIn('src/shared/core/ports.ts')).filter(({ typeOnly }) => !typeOnly),
+    ).toEqual([]);
   });
 
   test('a backend and a transport know one SDK at most', () => {
     const several = [...filesOf('backend'), ...filesOf('transport')]
-      .map((path) => [path, ...[...packagesOf(path)].filter((target) => !isNodes(target) && !noSdks.has(target))])
+      .map((path) => [
+        path,
+        ...[...packagesOf(path)].filter((target) => !isNodes(target) && !noSdks.has(target)),
+      ])
       .filter(([, ...sdks]) => sdks.length > 1);
     expect(several).toEqual([]);
   });
 
   test('an entry point only hands on what stands elsewhere', () => {
     const own = (path: string) =>
-      nodesOf(textOf(path)).some(({ type, body }) => type === 'Program' && !(body as SyntaxNode[]).every(isHandedOn));
-    const isHandedOn = ({ type, source }: SyntaxNode) => type.startsWith('Export') && source !== null;
+      nodesOf(textOf(path)).some(
+        ({ type, body }) => type === 'Program' && !(body as SyntaxNode[]).every(isHandedOn),
+      );
+    const isHandedOn = ({ type, source }: SyntaxNode) =>
+      type.startsWith('Export') && source !== null;
     expect(filesOf('entry').filter(own)).toEqual([]);
   });
 
   test('the emulator shares the clock’s type with the library, and nothing else', () => {
-    expect(offences('emulator', ({ target }) => target.startsWith('src/shared/') && target !== 'src/shared/core/ports.ts')).toEqual([]);
+    expect(
+      offences(
+        'emulator',
+        ({ target }) => target.startsWith('src/shared/') && target !== 'src/shared/core/ports.ts',
+      ),
+    ).toEqual([]);
   });
 
   test('the emulator is built on gRPC and not on the clients that it stands in for', () => {
-    expect(offences('emulator', ({ target, typeOnly }) => target.startsWith('@google-cloud/') && !typeOnly)).toEqual([]);
+    expect(
+      offences(
+        'emulator',
+        ({ target, typeOnly }) => target.startsWith('@google-cloud/') && !typeOnly,
+      ),
+    ).toEqual([]);
   });
 });
 
@@ -132,16 +183,19 @@ function loadedWith(path: string, seen = new Set<string>()): Set<string> {
   if (seen.has(path)) return seen;
   seen.add(path);
   if (!isOurs(path)) return seen;
-  for (const { target, typeOnly, isDeferred } of importsIn(path)) if (!typeOnly && !isDeferred) loadedWith(target, seen);
+  for (const { target, typeOnly, isDeferred } of importsIn(path))
+    if (!typeOnly && !isDeferred) loadedWith(target, seen);
   return seen;
 }
 
-test.each(['src/entry/index.ts', 'src/testing/doubles.ts', 'src/shared/transports/push.ts', 'src/shared/transports/pull.ts'])(
-  '%s loads no package',
-  (path) => {
-    expect([...loadedWith(path)].filter((target) => !isOurs(target) && !isNodes(target))).toEqual([]);
-  },
-);
+test.each([
+  'src/entry/index.ts',
+  'src/testing/doubles.ts',
+  'src/shared/transports/push.ts',
+  'src/shared/transports/pull.ts',
+])('%s loads no package', (path) => {
+  expect([...loadedWith(path)].filter((target) => !isOurs(target) && !isNodes(target))).toEqual([]);
+});
 
 test('that rule sees a package behind other files, and fails for a file that does not exist', () => {
   expect(loadedWith('src/entry/firestore.ts')).toContain('@google-cloud/firestore');

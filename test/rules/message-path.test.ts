@@ -21,7 +21,8 @@ test('the tour in CONTRIBUTING.md visits every folder on the path, and no file t
   const steps = section.slice(section.indexOf('\n1. ')).split('\n\n')[0] ?? '';
   const named = nonEmpty(steps.match(/src\/[\w/-]+\.ts/g) ?? []);
   const files = Object.values(paths).flat();
-  const foldersOf = (all: readonly string[]) => new Set(all.map((file) => file.replace(/[^/]+$/, '')));
+  const foldersOf = (all: readonly string[]) =>
+    new Set(all.map((file) => file.replace(/[^/]+$/, '')));
   expect(named.filter((file) => !files.includes(file))).toEqual([]);
   expect(foldersOf(named)).toEqual(foldersOf(files));
 });

@@ -5,5 +5,7 @@ import { nonEmpty } from './source.ts';
 
 test('no picture in docs/ is older than the page that it shows: `npm run screenshots` takes them', () => {
   const made: unknown = JSON.parse(readFileSync(pictureSources, 'utf8'));
-  expect(made).toEqual(Object.fromEntries(nonEmpty(pictured).map((page) => [page, sourceOf(page)])));
+  expect(made).toEqual(
+    Object.fromEntries(nonEmpty(pictured).map((page) => [page, sourceOf(page)])),
+  );
 });

@@ -15,19 +15,28 @@ const owners = {
     'failedClients',
     'snapshot_',
   ],
-  'src/shared/google/pubsub-internals.ts': ['_stream', '_streams', '_subscriber', 'getClientAsync_', 'modAckWithResponse'],
+  'src/shared/google/pubsub-internals.ts': [
+    '_stream',
+    '_streams',
+    '_subscriber',
+    'getClientAsync_',
+    'modAckWithResponse',
+  ],
 };
 const known = new Set(Object.values(owners).flat());
 
 /** Google's clients mark most private members with one underscore at the start or the end. */
-const isPrivate = (name: string) => known.has(name) || /^(_[a-z][a-zA-Z]+|[a-z][a-zA-Z]+_)$/.test(name);
+const isPrivate = (name: string) =>
+  known.has(name) || /^(_[a-z][a-zA-Z]+|[a-z][a-zA-Z]+_)$/.test(name);
 
 /** The private names that a text uses as a member, a property or a string. */
 function privateNamesIn(text: string): string[] {
   const names = nodesOf(text).flatMap(({ type, property, key, value }) =>
     type === 'Literal' ? [value] : [property, key].map((node) => Object(node).name),
   );
-  return [...new Set(names.filter((name): name is string => typeof name === 'string' && isPrivate(name)))].sort();
+  return [
+    ...new Set(names.filter((name): name is string => typeof name === 'string' && isPrivate(name))),
+  ].sort();
 }
 
 /** Names of that form that belong to no client. */
@@ -38,14 +47,18 @@ const unrelated: Readonly<Record<string, readonly string[]>> = {
 };
 
 test('private members of Google’s clients are used in one file per client, and only those that are listed', () => {
-  const files = ['src', 'functions', 'appengine', 'scripts', 'demo'].flatMap((folder) => ourFiles(folder));
+  const files = ['src', 'functions', 'appengine', 'scripts', 'demo'].flatMap((folder) =>
+    ourFiles(folder),
+  );
   const uses = nonEmpty(files.filter((path) => path.endsWith('.ts')))
     .map((path) => [path, privateNamesIn(textOf(path))] as const)
     .filter(([, names]) => names.length > 0);
   expect(Object.fromEntries(uses)).toEqual({ ...owners, ...unrelated });
 });
 
-test.each(['db._pool.run();', 'const { _pool: pool } = db;', "Reflect.get(db, 'pool_');", 'message.modAckWithResponse(1);'])(
-  '%s is found',
-  (text) => expect(privateNamesIn(text)).toHaveLength(1),
-);
+test.each([
+  'db._pool.run();',
+  'const { _pool: pool } = db;',
+  "Reflect.get(db, 'pool_');",
+  'message.modAckWithResponse(1);',
+])('%s is found', (text) => expect(privateNamesIn(text)).toHaveLength(1));

@@ -14,11 +14,15 @@ const files = ourFiles();
 const tables = tablesOf(readers);
 
 /** The first cell of each row of a Markdown table, without its backticks. */
-const namesIn = (text: string) => [...text.matchAll(/^\| *`([^`]+)` *\|/gm)].map(([, name = '']) => name);
+const namesIn = (text: string) =>
+  [...text.matchAll(/^\| *`([^`]+)` *\|/gm)].map(([, name = '']) => name);
 
-test.each(nonEmpty(pages))('%s has its examples as their files are, and its tables as the code has them', (page) => {
-  expect(renderPage(textOf(page), tables)).toBe(textOf(page));
-});
+test.each(nonEmpty(pages))(
+  '%s has its examples as their files are, and its tables as the code has them',
+  (page) => {
+    expect(renderPage(textOf(page), tables)).toBe(textOf(page));
+  },
+);
 
 test.each(Object.entries(referencePages))('%s is up to date', (page, render) => {
   expect(render()).toBe(textOf(page));
@@ -28,7 +32,9 @@ test('the API reference starts with connect, and names every export', () => {
   const text = textOf('docs/reference/api.md') + textOf('docs/reference/low-level-api.md');
   expect(/^## (.*)/m.exec(text)?.[1]).toBe('connect');
   const names = nonEmpty(entries.flatMap(({ exported }) => exported.map(({ name }) => name)));
-  expect(names.filter((name) => !text.includes(`# ${name}\n`) && !text.includes(`\`${name}\``))).toEqual([]);
+  expect(
+    names.filter((name) => !text.includes(`# ${name}\n`) && !text.includes(`\`${name}\``)),
+  ).toEqual([]);
 });
 
 test('no page shows options as a computed type', () => {
@@ -40,15 +46,25 @@ describe('docs/reference/options.md', () => {
   const sectionOf = (call: string) => sections.find((text) => text.startsWith(`${call}\n`)) ?? '';
 
   /** An unknown name in `release` is only a warning. */
-  const throwingLog = { debug() {}, info() {}, warn: (_: object, text: string) => expect.fail(text), error() {} };
+  const throwingLog = {
+    debug() {},
+    info() {},
+    warn: (_: object, text: string) => expect.fail(text),
+    error() {},
+  };
 
-  /** The options that a call lists when it rejects an unknown name. The page is generated from the types, so this is an independent source. */
+  /**
+   * The options that a call lists when it rejects an unknown name. The page is generated from the
+   * types, so this is an independent source.
+   */
   function acceptedBy(validate: (options: object) => unknown, options: object): readonly string[] {
     try {
       validate(options);
       return [];
     } catch (error) {
-      return /unheardOf\b.*?; .*?(\w+(?:, \w+)*)(?:\.|$)/.exec(String(error))?.[1]?.split(', ') ?? [];
+      return (
+        /unheardOf\b.*?; .*?(\w+(?:, \w+)*)(?:\.|$)/.exec(String(error))?.[1]?.split(', ') ?? []
+      );
     }
   }
 
@@ -71,10 +87,13 @@ describe('docs/reference/options.md', () => {
   });
 
   test('describes every option, and gives the range of every numeric option', () => {
-    const rowsOf = (text: string) => nonEmpty(text.split('\n').filter((line) => line.startsWith('| `')));
+    const rowsOf = (text: string) =>
+      nonEmpty(text.split('\n').filter((line) => line.startsWith('| `')));
     expect(rowsOf(sections.join('')).filter((row) => /\| +\|$/.test(row))).toEqual([]);
     const rows = ['connect', 'subscribe', 'receive', 'postgres'].map(sectionOf).flatMap(rowsOf);
-    expect(rows.filter((row) => row.includes('| `number` |') && !/\| [\d.]+ to \d+ \|/.test(row))).toEqual([]);
+    expect(
+      rows.filter((row) => row.includes('| `number` |') && !/\| [\d.]+ to \d+ \|/.test(row)),
+    ).toEqual([]);
   });
 });
 
@@ -83,7 +102,9 @@ test.each([
   ['DECISIONS.md', 1_500, /^DECISIONS\.md$/],
   ['bench/README.md', 1_200, /^bench\/README\.md$/],
 ])('%s has at most %d words', (_, limit, pattern) => {
-  const words = nonEmpty(files.filter((path) => pattern.test(path))).flatMap((path) => textOf(path).match(/\S+/g) ?? []);
+  const words = nonEmpty(files.filter((path) => pattern.test(path))).flatMap(
+    (path) => textOf(path).match(/\S+/g) ?? [],
+  );
   expect(words.length).toBeLessThanOrEqual(limit);
 });
 
@@ -125,11 +146,15 @@ describe('docs/reference/settings.md', () => {
 
 test('docs/reference/errors.md has a row for every error code, which says whether the message becomes a dead letter', () => {
   const rows = new Map(
-    [...textOf('docs/reference/errors.md').matchAll(/^\| `([A-Z_]+)` \| (.*) \|$/gm)].map(([, code = '', fate = '']) => [code, fate]),
+    [...textOf('docs/reference/errors.md').matchAll(/^\| `([A-Z_]+)` \| (.*) \|$/gm)].map(
+      ([, code = '', fate = '']) => [code, fate],
+    ),
   );
   const isDeadLetter = (fate: string) => /^dead letter/.test(fate);
   expect(Object.fromEntries([...rows].map(([code, fate]) => [code, isDeadLetter(fate)]))).toEqual(
-    Object.fromEntries(Object.entries(errorCodes).map(([code, { fate }]) => [code, fate === 'deadLetter'])),
+    Object.fromEntries(
+      Object.entries(errorCodes).map(([code, { fate }]) => [code, fate === 'deadLetter']),
+    ),
   );
 });
 
@@ -153,7 +178,9 @@ function anchorsOf(page: string): ReadonlySet<string> {
 }
 
 const linksOf = (text: string): readonly string[] =>
-  [...text.replace(/```[\s\S]*?```|`[^`\n]*`/g, '').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link);
+  [...text.replace(/```[\s\S]*?```|`[^`\n]*`/g, '').matchAll(/\]\(([^)\s]+)\)/g)].map(
+    ([, link = '']) => link,
+  );
 
 /** The links of a page that lead to no file or heading of the repository. */
 function deadLinksIn(page: string, text = textOf(page)): readonly string[] {
@@ -173,7 +200,8 @@ describe('documents', () => {
 
   test('those of the package link to nothing that it does not contain', () => {
     const contained = [...(JSON.parse(textOf('package.json')).files as string[]), 'README.md'];
-    const isContained = (path: string) => contained.some((file) => path === file || path.startsWith(`${file}/`));
+    const isContained = (path: string) =>
+      contained.some((file) => path === file || path.startsWith(`${file}/`));
     const outside = nonEmpty(documents.filter(isContained)).flatMap((page) =>
       linksOf(textOf(page))
         .filter((link) => !/^([a-z]+:|#)/.test(link))
@@ -185,30 +213,43 @@ describe('documents', () => {
   });
 
   test('a link is found that leads to no file or to no heading', () => {
-    const text = '[a](#connect) [b](#begin) [c](../internals/facts.md) [d](../fact.md) [e](../internals) [f](https://example.com) `[g](h)`';
+    const text =
+      '[a](#connect) [b](#begin) [c](../internals/facts.md) [d](../fact.md) [e](../internals) [f](https://example.com) `[g](h)`';
     expect(deadLinksIn('docs/reference/api.md', text)).toEqual(['#begin', '../fact.md']);
   });
 
   test.each(documents)('%s names no file that is not there', (page) => {
     const named = [
-      ...textOf(page).matchAll(/`((?:src|test|functions|appengine|terraform|docs|examples|scripts|bench|simulate)\/[\w./-]+\.\w+)`/g),
+      ...textOf(page).matchAll(
+        /`((?:src|test|functions|appengine|terraform|docs|examples|scripts|bench|simulate)\/[\w./-]+\.\w+)`/g,
+      ),
     ];
     expect(
-      named.flatMap(([, path = '']) => (files.includes(path) || files.includes(posix.join(posix.dirname(page), path)) ? [] : [path])),
+      named.flatMap(([, path = '']) =>
+        files.includes(path) || files.includes(posix.join(posix.dirname(page), path)) ? [] : [path],
+      ),
     ).toEqual([]);
   });
 
   test.each(pages.filter((page) => !/^docs\/reference\/(low-level-)?api\.md$/.test(page)))(
     '%s shows code of more than three lines from a file that a test runs',
     (page) => {
-      const blocks = [...textOf(page).matchAll(/(<!-- example: \S+ -->\n\n)?```(?:ts|js)\n([\s\S]*?)```/g)];
-      expect(blocks.flatMap(([, marker, code = '']) => (marker || code.trimEnd().split('\n').length <= 3 ? [] : [code]))).toEqual([]);
+      const blocks = [
+        ...textOf(page).matchAll(/(<!-- example: \S+ -->\n\n)?```(?:ts|js)\n([\s\S]*?)```/g),
+      ];
+      expect(
+        blocks.flatMap(([, marker, code = '']) =>
+          marker || code.trimEnd().split('\n').length <= 3 ? [] : [code],
+        ),
+      ).toEqual([]);
     },
   );
 });
 
 test('no deployable replays results, so that none needs to know how large they may be', () => {
-  const code = ['functions', 'appengine', 'src/runtime'].flatMap((folder) => ourFiles(folder)).map(textOf);
+  const code = ['functions', 'appengine', 'src/runtime']
+    .flatMap((folder) => ourFiles(folder))
+    .map(textOf);
   expect(code.filter((text) => /\breplay\b/.test(text))).toEqual([]);
   expect(code.length).toBeGreaterThan(10);
 });

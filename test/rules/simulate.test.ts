@@ -28,7 +28,8 @@ test('the protection markers in src/ and the planted bugs correspond one to one'
 });
 
 test('each planted bug applies to its marked code, and the result parses', () => {
-  for (const protection of nonEmpty(protections)) expect.soft(() => plant(protection, sources)).not.toThrow();
+  for (const protection of nonEmpty(protections))
+    expect.soft(() => plant(protection, sources)).not.toThrow();
 });
 
 test('each planted bug has a recorded seed', () => {
@@ -39,19 +40,29 @@ test('each planted bug has a recorded seed', () => {
 const layerFactory =
   /^(create(Dedup\w*|Inbox\w*|Fifo\w*|Sequencer|Outbox|Relay|Release|Delay\w*|Push|Consumer|Publishing|SendNext)|start(Relay|Pull)|redrive|deadLetterTopic|twoTierRecordStore|firestore(?!Store$)[A-Z]\w*)$/;
 
-/** The layer factories that a text imports by name, or calls as members of an imported library. A runtime has a `redrive` of its own. */
+/**
+ * The layer factories that a text imports by name, or calls as members of an imported library. A
+ * runtime has a `redrive` of its own.
+ */
 const factoriesIn = (text: string): readonly string[] =>
   nodesOf(text).flatMap((node) => {
     const isImport = node.type === 'ImportSpecifier';
-    const named = (isImport ? node.imported : node.type === 'MemberExpression' ? node.property : undefined) as SyntaxNode | undefined;
+    const named = (
+      isImport ? node.imported : node.type === 'MemberExpression' ? node.property : undefined
+    ) as SyntaxNode | undefined;
     const name = String(named?.name);
     return layerFactory.test(name) && (isImport || name !== 'redrive') ? [name] : [];
   });
 
 test('the simulator assembles no layers, except for version 0.1.0, which has no runtime', () => {
-  const assembling = ourFiles('simulate').filter((file) => file.endsWith('.ts') && factoriesIn(textOf(file)).length > 0);
+  const assembling = ourFiles('simulate').filter(
+    (file) => file.endsWith('.ts') && factoriesIn(textOf(file)).length > 0,
+  );
   expect(assembling).toEqual(['simulate/released-process.ts']);
-  expect(factoriesIn("import { createFifo as fifo, redrive, firestoreStore } from 'x';")).toEqual(['createFifo', 'redrive']);
+  expect(factoriesIn("import { createFifo as fifo, redrive, firestoreStore } from 'x';")).toEqual([
+    'createFifo',
+    'redrive',
+  ]);
 });
 
 test('docs/internals/verification.md says of each of them how often it was put to the test', () => {

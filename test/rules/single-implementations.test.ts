@@ -5,7 +5,11 @@ const library = ['src/shared', 'src/runtime', 'src/connect'].flatMap((folder) =>
 
 test.each([
   ['back-off.ts', 'computes an exponential back-off', /\w \*\*\s+[a-z(]|Math\.pow/],
-  ['bounded-cache.ts', 'evicts from a cache', /\.delete\(oldest|\.size >.*\s+\w+\.(clear|delete)\(/],
+  [
+    'bounded-cache.ts',
+    'evicts from a cache',
+    /\.delete\(oldest|\.size >.*\s+\w+\.(clear|delete)\(/,
+  ],
 ])('only core/%s %s', (file, _, pattern) => {
   expect(library.filter((path) => pattern.test(textOf(path)))).toEqual([`src/shared/core/${file}`]);
 });

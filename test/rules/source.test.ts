@@ -16,12 +16,16 @@ test.each([
   ["import { a } from 'name/deep.js';", 'name', false],
   ["import { a } from 'node:fs/promises';", 'node:fs/promises', false],
 ])('%s imports %s, only types: %s', (text, target, typeOnly) => {
-  expect(importsOf('src/a.ts', text)).toEqual([{ target, typeOnly, isDeferred: text.includes('await import(') }]);
+  expect(importsOf('src/a.ts', text)).toEqual([
+    { target, typeOnly, isDeferred: text.includes('await import(') },
+  ]);
 });
 
 test('a member is named with what it belongs to', () => {
   const names = nodesOf("Date.now(); globalThis['setTimeout'](f); a.b.c;").map(nameOf);
-  expect(names).toEqual(expect.arrayContaining(['Date.now', 'globalThis.setTimeout', 'a.b.c', 'f']));
+  expect(names).toEqual(
+    expect.arrayContaining(['Date.now', 'globalThis.setTimeout', 'a.b.c', 'f']),
+  );
 });
 
 test('a rule over an empty set or a missing folder fails', () => {

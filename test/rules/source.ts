@@ -6,9 +6,13 @@ export const root = dirname(dirname(import.meta.dirname));
 
 const notOurs = new Set(['node_modules', 'dist']);
 
-/** The items that a rule looks at. @throws Error if there are none, since the rule would then check nothing */
+/**
+ * The items that a rule looks at.
+ * @throws Error if there are none, since the rule would then check nothing
+ */
 export function nonEmpty<Item>(items: readonly Item[]): readonly Item[] {
-  if (items.length === 0) throw new Error('a rule is applied to an empty set, so it checks nothing');
+  if (items.length === 0)
+    throw new Error('a rule is applied to an empty set, so it checks nothing');
   return items;
 }
 
@@ -16,18 +20,24 @@ function filesIn(folder: string): readonly string[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = posix.join(folder, entry.name);
     if (entry.isFile()) return [path];
-    return entry.isDirectory() && !entry.name.startsWith('.') && !notOurs.has(entry.name) ? filesIn(path) : [];
+    return entry.isDirectory() && !entry.name.startsWith('.') && !notOurs.has(entry.name)
+      ? filesIn(path)
+      : [];
   });
 }
 
-/** Paths of every file of the repository that we wrote, from its root, with `/`. @throws Error if the folder is missing or empty */
+/**
+ * Paths of every file of the repository that we wrote, from its root, with `/`.
+ * @throws Error if the folder is missing or empty
+ */
 export const ourFiles = (folder = ''): readonly string[] => nonEmpty(filesIn(folder));
 
 export const textOf = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 export type SyntaxNode = { readonly type: string; readonly [field: string]: unknown };
 
-const isNode = (value: unknown): value is SyntaxNode => typeof value === 'object' && value !== null && 'type' in value;
+const isNode = (value: unknown): value is SyntaxNode =>
+  typeof value === 'object' && value !== null && 'type' in value;
 
 /** Many rules read the same files, and parsing takes most of their time. */
 const nodesByText = new Map<string, readonly SyntaxNode[]>();
@@ -39,26 +49,35 @@ export function nodesOf(text: string): readonly SyntaxNode[] {
   const nodes: SyntaxNode[] = [];
   const visit = (value: unknown): void => {
     if (isNode(value)) nodes.push(value);
-    if (isNode(value) || Array.isArray(value)) for (const child of Object.values(value)) visit(child);
+    if (isNode(value) || Array.isArray(value))
+      for (const child of Object.values(value)) visit(child);
   };
   visit(parseAst(text, { lang: 'ts' }));
   nodesByText.set(text, nodes);
   return nodes;
 }
 
-/** What an expression is called: `Date.now` for a member, `setTimeout` for a name, `''` for anything else. */
+/**
+ * What an expression is called: `Date.now` for a member, `setTimeout` for a name, `''` for anything
+ * else.
+ */
 export function nameOf(node: unknown): string {
   if (!isNode(node)) return '';
   if (node.type === 'Identifier') return String(node.name);
   if (node.type !== 'MemberExpression') return '';
-  const property = node.computed ? (node.property as SyntaxNode).value : (node.property as SyntaxNode).name;
+  const property = node.computed
+    ? (node.property as SyntaxNode).value
+    : (node.property as SyntaxNode).name;
   return `${nameOf(node.object)}.${property}`;
 }
 
 export type Import = {
   /** A path of `ourFiles`, or the name of a package. */
   readonly target: string;
-  /** Whether it is gone once the types are: Node keeps `import { type A } from 'b'` as an import of `b`. */
+  /**
+   * Whether it is gone once the types are: Node keeps `import { type A } from 'b'` as an import of
+   * `b`.
+   */
   readonly typeOnly: boolean;
   /** Whether it is loaded only once the code asks for it. */
   readonly isDeferred: boolean;
@@ -67,10 +86,14 @@ export type Import = {
 /** Everything that a file imports or re-exports. */
 export function importsOf(path: string, text = textOf(path)): readonly Import[] {
   return nodesOf(text).flatMap((node): Import[] => {
-    const source = isNode(node.source) && node.source.type === 'Literal' ? node.source.value : undefined;
+    const source =
+      isNode(node.source) && node.source.type === 'Literal' ? node.source.value : undefined;
     if (typeof source !== 'string') return [];
-    const typeOnly = node.importKind === 'type' || node.exportKind === 'type' || node.type === 'TSImportType';
-    const target = source.startsWith('.') ? posix.join(posix.dirname(path), source) : packageOf(source);
+    const typeOnly =
+      node.importKind === 'type' || node.exportKind === 'type' || node.type === 'TSImportType';
+    const target = source.startsWith('.')
+      ? posix.join(posix.dirname(path), source)
+      : packageOf(source);
     return [{ target, typeOnly, isDeferred: node.type === 'ImportExpression' }];
   });
 }
@@ -78,5 +101,7 @@ export function importsOf(path: string, text = textOf(path)): readonly Import[] 
 /** `@google-cloud/pubsub` of `@google-cloud/pubsub/build/x`; a module of Node as it is. */
 const packageOf = (source: string): string => {
   const parts = source.split('/');
-  return source.startsWith('node:') ? source : parts.slice(0, source.startsWith('@') ? 2 : 1).join('/');
+  return source.startsWith('node:')
+    ? source
+    : parts.slice(0, source.startsWith('@') ? 2 : 1).join('/');
 };

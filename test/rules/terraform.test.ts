@@ -2,7 +2,11 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { grants } from '../../scripts/terraform-grants.ts';
 import { readConfigurations, resourcesOf, terraformFolder } from '../../scripts/terraform-hcl.ts';
-import { documentedModules, grantRows, renderTerraformReadme } from '../../scripts/terraform-readme.ts';
+import {
+  documentedModules,
+  grantRows,
+  renderTerraformReadme,
+} from '../../scripts/terraform-readme.ts';
 import { renderSettings } from '../../scripts/terraform-settings.ts';
 import { importsOf, nonEmpty, ourFiles, textOf } from './source.ts';
 
@@ -42,8 +46,12 @@ const besides = ['iam.serviceAccountUser', 'cloudbuild.builds.editor'];
 describe('terraform/README.md', () => {
   test('gives who applies a role for every type of resource, and no other', () => {
     const types = resourcesOf(configurations, /^google_/).map(({ type }) => type);
-    const needed = types.map((type) => Object.entries(makers).find(([start]) => type.startsWith(start))?.[1] ?? `one for ${type}`);
-    const [, table = ''] = /^The account that runs Terraform .*\n((?:\n|\|.*\n)+)/m.exec(readme) ?? [];
+    const needed = types.map(
+      (type) =>
+        Object.entries(makers).find(([start]) => type.startsWith(start))?.[1] ?? `one for ${type}`,
+    );
+    const [, table = ''] =
+      /^The account that runs Terraform .*\n((?:\n|\|.*\n)+)/m.exec(readme) ?? [];
     const given = [...table.matchAll(/`roles\/([\w.]+)`/g)].map(([, role]) => role);
     expect(given.sort()).toEqual([...new Set([...needed, ...besides])].sort());
   });
@@ -62,12 +70,17 @@ describe('terraform/README.md', () => {
     );
     const [first] = grants;
     if (!first) throw new Error('there is no grant');
-    expect(() => grantRows(configurations, [{ ...first, member: 'allUsers' }, ...grants.slice(1)])).toThrow(
+    expect(() =>
+      grantRows(configurations, [{ ...first, member: 'allUsers' }, ...grants.slice(1)]),
+    ).toThrow(
       /\.invoker is for \$\{google_service_account\.invoker\.member\}; it is described for allUsers/,
     );
-    expect(() => grantRows(configurations, [...grants, { ...first, at: 'modules/topic google_pubsub_topic_iam_member.all' }])).toThrow(
-      'there is no grant modules/topic google_pubsub_topic_iam_member.all',
-    );
+    expect(() =>
+      grantRows(configurations, [
+        ...grants,
+        { ...first, at: 'modules/topic google_pubsub_topic_iam_member.all' },
+      ]),
+    ).toThrow('there is no grant modules/topic google_pubsub_topic_iam_member.all');
   });
 });
 
@@ -78,28 +91,37 @@ describe('terraform/settings.json', () => {
 });
 
 describe('terraform/firestore.indexes.json', () => {
-  const { fieldOverrides } = JSON.parse(readFileSync(`${terraformFolder}firestore.indexes.json`, 'utf8'));
+  const { fieldOverrides } = JSON.parse(
+    readFileSync(`${terraformFolder}firestore.indexes.json`, 'utf8'),
+  );
 
   test('exempts every field of each collection that the code has', () => {
-    const named = [...source.matchAll(/refix\}(ptk-[a-z-]+)`/g)].map(([, collection]) => collection);
-    const exempt = fieldOverrides.filter(({ fieldPath }: Record<string, string>) => fieldPath === '*');
-    expect(exempt.map(({ collectionGroup }: Record<string, string>) => collectionGroup).sort()).toEqual(
-      [...new Set(nonEmpty(named))].sort(),
+    const named = [...source.matchAll(/refix\}(ptk-[a-z-]+)`/g)].map(
+      ([, collection]) => collection,
     );
+    const exempt = fieldOverrides.filter(
+      ({ fieldPath }: Record<string, string>) => fieldPath === '*',
+    );
+    expect(
+      exempt.map(({ collectionGroup }: Record<string, string>) => collectionGroup).sort(),
+    ).toEqual([...new Set(nonEmpty(named))].sort());
   });
 });
 
 describe('alerts on the log', () => {
   const observability = readFileSync(`${terraformFolder}modules/observability/main.tf`, 'utf8');
-  const textsIn = (list: string) => [...list.matchAll(/"([^"]+)\\?"/g)].map(([, message = '']) => message.replace('\\', ''));
+  const textsIn = (list: string) =>
+    [...list.matchAll(/"([^"]+)\\?"/g)].map(([, message = '']) => message.replace('\\', ''));
   /** Of the functions, or of the release. */
   const alertsOn = (logs: string) => [
-    ...[...observability.matchAll(new RegExp(`logs +=.*${logs}.*\\n +messages = \\[(.*)\\]`, 'g'))].flatMap(([, list = '']) =>
-      textsIn(list),
-    ),
-    ...[...observability.matchAll(new RegExp(`${logs}[^}]*\\} AND jsonPayload\\.message = \\\\(".*")`, 'g'))].flatMap(([, text = '']) =>
-      textsIn(text),
-    ),
+    ...[
+      ...observability.matchAll(new RegExp(`logs +=.*${logs}.*\\n +messages = \\[(.*)\\]`, 'g')),
+    ].flatMap(([, list = '']) => textsIn(list)),
+    ...[
+      ...observability.matchAll(
+        new RegExp(`${logs}[^}]*\\} AND jsonPayload\\.message = \\\\(".*")`, 'g'),
+      ),
+    ].flatMap(([, text = '']) => textsIn(text)),
   ];
   const deployables = { function_logs: 'functions/index.ts', release_logs: 'appengine/main.ts' };
 
@@ -114,20 +136,32 @@ describe('alerts on the log', () => {
   /** Written out, or of two parts as `${what} not published`. */
   const isLogged = (message: string, text: string): boolean => {
     const [, what, rest] = /^(\w+(?: letter)?) (not published)$/.exec(message) ?? [];
-    return text.includes(`'${message}'`) || (what !== undefined && text.includes(`'${what}'`) && text.includes(`\${what} ${rest}`));
+    return (
+      text.includes(`'${message}'`) ||
+      (what !== undefined && text.includes(`'${what}'`) && text.includes(`\${what} ${rest}`))
+    );
   };
 
-  test.each(Object.entries(deployables))('match what the deployable of %s writes, word for word', (logs, path) => {
-    const text = textWith(path);
-    const messages = alertsOn(logs);
-    expect(messages.length).toBeGreaterThanOrEqual(4);
-    expect(messages.filter((message) => !isLogged(message, text))).toEqual([]);
-    expect(isLogged('stream stands still', text)).toBe(false);
-  });
+  test.each(Object.entries(deployables))(
+    'match what the deployable of %s writes, word for word',
+    (logs, path) => {
+      const text = textWith(path);
+      const messages = alertsOn(logs);
+      expect(messages.length).toBeGreaterThanOrEqual(4);
+      expect(messages.filter((message) => !isLogged(message, text))).toEqual([]);
+      expect(isLogged('stream stands still', text)).toBe(false);
+    },
+  );
 
   test('and on metrics name the type of their resource', () => {
-    const filters = [...observability.matchAll(/filter += "(.*)"$/gm)].map(([, filter = '']) => filter);
+    const filters = [...observability.matchAll(/filter += "(.*)"$/gm)].map(
+      ([, filter = '']) => filter,
+    );
     expect(filters.length).toBeGreaterThan(5);
-    expect(filters.filter((filter) => !/^\$\{(local\.(in_|release_logs)|each\.value\.logs)/.test(filter))).toEqual([]);
+    expect(
+      filters.filter(
+        (filter) => !/^\$\{(local\.(in_|release_logs)|each\.value\.logs)/.test(filter),
+      ),
+    ).toEqual([]);
   });
 });

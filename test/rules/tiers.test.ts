@@ -1,15 +1,25 @@
 import { execFileSync } from 'node:child_process';
 import { relative } from 'node:path';
 import { expect, test } from 'vitest';
-import { firestoreOnly, postgresTierOf, runsOnFirestore, runsOnPostgres } from '../support/both-databases.ts';
+import {
+  firestoreOnly,
+  postgresTierOf,
+  runsOnFirestore,
+  runsOnPostgres,
+} from '../support/both-databases.ts';
 import { imports, isSeeded, type Tier, tierOf, usesBrowser } from '../support/tiers.ts';
 import { nonEmpty, ourFiles, root, textOf } from './source.ts';
 
-const { scripts } = JSON.parse(textOf('package.json')) as { readonly scripts: Readonly<Record<string, string>> };
+const { scripts } = JSON.parse(textOf('package.json')) as {
+  readonly scripts: Readonly<Record<string, string>>;
+};
 
 const onPostgres = (path: string) => `${path} on Postgres`;
 
-/** The test files that a script of package.json runs, once per database, as Vitest itself lists them. */
+/**
+ * The test files that a script of package.json runs, once per database, as Vitest itself lists
+ * them.
+ */
 function runsOf(script: string): readonly string[] {
   const flags = (scripts[script] ?? '').replace(/^vitest run /, '').split(' ');
   const { EMULATORS: _, ...env } = process.env;
@@ -18,7 +28,9 @@ function runsOf(script: string): readonly string[] {
     execFileSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' }),
   );
   return nonEmpty(
-    listed.map(({ file, projectName }) => (projectName.endsWith('-postgres') ? onPostgres(relative(root, file)) : relative(root, file))),
+    listed.map(({ file, projectName }) =>
+      projectName.endsWith('-postgres') ? onPostgres(relative(root, file)) : relative(root, file),
+    ),
   );
 }
 
@@ -39,8 +51,14 @@ test.each([
 
 test('the nightly tier runs everything else, and every file with random input', () => {
   const earlier = new Set([...runsIn('quick'), ...runsIn('long')]);
-  const everything = [...all.filter(runsOnFirestore), ...nonEmpty(all.filter(runsOnPostgres)).map(onPostgres)];
-  const expected = [...everything.filter((run) => !earlier.has(run)), ...nonEmpty(all.filter(isSeeded).filter(runsOnFirestore))];
+  const everything = [
+    ...all.filter(runsOnFirestore),
+    ...nonEmpty(all.filter(runsOnPostgres)).map(onPostgres),
+  ];
+  const expected = [
+    ...everything.filter((run) => !earlier.has(run)),
+    ...nonEmpty(all.filter(isSeeded).filter(runsOnFirestore)),
+  ];
   const nightly = new Set(runsOf('test:nightly'));
   expect(expected.filter((run) => !nightly.has(run))).toEqual([]);
 });
@@ -58,15 +76,24 @@ test('.ci/run and the CI workflow run the same commands', () => {
 
 test('a release is published only after every tier has passed', () => {
   const release = textOf('.github/workflows/release.yml');
-  for (const name of ['ci', 'nightly']) expect(release).toContain(`  ${name}:\n    uses: ./.github/workflows/${name}.yml`);
+  for (const name of ['ci', 'nightly'])
+    expect(release).toContain(`  ${name}:\n    uses: ./.github/workflows/${name}.yml`);
   expect(release).toContain('  publish:\n    needs: [ci, nightly, pack]');
   expect(textOf('.github/workflows/nightly.yml')).toContain('npm run test:nightly');
 });
 
 test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {
-  expect(Object.keys(firestoreOnly).filter((path) => !imports(path, 'test/support/database-under-test.ts'))).toEqual([]);
+  expect(
+    Object.keys(firestoreOnly).filter(
+      (path) => !imports(path, 'test/support/database-under-test.ts'),
+    ),
+  ).toEqual([]);
 });
 
 test('no configuration retries a test', () => {
-  expect([textOf('vitest.config.ts'), textOf('.ci/run'), ...Object.values(scripts)].filter((text) => /\bretry\b/.test(text))).toEqual([]);
+  expect(
+    [textOf('vitest.config.ts'), textOf('.ci/run'), ...Object.values(scripts)].filter((text) =>
+      /\bretry\b/.test(text),
+    ),
+  ).toEqual([]);
 });

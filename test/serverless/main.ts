@@ -10,9 +10,16 @@ const { values } = parseArgs({
   },
 });
 const result = await runServerless({
-  ...{ messages: Number(values.messages), seed: Number(values.seed), wake: values.tick ? 'tick' : 'tasks', endEvery: 100 },
-  ...(values.verbose && { onLine: (line: string, instance: number) => console.error(instance, line) }),
+  messages: Number(values.messages),
+  seed: Number(values.seed),
+  wake: values.tick ? 'tick' : 'tasks',
+  endEvery: 100,
+  ...(values.verbose && {
+    onLine: (line: string, instance: number) => console.error(instance, line),
+  }),
 });
 console.log(JSON.stringify({ serverless: result }));
 const { effects, messages, lost, duplicated, outOfOrder, early, denied } = result;
-process.exit(effects === messages && lost + duplicated + outOfOrder + early + denied.length === 0 ? 0 : 1);
+process.exit(
+  effects === messages && lost + duplicated + outOfOrder + early + denied.length === 0 ? 0 : 1,
+);

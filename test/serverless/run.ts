@@ -26,50 +26,85 @@ const publishers = 4;
 /** A killed instance leaves Firestore's locks behind for a minute. */
 const stuckMs = 240_000;
 
-/** Runs a service on the freezing host, under the strict emulator and over TLS, and ends its instances at random. */
+/**
+ * Runs a service on the freezing host, under the strict emulator and over TLS, and ends its
+ * instances at random.
+ */
 export async function runServerless({ messages, seed, wake, endEvery, onLine }: ServerlessOptions) {
   const random = seededRandom(seed);
   const cloud = await startShopCloud({ seed, rules });
   const { emulator } = cloud;
   const host = await startFreezingHost({
     args: [join(import.meta.dirname, 'service.mjs')],
-    env: (url) => ({ ...cloud.env, ...(wake === 'tasks' && { TASK_QUEUES: queue, RELEASE_URL: url, RELEASE_ACCOUNT: token.account }) }),
-    ...{ concurrency: 20, maxInstances: 3, idleMs: 5_000, seed, ...(onLine && { onLine }) },
+    env: (url) => ({
+      ...cloud.env,
+      ...(wake === 'tasks' && {
+        TASK_QUEUES: queue,
+        RELEASE_URL: url,
+        RELEASE_ACCOUNT: token.account,
+      }),
+    }),
+    concurrency: 20,
+    maxInstances: 3,
+    idleMs: 5_000,
+    seed,
+    ...(onLine && { onLine }),
   });
   const planned: Planned[] = [];
-  const effects = () => Object.values(emulator.firestore.collection('effects')) as unknown as Effect[];
+  const effects = () =>
+    Object.values(emulator.firestore.collection('effects')) as unknown as Effect[];
   const sent = () =>
-    new Set(emulator.pubsub.messages(subscriptionOf('shipped')).map(({ message }) => Buffer.from(message.data).toString()));
+    new Set(
+      emulator.pubsub
+        .messages(subscriptionOf('shipped'))
+        .map(({ message }) => Buffer.from(message.data).toString()),
+    );
 
   /** Half of the messages are in streams, of which each publisher has five. */
   const messageOf = (publisher: number) => {
     const key = `order-${planned.length}`;
     const stream = random() < 0.5 ? `customer-${publisher}-${Math.floor(random() * 5)}` : undefined;
-    const soon = (share: number) => (random() < share ? Date.now() + 1_000 + Math.floor(random() * 4_000) : undefined);
+    const soon = (share: number) =>
+      random() < share ? Date.now() + 1_000 + Math.floor(random() * 4_000) : undefined;
     const deliverAt = !stream ? soon(0.2) : undefined;
     const json = { failsOnce: random() < 0.06, waitsUntilMs: soon(0.06), sends: random() < 0.1 };
     const position = stream ? planned.filter((earlier) => earlier.stream === stream).length : 0;
-    planned.push({ key, position, sends: json.sends, ...(stream && { stream }), ...(deliverAt && { deliverAt }) });
+    planned.push({
+      key,
+      position,
+      sends: json.sends,
+      ...(stream && { stream }),
+      ...(deliverAt && { deliverAt }),
+    });
     return { key, stream, deliverAt, json };
   };
   const publish = async (publisher: number) => {
     while (planned.length < messages) {
-      const group = Array.from({ length: Math.min(groupSize, messages - planned.length) }, () => messageOf(publisher));
+      const group = Array.from({ length: Math.min(groupSize, messages - planned.length) }, () =>
+        messageOf(publisher),
+      );
       const body = JSON.stringify({ messages: group, inTransaction: random() < 0.5 });
-      const place = async () => (await fetch(`${host.url}/orders`, { method: 'POST', body })).status === 204;
-      for (let times = random() < 0.1 ? 2 : 1; times > 0; times--) await until('the orders are placed', place, stuckMs, 500);
+      const place = async () =>
+        (await fetch(`${host.url}/orders`, { method: 'POST', body })).status === 204;
+      for (let times = random() < 0.1 ? 2 : 1; times > 0; times--)
+        await until('the orders are placed', place, stuckMs, 500);
     }
   };
 
-  const schedule = wake === 'tick' ? setInterval(() => void cloud.call(`${host.url}/work`).catch(() => {}), 1_000) : undefined;
+  const schedule =
+    wake === 'tick'
+      ? setInterval(() => void cloud.call(`${host.url}/work`).catch(() => {}), 1_000)
+      : undefined;
   let ends = 0;
   let progress = { count: 0, atMs: Date.now() };
   const isOver = () => {
     const count = effects().length;
     if (count > progress.count) progress = { count, atMs: Date.now() };
-    if (count >= (ends + 1) * endEvery && count < messages) void host.endRandom(ends++ % 2 === 0 ? 'SIGKILL' : 'SIGTERM');
+    if (count >= (ends + 1) * endEvery && count < messages)
+      void host.endRandom(ends++ % 2 === 0 ? 'SIGKILL' : 'SIGTERM');
     if (Date.now() - progress.atMs > stuckMs) return true;
-    const isDelivered = count >= messages && emulator.pubsub.backlog(subscriptionOf('shipping')) === 0;
+    const isDelivered =
+      count >= messages && emulator.pubsub.backlog(subscriptionOf('shipping')) === 0;
     return isDelivered && verdictOf(planned, effects(), [], sent()).lost === 0;
   };
   try {
@@ -80,9 +115,14 @@ export async function runServerless({ messages, seed, wake, endEvery, onLine }: 
     ]);
     clearInterval(schedule);
     await host.endAll('SIGTERM');
-    const runs = host.lines.flatMap((line): Run[] => (line.startsWith('{"run"') ? JSON.parse(line) : []));
+    const runs = host.lines.flatMap((line): Run[] =>
+      line.startsWith('{"run"') ? JSON.parse(line) : [],
+    );
     return {
-      ...{ messages, wake, effects: effects().length, ...verdictOf(planned, effects(), runs, sent()) },
+      messages,
+      wake,
+      effects: effects().length,
+      ...verdictOf(planned, effects(), runs, sent()),
       delayed: planned.filter(({ deliverAt }) => deliverAt).length,
       retried: new Set(runs.filter(({ attempt }) => attempt > 1).map(({ run }) => run)).size,
       faults: emulator.faults.counts(),
@@ -91,7 +131,9 @@ export async function runServerless({ messages, seed, wake, endEvery, onLine }: 
       /** Instances that had not exited 10 s after SIGTERM. */
       overran: host.exits.filter(({ overran }) => overran).length,
       // `connect` checks the queue if it may.
-      denied: emulator.permissionsDenied().filter(({ permission }) => permission !== 'cloudtasks.queues.get'),
+      denied: emulator
+        .permissionsDenied()
+        .filter(({ permission }) => permission !== 'cloudtasks.queues.get'),
     };
   } finally {
     clearInterval(schedule);

@@ -20,7 +20,12 @@ async function ship({ key, stream, value }, { transaction, send, attempt }) {
 }
 
 const leaseMs = 10_000;
-const options = { transaction: true, retry: { attempts: 100, minMs: 1_500, maxMs: 5_000 }, dedup: { leaseMs }, fifo: { leaseMs } };
+const options = {
+  transaction: true,
+  retry: { attempts: 100, minMs: 1_500, maxMs: 5_000 },
+  dedup: { leaseMs },
+  fifo: { leaseMs },
+};
 const shipping = await ptk.receive('shipping', ship, options);
 
 async function place(request, response) {
@@ -35,8 +40,16 @@ async function place(request, response) {
   }
 }
 
-const routes = { '/orders': place, '/pubsub': shipping.listener, '/tasks/release': ptk.release, '/work': ptk.work };
-const server = createServer((request, response) => routes[request.url](request, response)).listen(process.env.PORT, '127.0.0.1');
+const routes = {
+  '/orders': place,
+  '/pubsub': shipping.listener,
+  '/tasks/release': ptk.release,
+  '/work': ptk.work,
+};
+const server = createServer((request, response) => routes[request.url](request, response)).listen(
+  process.env.PORT,
+  '127.0.0.1',
+);
 process.once('SIGTERM', async () => {
   server.close();
   await ptk.close();

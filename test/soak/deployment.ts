@@ -11,18 +11,32 @@ export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;
 const sink = (file: string) => `module:${fileURLToPath(new URL(file, import.meta.url))}`;
 
 /**
- * The two ways in which an effect is there once though its process is killed: it commits with its record, or `reconcile` looks for it.
- * Only the second depends on a lease outlasting a live handler, so that lease is long. The others can end early without changing the result.
+ * The two ways in which an effect is there once though its process is killed: it commits with its
+ * record, or `reconcile` looks for it. Only the second depends on a lease outlasting a live
+ * handler, so that lease is long. The others can end early without changing the result.
  */
 const ownSettings: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   fifo: { SINK: sink('./firestore-sink.ts'), DEDUP_MODE: 'inbox' },
-  dedup: { SINK: sink('./redis-sink.ts'), STORE: 'redis', DEDUP_EFFECTS: 'external', DEDUP_LEASE_MS: '60000' },
+  dedup: {
+    SINK: sink('./redis-sink.ts'),
+    STORE: 'redis',
+    DEDUP_EFFECTS: 'external',
+    DEDUP_LEASE_MS: '60000',
+  },
 };
 
 export type Deployment = Awaited<ReturnType<typeof deploy>>;
 
-/** The three functions and the release as processes, with topics, subscriptions and a queue of their own. */
-export async function deploy(name: string, pubsub: PubSub, tasks: CloudTasksClient, environment: Readonly<Record<string, string>>) {
+/**
+ * The three functions and the release as processes, with topics, subscriptions and a queue of their
+ * own.
+ */
+export async function deploy(
+  name: string,
+  pubsub: PubSub,
+  tasks: CloudTasksClient,
+  environment: Readonly<Record<string, string>>,
+) {
   const parent = `projects/${pubsub.projectId}/locations/local`;
   const queue = `${parent}/queues/${name}`;
   const topicOf = (way: Way) => `${name}-${way}`;
@@ -42,13 +56,25 @@ export async function deploy(name: string, pubsub: PubSub, tasks: CloudTasksClie
     RELEASE_URL: `http://127.0.0.1:${releasePort}`,
     RELEASE_ACCOUNT: `release@${pubsub.projectId}.iam.gserviceaccount.com`,
   };
-  await tasks.createQueue({ parent, queue: { name: queue, retryConfig: { maxBackoff: { seconds: 5 } } } });
+  await tasks.createQueue({
+    parent,
+    queue: { name: queue, retryConfig: { maxBackoff: { seconds: 5 } } },
+  });
 
   const processes = await Promise.all(
     deployables.map(async (deployable) => {
       const inspectPort = await freePort();
-      const env = { ...settings, ...ownSettings[deployable], NODE_OPTIONS: `--inspect=${inspectPort}` };
-      if (deployable === 'release') return { ...(await startAppEngine({ ...env, PORT: releasePort })), deployable, inspectPort };
+      const env = {
+        ...settings,
+        ...ownSettings[deployable],
+        NODE_OPTIONS: `--inspect=${inspectPort}`,
+      };
+      if (deployable === 'release')
+        return {
+          ...(await startAppEngine({ ...env, PORT: releasePort })),
+          deployable,
+          inspectPort,
+        };
       const running = await startFunction(deployable, env);
       const [topic] = await pubsub.createTopic(topicOf(deployable));
       const retryPolicy = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 5 } };
@@ -68,7 +94,9 @@ export async function deploy(name: string, pubsub: PubSub, tasks: CloudTasksClie
     /** As Cloud Scheduler does; a function that is down just now is asked the next time. */
     async sweep(): Promise<void> {
       await Promise.allSettled(
-        ['sweep', 'relay'].map(async (path) => (await fetch(`${processes[0]?.url}/${path}`, { method: 'POST' })).text()),
+        ['sweep', 'relay'].map(async (path) =>
+          (await fetch(`${processes[0]?.url}/${path}`, { method: 'POST' })).text(),
+        ),
       );
     },
     /** What each process holds once its garbage is collected. */

@@ -1,8 +1,10 @@
 /**
- * `npm run soak`: a million messages through the built deployables, 5 % of them delivered twice and 5 % late, with a `kill -9` each minute.
- * `--kills N` spreads N kills evenly over the messages instead, whatever the speed of the machine. `--seed N` seeds the faults.
+ * `npm run soak`: a million messages through the built deployables, 5 % of them delivered twice and
+ * 5 % late, with a `kill -9` each minute. `--kills N` spreads N kills evenly over the messages
+ * instead, whatever the speed of the machine. `--seed N` seeds the faults.
  *
- * A kill would hide a leak, so two deployments take half of the messages each: the processes of one are killed in turn, those of the other are weighed.
+ * A kill would hide a leak, so two deployments take half of the messages each: the processes of one
+ * are killed in turn, those of the other are weighed.
  */
 
 import { parseArgs } from 'node:util';
@@ -35,9 +37,13 @@ const step = 2 * linesOfOrder;
 const [messages, killEveryMs] = [Number(values.messages), Number(values['kill-every']) * 1_000];
 if (!(messages > 0 && messages % (2 * step) === 0))
   throw new Error(`--messages is ${values.messages}; it must be a multiple of ${2 * step}`);
-if (!(killEveryMs >= 1_000)) throw new Error(`--kill-every is ${values['kill-every']}; it must be a number of seconds from 1`);
+if (!(killEveryMs >= 1_000))
+  throw new Error(`--kill-every is ${values['kill-every']}; it must be a number of seconds from 1`);
 const plannedKills = values.kills === undefined ? undefined : Number(values.kills);
-if (plannedKills !== undefined && !(/^\d+$/.test(values.kills ?? '') && plannedKills < messages / step))
+if (
+  plannedKills !== undefined &&
+  !(/^\d+$/.test(values.kills ?? '') && plannedKills < messages / step)
+)
   throw new Error(`--kills is ${values.kills}; it must be a whole number below ${messages / step}`);
 const seed = values.seed === undefined ? defaultSeed : seedOf(values.seed);
 console.log(`seed ${seed}`);
@@ -53,14 +59,21 @@ const emulator = await startOurs(['--max-old-space-size=4000'], [`--seed=${seed}
 const redisServer = await startRedisServer();
 process.once('exit', () => void redisServer.kill());
 const redis = await createClient({ url: redisServer.url }).connect();
-const environment = { ...environmentOf(emulator), REDIS_URL: redisServer.url, METADATA_SERVER_DETECTION: 'none' };
+const environment = {
+  ...environmentOf(emulator),
+  REDIS_URL: redisServer.url,
+  METADATA_SERVER_DETECTION: 'none',
+};
 // Google's clients read the emulators' addresses only from process.env.
 Object.assign(process.env, environment);
 const ask = async <T>(path: string, init?: RequestInit) =>
   (await fetch(`http://${emulator.addresses.pubsub}${path}`, init)).json() as Promise<T>;
 const pubsub = new PubSub({ projectId });
 const tasks = cloudTasksClient(projectId, emulator.addresses.tasks);
-const [killed, weighed] = await Promise.all([deploy('killed', pubsub, tasks, environment), deploy('weighed', pubsub, tasks, environment)]);
+const [killed, weighed] = await Promise.all([
+  deploy('killed', pubsub, tasks, environment),
+  deploy('weighed', pubsub, tasks, environment),
+]);
 const both = [killed, weighed];
 const ptk = await connect({ projectId, pubsub, relay: false });
 const rules = [
@@ -85,7 +98,15 @@ for (const name of leaking) console.log(`the heap of ${name} has grown`);
 const heapMb = { [firstLook]: before, [messages]: after };
 console.log(
   JSON.stringify({
-    soak: { messages, duplicates: counts.duplicate, disordered: counts.reorder, kills, ...faults, heapMb, seconds: seconds() },
+    soak: {
+      messages,
+      duplicates: counts.duplicate,
+      disordered: counts.reorder,
+      kills,
+      ...faults,
+      heapMb,
+      seconds: seconds(),
+    },
   }),
 );
 // Every process that was started ends with this one.
@@ -101,7 +122,9 @@ async function killNext(): Promise<void> {
   const victim = killed.processes[kills++ % deployables.length];
   console.log(`${seconds()} s, ${published} messages: kill -9 of ${victim?.deployable}`);
   const logged = both.flatMap(({ processes }) => processes.flatMap(({ log }) => log));
-  for (const [line, { length }] of Map.groupBy(logged, ({ message, reason = '' }) => `${message} ${reason}`.replace(/\d+/g, 'N')))
+  for (const [line, { length }] of Map.groupBy(logged, ({ message, reason = '' }) =>
+    `${message} ${reason}`.replace(/\d+/g, 'N'),
+  ))
     console.log(`  logged ${length} times so far: ${line}`);
   await victim?.kill();
   await victim?.restart();
@@ -122,7 +145,10 @@ async function runUntil(count: number): Promise<Faults> {
     return (await audit()).lost === 0;
   };
   // On a timeout the audit below reports what is missing.
-  await waitFor(isBooked, { interval: 1_000, timeout: { milliseconds: patienceMs, fallback: () => {} } });
+  await waitFor(isBooked, {
+    interval: 1_000,
+    timeout: { milliseconds: patienceMs, fallback: () => {} },
+  });
   // Copies that are still in flight could book a line twice.
   await backlogBelow(1);
   return audit();
@@ -135,19 +161,33 @@ function backlogBelow(limit: number): Promise<void> {
 
 function publishOrder({ name, topicOf }: Deployment, number: number): Promise<unknown> {
   const [order, way] = [`${name}-${number}`, wayOf(number)];
-  const lines = Array.from({ length: linesOfOrder }, (_, line) => ({ key: `${order}/${line}`, json: { order, line } satisfies Line }));
-  if (way !== 'delay') return ptk.publish(topicOf(way), way === 'fifo' ? lines.map((line) => ({ ...line, stream: order })) : lines);
-  const publish = createPublisher({ publisher: pubsubPublisher(pubsub), topic: topicOf(way), system });
+  const lines = Array.from({ length: linesOfOrder }, (_, line) => ({
+    key: `${order}/${line}`,
+    json: { order, line } satisfies Line,
+  }));
+  if (way !== 'delay')
+    return ptk.publish(
+      topicOf(way),
+      way === 'fifo' ? lines.map((line) => ({ ...line, stream: order })) : lines,
+    );
+  const publish = createPublisher({
+    publisher: pubsubPublisher(pubsub),
+    topic: topicOf(way),
+    system,
+  });
   return Promise.all(lines.map((line) => publish({ ...line, delayMs: 2_000 })));
 }
 
 async function audit(): Promise<Faults> {
   const { docs } = await ptk.firestore.collection('orders').get();
-  const booked = new Map<string, readonly string[]>(docs.map((order) => [order.id, order.get('lines')]));
+  const booked = new Map<string, readonly string[]>(
+    docs.map((order) => [order.id, order.get('lines')]),
+  );
   const sum = { lost: 0, doubled: 0, outOfOrder: 0 };
   for (let number = 0; number < published / step; number++)
     for (const { name } of both) {
-      const entries = booked.get(`${name}-${number}`) ?? (await redis.lRange(`${name}-${number}`, 0, -1));
+      const entries =
+        booked.get(`${name}-${number}`) ?? (await redis.lRange(`${name}-${number}`, 0, -1));
       const found = faultsOf(
         wayOf(number),
         entries.map((entry) => Number.parseInt(entry, 10)),

@@ -11,9 +11,15 @@ export type Backend = Pick<Emulator, 'env' | 'tasks' | 'appEngine' | 'faults' | 
   checkInspected(): void;
   /** Resolves once these subscriptions hold no message without an ack. */
   untilEmpty(projectId: string, ...subscriptions: readonly [string, ...string[]]): Promise<void>;
-  /** A lease for deployables that only `expireLeases` ends. Google's emulators have no clock to move, so there it is short and real. */
+  /**
+   * A lease for deployables that only `expireLeases` ends. Google's emulators have no clock to
+   * move, so there it is short and real.
+   */
   readonly leaseMs: number;
-  /** Moves the stores' clock forward by `leaseMs`. @throws Error if the backend was given a `time` of its own */
+  /**
+   * Moves the stores' clock forward by `leaseMs`.
+   * @throws Error if the backend was given a `time` of its own
+   */
   expireLeases(): void;
 };
 
@@ -26,7 +32,8 @@ export function untilAcked(
   projectId: string,
   ...subscriptions: readonly [string, ...string[]]
 ): Promise<void> {
-  const unacked = () => subscriptions.map((name) => pubsub.backlog(`projects/${projectId}/subscriptions/${name}`));
+  const unacked = () =>
+    subscriptions.map((name) => pubsub.backlog(`projects/${projectId}/subscriptions/${name}`));
   return expect.poll(unacked).toEqual(subscriptions.map(() => 0));
 }
 
@@ -44,7 +51,10 @@ function skippingTime(): Time & { skip(ms: number): void } {
   };
 }
 
-/** The embedded emulator; with `EMULATORS=official` Google's Pub/Sub and Firestore, and of ours Cloud Tasks alone. */
+/**
+ * The embedded emulator; with `EMULATORS=official` Google's Pub/Sub and Firestore, and of ours
+ * Cloud Tasks alone.
+ */
 export async function startBackend(options: EmulatorOptions = {}): Promise<Backend> {
   const time = skippingTime();
   const emulator = await startEmulator({ time, ...options });
@@ -52,16 +62,19 @@ export async function startBackend(options: EmulatorOptions = {}): Promise<Backe
   if (!isOfficial)
     return {
       ...emulator,
-      untilEmpty: (projectId, ...subscriptions) => untilAcked(emulator, projectId, ...subscriptions),
+      untilEmpty: (projectId, ...subscriptions) =>
+        untilAcked(emulator, projectId, ...subscriptions),
       checkInspected: () => {},
       leaseMs,
       expireLeases() {
-        if (options.time) throw new Error('this backend was given its own time; advance that instead');
+        if (options.time)
+          throw new Error('this backend was given its own time; advance that instead');
         time.skip(leaseMs);
       },
     };
   const [pubsub, firestore] = [inject('googlePubsub'), inject('googleFirestore')];
-  if (!pubsub || !firestore) throw new Error('EMULATORS is official, and Google’s emulators are not installed');
+  if (!pubsub || !firestore)
+    throw new Error('EMULATORS is official, and Google’s emulators are not installed');
   return {
     env: { ...emulator.env, PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore },
     pubsub: { address: pubsub },

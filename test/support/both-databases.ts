@@ -1,23 +1,33 @@
 import { imports, type Tier, tierOf } from './tiers.ts';
 
-/** Files that import `database-under-test.ts` and still run on Firestore alone, each with its reason. */
+/**
+ * Files that import `database-under-test.ts` and still run on Firestore alone, each with its
+ * reason.
+ */
 export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/contract/broken-queries.nightly.test.ts': "It breaks the streams of Firestore's queries",
   'test/contract/console-indexes.test.ts': 'On Postgres a migration creates every index',
-  'test/contract/console-size.nightly.test.ts': 'It counts billed reads; console-size.long.test.ts has the plans of Postgres',
+  'test/contract/console-size.nightly.test.ts':
+    'It counts billed reads; console-size.long.test.ts has the plans of Postgres',
   'test/e2e/console-size.nightly.test.ts': "It counts billed reads, in the emulator's own console",
-  'test/terraform/roles.nightly.test.ts': 'It is about the roles that Terraform grants on Firestore',
+  'test/terraform/roles.nightly.test.ts':
+    'It is about the roles that Terraform grants on Firestore',
   'test/contract/compact.long.test.ts': 'Postgres has no compact streams',
   'test/contract/connect-redrive-compact.long.test.ts': 'Postgres has no compact streams',
 };
 
 /** Whether a test file runs a second time, with Postgres as its database. */
-export const runsOnPostgres = (path: string): boolean => !(path in firestoreOnly) && imports(path, 'test/support/database-under-test.ts');
+export const runsOnPostgres = (path: string): boolean =>
+  !(path in firestoreOnly) && imports(path, 'test/support/database-under-test.ts');
 
 /** A file named `postgres-*` is about Postgres alone, so it runs only there. */
-export const runsOnFirestore = (path: string): boolean => !(path.includes('/postgres-') && runsOnPostgres(path));
+export const runsOnFirestore = (path: string): boolean =>
+  !(path.includes('/postgres-') && runsOnPostgres(path));
 
-/** Tests of the console, of commands, and of the parts of `connect` whose store calls the store contracts also cover. */
+/**
+ * Tests of the console, of commands, and of the parts of `connect` whose store calls the store
+ * contracts also cover.
+ */
 const nightlyOnPostgres = [
   /^test\/(e2e|emulator)\//,
   /^test\/contract\/(console-[a-z-]+|overview|registry)\./,
@@ -30,5 +40,7 @@ const nightlyOnPostgres = [
 /** The tier of a file's run on Postgres. The second run of a file is never quick. */
 export function postgresTierOf(path: string): Tier {
   if (!runsOnFirestore(path)) return tierOf(path);
-  return tierOf(path) === 'nightly' || nightlyOnPostgres.some((pattern) => pattern.test(path)) ? 'nightly' : 'long';
+  return tierOf(path) === 'nightly' || nightlyOnPostgres.some((pattern) => pattern.test(path))
+    ? 'nightly'
+    : 'long';
 }

@@ -4,20 +4,28 @@ import type { Broken } from './broken-stores.ts';
 type Store = RecordStore<Revised>;
 
 /** What is read goes through a change. */
-const reading = (store: Store, change: (stored: Stored<Revised>, key: string) => Stored<Revised> | undefined): Store => ({
+const reading = (
+  store: Store,
+  change: (stored: Stored<Revised>, key: string) => Stored<Revised> | undefined,
+): Store => ({
   async get(key) {
     const stored = await store.get(key);
     return stored && change(stored, key);
   },
   async put(key, ...rest) {
     const result = await store.put(key, ...rest);
-    return 'version' in result ? result : { conflict: result.conflict && change(result.conflict, key) };
+    return 'version' in result
+      ? result
+      : { conflict: result.conflict && change(result.conflict, key) };
   },
 });
 
 /** Versions are made of the record. */
 const versioned = (store: Store, versionOf: (record: Revised) => Version): Store => {
-  const { get, put } = reading(store, (stored) => ({ ...stored, version: versionOf(stored.record) }));
+  const { get, put } = reading(store, (stored) => ({
+    ...stored,
+    version: versionOf(stored.record),
+  }));
   return {
     get,
     async put(key, record, expected, keepMs) {
@@ -32,7 +40,9 @@ const versioned = (store: Store, versionOf: (record: Revised) => Version): Store
 /** Records are gone once they were kept for so long. */
 const keeping = (store: Store, keptMs: (keepMs: number | 'forever') => number): Store => {
   const kept = new Map<string, number>();
-  const { get, put } = reading(store, (stored, key) => (stored.nowMs >= stored.writtenAtMs + (kept.get(key) ?? 0) ? undefined : stored));
+  const { get, put } = reading(store, (stored, key) =>
+    stored.nowMs >= stored.writtenAtMs + (kept.get(key) ?? 0) ? undefined : stored,
+  );
   return {
     get,
     put(key, record, expected, keepMs) {
@@ -49,16 +59,23 @@ const racing = (store: Store): Store => ({
     const seen = await store.get(key);
     if ((seen?.version ?? 'absent') !== expected) return { conflict: seen };
     for (;;) {
-      const result = await store.put(key, record, (await store.get(key))?.version ?? 'absent', keepMs);
+      const result = await store.put(
+        key,
+        record,
+        (await store.get(key))?.version ?? 'absent',
+        keepMs,
+      );
       if ('version' in result) return result;
     }
   },
 });
 
 /** Instants without their milliseconds. */
-const inSeconds = (name: string, value: unknown) => (name.endsWith('Ms') ? Math.floor(Number(value) / 1_000) * 1_000 : value);
+const inSeconds = (name: string, value: unknown) =>
+  name.endsWith('Ms') ? Math.floor(Number(value) / 1_000) * 1_000 : value;
 
-const kept = (howLong: string) => `what is kept ${howLong} stays, and tells its age by the store's own clock`;
+const kept = (howLong: string) =>
+  `what is kept ${howLong} stays, and tells its age by the store's own clock`;
 
 const broken: readonly Broken<Store>[] = [
   [
@@ -69,7 +86,11 @@ const broken: readonly Broken<Store>[] = [
   [
     'instants are kept in seconds',
     'what is written reads back as it was, instants to the millisecond',
-    (store) => reading(store, (stored) => ({ ...stored, record: JSON.parse(JSON.stringify(stored.record), inSeconds) })),
+    (store) =>
+      reading(store, (stored) => ({
+        ...stored,
+        record: JSON.parse(JSON.stringify(stored.record), inSeconds),
+      })),
   ],
   [
     'the loser of a put is not told what is stored',
@@ -86,14 +107,20 @@ const broken: readonly Broken<Store>[] = [
     'a put with the version read replaces the record, and the version read before is over',
     ({ get, put }) => ({
       put: async (key, record, expected, keepMs) =>
-        put(key, record, expected === 'absent' ? expected : ((await get(key))?.version ?? expected), keepMs),
+        put(
+          key,
+          record,
+          expected === 'absent' ? expected : ((await get(key))?.version ?? expected),
+          keepMs,
+        ),
     }),
   ],
   [
     'a put with a version inserts what is not there',
     'a put with a version where nothing is stored is refused and told nothing',
     ({ get, put }) => ({
-      put: async (key, record, expected, keepMs) => put(key, record, (await get(key)) ? expected : 'absent', keepMs),
+      put: async (key, record, expected, keepMs) =>
+        put(key, record, (await get(key)) ? expected : 'absent', keepMs),
     }),
   ],
   [
@@ -107,13 +134,20 @@ const broken: readonly Broken<Store>[] = [
     (store) => versioned(store, ({ rev }) => String(rev)),
   ],
   ['two claims at once both win', 'of 50 puts at once where nothing is stored, one wins', racing],
-  ['of two updates at once one is lost', 'loses no update when 10 writers raise one record at once', racing],
+  [
+    'of two updates at once one is lost',
+    'loses no update when 10 writers raise one record at once',
+    racing,
+  ],
   [
     'a record is written field by field',
     'a record is read whole while it is written',
     (store) => {
       const runs = new Map<string, string>();
-      const { get } = reading(store, (stored, key) => ({ ...stored, record: { ...stored.record, runId: runs.get(key) ?? '' } }));
+      const { get } = reading(store, (stored, key) => ({
+        ...stored,
+        record: { ...stored.record, runId: runs.get(key) ?? '' },
+      }));
       return {
         get,
         async put(key, record, ...rest) {
@@ -128,9 +162,16 @@ const broken: readonly Broken<Store>[] = [
   [
     'a minute is kept as 60 ms',
     kept('for a minute'),
-    (store) => keeping(store, (keepMs) => (keepMs === 'forever' ? Number.POSITIVE_INFINITY : keepMs / 1_000)),
+    (store) =>
+      keeping(store, (keepMs) =>
+        keepMs === 'forever' ? Number.POSITIVE_INFINITY : keepMs / 1_000,
+      ),
   ],
-  ['`forever` is kept for no time', kept('for ever'), (store) => keeping(store, (keepMs) => (keepMs === 'forever' ? 0 : keepMs))],
+  [
+    '`forever` is kept for no time',
+    kept('for ever'),
+    (store) => keeping(store, (keepMs) => (keepMs === 'forever' ? 0 : keepMs)),
+  ],
   [
     'a record is as old as its read',
     kept('for a minute'),
@@ -196,4 +237,5 @@ const broken: readonly Broken<Store>[] = [
 ];
 
 /** Each breaks a promise of `RecordStore`, whatever else the store does and its records hold. */
-export const brokenRecordStores = <S>(): readonly Broken<S>[] => broken as unknown as readonly Broken<S>[];
+export const brokenRecordStores = <S>(): readonly Broken<S>[] =>
+  broken as unknown as readonly Broken<S>[];

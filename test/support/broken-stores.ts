@@ -6,12 +6,21 @@ type Contract<S> = (hooks: ContractHooks, open: OpenStore<S>, openDown?: OpenSto
 /** What is wrong with a store, the test that finds it, and the members that make it so. */
 export type Broken<S> = readonly [fault: string, title: string, breakIt: (store: S) => Partial<S>];
 
-/** Each test of a contract fails for a store that breaks its promise; `test/contract/` has those that pass. */
-export function findsBrokenStores<S extends object>(contract: Contract<S>, open: () => S, broken: readonly Broken<S>[]): void {
+/**
+ * Each test of a contract fails for a store that breaks its promise; `test/contract/` has those
+ * that pass.
+ */
+export function findsBrokenStores<S extends object>(
+  contract: Contract<S>,
+  open: () => S,
+  broken: readonly Broken<S>[],
+): void {
   describe(contract.name, () => {
     const unavailable = () => throwing(open(), new ToolkitError('STORE_UNAVAILABLE', 'down'));
     const titles = [...testsOf(contract, open).keys()];
-    const titlesOfDown = [...testsOf(contract, open, unavailable).keys()].filter((title) => !titles.includes(title));
+    const titlesOfDown = [...testsOf(contract, open, unavailable).keys()].filter(
+      (title) => !titles.includes(title),
+    );
 
     test.each(titlesOfDown)('lets an error of ours through: %s', async (title) => {
       await testsOf(contract, open, unavailable).get(title)?.();
@@ -26,7 +35,9 @@ export function findsBrokenStores<S extends object>(contract: Contract<S>, open:
     });
 
     test.each(titlesOfDown)('finds an error of the client as it is: %s', async (title) => {
-      const tests = testsOf(contract, open, () => throwing(open(), Object.assign(new Error('down'), { code: 'ECONNREFUSED' })));
+      const tests = testsOf(contract, open, () =>
+        throwing(open(), Object.assign(new Error('down'), { code: 'ECONNREFUSED' })),
+      );
       await expect(tests.get(title)?.()).rejects.toThrow();
     });
 
@@ -36,7 +47,9 @@ export function findsBrokenStores<S extends object>(contract: Contract<S>, open:
   });
 }
 
-function testsOf<S>(...[contract, ...stores]: [Contract<S>, OpenStore<S>, OpenStore<S>?]): ReadonlyMap<string, () => Promise<void>> {
+function testsOf<S>(
+  ...[contract, ...stores]: [Contract<S>, OpenStore<S>, OpenStore<S>?]
+): ReadonlyMap<string, () => Promise<void>> {
   const tests = new Map<string, () => Promise<void>>();
   contract({ test: (title, run) => tests.set(title, run) }, ...stores);
   return tests;
@@ -48,7 +61,10 @@ function throwing<S extends object>(store: S, error: Error): S {
     throw error;
   };
   const failing = Object.fromEntries(
-    Object.entries(store).map(([name, member]) => [name, typeof member === 'function' ? fail : throwing(member, error)]),
+    Object.entries(store).map(([name, member]) => [
+      name,
+      typeof member === 'function' ? fail : throwing(member, error),
+    ]),
   );
   const due = () => ({ [Symbol.asyncIterator]: () => ({ next: fail }) });
   return { ...failing, beside: () => failing, due } as unknown as S;

@@ -1,10 +1,14 @@
 import type { FaultSite, Faults } from '../../src/emulator/core/faults.ts';
 
-/** `call` counts the streamed calls from 0; `sent` is the number of responses that this call has sent. */
+/**
+ * `call` counts the streamed calls from 0; `sent` is the number of responses that this call has
+ * sent.
+ */
 export type BreakPoint = { readonly call: number; readonly sent: number };
 
 /**
- * Ends Firestore's response streams with UNAVAILABLE at chosen points. A fault rule can break a stream after its first response only by chance.
+ * Ends Firestore's response streams with UNAVAILABLE at chosen points. A fault rule can break a
+ * stream after its first response only by chance.
  *
  * @param rpc such as `Firestore.RunQuery`; every streamed call if absent
  * @returns a function that stops the faults and returns how many streams were broken
@@ -20,7 +24,10 @@ export function breakStreams(
   let isStopped = false;
   let broken = 0;
   faults.roll = (kind, site) => {
-    const matches = kind === 'close-stream' && site.resource.startsWith(`projects/${projectId}/`) && (rpc ?? site.rpc) === site.rpc;
+    const matches =
+      kind === 'close-stream' &&
+      site.resource.startsWith(`projects/${projectId}/`) &&
+      (rpc ?? site.rpc) === site.rpc;
     if (isStopped || !matches) return roll(kind, site);
     const point = points.get(site) ?? { call: points.size, sent: 0 };
     points.set(site, { ...point, sent: point.sent + 1 });

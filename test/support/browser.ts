@@ -4,14 +4,22 @@ import { quietChromium } from './chromium.ts';
 import { hangMs } from './until.ts';
 
 /** What a page did that no page may do. */
-export type Faults = { readonly dialogs: string[]; readonly errors: string[]; readonly strangers: string[] };
+export type Faults = {
+  readonly dialogs: string[];
+  readonly errors: string[];
+  readonly strangers: string[];
+};
 
-/** One browser for the tests of a file; each `open` gives a page of its own profile, closed after the test. Without a Chromium they are skipped. */
+/**
+ * One browser for the tests of a file; each `open` gives a page of its own profile, closed after
+ * the test. Without a Chromium they are skipped.
+ */
 export function useBrowser() {
   const executablePath = inject('chromium');
   let browser: Browser;
   beforeAll(async () => {
-    if (executablePath) browser = await chromium.launch({ executablePath, args: quietChromium, timeout: hangMs });
+    if (executablePath)
+      browser = await chromium.launch({ executablePath, args: quietChromium, timeout: hangMs });
   });
   beforeEach(({ skip }) => skip(!executablePath, 'there is no chromium'));
   afterAll(() => browser?.close());
@@ -26,10 +34,14 @@ export function useBrowser() {
       void dialog.dismiss();
     });
     // Chromium tells what the content security policy has stopped as an error of the page.
-    page.on('console', (message) => message.type() === 'error' && faults.errors.push(message.text()));
+    page.on(
+      'console',
+      (message) => message.type() === 'error' && faults.errors.push(message.text()),
+    );
     page.on('pageerror', ({ message }) => faults.errors.push(message));
     page.on('request', (request) => {
-      if (new URL(request.url()).origin !== new URL(url).origin) faults.strangers.push(request.url());
+      if (new URL(request.url()).origin !== new URL(url).origin)
+        faults.strangers.push(request.url());
     });
     await page.goto(url);
     return Object.assign(page, { faults });

@@ -1,7 +1,10 @@
 import type { Reporter, TestModule } from 'vitest/node';
 import { fileBudgets, tiers } from './tiers.ts';
 
-/** Lists the files that exceed the budget of the running tier. It never fails a run, because times depend on the machine. */
+/**
+ * Lists the files that exceed the budget of the running tier. It never fails a run, because times
+ * depend on the machine.
+ */
 export default class BudgetReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
     const tier = tiers.find((name) => name === process.env.TEST_TIER);
@@ -10,7 +13,13 @@ export default class BudgetReporter implements Reporter {
     const lines = modules
       .filter((module) => secondsOf(module) > fileBudgets[tier])
       .sort((a, b) => secondsOf(b) - secondsOf(a))
-      .map((module) => `${secondsOf(module).toFixed(1).padStart(8)} s  ${module.relativeModuleId} (${module.project.name})`);
-    if (lines.length > 0) console.log([`Files over the ${tier} tier's budget of ${fileBudgets[tier]} s:`, ...lines].join('\n'));
+      .map(
+        (module) =>
+          `${secondsOf(module).toFixed(1).padStart(8)} s  ${module.relativeModuleId} (${module.project.name})`,
+      );
+    if (lines.length > 0)
+      console.log(
+        [`Files over the ${tier} tier's budget of ${fileBudgets[tier]} s:`, ...lines].join('\n'),
+      );
   }
 }

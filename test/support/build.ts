@@ -6,5 +6,6 @@ const root = join(import.meta.dirname, '../..');
 
 /** Builds `dist/` unless it is current: `npm ci` has usually built it already. */
 export default function setup(): void {
-  if (!isBuildCurrent(root)) execFileSync(process.execPath, [join(root, 'scripts/build.ts')], { stdio: 'inherit' });
+  if (!isBuildCurrent(root))
+    execFileSync(process.execPath, [join(root, 'scripts/build.ts')], { stdio: 'inherit' });
 }

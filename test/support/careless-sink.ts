@@ -18,7 +18,8 @@ function runOutside(work: () => unknown): void {
   queue.push(work);
   waker.postMessage(null);
 }
-const emittedOutside = (emitter: EventEmitter, name: string) => runOutside(() => emitter.emit(name, new Error('not heard')));
+const emittedOutside = (emitter: EventEmitter, name: string) =>
+  runOutside(() => emitter.emit(name, new Error('not heard')));
 
 let waiting = () => {};
 
@@ -50,4 +51,5 @@ const ways: Readonly<Record<string, (done: () => void) => unknown>> = {
 };
 
 /** A module sink that does what the attribute `does` names. */
-export default ({ attributes }: Message) => new Promise<void>((done) => ways[attributes.does ?? '']?.(done));
+export default ({ attributes }: Message) =>
+  new Promise<void>((done) => ways[attributes.does ?? '']?.(done));

@@ -11,11 +11,18 @@ declare module 'vitest' {
 
 /** It asks nobody but the pages of a test. */
 export const quietChromium: string[] = [
-  ...['--disable-background-networking', '--disable-component-update', '--disable-sync', '--disable-quic'],
-  ...['--no-first-run', '--disable-gpu'],
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-gpu',
 ];
 
-/** By `CHROMIUM`, or on PATH, where Debian's package is installed if the machine lets us. The headless shell comes first: it draws no browser window around each page. */
+/**
+ * By `CHROMIUM`, or on PATH, where Debian's package is installed if the machine lets us. The
+ * headless shell comes first: it draws no browser window around each page.
+ */
 export function chromiumPath(): string | undefined {
   if (process.env.CHROMIUM) return process.env.CHROMIUM;
   const command = (['chromium-headless-shell', 'chromium'] as const).find(installed);

@@ -1,9 +1,15 @@
 import type { Clock } from '../../src/shared/core/ports.ts';
 
-/** In the toolkit, shorter timers are pauses between attempts. Timers of this length or more are timeouts and lease renewals. */
+/**
+ * In the toolkit, shorter timers are pauses between attempts. Timers of this length or more are
+ * timeouts and lease renewals.
+ */
 export const shortestTimeoutMs = 5_000;
 
-/** A clock whose pauses end in the next turn of the event loop, so that code can retry while manual time stands still. */
+/**
+ * A clock whose pauses end in the next turn of the event loop, so that code can retry while manual
+ * time stands still.
+ */
 export const withoutPauses = (clock: Clock): Clock => ({
   nowMs: () => clock.nowMs(),
   monotonicMs: () => clock.monotonicMs(),
@@ -14,7 +20,10 @@ export const withoutPauses = (clock: Clock): Clock => ({
   },
 });
 
-/** A clock that counts its pending timers, so that a test can wait for code to set or cancel one before it advances manual time. */
+/**
+ * A clock that counts its pending timers, so that a test can wait for code to set or cancel one
+ * before it advances manual time.
+ */
 export function countingTimers(clock: Clock): Clock & { pendingTimers(): number } {
   const pending = new Set<() => void>();
   return {

@@ -8,7 +8,9 @@ const [made, projectId = ''] = process.argv.slice(2);
 const settings = { projectId };
 const db = made === 'firestoreClient' ? firestoreClient(settings) : new Firestore(settings);
 setLogFunction((line) => {
-  if (line.includes('Received initial error')) setImmediate(() => void db.terminate().then(() => console.log('closed')));
+  if (line.includes('Received initial error'))
+    setImmediate(() => void db.terminate().then(() => console.log('closed')));
 });
-const read = made === 'unpatched' ? db.doc('a/b').get() : firestoreRecordStore(db, system.clock, 'a').get('b');
+const read =
+  made === 'unpatched' ? db.doc('a/b').get() : firestoreRecordStore(db, system.clock, 'a').get('b');
 read.catch(() => undefined);

@@ -3,7 +3,10 @@ import { fileURLToPath } from 'node:url';
 
 const main = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url));
 
-/** The built command as a process of its own, with these variables alone: its exit code, and what it prints. */
+/**
+ * The built command as a process of its own, with these variables alone: its exit code, and what it
+ * prints.
+ */
 export function runCommand(
   args: readonly string[],
   variables: Readonly<Record<string, string>>,
@@ -11,6 +14,8 @@ export function runCommand(
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const env = { PATH, NODE_COMPILE_CACHE, METADATA_SERVER_DETECTION: 'none', ...variables };
   return new Promise((resolve) => {
-    execFile(process.execPath, [main, ...args], { env }, (error, stdout, stderr) => resolve([Number(error?.code ?? 0), stdout, stderr]));
+    execFile(process.execPath, [main, ...args], { env }, (error, stdout, stderr) =>
+      resolve([Number(error?.code ?? 0), stdout, stderr]),
+    );
   });
 }

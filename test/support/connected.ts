@@ -12,12 +12,15 @@ import { migrateSchemaOf } from './postgres-schemas.ts';
 import { newProjectId } from './unique-names.ts';
 import { hangMs } from './until.ts';
 
-/** The store timeouts of `connect` are longer than this; its waits for an early message and for a publisher's own task are shorter. */
+/**
+ * The store timeouts of `connect` are longer than this; its waits for an early message and for a
+ * publisher's own task are shorter.
+ */
 const shortestTimeoutMs = 6_000;
 
 /**
- * One emulator for the tests of a file, each of which has a project of its own, and on Postgres a schema of its own; what a test connects is closed
- * after it.
+ * One emulator for the tests of a file, each of which has a project of its own, and on Postgres a
+ * schema of its own; what a test connects is closed after it.
  */
 export function connections<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}) {
   let emulator: Emulator<T>;
@@ -32,10 +35,17 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   });
   afterAll(() => emulator.close());
   const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
-    // An emulator's Firestore needs no set-up. A connection that may create nothing needs the schema to be there.
+    // An emulator's Firestore needs no set-up. A connection that may create nothing needs the
+    // schema to be there.
     if (onPostgres && given.create === false) await migrateSchemaOf(given.projectId ?? projectId);
     stretchSystemTimeouts(shortestTimeoutMs);
-    const ptk = await connect({ projectId, emulator, log: shownOnFailure(), ...databaseOptions(given.projectId ?? projectId), ...given });
+    const ptk = await connect({
+      projectId,
+      emulator,
+      log: shownOnFailure(),
+      ...databaseOptions(given.projectId ?? projectId),
+      ...given,
+    });
     open.push(ptk);
     return ptk;
   };
@@ -45,32 +55,55 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
       projectId = newProjectId();
       return connectOne(given);
     };
-  const queued: typeof connected = (given) => connected({ ...(onPostgres && { queues: [queueOf(projectId)] }), ...given });
+  const queued: typeof connected = (given) =>
+    connected({ ...(onPostgres && { queues: [queueOf(projectId)] }), ...given });
   return {
     emulator: () => emulator,
     /** The variables of a command or a console for this test's project. */
-    environment: () => ({ ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) }),
-    /** Of this test's project alone: an earlier test leaves a duplicate behind that came while its connection closed. */
-    backlog: (subscription: string) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${subscription}`),
+    environment: () => ({
+      ...emulator.env,
+      GOOGLE_CLOUD_PROJECT: projectId,
+      ...databaseEnvironment(projectId),
+    }),
+    /**
+     * Of this test's project alone: an earlier test leaves a duplicate behind that came while its
+     * connection closed.
+     */
+    backlog: (subscription: string) =>
+      emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${subscription}`),
     /** The keys of the messages that wait on a subscription of this test's project. */
     waitingKeys: (subscription: string) =>
-      emulator.pubsub.messages(`projects/${projectId}/subscriptions/${subscription}`).map(({ message }) => message.attributes['ptk-key']),
+      emulator.pubsub
+        .messages(`projects/${projectId}/subscriptions/${subscription}`)
+        .map(({ message }) => message.attributes['ptk-key']),
     /** The tasks of this test's project. */
-    tasks: () => emulator.tasks.pending().filter(({ name }) => name.startsWith(`projects/${projectId}/`)),
+    tasks: () =>
+      emulator.tasks.pending().filter(({ name }) => name.startsWith(`projects/${projectId}/`)),
     /** Another process of the same project. */
     connected,
     /** The first of a project. */
     connectedAnew: anew(connected),
-    /** The same with the Cloud Tasks queue `ptk`. On Firestore an emulator gives every connection that queue; on Postgres it must be named. */
+    /**
+     * The same with the Cloud Tasks queue `ptk`. On Firestore an emulator gives every connection
+     * that queue; on Postgres it must be named.
+     */
     withQueue: { connected: queued, connectedAnew: anew(queued) },
   };
 }
 
 /** The default queue of a project on an emulator. */
-export const queueOf = (projectId: string): string => `projects/${projectId}/locations/local/queues/ptk`;
+export const queueOf = (projectId: string): string =>
+  `projects/${projectId}/locations/local/queues/ptk`;
 
-/** Creates a subscription and its topic. Subscribing and closing would do so too, but a stream that is still closing may take the next message. */
-export async function createSubscription({ pubsub }: Toolkit, name: string, topic = name): Promise<void> {
+/**
+ * Creates a subscription and its topic. Subscribing and closing would do so too, but a stream that
+ * is still closing may take the next message.
+ */
+export async function createSubscription(
+  { pubsub }: Toolkit,
+  name: string,
+  topic = name,
+): Promise<void> {
   await pubsub.topic(topic).get({ autoCreate: true });
   await pubsub.createSubscription(topic, name);
 }

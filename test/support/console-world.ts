@@ -1,4 +1,7 @@
-/** Real: publishers, consumers, the console and Google's clients, in this process. Emulated: Pub/Sub, Firestore and Cloud Tasks. */
+/**
+ * Real: publishers, consumers, the console and Google's clients, in this process. Emulated:
+ * Pub/Sub, Firestore and Cloud Tasks.
+ */
 
 import { createServer, type RequestListener } from 'node:http';
 import { onTestFinished } from 'vitest';
@@ -27,7 +30,9 @@ export function keptActions() {
 }
 
 /** The option that makes a console use a project's database. */
-export const consoleDatabase = (project: string): ConsoleOptions => ({ database: databaseOptions(project).database });
+export const consoleDatabase = (project: string): ConsoleOptions => ({
+  database: databaseOptions(project).database,
+});
 
 /** A console of a project on an emulator. */
 export async function startConsole(options: ConsoleOptions & { readonly project: string }) {

@@ -9,19 +9,27 @@ const root = fileURLToPath(new URL('../../', import.meta.url));
 const mostLines = 20;
 
 /**
- * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the inherited `TEST_SEED`. This module does not
- * import seed.ts, because the nightly tier would then run the short forms again beside the full ones.
+ * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the
+ * inherited `TEST_SEED`. This module does not import seed.ts, because the nightly tier would then
+ * run the short forms again beside the full ones.
  *
  * @throws Error where it finds something lost, repeated or not caught
  */
-export async function crashFigures(name: string, ...args: readonly string[]): Promise<CrashFigures> {
-  const { stdout } = await promisify(execFile)(process.execPath, ['test/crash/main.ts', name, ...args], { cwd: root }).catch(
-    (error: Error & { readonly stdout: string }) => {
-      const lines = error.stdout.split('\n');
-      const findings = lines.filter((line) => /^seed |^\s*broken|NOT CAUGHT/.test(line)).slice(0, mostLines);
-      throw new Error([...findings, error.message, ...lines.slice(-mostLines)].join('\n'));
-    },
-  );
+export async function crashFigures(
+  name: string,
+  ...args: readonly string[]
+): Promise<CrashFigures> {
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ['test/crash/main.ts', name, ...args],
+    { cwd: root },
+  ).catch((error: Error & { readonly stdout: string }) => {
+    const lines = error.stdout.split('\n');
+    const findings = lines
+      .filter((line) => /^seed |^\s*broken|NOT CAUGHT/.test(line))
+      .slice(0, mostLines);
+    throw new Error([...findings, error.message, ...lines.slice(-mostLines)].join('\n'));
+  });
   const { crash, figures } = JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
   if (crash !== name) throw new Error(`the figures are of ${crash}`);
   return figures;

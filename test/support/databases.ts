@@ -12,8 +12,13 @@ export type Databases<T extends Time> = {
   open(): { readonly projectId: string; client(): Firestore };
 };
 
-/** One embedded emulator for a test file, or Google's in that mode; all clients are closed at the end. */
-export async function firestoreDatabases<T extends Time = Time>(time: T = realTime() as Time as T): Promise<Databases<T>> {
+/**
+ * One embedded emulator for a test file, or Google's in that mode; all clients are closed at the
+ * end.
+ */
+export async function firestoreDatabases<T extends Time = Time>(
+  time: T = realTime() as Time as T,
+): Promise<Databases<T>> {
   const emulator = await startEmulator({ time });
   const isManual = 'advance' in time;
   const address = isOfficial ? officialFirestore() : emulator.firestore.address;

@@ -34,7 +34,10 @@ export const dedupRecord = (changes: Partial<DedupRecord> = {}): DedupRecord => 
   ...changes,
 });
 
-export const storedRecord = (changes: Partial<DedupRecord>, ageMs: number): Stored<DedupRecord> => ({
+export const storedRecord = (
+  changes: Partial<DedupRecord>,
+  ageMs: number,
+): Stored<DedupRecord> => ({
   record: dedupRecord(changes),
   version: 'v4',
   writtenAtMs: 1_000,

@@ -4,9 +4,15 @@ import { fileURLToPath } from 'node:url';
 import { freePort, type Running, run, untilAnswers } from '../../demo/processes.ts';
 
 const dist = fileURLToPath(new URL('../../dist/', import.meta.url));
-const framework = join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js');
+const framework = join(
+  dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
+  'main.js',
+);
 
-export type Deployed = Running & { readonly url: string; readonly log: readonly Record<string, unknown>[] };
+export type Deployed = Running & {
+  readonly url: string;
+  readonly log: readonly Record<string, unknown>[];
+};
 
 /** A busy machine can outlast the defaults, 10 s and 5 s. */
 const longTimeouts = { STORE_TIMEOUT_MS: '60000', PROBE_TIMEOUT_MS: '50000' };
@@ -36,7 +42,10 @@ async function start(
   return { ...running, url, log };
 }
 
-export const startFunction = (name: 'dedup' | 'delay' | 'fifo', env: Readonly<Record<string, string>>): Promise<Deployed> =>
+export const startFunction = (
+  name: 'dedup' | 'delay' | 'fifo',
+  env: Readonly<Record<string, string>>,
+): Promise<Deployed> =>
   start(name, framework, env, '/', (port) => [`--target=${name}`, `--port=${port}`]);
 
 export const startReleaseFunction = (env: Readonly<Record<string, string>>): Promise<Deployed> =>
@@ -45,10 +54,17 @@ export const startReleaseFunction = (env: Readonly<Record<string, string>>): Pro
 export const startAppEngine = (env: Readonly<Record<string, string>>): Promise<Deployed> =>
   start('appengine', join(dist, 'deploy/appengine/app.mjs'), env, '/healthz', () => []);
 
-export type PushOptions = { readonly headers?: Readonly<Record<string, string>>; readonly raw?: string };
+export type PushOptions = {
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly raw?: string;
+};
 
 /** Posts as Pub/Sub pushes; resolves to the status. */
-export async function post(url: string, body: unknown, { headers = {}, raw }: PushOptions = {}): Promise<number> {
+export async function post(
+  url: string,
+  body: unknown,
+  { headers = {}, raw }: PushOptions = {},
+): Promise<number> {
   const response = await fetch(url, {
     method: 'POST',
     headers: { 'content-type': 'application/json', ...headers },
@@ -58,7 +74,11 @@ export async function post(url: string, body: unknown, { headers = {}, raw }: Pu
   return response.status;
 }
 
-export const pushBody = (attributes: Readonly<Record<string, string>>, data = 'x', messageId = '1') => ({
+export const pushBody = (
+  attributes: Readonly<Record<string, string>>,
+  data = 'x',
+  messageId = '1',
+) => ({
   message: {
     messageId,
     message_id: messageId,

@@ -6,7 +6,10 @@ import { PubSub } from '@google-cloud/pubsub';
 import type { Outcome } from '../../src/cli/doctor/facts.ts';
 import type { Step } from '../../src/cli/doctor/live-steps.ts';
 import { runCli } from '../../src/cli/program.ts';
-import type { FieldOverride, IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
+import type {
+  FieldOverride,
+  IndexDefinitions,
+} from '../../src/emulator/firestore/index-definitions.ts';
 import type { Grant } from '../../src/emulator/iam/grants.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { configOf } from '../../src/runtime/config/config.ts';
@@ -35,18 +38,29 @@ export const shippedIndexes: Required<IndexDefinitions> = JSON.parse(
 );
 export const withoutOverride = (group: string, path: string): IndexDefinitions => ({
   ...shippedIndexes,
-  fieldOverrides: shippedIndexes.fieldOverrides.filter((one: FieldOverride) => one.collectionGroup !== group || one.fieldPath !== path),
+  fieldOverrides: shippedIndexes.fieldOverrides.filter(
+    (one: FieldOverride) => one.collectionGroup !== group || one.fieldPath !== path,
+  ),
 });
 
-const grant = (role: string, ...resources: string[]): Grant[] => resources.map((on) => ({ role: `roles/${role}`, on }));
+const grant = (role: string, ...resources: string[]): Grant[] =>
+  resources.map((on) => ({ role: `roles/${role}`, on }));
 const topics = ['orders', 'letters', 'shop-probe'];
 
 /** The roles listed in docs/internals/tools.md. */
 export const documentedGrants: readonly Grant[] = [
-  ...grant('datastore.user', `${project}/databases/pubsub-toolkit`, `${project}/databases/(default)`),
+  ...grant(
+    'datastore.user',
+    `${project}/databases/pubsub-toolkit`,
+    `${project}/databases/(default)`,
+  ),
   ...grant('pubsub.publisher', ...topics.map(topic)),
   ...grant('pubsub.subscriber', subscription('billing'), subscription('shop-probe')),
-  ...grant('pubsub.viewer', ...topics.map(topic), ...['billing', 'shipping', 'shop-probe'].map(subscription)),
+  ...grant(
+    'pubsub.viewer',
+    ...topics.map(topic),
+    ...['billing', 'shipping', 'shop-probe'].map(subscription),
+  ),
   ...['enqueuer', 'taskDeleter', 'viewer'].flatMap((role) => grant(`cloudtasks.${role}`, queue)),
   ...grant('iam.serviceAccountUser', accountResource('tasks'), accountResource('push')),
 ];
@@ -62,7 +76,9 @@ export type Report = Required<Outcome> & { readonly code: number; readonly steps
 
 export type Mistakes = {
   readonly indexes?: IndexDefinitions;
-  /** The role, and the end of the resource's name, of a grant that the service or the release lacks. */
+  /**
+   * The role, and the end of the resource's name, of a grant that the service or the release lacks.
+   */
   readonly serviceLacks?: readonly [role: string, on: string];
   readonly releaseLacks?: readonly [role: string, on: string];
   readonly serviceHas?: readonly Grant[];
@@ -74,16 +90,28 @@ export type Mistakes = {
 const without = (grants: readonly Grant[], [role, on]: readonly [string, string] = ['', '']) =>
   grants.filter((one) => one.role !== `roles/${role}` || !one.on?.endsWith(on));
 
-/** A service's resources on a strict emulator of their own, with the real release under its own account. */
-export async function deploy(onFinished: (close: () => Promise<void>) => void, mistakes: Mistakes = {}) {
+/**
+ * A service's resources on a strict emulator of their own, with the real release under its own
+ * account.
+ */
+export async function deploy(
+  onFinished: (close: () => Promise<void>) => void,
+  mistakes: Mistakes = {},
+) {
   const server = createServer();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const { indexes, isOnAppEngine } = mistakes;
-  const emulator = await startEmulator({ strict: true, firestore: { indexes }, ...(isOnAppEngine && { appEngineUrl: url }) });
+  const emulator = await startEmulator({
+    strict: true,
+    firestore: { indexes },
+    ...(isOnAppEngine && { appEngineUrl: url }),
+  });
   const pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   const tasks = cloudTasksClient(projectId, emulator.tasks.address);
-  const target = isOnAppEngine ? { RELEASE_SERVICE: 'release' } : { RELEASE_URL: url, RELEASE_ACCOUNT: account('tasks') };
+  const target = isOnAppEngine
+    ? { RELEASE_SERVICE: 'release' }
+    : { RELEASE_URL: url, RELEASE_ACCOUNT: account('tasks') };
   const shared = {
     GOOGLE_CLOUD_PROJECT: projectId,
     FIRESTORE_DATABASE: 'pubsub-toolkit',
@@ -91,12 +119,26 @@ export async function deploy(onFinished: (close: () => Promise<void>) => void, m
     TASK_QUEUES: queue,
     ...target,
   };
-  const releaser = await emulator.account(account('release'), without(releaseGrants, mistakes.releaseLacks));
-  const ofRelease = { ...releaser.env, ...shared, FINAL_TOPIC: 'orders', PROBE_TIMEOUT_MS: '60000', ...mistakes.releaseVariables };
+  const releaser = await emulator.account(
+    account('release'),
+    without(releaseGrants, mistakes.releaseLacks),
+  );
+  const ofRelease = {
+    ...releaser.env,
+    ...shared,
+    FINAL_TOPIC: 'orders',
+    PROBE_TIMEOUT_MS: '60000',
+    ...mistakes.releaseVariables,
+  };
   const release = openRuntime(configOf('appengine', ofRelease), { log: silentLog });
   onFinished(async () => {
     server.closeAllConnections();
-    await Promise.all([once(server.close(), 'close'), release.close(), pubsub.close(), tasks.close()]);
+    await Promise.all([
+      once(server.close(), 'close'),
+      release.close(),
+      pubsub.close(),
+      tasks.close(),
+    ]);
     await emulator.close();
   });
 
@@ -106,11 +148,18 @@ export async function deploy(onFinished: (close: () => Promise<void>) => void, m
     ...['letters', 'shop-probe'].map((name) => pubsub.createSubscription(name, name, lasting)),
     pubsub.createSubscription('orders', 'billing', lasting),
     pubsub.createSubscription('orders', 'shipping', { ...lasting, pushConfig }),
-    tasks.createQueue({ parent: location, queue: { name: queue, retryConfig: { maxAttempts: -1, minBackoff: { nanos: 1e8 } } } }),
+    tasks.createQueue({
+      parent: location,
+      queue: { name: queue, retryConfig: { maxAttempts: -1, minBackoff: { nanos: 1e8 } } },
+    }),
   ]);
   // A release that records no lateness leaves only what doctor can remove.
   await releaseService(release);
-  const listener = httpHandlerOf(createTaskCalls(await release.delays.taskCalls()), { log: silentLog, logText: '', answerText: '' });
+  const listener = httpHandlerOf(createTaskCalls(await release.delays.taskCalls()), {
+    log: silentLog,
+    logText: '',
+    answerText: '',
+  });
   const ofItsStart = emulator.firestore.storedBytes();
   const calls: string[] = [];
   server.on('request', (request, response) => {
@@ -119,32 +168,67 @@ export async function deploy(onFinished: (close: () => Promise<void>) => void, m
     else response.writeHead(404).end();
   });
 
-  const grants = [...without(documentedGrants, mistakes.serviceLacks), ...(mistakes.serviceHas ?? [])];
+  const grants = [
+    ...without(documentedGrants, mistakes.serviceLacks),
+    ...(mistakes.serviceHas ?? []),
+  ];
   const service = await emulator.account(account('shop'), grants);
   const push = { PUSH_ACCOUNT: account('push'), PUSH_AUDIENCE: pushConfig.oidcToken.audience };
   const variables = { ...shared, ...push, PROBE_TOPIC: topic('shop-probe'), ...mistakes.variables };
-  const args = ['doctor', '--live', '--topic', 'orders', '--subscription', 'billing', '--subscription', 'shipping', '--timeout', '100'];
+  const args = [
+    'doctor',
+    '--live',
+    '--topic',
+    'orders',
+    '--subscription',
+    'billing',
+    '--subscription',
+    'shipping',
+    '--timeout',
+    '100',
+  ];
   return {
-    ...{ emulator, pubsub, tasks, server, url, calls, variables, args },
+    emulator,
+    pubsub,
+    tasks,
+    server,
+    url,
+    calls,
+    variables,
+    args,
     env: { ...service.env, ...variables },
 
     async doctor(more: Readonly<Record<string, string>> = {}): Promise<Report> {
       const lines: string[] = [];
-      const code = await runCli([...args, '--json'], { ...service.env, ...variables, ...more }, (line) => void lines.push(line));
+      const code = await runCli(
+        [...args, '--json'],
+        { ...service.env, ...variables, ...more },
+        (line) => void lines.push(line),
+      );
       return { code, ...JSON.parse(lines.join()).doctor };
     },
 
-    /** The collections with new documents, tasks, undelivered messages, and temporary topics and subscriptions. */
+    /**
+     * The collections with new documents, tasks, undelivered messages, and temporary topics and
+     * subscriptions.
+     */
     async leftovers(): Promise<string[]> {
       const [waiting] = await tasks.listTasks({ parent: queue }).catch(() => [[]]);
-      const [[allTopics], [allSubscriptions]] = await Promise.all([pubsub.getTopics(), pubsub.getSubscriptions()]);
+      const [[allTopics], [allSubscriptions]] = await Promise.all([
+        pubsub.getTopics(),
+        pubsub.getSubscriptions(),
+      ]);
       return [
         ...Object.entries(emulator.firestore.storedBytes()).flatMap(([collection, bytes]) =>
           bytes === ofItsStart[collection] ? [] : collection,
         ),
         ...waiting.map(({ name }) => `${name}`),
-        ...[...allTopics, ...allSubscriptions].map(({ name }) => name).filter((name) => name.includes('ptk-doctor')),
-        ...allSubscriptions.map(({ name }) => name).filter((name) => emulator.pubsub.backlog(name) > 0),
+        ...[...allTopics, ...allSubscriptions]
+          .map(({ name }) => name)
+          .filter((name) => name.includes('ptk-doctor')),
+        ...allSubscriptions
+          .map(({ name }) => name)
+          .filter((name) => emulator.pubsub.backlog(name) > 0),
       ];
     },
   };

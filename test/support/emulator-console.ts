@@ -1,9 +1,15 @@
-/** Real: publishers, consumers and what the pages read. The database is Postgres, or an emulated Firestore with Terraform's indexes; a test moves its time. */
+/**
+ * Real: publishers, consumers and what the pages read. The database is Postgres, or an emulated
+ * Firestore with Terraform's indexes; a test moves its time.
+ */
 
 import { readFileSync } from 'node:fs';
 import { afterAll, expect, onTestFinished, TestRunner } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
+import {
+  checkIndexes,
+  type IndexDefinitions,
+} from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
@@ -31,7 +37,9 @@ import { firestoreClient } from './targets.ts';
 import { newProjectId } from './unique-names.ts';
 
 export const shippedIndexes: IndexDefinitions = checkIndexes(
-  JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')),
+  JSON.parse(
+    readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
+  ),
 );
 
 export const minute = 60_000;
@@ -43,7 +51,10 @@ export const redisSources = (client: RedisClient) => ({
   duplicatesIn: duplicatesInRedis(client, '').read,
 });
 
-/** One emulator for a test file, or for the test that calls it; `open` gives an empty database with everybody who works on it. */
+/**
+ * One emulator for a test file, or for the test that calls it; `open` gives an empty database with
+ * everybody who works on it.
+ */
 export async function consoleWorlds(indexes = shippedIndexes) {
   const time = manualTime(noon);
   const emulator = await startEmulator({ time, firestore: { indexes } });
@@ -53,7 +64,10 @@ export async function consoleWorlds(indexes = shippedIndexes) {
   const stores: StoreUnderTest[] = [];
   const atEnd = TestRunner.getCurrentTest() ? onTestFinished : afterAll;
   atEnd(async () => {
-    await Promise.all([...clients.map((client) => client.terminate()), ...stores.map(({ close }) => close())]);
+    await Promise.all([
+      ...clients.map((client) => client.terminate()),
+      ...stores.map(({ close }) => close()),
+    ]);
     await emulator.close();
   });
 
@@ -73,7 +87,10 @@ export async function consoleWorlds(indexes = shippedIndexes) {
     const parts = { ...shared, streams: store.streams, publisher };
     const sources: Sources = { store, clock: system.clock };
     const signal = new AbortController().signal;
-    const arrived = ({ attributes, data, orderingKey = '' }: OutgoingMessage, messageId: string): Message =>
+    const arrived = (
+      { attributes, data, orderingKey = '' }: OutgoingMessage,
+      messageId: string,
+    ): Message =>
       testMessage({ messageId, attributes, data, orderingKey, publishTimeMs: time.nowMs() });
     return {
       ...opened,
@@ -84,22 +101,35 @@ export async function consoleWorlds(indexes = shippedIndexes) {
       relay: () => createRelay({ ...parts, leases: store.relayLeases }),
       /** Commits a message without a stream. */
       addToOutbox: (topic: string, key: string) =>
-        store.transaction((transaction) => createOutbox(parts).add(transaction, { topic, key, data: Buffer.from('') })),
+        store.transaction((transaction) =>
+          createOutbox(parts).add(transaction, { topic, key, data: Buffer.from('') }),
+        ),
       sources,
       time,
       deadLetters,
-      /** A process of a consumer, `fifo(dedup(handle))`: it is given what was published under the keys, in their order. */
+      /**
+       * A process of a consumer, `fifo(dedup(handle))`: it is given what was published under the
+       * keys, in their order.
+       */
       consumer(
         consumer: string,
         handle: Handler = async () => {},
         { dedup, ...fifo }: { dedup?: Partial<DedupParts> } & Partial<FifoParts> = {},
       ) {
         const once = createDedup({ ...shared, consumer, store: store.records, ...dedup })(handle);
-        const inOrder = createFifo({ ...shared, consumer, store: store.cursors, deadLetters, ...fifo })(once);
+        const inOrder = createFifo({
+          ...shared,
+          consumer,
+          store: store.cursors,
+          deadLetters,
+          ...fifo,
+        })(once);
         const deliver = async (...keys: readonly string[]) => {
           const verdicts: string[] = [];
           for (const key of keys) {
-            const one = publisher.published.findLast(({ message }) => message.attributes['ptk-key'] === key);
+            const one = publisher.published.findLast(
+              ({ message }) => message.attributes['ptk-key'] === key,
+            );
             if (!one) throw new Error(`nothing was published under ${key}`);
             const { kind, reason } = await inOrder(arrived(one.message, one.messageId), { signal });
             verdicts.push(`${kind} ${reason}`);
@@ -119,10 +149,20 @@ export async function consoleWorlds(indexes = shippedIndexes) {
       /** Messages under ids; their tasks are made nowhere. */
       delays: (): Delays =>
         createDelays({
-          ...{ ...shared, publisher, finalTopic: 't', targets: 'any', queues: ['q'], calendar },
+          ...shared,
+          publisher,
+          finalTopic: 't',
+          targets: 'any',
+          queues: ['q'],
+          calendar,
           ledger: store.delays,
           payloads: store.payloads,
-          scheduler: { schedule: async () => {}, remove: async () => {}, exists: async () => true, stateOf: async () => 'running' },
+          scheduler: {
+            schedule: async () => {},
+            remove: async () => {},
+            exists: async () => true,
+            stateOf: async () => 'running',
+          },
         }),
       /** What a page reads; it must tell what it costs. */
       async read<Given extends readonly unknown[], A extends ReadResult>(

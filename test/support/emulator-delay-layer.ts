@@ -1,6 +1,6 @@
 /**
- * Real: both shells of the delay layer behind HTTP, in this process, and Google's clients. Emulated: Pub/Sub, Firestore and Cloud Tasks,
- * in a time that a test moves.
+ * Real: both shells of the delay layer behind HTTP, in this process, and Google's clients.
+ * Emulated: Pub/Sub, Firestore and Cloud Tasks, in a time that a test moves.
  */
 
 import { createServer, type RequestListener } from 'node:http';
@@ -44,7 +44,9 @@ export const day = 24 * hour;
 /** Subscriptions that nobody uses end after 31 days otherwise. */
 const unending = { expirationPolicy: {} };
 
-type Queue = NonNullable<Parameters<ReturnType<typeof cloudTasksClient>['createQueue']>[0]>['queue'];
+type Queue = NonNullable<
+  Parameters<ReturnType<typeof cloudTasksClient>['createQueue']>[0]
+>['queue'];
 export type StackParts = {
   /** How far the clock of function and release is ahead of the services'. */
   readonly skewMs?: number;
@@ -87,7 +89,10 @@ async function served(listener: RequestListener) {
   };
 }
 
-/** The delay layer on one emulator whose time a test moves: its two shells behind HTTP, and real clients between them. */
+/**
+ * The delay layer on one emulator whose time a test moves: its two shells behind HTTP, and real
+ * clients between them.
+ */
 export async function delayStacks(options: EmulatorOptions = {}) {
   const time = manualTime();
   const apps = new Map<string, Express>();
@@ -101,7 +106,9 @@ export async function delayStacks(options: EmulatorOptions = {}) {
   const db = firestoreClient(emulator.firestore.address, projectId);
   const tasks = cloudTasksClient(projectId, emulator.env.CLOUD_TASKS_EMULATOR_HOST);
   const publisher = pubsubPublisher(pubsub);
-  const subscriber = (await pubsub.getClientAsync_({ client: 'SubscriberClient' })) as unknown as v1.SubscriberClient;
+  const subscriber = (await pubsub.getClientAsync_({
+    client: 'SubscriberClient',
+  })) as unknown as v1.SubscriberClient;
   const inboxes: (() => Promise<readonly Came[]>)[] = [];
   let opened = 0;
   afterAll(async () => {
@@ -140,7 +147,13 @@ export async function delayStacks(options: EmulatorOptions = {}) {
 
   return { time, emulator, pubsub, db, tasks, publisher, inbox, open };
 
-  async function open({ skewMs = 0, toSource = false, parser, queue: settings, ...given }: StackParts = {}) {
+  async function open({
+    skewMs = 0,
+    toSource = false,
+    parser,
+    queue: settings,
+    ...given
+  }: StackParts = {}) {
     const run = ++opened;
     const prefix = `run${run}-`;
     const [source, dead] = [`${prefix}source`, `${prefix}dead`];
@@ -153,13 +166,32 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     const ledger = firestoreDelayLedger(db, system.clock, prefix);
     const payloads = firestorePayloadStore(db, system.clock, prefix);
     const deadLetters = deadLetterTopic(publisher, dead);
-    const scheduler = cloudTasksScheduler({ client: tasks, release: {}, system: { ...system, clock: withoutPauses(system.clock) } });
-    const parts = { publisher, scheduler, queues: [queue], finalTopic, ledger, payloads, calendar, system, log: silentLog };
-    const topicOf = async (name: string) => (await pubsub.subscription(name).getMetadata())[0].topic ?? undefined;
+    const scheduler = cloudTasksScheduler({
+      client: tasks,
+      release: {},
+      system: { ...system, clock: withoutPauses(system.clock) },
+    });
+    const parts = {
+      publisher,
+      scheduler,
+      queues: [queue],
+      finalTopic,
+      ledger,
+      payloads,
+      calendar,
+      system,
+      log: silentLog,
+    };
+    const topicOf = async (name: string) =>
+      (await pubsub.subscription(name).getMetadata())[0].topic ?? undefined;
 
     let underWay = 0;
     const store = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
-    const push = createPush({ handle: createDelay({ ...parts, store, topicOf, ...given.delay }), deadLetters, log: silentLog });
+    const push = createPush({
+      handle: createDelay({ ...parts, store, topicOf, ...given.delay }),
+      deadLetters,
+      log: silentLog,
+    });
     const handle = httpFunction({ push });
     const web = express();
     web.post('/', async (request, response) => {
@@ -177,7 +209,9 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     const [finals, letters] = [await inbox(final), await inbox(dead)];
     if (!toSource) await pubsub.createTopic(source);
     const pushConfig = { pushEndpoint: delayFunction.url };
-    await pubsub.topic(source).createSubscription(source, { ...unending, pushConfig, ackDeadlineSeconds: 600 });
+    await pubsub
+      .topic(source)
+      .createSubscription(source, { ...unending, pushConfig, ackDeadlineSeconds: 600 });
     await tasks.createQueue({ parent: location, queue: { ...settings, name: queue } });
     onTestFinished(async () => {
       apps.delete(queueId);
@@ -187,31 +221,56 @@ export async function delayStacks(options: EmulatorOptions = {}) {
       await delayFunction.close();
     });
 
-    const pending = () => emulator.tasks.pending().filter(({ name }) => name.startsWith(`${queue}/`));
+    const pending = () =>
+      emulator.tasks.pending().filter(({ name }) => name.startsWith(`${queue}/`));
     /** Resolves once nothing that is due now is under way any more. */
     const quiet = () =>
       vi.waitFor(
         async () => {
           await time.advance(0);
-          expect({ dispatching: emulator.tasks.dispatching(), underWay }).toEqual({ dispatching: 0, underWay: 0 });
+          expect({ dispatching: emulator.tasks.dispatching(), underWay }).toEqual({
+            dispatching: 0,
+            underWay: 0,
+          });
           expect(emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${source}`)).toBe(0);
         },
         { timeout: hangMs, interval: 2 },
       );
     return {
-      ...{ source, finalTopic, dead, queue, queueId, system, meter, ledger, payloads, scheduler, app, pending, quiet, prefix },
+      source,
+      finalTopic,
+      dead,
+      queue,
+      queueId,
+      system,
+      meter,
+      ledger,
+      payloads,
+      scheduler,
+      app,
+      pending,
+      quiet,
+      prefix,
       subscription: `projects/${projectId}/subscriptions/${source}`,
       functionUrl: delayFunction.url,
-      delays: createDelays(given.delay?.targets ? { ...parts, targets: given.delay.targets } : parts),
+      delays: createDelays(
+        given.delay?.targets ? { ...parts, targets: given.delay.targets } : parts,
+      ),
       repair: createRepair(parts),
       underWay: () => underWay,
       /** What has come to the final topic so far. */
       came: finals,
       letters,
-      publish: (attributes: Record<string, string>, data: string | Buffer = 'x', orderingKey?: string) =>
-        pubsub
-          .topic(source, { messageOrdering: orderingKey !== undefined })
-          .publishMessage({ data: Buffer.from(data), attributes, ...(orderingKey !== undefined && { orderingKey }) }),
+      publish: (
+        attributes: Record<string, string>,
+        data: string | Buffer = 'x',
+        orderingKey?: string,
+      ) =>
+        pubsub.topic(source, { messageOrdering: orderingKey !== undefined }).publishMessage({
+          data: Buffer.from(data),
+          attributes,
+          ...(orderingKey !== undefined && { orderingKey }),
+        }),
       /** Lets time pass; what becomes due on the way has had its effect before time goes on. */
       async pass(ms: number): Promise<void> {
         const untilMs = time.nowMs() + ms;
@@ -226,7 +285,10 @@ export async function delayStacks(options: EmulatorOptions = {}) {
         await time.advance(untilMs - time.nowMs());
         await quiet();
       },
-      /** Waits for what takes real time. `tickMs` lets redeliveries come; time stands still during a request, so that none times out. */
+      /**
+       * Waits for what takes real time. `tickMs` lets redeliveries come; time stands still during a
+       * request, so that none times out.
+       */
       until: (check: () => unknown, { tickMs = 0 } = {}) =>
         vi.waitFor(
           async () => {

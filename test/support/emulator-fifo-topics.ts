@@ -1,4 +1,7 @@
-/** Real: publishers, consumers, the operator's commands and Google's clients, all in this process. Emulated: Pub/Sub and Firestore. */
+/**
+ * Real: publishers, consumers, the operator's commands and Google's clients, all in this process.
+ * Emulated: Pub/Sub and Firestore.
+ */
 
 import { Duration, PubSub } from '@google-cloud/pubsub';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
@@ -20,15 +23,27 @@ import { patientSystem } from './patient-system.ts';
 import { hangMs } from './until.ts';
 
 /** What a handler was called with; `attempt`: as Pub/Sub counts deliveries, where it does. */
-export type Run = { readonly stream: string; readonly seq: number; readonly data: string; readonly attempt: number | undefined };
+export type Run = {
+  readonly stream: string;
+  readonly seq: number;
+  readonly data: string;
+  readonly attempt: number | undefined;
+};
 
-type ConsumerParts = Partial<Omit<FifoParts, 'store'>> & { readonly subscription: string; readonly handle?: Handler };
+type ConsumerParts = Partial<Omit<FifoParts, 'store'>> & {
+  readonly subscription: string;
+  readonly handle?: Handler;
+};
 
-/** As long as no test takes: only a test itself sweeps, and the client extends nothing that manual time would end meanwhile. */
+/**
+ * As long as no test takes: only a test itself sweeps, and the client extends nothing that manual
+ * time would end meanwhile.
+ */
 const never = { sweepEveryMs: 3_600_000, ackDeadlineSeconds: 600 };
 
 /**
- * Publishers, processes of one consumer that pull, and their operator, over real clients of both services.
+ * Publishers, processes of one consumer that pull, and their operator, over real clients of both
+ * services.
  *
  * @param time of the emulator, where a test moves it
  */
@@ -54,7 +69,8 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
     const meter = keptMeter();
     const deadLetters = keptDeadLetters();
     const logged: { level: string; text: string; fields: object }[] = [];
-    const at = (level: string) => (fields: object, text: string) => void logged.push({ level, text, fields });
+    const at = (level: string) => (fields: object, text: string) =>
+      void logged.push({ level, text, fields });
     const log = { ...silentLog, warn: at('warn'), error: at('error') };
     const subscriptions: string[] = [];
     const unacked = () => subscriptions.flatMap((name) => databases.emulator.pubsub.messages(name));
@@ -82,17 +98,25 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
       meter,
       deadLetters,
       logged,
-      draft: (key: string, more: Parameters<typeof draft>[1] = {}) => draft(key, { topic, ...more }),
+      draft: (key: string, more: Parameters<typeof draft>[1] = {}) =>
+        draft(key, { topic, ...more }),
       sequencer: (more: Parameters<typeof sequencer>[0] = {}) => sequencer({ publisher, ...more }),
       relay: (more: Parameters<typeof relay>[0] = {}) => relay({ publisher, ...more }),
-      async subscribe(settings: Parameters<ReturnType<PubSub['topic']>['createSubscription']>[1] = {}): Promise<string> {
+      async subscribe(
+        settings: Parameters<ReturnType<PubSub['topic']>['createSubscription']>[1] = {},
+      ): Promise<string> {
         const name = `${topic}-${++topics}`;
         await pubsub.topic(topic).createSubscription(name, settings);
         subscriptions.push(pubsub.subscription(name).name);
         return name;
       },
       /** A process of the consumer, with clients of its own; it ends with the test. */
-      consumer({ subscription, handle = async () => {}, options, ...more }: ConsumerParts): FifoHandler {
+      consumer({
+        subscription,
+        handle = async () => {},
+        options,
+        ...more
+      }: ConsumerParts): FifoHandler {
         const fifo = createFifo({
           ...shared,
           system: { ...system, clock: consumerClock },
@@ -104,13 +128,20 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         })(async (message, context) => {
           const { attributes, data, deliveryAttempt } = message;
           const stream = attributes['ptk-stream'] ?? '';
-          runs.push({ stream, seq: Number(attributes['ptk-seq']), data: Buffer.from(data).toString(), attempt: deliveryAttempt });
+          runs.push({
+            stream,
+            seq: Number(attributes['ptk-seq']),
+            data: Buffer.from(data).toString(),
+            attempt: deliveryAttempt,
+          });
           return handle(message, context);
         });
         const process = received.push(0) - 1;
         const minAckDeadline = Duration.from({ seconds: never.ackDeadlineSeconds });
         const pull = startPull({
-          subscription: pubsubClient(parts.projectId).subscription(subscription, { minAckDeadline }),
+          subscription: pubsubClient(parts.projectId).subscription(subscription, {
+            minAckDeadline,
+          }),
           handle: Object.assign((...delivery: Parameters<typeof fifo>) => {
             received[process] = (received[process] ?? 0) + 1;
             return fifo(...delivery);
@@ -125,14 +156,22 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
       },
       /** An operator; with a sweep what a command makes possible runs at once. */
       commands: (sweep?: FifoHandler['sweep']) =>
-        createFifoCommands({ ...shared, store: firestoreFifoStore(client(), system.clock), ...(sweep && { sweep }) }),
+        createFifoCommands({
+          ...shared,
+          store: firestoreFifoStore(client(), system.clock),
+          ...(sweep && { sweep }),
+        }),
       seqs: (stream = 's') => runs.filter((run) => run.stream === stream).map(({ seq }) => seq),
       cursor: async (stream = 's') => (await parts.db.doc(`ptk-cursors/c~${stream}`).get()).data(),
-      parked: async () => (await parts.db.collection('ptk-parked').get()).docs.map((document) => Number(document.get('seq'))),
+      parked: async () =>
+        (await parts.db.collection('ptk-parked').get()).docs.map((document) =>
+          Number(document.get('seq')),
+        ),
       unacked,
       until,
       /** Then nothing is under way, and time may pass. */
-      untilAcked: () => until(() => expect([unacked(), consumerClock.pendingTimers()]).toEqual([[], 0])),
+      untilAcked: () =>
+        until(() => expect([unacked(), consumerClock.pendingTimers()]).toEqual([[], 0])),
     };
   };
 }
@@ -140,7 +179,9 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
 /** Loses what is published of these numbers on its way, and answers as if it had not. */
 export const losing = (publisher: Publisher, ...numbers: readonly number[]): Publisher => ({
   async publish(topic, messages) {
-    const kept = messages.filter(({ attributes }) => !numbers.includes(Number(attributes['ptk-seq'])));
+    const kept = messages.filter(
+      ({ attributes }) => !numbers.includes(Number(attributes['ptk-seq'])),
+    );
     if (kept.length > 0) await publisher.publish(topic, kept);
     return messages.map((_, index) => `lost-${index}`);
   },

@@ -1,4 +1,7 @@
-/** Real: fifo with its inbox, and Google's Firestore client, all in this process. Emulated: Firestore. */
+/**
+ * Real: fifo with its inbox, and Google's Firestore client, all in this process. Emulated:
+ * Firestore.
+ */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { FaultKind } from '../../src/emulator/core/faults.ts';
@@ -8,7 +11,10 @@ import type { System } from '../../src/shared/core/ports.ts';
 import type { InboxContext } from '../../src/shared/dedup/inbox.ts';
 import { createInboxFifo, type InboxFifoParts } from '../../src/shared/fifo/inbox-fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
-import { firestoreFifoTransactions, firestoreInbox } from '../../src/shared/firestore/transactions.ts';
+import {
+  firestoreFifoTransactions,
+  firestoreInbox,
+} from '../../src/shared/firestore/transactions.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import type { Databases } from './databases.ts';
 import { sequencing } from './emulator-sequencing.ts';
@@ -22,7 +28,11 @@ export function inboxFifo(databases: Databases<Time>, system: System = patientSy
   const parts = sequencing(databases, system);
   const { db, client, failCommits } = parts;
   const deadLetters = keptDeadLetters();
-  const process = (handle: InboxHandler, { options, ...more }: Partial<InboxFifoParts<Transaction>> = {}, over: Firestore = client()) =>
+  const process = (
+    handle: InboxHandler,
+    { options, ...more }: Partial<InboxFifoParts<Transaction>> = {},
+    over: Firestore = client(),
+  ) =>
     createInboxFifo<Transaction>({
       consumer: 'c',
       store: firestoreFifoStore(over, system.clock),
@@ -40,13 +50,18 @@ export function inboxFifo(databases: Databases<Time>, system: System = patientSy
     deadLetters,
     process,
     cursor: async (stream = 's') => (await db.doc(`ptk-cursors/c~${stream}`).get()).data(),
-    effects: async () => (await db.collection('effects').get()).docs.map((document) => document.data()),
-    count: async (collection: string) => (await db.collection(collection).count().get()).data().count,
+    effects: async () =>
+      (await db.collection('effects').get()).docs.map((document) => document.data()),
+    count: async (collection: string) =>
+      (await db.collection(collection).count().get()).data().count,
     fail: (kind: FaultKind, times = 1) => failCommits(kind, times),
   };
 }
 
-/** Adds the number to what its stream has had so far, in a document that every number of it reads and writes. */
+/**
+ * Adds the number to what its stream has had so far, in a document that every number of it reads
+ * and writes.
+ */
 export const summing =
   (db: Firestore): InboxHandler =>
   async ({ attributes }, { transaction }) => {
@@ -59,9 +74,16 @@ export const summing =
 export const writing =
   (db: Firestore): InboxHandler =>
   async ({ attributes }, { transaction }) => {
-    transaction.create(db.doc(`effects/${attributes['ptk-seq']}`), { seq: Number(attributes['ptk-seq']) });
+    transaction.create(db.doc(`effects/${attributes['ptk-seq']}`), {
+      seq: Number(attributes['ptk-seq']),
+    });
   };
 
 /** Deliveries of these numbers, all at once, in this order; resolves to their verdicts. */
-export const deliverAll = (handle: ReturnType<ReturnType<typeof inboxFifo>['process']>, numbers: readonly number[]) =>
-  Promise.all(numbers.map((number) => handle(numbered(number), { signal: new AbortController().signal })));
+export const deliverAll = (
+  handle: ReturnType<ReturnType<typeof inboxFifo>['process']>,
+  numbers: readonly number[],
+) =>
+  Promise.all(
+    numbers.map((number) => handle(numbered(number), { signal: new AbortController().signal })),
+  );

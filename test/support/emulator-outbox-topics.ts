@@ -1,4 +1,7 @@
-/** Real: publishers, relays and Google's clients, all in this process. Emulated: Pub/Sub and Firestore. */
+/**
+ * Real: publishers, relays and Google's clients, all in this process. Emulated: Pub/Sub and
+ * Firestore.
+ */
 
 import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, onTestFinished } from 'vitest';
@@ -10,7 +13,12 @@ import { draft, sequencing } from './emulator-sequencing.ts';
 import { newProjectId } from './unique-names.ts';
 
 /** Number and key of a message, as its subscriber got it. */
-export type Received = { readonly seq: number; readonly key: string; readonly data: string; readonly messageId: string };
+export type Received = {
+  readonly seq: number;
+  readonly key: string;
+  readonly data: string;
+  readonly messageId: string;
+};
 
 /** Publishers and relays over real clients of both services, and what a subscriber gets. */
 export function outboxTopics(databases: Databases<Time>, system: System) {
@@ -31,7 +39,12 @@ export function outboxTopics(databases: Databases<Time>, system: System) {
       const { attributes, data, id } = message;
       // A redelivery is not a second publish.
       if (!received.some(({ messageId }) => messageId === id))
-        received.push({ seq: Number(attributes['ptk-seq']), key: attributes['ptk-key'] ?? '', data: `${data}`, messageId: id });
+        received.push({
+          seq: Number(attributes['ptk-seq']),
+          key: attributes['ptk-key'] ?? '',
+          data: `${data}`,
+          messageId: id,
+        });
       message.ack();
     });
     const { sequencer, relay, ...rest } = parts;
@@ -41,7 +54,8 @@ export function outboxTopics(databases: Databases<Time>, system: System) {
       publisher,
       received,
       seqs: () => received.map(({ seq }) => seq),
-      draft: (key: string, more: Parameters<typeof draft>[1] = {}) => draft(key, { topic, ...more }),
+      draft: (key: string, more: Parameters<typeof draft>[1] = {}) =>
+        draft(key, { topic, ...more }),
       sequencer: (more: Parameters<typeof sequencer>[0] = {}) => sequencer({ publisher, ...more }),
       relay: (more: Parameters<typeof relay>[0] = {}) => relay({ publisher, ...more }),
     };

@@ -1,6 +1,6 @@
 /**
- * Real: sequencer, consumer, operator and Google's Firestore client. Emulated: Firestore, which holds the stream. In memory: cursors,
- * keys and dead letters.
+ * Real: sequencer, consumer, operator and Google's Firestore client. Emulated: Firestore, which
+ * holds the stream. In memory: cursors, keys and dead letters.
  */
 
 import type { Time } from '../../src/emulator/core/time.ts';
@@ -21,7 +21,10 @@ import { patientSystem as system } from './patient-system.ts';
 /** The topic that `memoryLetters` knows of the subscription of `testMessage`. */
 export const sourceTopic = 'projects/test/topics/source';
 
-/** A stream in Firestore, a consumer that runs it in order and once, with messages that it cannot run, and an operator. */
+/**
+ * A stream in Firestore, a consumer that runs it in order and once, with messages that it cannot
+ * run, and an operator.
+ */
 export function redrivenStream(databases: Databases<Time>, broken: Set<string>) {
   const { publisher, streams, sequencer, relay, counter, entries } = sequencing(databases, system);
   const { letters, ask, told } = redriving();
@@ -42,18 +45,33 @@ export function redrivenStream(databases: Databases<Time>, broken: Set<string>) 
     const reasons: string[] = [];
     for (const { messageId, message } of publisher.published.splice(0)) {
       const { data, attributes } = message;
-      const verdict = await handle(testMessage({ messageId, data, attributes }), { signal: new AbortController().signal });
+      const verdict = await handle(testMessage({ messageId, data, attributes }), {
+        signal: new AbortController().signal,
+      });
       reasons.push(verdict.reason);
     }
     return reasons;
   };
   const { publish } = sequencer();
   return {
-    ...{ publisher, letters, told, ran, deliver, relay, counter, entries },
-    publish: (...keys: string[]) => Promise.all(keys.map((key) => publish(draft(key, { topic: sourceTopic })))),
+    publisher,
+    letters,
+    told,
+    ran,
+    deliver,
+    relay,
+    counter,
+    entries,
+    publish: (...keys: string[]) =>
+      Promise.all(keys.map((key) => publish(draft(key, { topic: sourceTopic })))),
     skip: (number: number) => createFifoCommands(fifoParts).skip('s', number),
     redrive: (more: Partial<RedriveParts> = {}) => {
-      const sendNext = createSendNext({ streams: streams(), publisher: more.publisher ?? publisher, system, log: silentLog });
+      const sendNext = createSendNext({
+        streams: streams(),
+        publisher: more.publisher ?? publisher,
+        system,
+        log: silentLog,
+      });
       return ask('accept-new', { store, system, publisher, sendNext, ...more });
     },
   };

@@ -1,4 +1,7 @@
-/** Real: sequencer, outbox, relay and Google's Firestore client. Emulated: Firestore. In memory: the topic that is published to. */
+/**
+ * Real: sequencer, outbox, relay and Google's Firestore client. Emulated: Firestore. In memory: the
+ * topic that is published to.
+ */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { FaultKind } from '../../src/emulator/core/faults.ts';
@@ -26,7 +29,8 @@ export const draft = (key: string, more: Partial<SequencedDraft> = {}): Sequence
 });
 
 /** The numbers from 1 to the last. */
-export const upTo = (last: number): number[] => Array.from({ length: last }, (_, index) => index + 1);
+export const upTo = (last: number): number[] =>
+  Array.from({ length: last }, (_, index) => index + 1);
 
 /** An empty database and a recording topic, shared by any number of publishers and relays. */
 export function sequencing(databases: Databases<Time>, system: System) {
@@ -41,14 +45,21 @@ export function sequencing(databases: Databases<Time>, system: System) {
     client,
     publisher,
     streams,
-    sequencer: (more: Partial<SequencerParts<Transaction>> = {}) => createSequencer<Transaction>({ ...parts, ...more }),
+    sequencer: (more: Partial<SequencerParts<Transaction>> = {}) =>
+      createSequencer<Transaction>({ ...parts, ...more }),
     outbox: (over: Firestore = db) => createOutbox({ streams: streams(over), system }),
     leases: firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays'),
     relay: (more: Partial<RelayParts> = {}) =>
-      createRelay({ ...parts, leases: firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays'), ...more }),
-    entry: async (key: string, stream = 's') => (await db.doc(`ptk-outbox/${hash(stream)}~${hash(key)}`).get()).data(),
+      createRelay({
+        ...parts,
+        leases: firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays'),
+        ...more,
+      }),
+    entry: async (key: string, stream = 's') =>
+      (await db.doc(`ptk-outbox/${hash(stream)}~${hash(key)}`).get()).data(),
     counter: async () => (await db.doc('ptk-streams/s').get()).data(),
-    entries: async () => (await db.collection('ptk-outbox').get()).docs.map((document) => document.data()),
+    entries: async () =>
+      (await db.collection('ptk-outbox').get()).docs.map((document) => document.data()),
     failCommits: (kind: FaultKind, times: number) =>
       databases.emulator.faults.add({ kind, rpc: 'Firestore.Commit', resource: projectId, times }),
   };

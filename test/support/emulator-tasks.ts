@@ -1,4 +1,7 @@
-/** Real: Google's Cloud Tasks client and an App Engine app behind HTTP. Emulated: Cloud Tasks, in a time that a test moves. */
+/**
+ * Real: Google's Cloud Tasks client and an App Engine app behind HTTP. Emulated: Cloud Tasks, in a
+ * time that a test moves.
+ */
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { CloudTasksClient, type protos } from '@google-cloud/tasks';
@@ -22,7 +25,10 @@ export type Received = {
   readonly atMs: number;
 };
 
-/** An App Engine app that writes down what it is sent and answers 200, or what `answers` holds for the path. */
+/**
+ * An App Engine app that writes down what it is sent and answers 200, or what `answers` holds for
+ * the path.
+ */
 export async function startApp(time: ManualTime) {
   const received: Received[] = [];
   const answers = new Map<string, (answer: ServerResponse, attempt: number) => void>();
@@ -54,7 +60,11 @@ export async function startApp(time: ManualTime) {
       answers.set(path, respond);
     },
     answerStatus(path: string, ...statuses: number[]): void {
-      answers.set(path, (answer, attempt) => void answer.writeHead(statuses[Math.min(attempt, statuses.length - 1)] ?? 200).end());
+      answers.set(
+        path,
+        (answer, attempt) =>
+          void answer.writeHead(statuses[Math.min(attempt, statuses.length - 1)] ?? 200).end(),
+      );
     },
     close: () =>
       new Promise<void>((resolve) => {
@@ -76,15 +86,29 @@ export function tasksClient(address: string): CloudTasksClient {
 
 const location = 'projects/ptk-test/locations/europe-west1';
 
-export type TasksStackOptions = { readonly startAtMs?: number; readonly journal?: Journal; readonly withoutApp?: boolean };
+export type TasksStackOptions = {
+  readonly startAtMs?: number;
+  readonly journal?: Journal;
+  readonly withoutApp?: boolean;
+};
 
 /** The emulator on manual time, an App Engine app and the real client. */
-export async function startTasksStack({ startAtMs, journal = noJournal, withoutApp }: TasksStackOptions = {}) {
+export async function startTasksStack({
+  startAtMs,
+  journal = noJournal,
+  withoutApp,
+}: TasksStackOptions = {}) {
   const time = manualTime(startAtMs);
   const app = await startApp(time);
   const faults = createFaults();
   const identity = createIdentity(time);
-  const emulator = createTasksEmulator({ time, faults, journal, identity, appEngineUrl: withoutApp ? undefined : app.url });
+  const emulator = createTasksEmulator({
+    time,
+    faults,
+    journal,
+    identity,
+    appEngineUrl: withoutApp ? undefined : app.url,
+  });
   const server = await listen(emulator.register, 0);
   const client = tasksClient(server.address);
   const target: Target = { name: 'embedded', address: server.address };
@@ -103,10 +127,18 @@ export async function startTasksStack({ startAtMs, journal = noJournal, withoutA
       return name;
     },
     /** Adds an App Engine task, named if an id is given. */
-    async createTask(queue: string, relativeUri: string, { id, ...task }: TaskRequest & { id?: string } = {}) {
+    async createTask(
+      queue: string,
+      relativeUri: string,
+      { id, ...task }: TaskRequest & { id?: string } = {},
+    ) {
       const [created] = await client.createTask({
         parent: queue,
-        task: { appEngineHttpRequest: { relativeUri }, ...task, ...(id !== undefined && { name: `${queue}/tasks/${id}` }) },
+        task: {
+          appEngineHttpRequest: { relativeUri },
+          ...task,
+          ...(id !== undefined && { name: `${queue}/tasks/${id}` }),
+        },
       });
       return created;
     },
@@ -133,7 +165,10 @@ export async function codeOf(call: Promise<unknown>): Promise<string | undefined
 
 export const seconds = (count: number) => ({ seconds: count });
 
-export const atTime = (ms: number) => ({ seconds: Math.floor(ms / 1000), nanos: Math.round((ms % 1000) * 1_000_000) });
+export const atTime = (ms: number) => ({
+  seconds: Math.floor(ms / 1000),
+  nanos: Math.round((ms % 1000) * 1_000_000),
+});
 
 export const msOf = (time: protos.google.protobuf.ITimestamp | null | undefined) =>
   Number(time?.seconds) * 1000 + Number(time?.nanos) / 1_000_000;

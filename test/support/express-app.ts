@@ -18,7 +18,12 @@ export type Answered = {
 export type Served = {
   readonly url: string;
   /** Posts JSON under the key. */
-  post(path: string, key?: string | null, body?: unknown, headers?: Record<string, string>): Promise<Answered>;
+  post(
+    path: string,
+    key?: string | null,
+    body?: unknown,
+    headers?: Record<string, string>,
+  ): Promise<Answered>;
   send(path: string, init: RequestInit): Promise<Answered>;
 };
 
@@ -37,7 +42,12 @@ export async function serve(app: Express): Promise<Served> {
   const send: Served['send'] = async (path, init) => {
     const response = await fetch(url + path, { redirect: 'manual', ...init });
     const { status, headers } = response;
-    return { status, headers, text: await response.text(), isReplay: headers.get('idempotency-replayed') === 'true' };
+    return {
+      status,
+      headers,
+      text: await response.text(),
+      isReplay: headers.get('idempotency-replayed') === 'true',
+    };
   };
   return {
     url,
@@ -46,21 +56,35 @@ export async function serve(app: Express): Promise<Served> {
       send(path, {
         method: 'POST',
         body: JSON.stringify(body),
-        headers: { 'content-type': 'application/json', ...(key !== null && { 'idempotency-key': key }), ...headers },
+        headers: {
+          'content-type': 'application/json',
+          ...(key !== null && { 'idempotency-key': key }),
+          ...headers,
+        },
       }),
   };
 }
 
-export type GuardOptions = Partial<IdempotencyKeyParts> & { readonly over?: Partial<IdempotentParts> };
+export type GuardOptions = Partial<IdempotencyKeyParts> & {
+  readonly over?: Partial<IdempotentParts>;
+};
 
 /** The middleware over a memory store. */
 export function guard({ over, ...parts }: GuardOptions = {}) {
   const store = memoryRecordStore<DedupRecord>(system.clock);
-  const idempotent = createIdempotent({ consumer: 'orders', store, system, log: silentLog, ...over });
+  const idempotent = createIdempotent({
+    consumer: 'orders',
+    store,
+    system,
+    log: silentLog,
+    ...over,
+  });
   return idempotencyKey({ idempotent, log: silentLog, ...parts });
 }
 
-/** An app that parses JSON and texts, guards each route, and has no error page in the test's output. */
+/**
+ * An app that parses JSON and texts, guards each route, and has no error page in the test's output.
+ */
 export function guardedApp(options?: GuardOptions): Express {
   const app = express();
   app.set('env', 'test');

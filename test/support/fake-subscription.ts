@@ -76,10 +76,22 @@ export function fakePull(
   const fake = new FakeSubscription(system.clock.nowMs);
   const logged: string[] = [];
   const counted: string[] = [];
-  const line = (level: string) => (fields: object, text: string) => void logged.push(`${level}: ${text} ${JSON.stringify(fields)}`);
+  const line = (level: string) => (fields: object, text: string) =>
+    void logged.push(`${level}: ${text} ${JSON.stringify(fields)}`);
   const log = { ...silentLog, warn: line('warn'), error: line('error') };
-  const meter: Parts['meter'] = { record: (name, attributes) => void counted.push([name, ...Object.values(attributes)].join(' ')) };
+  const meter: Parts['meter'] = {
+    record: (name, attributes) => void counted.push([name, ...Object.values(attributes)].join(' ')),
+  };
   const subscription = Object.assign(fake, { _subscriber: flowControl }) as unknown as Subscription;
-  const pull = startPull({ sweepsAtStart, subscription, handle, deadLetters, system, log, meter, ...(options && { options }) });
+  const pull = startPull({
+    sweepsAtStart,
+    subscription,
+    handle,
+    deadLetters,
+    system,
+    log,
+    meter,
+    ...(options && { options }),
+  });
   return { fake, system, pull, logged, counted, timers };
 }

@@ -3,15 +3,23 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import type { ManualTime } from '../../src/entry/emulator.ts';
 import type { Scenario } from '../../src/testing/index.ts';
 
-const publishThree = async (ptk: Toolkit, more: { readonly stream?: string; readonly delayMs?: number } = {}) => {
+const publishThree = async (
+  ptk: Toolkit,
+  more: { readonly stream?: string; readonly delayMs?: number } = {},
+) => {
   for (const text of ['a', 'b', 'c']) await ptk.publish('orders', { key: text, text, ...more });
 };
 
-/** Correct handlers, which `underFaults` must pass at every seed. With one attempt, a fault that counted as a failure would show. */
+/**
+ * Correct handlers, which `underFaults` must pass at every seed. With one attempt, a fault that
+ * counted as a failure would show.
+ */
 export const correctScenarios = {
   async 'an effect under its idempotency key'(ptk) {
     const keys = new Set();
-    await ptk.subscribe('orders', (_, { idempotencyKey }) => void keys.add(idempotencyKey), { retry: { attempts: 1 } });
+    await ptk.subscribe('orders', (_, { idempotencyKey }) => void keys.add(idempotencyKey), {
+      retry: { attempts: 1 },
+    });
     await publishThree(ptk);
     await ptk.settled();
     expect([keys.size, await ptk.deadLetters.count()]).toEqual([3, 0]);
@@ -21,7 +29,10 @@ export const correctScenarios = {
     await order.create({ steps: '' });
     await ptk.subscribe(
       'orders',
-      async (message, { transaction }) => transaction.set(order, { steps: (await transaction.get(order)).get('steps') + message.text() }),
+      async (message, { transaction }) =>
+        transaction.set(order, {
+          steps: (await transaction.get(order)).get('steps') + message.text(),
+        }),
       { transaction: true, retry: { attempts: 1 } },
     );
     await publishThree(ptk, { stream: 'order-17' });
@@ -33,7 +44,10 @@ export const correctScenarios = {
     await total.create({ count: 0 });
     await ptk.subscribe(
       'orders',
-      async (messages, { transaction }) => transaction.set(total, { count: (await transaction.get(total)).get('count') + messages.length }),
+      async (messages, { transaction }) =>
+        transaction.set(total, {
+          count: (await transaction.get(total)).get('count') + messages.length,
+        }),
       { transaction: true, batch: { size: 10, waitMs: 1_000 } },
     );
     await publishThree(ptk);
@@ -43,7 +57,11 @@ export const correctScenarios = {
   async 'delayed messages whose handler sends'(ptk, { time }) {
     const mails = new Set();
     await ptk.subscribe('mails', (message) => void mails.add(message.text()));
-    await ptk.subscribe('orders', (message, { send }) => send({ topic: 'mails', text: message.text() }), { transaction: true });
+    await ptk.subscribe(
+      'orders',
+      (message, { send }) => send({ topic: 'mails', text: message.text() }),
+      { transaction: true },
+    );
     await publishThree(ptk, { delayMs: 1 });
     await ptk.settled();
     expect(mails.size).toBe(0);

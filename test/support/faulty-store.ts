@@ -6,7 +6,10 @@ export type StoreFault =
   | 'answer-lost'
   /** Not applied; the caller hears an error. */
   | 'failed'
-  /** Applied; the caller hears that its own write is in the way, as a client that repeats a commit by itself does. */
+  /**
+   * Applied; the caller hears that its own write is in the way, as a client that repeats a commit
+   * by itself does.
+   */
   | 'own-conflict';
 
 /** A store whose puts go wrong in the order given, and then work. */
@@ -26,7 +29,8 @@ export function faultyStore<R extends Revised>(
       const fault = faults.shift();
       if (fault === 'failed') throw new ToolkitError('STORE_UNAVAILABLE', 'fault: not applied');
       const result = await store.put(key, record, expected, keepMs);
-      if (fault === 'answer-lost') throw new ToolkitError('STORE_UNAVAILABLE', 'fault: answer lost');
+      if (fault === 'answer-lost')
+        throw new ToolkitError('STORE_UNAVAILABLE', 'fault: answer lost');
       if (fault === 'own-conflict') return { conflict: await store.get(key) };
       return result;
     },

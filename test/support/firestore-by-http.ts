@@ -2,8 +2,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
 /**
- * A Firestore with one document, reached by HTTP, that tells a conflict as the bare status 409: a proxy or an older server does, and a
- * client with `preferRest` takes it for contention.
+ * A Firestore with one document, reached by HTTP, that tells a conflict as the bare status 409: a
+ * proxy or an older server does, and a client with `preferRest` takes it for contention.
  */
 export async function startFirestoreByHttp(name: string, fields: object) {
   const time = '2026-01-01T00:00:00.000001Z';
@@ -14,7 +14,9 @@ export async function startFirestoreByHttp(name: string, fields: object) {
     if (isCommit) commits += 1;
     request.resume().on('end', () => {
       response.writeHead(isCommit ? 409 : 200, { 'Content-Type': 'application/json' });
-      response.end(JSON.stringify(isCommit ? { error: { code: 409, message: 'Conflict' } } : [found]));
+      response.end(
+        JSON.stringify(isCommit ? { error: { code: 409, message: 'Conflict' } } : [found]),
+      );
     });
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

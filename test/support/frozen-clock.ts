@@ -1,6 +1,9 @@
 import type { Clock } from '../../src/shared/core/ports.ts';
 
-/** A clock that goes on while the process is frozen: no timer runs meanwhile, and what came in is read before any does. */
+/**
+ * A clock that goes on while the process is frozen: no timer runs meanwhile, and what came in is
+ * read before any does.
+ */
 export function freezingClock(clock: Clock): Clock & { freeze(forMs: number): void } {
   let frozenMs = 0;
   return {

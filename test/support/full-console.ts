@@ -17,7 +17,12 @@ import { parkedId } from '../../src/shared/fifo/store.ts';
 import { readOverview } from '../../src/shared/overview/read.ts';
 
 /** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
-export type Size = { readonly streams: number; readonly parked: number; readonly delayed: number; readonly many?: number };
+export type Size = {
+  readonly streams: number;
+  readonly parked: number;
+  readonly delayed: number;
+  readonly many?: number;
+};
 export type Planted = readonly [path: string, fields: object];
 
 /** More of each than the 300 documents that a page may read. */
@@ -31,21 +36,34 @@ const batchesAtOnce = 4;
 
 const streamOf = (n: number) => `order-${n}`;
 
-/** Every document that a page may read, without what none shows. `many` of each kind need somebody: more than a list shows. */
-export function* documentsOf({ streams, parked, delayed, many = 300 }: Size, nowMs: number): Generator<Planted> {
+/**
+ * Every document that a page may read, without what none shows. `many` of each kind need somebody:
+ * more than a list shows.
+ */
+export function* documentsOf(
+  { streams, parked, delayed, many = 300 }: Size,
+  nowMs: number,
+): Generator<Planted> {
   const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * minute);
-  // One stream has half of what is parked, a tenth of the others have the rest, and all else is done.
+  // One stream has half of what is parked, a tenth of the others have the rest, and all else is
+  // done.
   const [half, waiting] = [Math.ceil(parked / 2), Math.ceil(streams / 10)];
-  const next = (n: number) => (n === 0 ? half + 3 : n <= waiting ? Math.ceil(half / waiting) + 3 : 2);
+  const next = (n: number) =>
+    n === 0 ? half + 3 : n <= waiting ? Math.ceil(half / waiting) + 3 : 2;
   for (let n = 0; n < streams; n++) {
     yield [`ptk-streams/${streamOf(n)}`, { v: 1, next: next(n), epoch, rev: 1, topic: 'orders' }];
     const stopped = n > 0 && n <= many && { blocked: { seq: 2, reason: 'attempts', since: at(n) } };
-    yield [`ptk-cursors/${consumer}~${streamOf(n)}`, { ...freshCursor(epoch, 1), last: 1, started: 1, recent: [], ...stopped }];
+    yield [
+      `ptk-cursors/${consumer}~${streamOf(n)}`,
+      { ...freshCursor(epoch, 1), last: 1, started: 1, recent: [], ...stopped },
+    ];
   }
   for (let n = 0; n < parked; n++) {
     const rest = n - half;
     const place =
-      rest < 0 ? { stream: streamOf(0), seq: 3 + n } : { stream: streamOf(1 + (rest % waiting)), seq: 3 + Math.floor(rest / waiting) };
+      rest < 0
+        ? { stream: streamOf(0), seq: 3 + n }
+        : { stream: streamOf(1 + (rest % waiting)), seq: 3 + Math.floor(rest / waiting) };
     yield [
       `ptk-parked/${parkedId({ consumer, epoch, ...place })}`,
       { v: 1, consumer, epoch, ...place, reason: 'early', parkedAt: at(60), dueAt: at(59) },
@@ -68,27 +86,59 @@ export function* documentsOf({ streams, parked, delayed, many = 300 }: Size, now
   }
   for (let n = 0; n < many; n++) {
     const [key, stream] = [`k${n}`, streamOf(n)];
-    const entry = { v: 1, stream, epoch, seq: 2, key, keyHash: keyHashOf(key), topic: 'orders', attempts: 3 };
+    const entry = {
+      v: 1,
+      stream,
+      epoch,
+      seq: 2,
+      key,
+      keyHash: keyHashOf(key),
+      topic: 'orders',
+      attempts: 3,
+    };
     yield [
       `ptk-outbox/${hash(stream)}~${hash(key)}`,
       { ...entry, state: n % 2 ? 'dead' : 'pending', nextAttemptAt: n % 2 ? null : at(n + 2) },
     ];
     const failure = { name: 'TypeError', code: '', failedAt: at(1) };
     const retrying = { consumer, shard: 0, untilAt: at(-14) };
-    const record = { v: 1, state: 'failed', key, attempts: 3, firstSeenAt: at(2), failure, retrying };
+    const record = {
+      v: 1,
+      state: 'failed',
+      key,
+      attempts: 3,
+      firstSeenAt: at(2),
+      failure,
+      retrying,
+    };
     yield [`ptk-dedup/${consumer}~${hash(key)}`, record];
     // A run in a stream costs the most reads.
-    const run = { v: 1, state: 'running', key: `run-${n}`, attempts: 1, leaseMs: minute, seqRef: { stream, epoch, sequence: 2 } };
-    yield [`ptk-dedup/${consumer}~${hash(run.key)}`, { ...run, firstSeenAt: at(30), renewedAt: new Date(nowMs - many + n) }];
+    const run = {
+      v: 1,
+      state: 'running',
+      key: `run-${n}`,
+      attempts: 1,
+      leaseMs: minute,
+      seqRef: { stream, epoch, sequence: 2 },
+    };
+    yield [
+      `ptk-dedup/${consumer}~${hash(run.key)}`,
+      { ...run, firstSeenAt: at(30), renewedAt: new Date(nowMs - many + n) },
+    ];
     yield [`ptk-duplicates/${n}`, { v: 1, hourAt: at(n), counts: { [`${consumer}~hop`]: 1 } }];
     yield [`ptk-lateness/${n}`, { v: 1, hourAt: at(0), counts: { 20: 1 } }];
   }
 }
 
 /** Fills an empty database. */
-export const fill = (db: Firestore, size: Size, nowMs: number): Promise<void> => writeDocuments(db, documentsOf(size, nowMs));
+export const fill = (db: Firestore, size: Size, nowMs: number): Promise<void> =>
+  writeDocuments(db, documentsOf(size, nowMs));
 
-export async function writeDocuments(db: Firestore, planted: Iterable<Planted>, prefix = ''): Promise<void> {
+export async function writeDocuments(
+  db: Firestore,
+  planted: Iterable<Planted>,
+  prefix = '',
+): Promise<void> {
   const documents = planted[Symbol.iterator]();
   const write = async () => {
     for (;;) {

@@ -1,5 +1,9 @@
 import type { TestProject } from 'vitest/node';
-import { findGoogleEmulators, type RunningGoogleEmulator, startGoogleEmulator } from '../../demo/google-emulators.ts';
+import {
+  findGoogleEmulators,
+  type RunningGoogleEmulator,
+  startGoogleEmulator,
+} from '../../demo/google-emulators.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -9,17 +13,27 @@ declare module 'vitest' {
 }
 
 /** Where Google's emulators are asked beside ours; `npm test` asks ours alone. */
-const isAsked = () => process.env.TEST_TIER === 'nightly' || process.env.EMULATORS === 'official' || Boolean(process.env.CONFORMANCE);
+const isAsked = () =>
+  process.env.TEST_TIER === 'nightly' ||
+  process.env.EMULATORS === 'official' ||
+  Boolean(process.env.CONFORMANCE);
 
-/** Starts Google's emulators as referee where the machine has them, and says so where it has not. */
+/**
+ * Starts Google's emulators as referee where the machine has them, and says so where it has not.
+ */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   const installed = findGoogleEmulators();
   const running: RunningGoogleEmulator[] = [];
-  const start = async (service: keyof typeof installed, name: 'googlePubsub' | 'googleFirestore') => {
+  const start = async (
+    service: keyof typeof installed,
+    name: 'googlePubsub' | 'googleFirestore',
+  ) => {
     project.provide(name, '');
-    if (!isAsked()) return console.log(`Google's ${service} emulator as referee: npm run test:nightly asks it.`);
+    if (!isAsked())
+      return console.log(`Google's ${service} emulator as referee: npm run test:nightly asks it.`);
     const found = installed[service];
-    if ('missing' in found) return console.log(`Google's ${service} emulator as referee: not run, ${found.missing}.`);
+    if ('missing' in found)
+      return console.log(`Google's ${service} emulator as referee: not run, ${found.missing}.`);
     const emulator = await startGoogleEmulator(service, found);
     running.push(emulator);
     project.provide(name, emulator.address);

@@ -1,14 +1,18 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 
 /**
- * A client whose transactions lose as many reads of their handlers, each by an error of this code; 10 says that another transaction has won.
- * The first read of each transaction is that of the marker.
+ * A client whose transactions lose as many reads of their handlers, each by an error of this code;
+ * 10 says that another transaction has won. The first read of each transaction is that of the
+ * marker.
  */
 export function losing(db: Firestore, times: number, code = 10): Firestore {
   let left = times;
   const lossy = (transaction: Transaction) => {
     let reads = 0;
-    const lost = () => reads++ > 0 && left-- > 0 && Promise.reject(Object.assign(new Error(`status ${code}`), { code }));
+    const lost = () =>
+      reads++ > 0 &&
+      left-- > 0 &&
+      Promise.reject(Object.assign(new Error(`status ${code}`), { code }));
     const unlessLost =
       (read: Method): Method =>
       (...args) =>
@@ -18,14 +22,22 @@ export function losing(db: Firestore, times: number, code = 10): Firestore {
   return withMember(
     db,
     'runTransaction',
-    (run) => (work, options) => run((transaction: Transaction) => (work as (lossy: Transaction) => unknown)(lossy(transaction)), options),
+    (run) => (work, options) =>
+      run(
+        (transaction: Transaction) => (work as (lossy: Transaction) => unknown)(lossy(transaction)),
+        options,
+      ),
   );
 }
 
 type Method = (...args: unknown[]) => unknown;
 
 /** Members that are functions are called on the client itself, which has private fields. */
-const withMember = <T extends object>(target: T, changed: string, change: (method: Method) => Method): T =>
+const withMember = <T extends object>(
+  target: T,
+  changed: string,
+  change: (method: Method) => Method,
+): T =>
   new Proxy(target, {
     get(_, name) {
       const member: unknown = Reflect.get(target, name, target);

@@ -20,7 +20,10 @@ export function gate(): Gate {
 }
 
 /** Lets manual time pass, 10 ms at a turn, until the work is done. */
-export async function settled<T>({ time }: { readonly time: ManualTime }, work: Promise<T>): Promise<T> {
+export async function settled<T>(
+  { time }: { readonly time: ManualTime },
+  work: Promise<T>,
+): Promise<T> {
   let done = false;
   const finished = work.finally(() => {
     done = true;

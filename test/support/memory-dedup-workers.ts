@@ -1,4 +1,7 @@
-/** Real: `createDedup`, one for each worker. In memory: their store. A test moves their clock; nothing is started. */
+/**
+ * Real: `createDedup`, one for each worker. In memory: their store. A test moves their clock;
+ * nothing is started.
+ */
 
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import { hash } from '../../src/shared/core/message.ts';
@@ -37,13 +40,17 @@ export function keptMeter(): Meter & { readonly counts: Map<string, number> } {
   };
 }
 
-/** Workers over one memory store and one manual clock; each has its own memory of what is running, as a process has. */
+/**
+ * Workers over one memory store and one manual clock; each has its own memory of what is running,
+ * as a process has.
+ */
 export function dedupWorkers() {
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const meter = keptMeter();
   const logged: { level: string; text: string; fields: object }[] = [];
-  const at = (level: string) => (fields: object, text: string) => void logged.push({ level, text, fields });
+  const at = (level: string) => (fields: object, text: string) =>
+    void logged.push({ level, text, fields });
   const log: Log = { ...silentLog, info: at('info'), warn: at('warn'), error: at('error') };
   return {
     system,

@@ -1,9 +1,17 @@
 /**
- * Real: the delay function, the release, the client and the repair. In memory: topic, queue, ledger and payloads. A test moves their
- * clock; nothing is started.
+ * Real: the delay function, the release, the client and the repair. In memory: topic, queue, ledger
+ * and payloads. A test moves their clock; nothing is started.
  */
 
-import type { Calendar, OutgoingMessage, Publisher, QueueState, Scheduler, Task, TaskName } from '../../src/entry/index.ts';
+import type {
+  Calendar,
+  OutgoingMessage,
+  Publisher,
+  QueueState,
+  Scheduler,
+  Task,
+  TaskName,
+} from '../../src/entry/index.ts';
 import { createDelays, type DelaysParts } from '../../src/shared/delay/client.ts';
 import type { ReleaseParts } from '../../src/shared/delay/dispatch.ts';
 import { createDelay, type DelayParts } from '../../src/shared/delay/on-message.ts';
@@ -17,9 +25,15 @@ import { manualSystem } from './manual-system.ts';
 export const queues = ['projects/p/locations/l/queues/q'];
 
 /** `answer`: published, and the caller hears this error. */
-export type Failure = { publish?: Error | undefined; answer?: Error | undefined; schedule?: Error | undefined };
+export type Failure = {
+  publish?: Error | undefined;
+  answer?: Error | undefined;
+  schedule?: Error | undefined;
+};
 
-/** A queue that keeps one task of a name, as Cloud Tasks does, and remembers the names that it had. */
+/**
+ * A queue that keeps one task of a name, as Cloud Tasks does, and remembers the names that it had.
+ */
 export function keptTasks(failure: Failure) {
   const tasks = new Map<string, Task>();
   const used = new Set<string>();
@@ -51,8 +65,14 @@ export const plainCalendar: Calendar = {
 /** Messages without an id have no entry in the ledger. */
 export const unentered = { ledgerAll: false };
 
-/** The delay layer in this process: a final topic, a queue, a ledger, and time that a test moves. */
-export function setUpDelay(given: Partial<DelayParts> = {}, release: Partial<ReleaseParts> = {}, client: Partial<DelaysParts> = {}) {
+/**
+ * The delay layer in this process: a final topic, a queue, a ledger, and time that a test moves.
+ */
+export function setUpDelay(
+  given: Partial<DelayParts> = {},
+  release: Partial<ReleaseParts> = {},
+  client: Partial<DelaysParts> = {},
+) {
   const failure: Failure = {};
   const topics: [string, OutgoingMessage][] = [];
   const publisher: Publisher = {
@@ -69,11 +89,32 @@ export function setUpDelay(given: Partial<DelayParts> = {}, release: Partial<Rel
   const ledger = memoryDelayLedger(system.clock);
   const payloads = memoryPayloadStore();
   const store = memoryRecordStore<never>(system.clock);
-  const parts = { publisher, scheduler, queues, finalTopic: 'final', ledger, payloads, system, log: silentLog, calendar: plainCalendar };
+  const parts = {
+    publisher,
+    scheduler,
+    queues,
+    finalTopic: 'final',
+    ledger,
+    payloads,
+    system,
+    log: silentLog,
+    calendar: plainCalendar,
+  };
   const releasing = createRelease({ ...parts, store, deadLetters, ...release });
-  const dispatched = (task: Task, attempt = 1) => releasing({ id: task.id, queue: 'q', body: Buffer.from(task.body).toString(), attempt });
+  const dispatched = (task: Task, attempt = 1) =>
+    releasing({ id: task.id, queue: 'q', body: Buffer.from(task.body).toString(), attempt });
   return {
-    ...{ failure, topics, tasks, names, state, system, deadLetters, ledger, payloads, scheduler, parts },
+    failure,
+    topics,
+    tasks,
+    names,
+    state,
+    system,
+    deadLetters,
+    ledger,
+    payloads,
+    scheduler,
+    parts,
     bodies: () => [...tasks.values()].map((task) => JSON.parse(Buffer.from(task.body).toString())),
     delay: createDelay({ ...parts, store, ...given }),
     delays: createDelays({ ...parts, ...client }),

@@ -1,6 +1,6 @@
 /**
- * Real: `createFifo`, one for each process, and the operator's commands. In memory: cursors, parked messages and dead letters. A test
- * moves their clock; no process is started.
+ * Real: `createFifo`, one for each process, and the operator's commands. In memory: cursors, parked
+ * messages and dead letters. A test moves their clock; no process is started.
  */
 
 import type { Handler, Verdict } from '../../src/shared/core/delivery.ts';
@@ -23,12 +23,20 @@ export const leaseMs = 3_000;
 export const numbered = (sequence: number, attributes: Record<string, string> = {}): Message =>
   testMessage({
     messageId: `m${sequence}`,
-    attributes: { 'ptk-stream': 's', 'ptk-seq': `${sequence}`, 'ptk-epoch': '100', 'ptk-key': `k${sequence}`, ...attributes },
+    attributes: {
+      'ptk-stream': 's',
+      'ptk-seq': `${sequence}`,
+      'ptk-epoch': '100',
+      'ptk-key': `k${sequence}`,
+      ...attributes,
+    },
   });
 
 export const context = () => ({ signal: new AbortController().signal });
 
-/** The number of each run; `answers` are what its runs do, in their order, before it just returns. */
+/**
+ * The number of each run; `answers` are what its runs do, in their order, before it just returns.
+ */
 export function recording(...answers: (Error | Verdict)[]): Handler & { readonly runs: number[] } {
   const runs: number[] = [];
   const handle = async ({ attributes }: Message) => {
@@ -45,7 +53,9 @@ type ProcessParts = Partial<Omit<FifoParts, 'store'>> & {
   /** What happens to what is to be parked, where it is not just parked. */
   readonly park?: FifoStore['park'];
   /** What a look at a place finds, where it is not what is there. */
-  readonly look?: (...args: Parameters<FifoStore['look']>) => ReturnType<FifoStore['look']> | undefined;
+  readonly look?: (
+    ...args: Parameters<FifoStore['look']>
+  ) => ReturnType<FifoStore['look']> | undefined;
   /** Nothing of it reaches a store after its first claim. */
   readonly dies?: boolean;
 };
@@ -56,7 +66,10 @@ export function dying(records: RecordStore<Cursor>): RecordStore<Cursor> {
   let claims = 0;
   return {
     get: records.get,
-    put: (...args) => (++claims === 1 || (claims === 2 && args[1].phase?.name === 'isolated') ? records.put(...args) : silent.put(...args)),
+    put: (...args) =>
+      ++claims === 1 || (claims === 2 && args[1].phase?.name === 'isolated')
+        ? records.put(...args)
+        : silent.put(...args),
   };
 }
 
@@ -72,7 +85,10 @@ function refusing(store: FifoStore, park = store.park): FifoStore {
   return { ...store, park, beside };
 }
 
-/** One store of cursors, one park and any number of processes, each with a memory of its own; `early` messages are given back unless said. */
+/**
+ * One store of cursors, one park and any number of processes, each with a memory of its own;
+ * `early` messages are given back unless said.
+ */
 export function fifoProcesses(early: FifoParts['early'] = 'nack') {
   const system = manualSystem();
   const records = memoryRecordStore<Cursor>(system.clock);
@@ -80,9 +96,22 @@ export function fifoProcesses(early: FifoParts['early'] = 'nack') {
   const park = new Map<string, Parked>();
   const meter = keptMeter();
   const logged: { level: string; text: string; fields: object }[] = [];
-  const log = { ...silentLog, error: (fields: object, text: string) => void logged.push({ level: 'error', text, fields }) };
-  const process = ({ options, store = records, park: ownPark, look, dies = false, ...parts }: ProcessParts = {}) => {
-    const base = refusing(memoryFifoStore(system.clock, dies ? dying(store) : store, park), ownPark);
+  const log = {
+    ...silentLog,
+    error: (fields: object, text: string) => void logged.push({ level: 'error', text, fields }),
+  };
+  const process = ({
+    options,
+    store = records,
+    park: ownPark,
+    look,
+    dies = false,
+    ...parts
+  }: ProcessParts = {}) => {
+    const base = refusing(
+      memoryFifoStore(system.clock, dies ? dying(store) : store, park),
+      ownPark,
+    );
     return createFifo({
       consumer: 'c',
       store: { ...base, look: (...args) => look?.(...args) ?? base.look(...args) },

@@ -1,4 +1,7 @@
-/** Real: the wrapped functions. In memory: their store, whose puts go wrong as told. A test moves their clock; nothing is started. */
+/**
+ * Real: the wrapped functions. In memory: their store, whose puts go wrong as told. A test moves
+ * their clock; nothing is started.
+ */
 
 import type { Log, RecordStore } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
@@ -8,7 +11,9 @@ import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { faultyStore, type StoreFault } from './faulty-store.ts';
 import { manualSystem } from './manual-system.ts';
 
-type Parts = Partial<Omit<IdempotentParts, 'store'>> & { readonly faults?: (StoreFault | 'none')[] };
+type Parts = Partial<Omit<IdempotentParts, 'store'>> & {
+  readonly faults?: (StoreFault | 'none')[];
+};
 
 /** Workers that share a memory store whose puts go wrong in the order given. */
 export function idempotentWorkers({ faults = [], ...parts }: Parts = {}) {
@@ -18,11 +23,21 @@ export function idempotentWorkers({ faults = [], ...parts }: Parts = {}) {
   const warnings: unknown[][] = [];
   const log: Log = { ...silentLog, warn: (...args) => warnings.push(args) };
   const counted: string[] = [];
-  const meter = { record: (name: string, attributes: object) => void counted.push(`${name} ${Object.values(attributes).slice(1)}`.trim()) };
+  const meter = {
+    record: (name: string, attributes: object) =>
+      void counted.push(`${name} ${Object.values(attributes).slice(1)}`.trim()),
+  };
   /** Each of its own, as a process has. */
   const worker = (over: RecordStore<DedupRecord> = store, more: Partial<IdempotentParts> = {}) => {
     const { options, ...rest } = { ...parts, ...more };
-    return createIdempotent({ consumer: 'jobs', store: over, system, log, ...rest, options: { leaseMs: 3_000, ...options } });
+    return createIdempotent({
+      consumer: 'jobs',
+      store: over,
+      system,
+      log,
+      ...rest,
+      options: { leaseMs: 3_000, ...options },
+    });
   };
   return {
     system,

@@ -1,7 +1,13 @@
 import type { Publisher } from '../../src/shared/core/ports.ts';
-import type { DeadLetterMessage, DeadLetterSubscription } from '../../src/shared/redrive/subscription.ts';
+import type {
+  DeadLetterMessage,
+  DeadLetterSubscription,
+} from '../../src/shared/redrive/subscription.ts';
 
-/** Dead letters of this process: a topic to publish them, and the box that hands them out as long as they are not acked. */
+/**
+ * Dead letters of this process: a topic to publish them, and the box that hands them out as long as
+ * they are not acked.
+ */
 export type MemoryLetters = DeadLetterSubscription & {
   readonly topic: Publisher;
   kept(): readonly DeadLetterMessage[];
@@ -26,7 +32,9 @@ export function memoryLetters(): MemoryLetters {
     kept: () => [...letters.values()],
     released: () => released,
     async pull(most) {
-      const free = [...letters.values()].filter(({ messageId }) => !pulled.has(messageId)).slice(0, most);
+      const free = [...letters.values()]
+        .filter(({ messageId }) => !pulled.has(messageId))
+        .slice(0, most);
       for (const { messageId } of free) pulled.add(messageId);
       return free;
     },

@@ -1,6 +1,14 @@
-/** Real: consumer and operator. In memory: their store and the dead letters. A test moves their clock; nothing is started. */
+/**
+ * Real: consumer and operator. In memory: their store and the dead letters. A test moves their
+ * clock; nothing is started.
+ */
 
-import { documentId, hash, type Message, type OutgoingMessage } from '../../src/shared/core/message.ts';
+import {
+  documentId,
+  hash,
+  type Message,
+  type OutgoingMessage,
+} from '../../src/shared/core/message.ts';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
@@ -27,14 +35,27 @@ export type RedrivingOptions = Pick<DedupParts, 'effects' | 'fingerprintOf'> & {
 };
 
 /** A consumer whose dead letters go to a box, and an operator in front of it. */
-export function redriving({ store: given, maxAttempts = 0, round = 0, onRun = () => {}, ...consumerParts }: RedrivingOptions = {}) {
+export function redriving({
+  store: given,
+  maxAttempts = 0,
+  round = 0,
+  onRun = () => {},
+  ...consumerParts
+}: RedrivingOptions = {}) {
   const system = manualSystem();
   const store = given ?? memoryRecordStore<DedupRecord>(system.clock);
   const letters = memoryLetters();
   const publisher = recordingPublisher();
   const ran: string[] = [];
   const consumer = (over: RecordStore<DedupRecord> = store) =>
-    createDedup({ consumer: 'c', store: over, system, log: silentLog, ...consumerParts, options: { leaseMs: 1_000, maxAttempts } });
+    createDedup({
+      consumer: 'c',
+      store: over,
+      system,
+      log: silentLog,
+      ...consumerParts,
+      options: { leaseMs: 1_000, maxAttempts },
+    });
   const handle = consumer()(async ({ data }, { idempotencyKey }) => {
     const text = Buffer.from(data).toString();
     onRun(text, idempotencyKey);
@@ -42,7 +63,8 @@ export function redriving({ store: given, maxAttempts = 0, round = 0, onRun = ()
   });
   const deliver = async (message: Message): Promise<string> => {
     const verdict = await handle(message, { ...context(), round });
-    if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+    if (verdict.kind === 'deadLetter')
+      await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
     return verdict.reason;
   };
   const told: string[] = [];
@@ -62,20 +84,29 @@ export function redriving({ store: given, maxAttempts = 0, round = 0, onRun = ()
   /** What was published comes to the consumer. */
   const deliverPublished = async () => {
     const reasons: string[] = [];
-    for (const { messageId, message } of publisher.published.splice(0)) reasons.push(await deliver(asDelivered(message, messageId)));
+    for (const { messageId, message } of publisher.published.splice(0))
+      reasons.push(await deliver(asDelivered(message, messageId)));
     return reasons;
   };
-  /** A process that dies in its run: after the claim nothing of it reaches the store, and its lease is over. */
+  /**
+   * A process that dies in its run: after the claim nothing of it reaches the store, and its lease
+   * is over.
+   */
   const dieWith = async (message: Message) => {
     const silent = silentStore<DedupRecord>();
-    const dying = { get: silent.get, put: (...args: Parameters<typeof store.put>) => (args[2] === 'absent' ? store : silent).put(...args) };
+    const dying = {
+      get: silent.get,
+      put: (...args: Parameters<typeof store.put>) =>
+        (args[2] === 'absent' ? store : silent).put(...args),
+    };
     void consumer(dying)(() => new Promise(() => {}))(message, context());
     await system.time.advance(1_001);
   };
   return { store, letters, publisher, ran, deliver, dieWith, told, ask, deliverPublished };
 }
 
-const asDelivered = ({ data, attributes }: OutgoingMessage, messageId: string) => testMessage({ messageId, data, attributes });
+const asDelivered = ({ data, attributes }: OutgoingMessage, messageId: string) =>
+  testMessage({ messageId, data, attributes });
 export const keyed = (messageId: string, data: string, more = {}) =>
   testMessage({ messageId, data, attributes: { 'ptk-key': 'k', ...more } });
 

@@ -10,7 +10,10 @@ import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { recordingPublisher } from './recording-publisher.ts';
 
-/** What Firestore bills for an answer: each document, whether it exists or not, and at least one for a query. */
+/**
+ * What Firestore bills for an answer: each document, whether it exists or not, and at least one for
+ * a query.
+ */
 function readsOf(what: string, answer: unknown): number {
   if (!/^a (read|query|count)/.test(what)) return 0;
   const { docs = answer } = answer as { readonly docs?: unknown };
@@ -18,8 +21,9 @@ function readsOf(what: string, answer: unknown): number {
 }
 
 /**
- * Processes of one service in virtual time: the real runtime and store, on documents in memory. A subscription gets the topic of its own name.
- * Each call to a service takes `callMs`. A nacked message comes again after `redeliverMs`; by default never.
+ * Processes of one service in virtual time: the real runtime and store, on documents in memory. A
+ * subscription gets the topic of its own name. Each call to a service takes `callMs`. A nacked
+ * message comes again after `redeliverMs`; by default never.
  */
 export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFINITY } = {}) {
   const time = virtualTime(Date.UTC(2026, 0, 1));
@@ -31,16 +35,25 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
 
   /** What delivers each message that is not acked yet. */
   const unacked = new Set<() => void>();
-  const send = (topic: string, id: string | undefined, { data, attributes, orderingKey }: OutgoingMessage) => {
+  const send = (
+    topic: string,
+    id: string | undefined,
+    { data, attributes, orderingKey }: OutgoingMessage,
+  ) => {
     const emit = () =>
       void pulls.get(topic.replace(/.*\//, ''))?.emit('message', {
-        ...{ id, data: Buffer.from(data), attributes, publishTime: new Date(time.nowMs()), received: time.nowMs() },
+        id,
+        data: Buffer.from(data),
+        attributes,
+        publishTime: new Date(time.nowMs()),
+        received: time.nowMs(),
         orderingKey,
         ackWithResponse: async () => {
           unacked.delete(emit);
           return 'SUCCESS';
         },
-        nack: () => void (Number.isFinite(redeliverMs) && time.at(time.nowMs() + redeliverMs, emit)),
+        nack: () =>
+          void (Number.isFinite(redeliverMs) && time.at(time.nowMs() + redeliverMs, emit)),
       });
     unacked.add(emit);
     emit();
@@ -53,7 +66,12 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
   };
 
   const start = (options: ConnectOptions = {}) => {
-    const state = { reads: 0, isDead: false, isPubsubDown: false, afterCall: (_what: string): unknown => undefined };
+    const state = {
+      reads: 0,
+      isDead: false,
+      isPubsubDown: false,
+      afterCall: (_what: string): unknown => undefined,
+    };
     const clock: Clock = {
       nowMs: time.nowMs,
       monotonicMs: time.nowMs,
@@ -84,22 +102,37 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
     const pull = async (name: string) => {
       const events = new EventEmitter();
       pulls.set(name.replace(/.*\//, ''), events);
-      return { subscription: Object.assign(events, { name, open() {}, setOptions() {}, async close() {} }), system };
+      return {
+        subscription: Object.assign(events, { name, open() {}, setOptions() {}, async close() {} }),
+        system,
+      };
     };
     const subscription = (name: string) => ({
       name,
-      getMetadata: async () => [{ topic: `projects/shop/topics/${name.replace(/.*\//, '')}`, retryPolicy: {} }],
+      getMetadata: async () => [
+        { topic: `projects/shop/topics/${name.replace(/.*\//, '')}`, retryPolicy: {} },
+      ],
     });
     const schedule = () => pause(callMs);
-    const config = configOfOptions({ projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options }, {});
+    const config = configOfOptions(
+      { projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options },
+      {},
+    );
     const runtime = createRuntime(config, {
       store: async () => firestoreStore(firestore, clock),
       broker: { publisher: { publish }, getTopic: async () => ({}), subscription, pull } as never,
-      tasks: { schedulerFor: () => ({ schedule }), getQueue: async () => ({}), load: async () => {} } as never,
+      tasks: {
+        schedulerFor: () => ({ schedule }),
+        getQueue: async () => ({}),
+        load: async () => {},
+      } as never,
       system,
       log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
     });
-    return Object.assign(state, { firestore, ptk: toolkitOf(runtime, { pubsub: {} as never, firestore: () => firestore }).toolkit });
+    return Object.assign(state, {
+      firestore,
+      ptk: toolkitOf(runtime, { pubsub: {} as never, firestore: () => firestore }).toolkit,
+    });
   };
 
   const advance = (ms: number) => time.runUntil(time.nowMs() + ms);

@@ -7,7 +7,10 @@ import type { FifoTransactions } from '../../src/shared/fifo/store.ts';
 /** What a handler writes in its transaction. */
 export type Effects = string[];
 
-/** Transactions of `inboxFifo` over cursors in memory: effects, records and cursor are there together, or none of them. */
+/**
+ * Transactions of `inboxFifo` over cursors in memory: effects, records and cursor are there
+ * together, or none of them.
+ */
 export function memoryTransactions(cursors: RecordStore<Cursor>) {
   const effects: Effects = [];
   const markers = new Map<string, DedupRecord>();
@@ -34,7 +37,8 @@ export function memoryTransactions(cursors: RecordStore<Cursor>) {
       };
       const { cursor, expected } = await work({ begin });
       const put = await cursors.put(cursorKey, cursor, expected, 'forever');
-      if (!('version' in put)) throw Object.assign(new Error('the cursor has changed'), { code: 9 });
+      if (!('version' in put))
+        throw Object.assign(new Error('the cursor has changed'), { code: 9 });
       for (const apply of kept) apply();
       return 'committed';
     },

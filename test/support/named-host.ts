@@ -1,4 +1,7 @@
-/** Loaded first by a process. It maps `emulators.test` to loopback, resolves no other name, and with `CLIENTS=oldest` loads the oldest supported clients. */
+/**
+ * Loaded first by a process. It maps `emulators.test` to loopback, resolves no other name, and with
+ * `CLIENTS=oldest` loads the oldest supported clients.
+ */
 
 import dns from 'node:dns';
 import { registerHooks } from 'node:module';
@@ -10,13 +13,19 @@ const addressOf = (name: string): string => {
 };
 const { lookup, promises } = dns;
 const lookupAsync = promises.lookup;
-Object.assign(dns, { lookup: (name: string, ...rest: unknown[]) => Reflect.apply(lookup, dns, [addressOf(name), ...rest]) });
-Object.assign(promises, { lookup: async (name: string, options: object) => lookupAsync(addressOf(name), options) });
+Object.assign(dns, {
+  lookup: (name: string, ...rest: unknown[]) =>
+    Reflect.apply(lookup, dns, [addressOf(name), ...rest]),
+});
+Object.assign(promises, {
+  lookup: async (name: string, options: object) => lookupAsync(addressOf(name), options),
+});
 // gRPC asks DNS for a service config.
 Object.assign(promises, { resolveTxt: async () => [] });
 Object.assign(promises.Resolver.prototype, { resolveTxt: async () => [] });
 
 if (process.env.CLIENTS === 'oldest')
   registerHooks({
-    resolve: (specifier, context, next) => next(specifier.replace(/^@google-cloud\/(pubsub|firestore|tasks)$/, '$1-oldest'), context),
+    resolve: (specifier, context, next) =>
+      next(specifier.replace(/^@google-cloud\/(pubsub|firestore|tasks)$/, '$1-oldest'), context),
   });

@@ -8,7 +8,10 @@ export type Network = {
   /** Every connection ends, and none is taken until `mend`. */
   cut(): Promise<void>;
   mend(): Promise<void>;
-  /** Nothing goes either way on the connections of now, and nobody is told: neither FIN nor RST. New ones work. */
+  /**
+   * Nothing goes either way on the connections of now, and nobody is told: neither FIN nor RST. New
+   * ones work.
+   */
   silence(): void;
   /** Nothing goes either way until the returned function lets all of it through. */
   hold(): () => void;

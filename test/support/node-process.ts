@@ -22,7 +22,10 @@ process.once('exit', () => {
 });
 
 /** Starts Node, and hands over each line of its stdout and stderr. */
-export function startNode({ args, env, cwd }: NodeProgram, onLine: (line: string) => void): NodeProcess {
+export function startNode(
+  { args, env, cwd }: NodeProgram,
+  onLine: (line: string) => void,
+): NodeProcess {
   const { PATH, NODE_COMPILE_CACHE } = process.env;
   const child = spawn(process.execPath, args, { cwd, env: { PATH, NODE_COMPILE_CACHE, ...env } });
   alive.add(child);

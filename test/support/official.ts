@@ -1,7 +1,10 @@
 import { inject } from 'vitest';
 import { endNotRun } from './not-run.ts';
 
-/** `EMULATORS=official`: what needs neither faults nor manual time nor inspection is put to Google's emulators. */
+/**
+ * `EMULATORS=official`: what needs neither faults nor manual time nor inspection is put to Google's
+ * emulators.
+ */
 export const isOfficial = process.env.EMULATORS === 'official';
 
 /** What the embedded emulator has and Google's have not. */
@@ -10,7 +13,8 @@ export type Lacking = 'faults' | 'manual time' | 'inspection';
 /** The address of Google's Firestore emulator in this mode, which cannot do without it. */
 export function officialFirestore(): string {
   const address = inject('googleFirestore');
-  if (!address) throw new Error('EMULATORS is official, and Google’s Firestore emulator is not installed');
+  if (!address)
+    throw new Error('EMULATORS is official, and Google’s Firestore emulator is not installed');
   return address;
 }
 

@@ -13,7 +13,10 @@ const stretchedFrom =
     realAfter(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run);
 const after = stretchedFrom(shortestTimeoutMs);
 
-/** Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts expire only in a hang. */
+/**
+ * Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts
+ * expire only in a hang.
+ */
 export const patient = (base: System): System => ({
   ...base,
   clock: {
@@ -27,7 +30,10 @@ export const patient = (base: System): System => ({
 /** The real system, for tests in which no timeout is meant to expire. */
 export const patientSystem: System = patient(system);
 
-/** For code that takes no clock as an argument: timeouts on the system clock expire only in a hang, until the test ends or calls the result. */
+/**
+ * For code that takes no clock as an argument: timeouts on the system clock expire only in a hang,
+ * until the test ends or calls the result.
+ */
 export function stretchSystemTimeouts(fromMs = shortestTimeoutMs): () => void {
   const spy = vi.spyOn(system.clock, 'after').mockImplementation(stretchedFrom(fromMs));
   const restore = () => spy.mockRestore();
@@ -35,7 +41,10 @@ export function stretchSystemTimeouts(fromMs = shortestTimeoutMs): () => void {
   return restore;
 }
 
-/** For code that takes no clock as an argument: until the test ends, the system clock's timers and durations follow manual time. */
+/**
+ * For code that takes no clock as an argument: until the test ends, the system clock's timers and
+ * durations follow manual time.
+ */
 export function takeOverSystemTimers(): ManualTime {
   const time = manualTime();
   const spies = [

@@ -8,10 +8,15 @@ import { freePort } from '../../demo/processes.ts';
 export type PgBouncer = { readonly url: string; stop(): Promise<void> };
 
 const findBinary = () =>
-  [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin'].map((directory) => join(directory, 'pgbouncer')).find(existsSync);
+  [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
+    .map((directory) => join(directory, 'pgbouncer'))
+    .find(existsSync);
 
 /** PgBouncer in transaction mode on a free loopback port, in front of the server at `serverUrl`. */
-export async function startPgBouncer(serverUrl: string, { serverConnections }: { readonly serverConnections: number }): Promise<PgBouncer> {
+export async function startPgBouncer(
+  serverUrl: string,
+  { serverConnections }: { readonly serverConnections: number },
+): Promise<PgBouncer> {
   const binary = findBinary() ?? (install('pgbouncer') ? findBinary() : undefined);
   if (!binary) throw new Error('This test needs PgBouncer: install Debian’s package pgbouncer.');
   const options = unprivileged('ptk-pgbouncer-');
@@ -25,7 +30,8 @@ export async function startPgBouncer(serverUrl: string, { serverConnections }: {
     auth_file: 'users.txt',
     pool_mode: 'transaction',
     default_pool_size: serverConnections,
-    // Consecutive transactions of a client get different server connections, so nothing that relies on a session works by luck.
+    // Consecutive transactions of a client get different server connections, so nothing that relies
+    // on a session works by luck.
     server_round_robin: 1,
     server_reset_query_always: 1,
     log_connections: 0,
@@ -34,9 +40,15 @@ export async function startPgBouncer(serverUrl: string, { serverConnections }: {
   const lines = Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`);
   const ini = `[databases]\n* = host=${url.hostname} port=${url.port || 5432}\n[pgbouncer]\n${lines.join('')}`;
   writeFileSync(join(options.cwd, 'pgbouncer.ini'), ini);
-  writeFileSync(join(options.cwd, 'users.txt'), `"${decodeURIComponent(url.username)}" "${decodeURIComponent(url.password)}"\n`);
+  writeFileSync(
+    join(options.cwd, 'users.txt'),
+    `"${decodeURIComponent(url.username)}" "${decodeURIComponent(url.password)}"\n`,
+  );
 
-  const child = spawn(binary, ['pgbouncer.ini'], { ...options, stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn(binary, ['pgbouncer.ini'], {
+    ...options,
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
   const kill = () => void child.kill('SIGKILL');
   process.once('exit', kill);
   const closed = new Promise((resolve) => child.once('close', resolve)).then(() => {

@@ -1,4 +1,7 @@
-/** Reads and submits pages of the console over plain HTTP. The patterns fit the console's own markup, not HTML in general. */
+/**
+ * Reads and submits pages of the console over plain HTTP. The patterns fit the console's own
+ * markup, not HTML in general.
+ */
 
 import { expect } from 'vitest';
 
@@ -7,7 +10,10 @@ type Fields = Readonly<Record<string, string>>;
 export type PlainPage = {
   readonly status: number;
   readonly markup: string;
-  /** The text of each element with this tag, and with this class if one is given. Such elements must not be nested. */
+  /**
+   * The text of each element with this tag, and with this class if one is given. Such elements must
+   * not be nested.
+   */
   texts(tag: string, className?: string): string[];
   /** What the last action answered. */
   readonly outcome: string | undefined;
@@ -21,30 +27,52 @@ export type PlainPage = {
 };
 
 const characters: Fields = { '&amp;': '&', '&lt;': '<', '&gt;': '>', '&quot;': '"', '&#39;': "'" };
-const unescaped = (text: string) => text.replace(/&[#\w]+;/g, (entity) => characters[entity] ?? entity);
+const unescaped = (text: string) =>
+  text.replace(/&[#\w]+;/g, (entity) => characters[entity] ?? entity);
 const textOf = (markup: string) => unescaped(markup.replace(/<[^>]*>/g, '')).trim();
-const attributeOf = (attributes: string, name: string) => unescaped(new RegExp(` ${name}="([^"]*)"`).exec(attributes)?.[1] ?? '');
+const attributeOf = (attributes: string, name: string) =>
+  unescaped(new RegExp(` ${name}="([^"]*)"`).exec(attributes)?.[1] ?? '');
 
 const elementsIn = (markup: string, tag: string) =>
-  [...markup.matchAll(new RegExp(`<${tag}( [^>]*)?>(.*?)</${tag}>`, 'gs'))].map(([, attributes = '', inner = '']) => ({
-    attributes,
-    inner,
-  }));
+  [...markup.matchAll(new RegExp(`<${tag}( [^>]*)?>(.*?)</${tag}>`, 'gs'))].map(
+    ([, attributes = '', inner = '']) => ({
+      attributes,
+      inner,
+    }),
+  );
 
 function formIn(markup: string) {
-  const inputs = [...markup.matchAll(/<input [^>]*>/g)].map(([input]) => [attributeOf(input, 'name'), attributeOf(input, 'value')]);
+  const inputs = [...markup.matchAll(/<input [^>]*>/g)].map(([input]) => [
+    attributeOf(input, 'name'),
+    attributeOf(input, 'value'),
+  ]);
   const [{ attributes = '', inner = '' } = {}] = elementsIn(markup, 'button');
-  const pressed = attributeOf(attributes, 'name') === '' ? [] : [[attributeOf(attributes, 'name'), attributeOf(attributes, 'value')]];
+  const pressed =
+    attributeOf(attributes, 'name') === ''
+      ? []
+      : [[attributeOf(attributes, 'name'), attributeOf(attributes, 'value')]];
   return { label: textOf(inner), fields: Object.fromEntries([...inputs, ...pressed]) };
 }
 
-export async function fetchPage(url: string, headers: Fields = {}, form?: Fields): Promise<PlainPage> {
-  const posted = form && { method: 'POST', body: new URLSearchParams(form), headers: { ...headers, 'sec-fetch-site': 'same-origin' } };
+export async function fetchPage(
+  url: string,
+  headers: Fields = {},
+  form?: Fields,
+): Promise<PlainPage> {
+  const posted = form && {
+    method: 'POST',
+    body: new URLSearchParams(form),
+    headers: { ...headers, 'sec-fetch-site': 'same-origin' },
+  };
   const response = await fetch(url, { headers, ...posted });
   const markup = await response.text();
   const texts: PlainPage['texts'] = (tag, className) =>
     elementsIn(markup, tag)
-      .filter(({ attributes }) => className === undefined || attributeOf(attributes, 'class').split(' ').includes(className))
+      .filter(
+        ({ attributes }) =>
+          className === undefined ||
+          attributeOf(attributes, 'class').split(' ').includes(className),
+      )
       .map(({ inner }) => textOf(inner));
   const forms = elementsIn(markup, 'form')
     .filter(({ attributes }) => attributeOf(attributes, 'method') === 'post')
@@ -61,7 +89,10 @@ export async function fetchPage(url: string, headers: Fields = {}, form?: Fields
     forms,
     formOf(label) {
       const found = forms.find((one) => one.label === label);
-      if (!found) throw new Error(`no button "${label}"; there are: ${forms.map((one) => one.label).join(', ')}`);
+      if (!found)
+        throw new Error(
+          `no button "${label}"; there are: ${forms.map((one) => one.label).join(', ')}`,
+        );
       return found.fields;
     },
     submit: (fields) => fetchPage(url, headers, fields),

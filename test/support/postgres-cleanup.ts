@@ -1,5 +1,8 @@
 import { afterAll } from 'vitest';
 import { dropSchemas } from './postgres-schemas.ts';
 
-/** Runs before each test file of the `*-postgres` projects, so this hook runs after those of the file. */
+/**
+ * Runs before each test file of the `*-postgres` projects, so this hook runs after those of the
+ * file.
+ */
 afterAll(dropSchemas);

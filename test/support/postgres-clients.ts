@@ -7,27 +7,46 @@ import { silentLog } from '../../src/testing/doubles.ts';
 import { stretchSystemTimeouts } from './patient-system.ts';
 import { newProjectId } from './unique-names.ts';
 
-/** One emulator for the tests of a file that choose their own client of Postgres. A connection has a new project, and is closed after its test. */
+/**
+ * One emulator for the tests of a file that choose their own client of Postgres. A connection has a
+ * new project, and is closed after its test.
+ */
 export function clientConnections() {
   let emulator: Emulator;
   beforeAll(async () => {
     emulator = await startEmulator();
   });
   afterAll(() => emulator.close());
-  return async <Transaction>(database: Database<Transaction>, options: ConnectOptions<Transaction> = {}): Promise<Toolkit<Transaction>> => {
+  return async <Transaction>(
+    database: Database<Transaction>,
+    options: ConnectOptions<Transaction> = {},
+  ): Promise<Toolkit<Transaction>> => {
     stretchSystemTimeouts(6_000);
-    const ptk = await connect({ projectId: newProjectId(), emulator, log: silentLog, ...options, database });
+    const ptk = await connect({
+      projectId: newProjectId(),
+      emulator,
+      log: silentLog,
+      ...options,
+      database,
+    });
     onTestFinished(() => ptk.close());
     return ptk;
   };
 }
 
-/** Subscribes to `orders`. @returns resolves to the messages that were handled, once nothing more is due */
+/**
+ * Subscribes to `orders`.
+ * @returns resolves to the messages that were handled, once nothing more is due
+ */
 export async function handledOrders<Transaction>(ptk: Toolkit<Transaction>) {
   const handled: { key: string | undefined; stream: string | undefined; data: Buffer }[] = [];
-  await ptk.subscribe('billing', ({ key, stream, data }) => void handled.push({ key, stream, data: Buffer.from(data) }), {
-    topic: 'orders',
-  });
+  await ptk.subscribe(
+    'billing',
+    ({ key, stream, data }) => void handled.push({ key, stream, data: Buffer.from(data) }),
+    {
+      topic: 'orders',
+    },
+  );
   const messages = () => ptk.settled().then(() => handled);
   return { messages, keys: async () => (await messages()).map(({ key }) => key) };
 }

@@ -5,7 +5,11 @@ import { connections } from './connected.ts';
 import { newPool, testPool } from './postgres-schemas.ts';
 import { newSchema } from './postgres-stores.ts';
 
-type Setup = { readonly pool?: pg.PoolConfig; readonly options?: PostgresOptions; readonly connect?: ConnectOptions };
+type Setup = {
+  readonly pool?: pg.PoolConfig;
+  readonly options?: PostgresOptions;
+  readonly connect?: ConnectOptions;
+};
 
 /** Connections with options of their own, for the tests that are about Postgres alone. */
 export function postgresConnections() {
@@ -20,15 +24,24 @@ export function postgresConnections() {
     /** A connection to a new project and schema, and a table of the user's, `effects (id, n)`. */
     async begin(setup: Setup = {}) {
       const [schema, pool] = [newSchema(), newPool(setup.pool)];
-      const ptk = (await connectedAnew(optionsOf(pool, schema, setup))) as Toolkit<never> as Toolkit<pg.PoolClient>;
+      const ptk = (await connectedAnew(
+        optionsOf(pool, schema, setup),
+      )) as Toolkit<never> as Toolkit<pg.PoolClient>;
       const effects = `${schema}.effects`;
-      await testPool().query(`create table ${effects} (id text primary key, n integer not null default 1)`);
+      await testPool().query(
+        `create table ${effects} (id text primary key, n integer not null default 1)`,
+      );
       return {
-        ...{ ptk, pool, schema, effects },
+        ptk,
+        pool,
+        schema,
+        effects,
         rows: async (text: string) => (await testPool().query(text)).rows,
         /** Another process. */
         another: async (other: Setup = setup) =>
-          (await connected(optionsOf(newPool(other.pool), schema, other))) as Toolkit<never> as Toolkit<pg.PoolClient>,
+          (await connected(
+            optionsOf(newPool(other.pool), schema, other),
+          )) as Toolkit<never> as Toolkit<pg.PoolClient>,
       };
     },
   };

@@ -8,7 +8,11 @@ let own: pg.Pool | undefined;
 
 /** A pool on the server of the test run. It is ended after the test file. */
 export function newPool(config: pg.PoolConfig = {}): pg.Pool {
-  const pool = new pg.Pool({ connectionString: inject('postgresUrl'), idleTimeoutMillis: 1_000, ...config });
+  const pool = new pg.Pool({
+    connectionString: inject('postgresUrl'),
+    idleTimeoutMillis: 1_000,
+    ...config,
+  });
   pools.push(pool);
   return pool;
 }
@@ -19,14 +23,17 @@ export function testPool(): pg.Pool {
   return own;
 }
 
-/** The name of a project's schema, which needs no quotes. The schema is dropped after the test file. */
+/**
+ * The name of a project's schema, which needs no quotes. The schema is dropped after the test file.
+ */
 export function schemaOf(projectId: string): string {
   const schema = `test_${projectId.toLowerCase().replace(/\W/g, '_')}`;
   schemas.add(schema);
   return schema;
 }
 
-export const migrateSchemaOf = (projectId: string): Promise<unknown> => testPool().query(migrationScript(schemaOf(projectId)));
+export const migrateSchemaOf = (projectId: string): Promise<unknown> =>
+  testPool().query(migrationScript(schemaOf(projectId)));
 
 export async function dropSchemas(): Promise<void> {
   // One at a time: a single statement would need more locks than the server has.
@@ -43,6 +50,11 @@ export async function rowVersionsOf(projectId: string): Promise<string[]> {
     "select tablename from pg_tables where schemaname = $1 and tablename not in ('schema_versions', 'cloud_projects')",
     [schema],
   );
-  const selects = tables.rows.map(({ tablename }) => `select '${tablename} ' || id || ' ' || version as line from ${schema}.${tablename}`);
-  return (await testPool().query(`${selects.join(' union all ')} order by 1`)).rows.map(({ line }) => line);
+  const selects = tables.rows.map(
+    ({ tablename }) =>
+      `select '${tablename} ' || id || ' ' || version as line from ${schema}.${tablename}`,
+  );
+  return (await testPool().query(`${selects.join(' union all ')} order by 1`)).rows.map(
+    ({ line }) => line,
+  );
 }

@@ -1,7 +1,11 @@
 import type { TestProject } from 'vitest/node';
 import { type PostgresServer, startPostgresServer } from '../../demo/postgres-server.ts';
 
-export { type PostgresServer, type PostgresServerOptions, startPostgresServer } from '../../demo/postgres-server.ts';
+export {
+  type PostgresServer,
+  type PostgresServerOptions,
+  startPostgresServer,
+} from '../../demo/postgres-server.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {

@@ -11,7 +11,11 @@ const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
 export const newSchema = (): string => schemaOf(randomUUID());
 
 /** A store that is closed after the test. It has sent no request. */
-export function unmigratedStore(options: PostgresOptions, pool: pg.Pool = testPool(), system = patientSystem) {
+export function unmigratedStore(
+  options: PostgresOptions,
+  pool: pg.Pool = testPool(),
+  system = patientSystem,
+) {
   const store = postgres(pool, { pollMs: 20, ...options }).openStore({ system, log: silent });
   onTestFinished(() => store.close());
   return store;
@@ -27,6 +31,8 @@ export async function emptyStore(options: PostgresOptions = {}, pool: pg.Pool = 
 }
 
 export const effectsIn = (schema: string) => ({
-  write: (client: Pick<pg.PoolClient, 'query'>, id: string) => client.query(`insert into ${schema}.effects values ($1)`, [id]),
-  isWritten: async (id: string) => (await testPool().query(`select from ${schema}.effects where id = $1`, [id])).rowCount === 1,
+  write: (client: Pick<pg.PoolClient, 'query'>, id: string) =>
+    client.query(`insert into ${schema}.effects values ($1)`, [id]),
+  isWritten: async (id: string) =>
+    (await testPool().query(`select from ${schema}.effects where id = $1`, [id])).rowCount === 1,
 });

@@ -5,7 +5,8 @@ import type { Receiver } from '../../src/connect/api.ts';
 
 export function lines() {
   const logged: string[] = [];
-  const at = (fields: object, text: string) => void logged.push(`${text} ${JSON.stringify(fields)}`);
+  const at = (fields: object, text: string) =>
+    void logged.push(`${text} ${JSON.stringify(fields)}`);
   return { logged, log: { debug() {}, info() {}, warn: at, error: at } };
 }
 
@@ -17,10 +18,20 @@ export async function served(listener: RequestListener): Promise<string> {
 }
 
 let ids = 0;
-export const envelope = (text: string, attributes: Record<string, string> = {}, more: object = {}) => ({
-  message: { messageId: `m${++ids}`, data: Buffer.from(text).toString('base64'), attributes: { 'ptk-key': text, ...attributes }, ...more },
+export const envelope = (
+  text: string,
+  attributes: Record<string, string> = {},
+  more: object = {},
+) => ({
+  message: {
+    messageId: `m${++ids}`,
+    data: Buffer.from(text).toString('base64'),
+    attributes: { 'ptk-key': text, ...attributes },
+    ...more,
+  },
 });
-export const numbered = (seq: number) => envelope(`n${seq}`, { 'ptk-stream': 's', 'ptk-seq': String(seq), 'ptk-epoch': '1' });
+export const numbered = (seq: number) =>
+  envelope(`n${seq}`, { 'ptk-stream': 's', 'ptk-seq': String(seq), 'ptk-epoch': '1' });
 export const post = (body: unknown, headers: Record<string, string> = {}) =>
   new Request('http://localhost/', {
     method: 'POST',

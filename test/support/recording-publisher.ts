@@ -1,9 +1,16 @@
 import type { OutgoingMessage } from '../../src/shared/core/message.ts';
 import type { Publisher } from '../../src/shared/core/ports.ts';
 
-export type Published = { readonly topic: string; readonly messageId: string; readonly message: OutgoingMessage };
+export type Published = {
+  readonly topic: string;
+  readonly messageId: string;
+  readonly message: OutgoingMessage;
+};
 
-/** Publishes nowhere and remembers every message, in order; a request is refused with what `refusal` returns. */
+/**
+ * Publishes nowhere and remembers every message, in order; a request is refused with what `refusal`
+ * returns.
+ */
 export type RecordingPublisher = Publisher & {
   readonly published: Published[];
   refusal: (topic: string, messages: readonly OutgoingMessage[]) => Error | undefined;

@@ -23,7 +23,14 @@ export async function startRedisCluster(): Promise<RedisCluster> {
     ['a', 'b', 'c'].map(async (name) => {
       // The default, port + 10000, may be no port at all.
       const bus = await freePort();
-      const cluster = ['--cluster-enabled', 'yes', '--cluster-port', String(bus), '--cluster-config-file', `${name}.conf`];
+      const cluster = [
+        '--cluster-enabled',
+        'yes',
+        '--cluster-port',
+        String(bus),
+        '--cluster-config-file',
+        `${name}.conf`,
+      ];
       const server = await startRedisServer('--dir', folder, ...cluster);
       return { server, bus, client: await createClient({ url: server.url }).connect() };
     }),
@@ -45,7 +52,8 @@ export async function startRedisCluster(): Promise<RedisCluster> {
   return {
     nodes: nodes.map(({ server }) => server),
     sizes: () => Promise.all(nodes.map(({ client }) => client.dbSize())),
-    forgetScripts: async () => void (await Promise.all(nodes.map(({ client }) => client.scriptFlush()))),
+    forgetScripts: async () =>
+      void (await Promise.all(nodes.map(({ client }) => client.scriptFlush()))),
     async close() {
       for (const { client } of nodes) client.destroy();
       await Promise.all(nodes.map(({ server }) => server.kill()));
@@ -54,7 +62,10 @@ export async function startRedisCluster(): Promise<RedisCluster> {
   };
 }
 
-function untilClusterIsUp(client: { sendCommand(args: string[]): Promise<unknown> }, nodes: number): Promise<void> {
+function untilClusterIsUp(
+  client: { sendCommand(args: string[]): Promise<unknown> },
+  nodes: number,
+): Promise<void> {
   return until('the Redis cluster is up', async () => {
     const info = String(await client.sendCommand(['CLUSTER', 'INFO']));
     return info.includes('cluster_state:ok') && info.includes(`cluster_known_nodes:${nodes}`);
@@ -63,20 +74,42 @@ function untilClusterIsUp(client: { sendCommand(args: string[]): Promise<unknown
 
 /** One node that has all slots, and tells clients that it is reached at the port given. */
 export async function startLoneNode(announcedPort: number): Promise<RedisServer> {
-  const announced = ['--cluster-announce-ip', '127.0.0.1', '--cluster-announce-port', String(announcedPort)];
+  const announced = [
+    '--cluster-announce-ip',
+    '127.0.0.1',
+    '--cluster-announce-port',
+    String(announcedPort),
+  ];
   return loneNode({}, (...cluster) => startRedisServer(...cluster, ...announced));
 }
 
 /** One node that has all slots, takes TLS alone, and is found by its address. */
-export function startSecureNode(certificate: 'server' | 'named', authority: Buffer): Promise<RedisServer> {
+export function startSecureNode(
+  certificate: 'server' | 'named',
+  authority: Buffer,
+): Promise<RedisServer> {
   const socket = { tls: true as const, ca: authority };
-  return loneNode({ socket }, (...cluster) => startSecureRedisServer('ptk', 'pass/word', certificate, '--tls-cluster', 'yes', ...cluster));
+  return loneNode({ socket }, (...cluster) =>
+    startSecureRedisServer('ptk', 'pass/word', certificate, '--tls-cluster', 'yes', ...cluster),
+  );
 }
 
-async function loneNode(options: RedisClientOptions, start: (...args: string[]) => Promise<RedisServer>): Promise<RedisServer> {
+async function loneNode(
+  options: RedisClientOptions,
+  start: (...args: string[]) => Promise<RedisServer>,
+): Promise<RedisServer> {
   const folder = await mkdtemp(join(tmpdir(), 'ptk-redis-node-'));
   const bus = String(await freePort());
-  const server = await start('--dir', folder, '--cluster-enabled', 'yes', '--cluster-port', bus, '--cluster-config-file', 'node.conf');
+  const server = await start(
+    '--dir',
+    folder,
+    '--cluster-enabled',
+    'yes',
+    '--cluster-port',
+    bus,
+    '--cluster-config-file',
+    'node.conf',
+  );
   const client = await createClient({ url: server.url, ...options }).connect();
   await client.sendCommand(['CLUSTER', 'ADDSLOTSRANGE', '0', String(slots - 1)]);
   await untilClusterIsUp(client, 1);

@@ -9,12 +9,17 @@ export type FaultyRedis = {
   loseNextAnswer(): void;
   /** What is written from now on is acknowledged as before and does not reach the replica. */
   holdReplication(): Promise<void>;
-  /** The primary dies and the replica takes its place: what was written since `holdReplication` is lost. */
+  /**
+   * The primary dies and the replica takes its place: what was written since `holdReplication` is
+   * lost.
+   */
   failOver(): Promise<void>;
   close(): Promise<void>;
 };
 
-/** A real primary and a real replica behind one address, as Memorystore's standard tier has them. */
+/**
+ * A real primary and a real replica behind one address, as Memorystore's standard tier has them.
+ */
 export async function startFaultyRedis(): Promise<FaultyRedis> {
   const primary = await startRedisServer('--repl-diskless-sync-delay', '0');
   const replica = await startRedisServer('--replicaof', `127.0.0.1 ${primary.port}`);

@@ -31,10 +31,14 @@ export type RedisServer = {
   restart(): Promise<void>;
 };
 
-/** A `redis-server` on a free port that keeps nothing on disk, installed where the machine lets us. */
+/**
+ * A `redis-server` on a free port that keeps nothing on disk, installed where the machine lets us.
+ */
 export async function startRedisServer(...args: string[]): Promise<RedisServer> {
   if (!installed('redis-server'))
-    throw new Error('The contract tests need a Redis: install Debian’s package redis-server, or set REDIS_URL.');
+    throw new Error(
+      'The contract tests need a Redis: install Debian’s package redis-server, or set REDIS_URL.',
+    );
   return start('redis-server', args);
 }
 
@@ -42,11 +46,20 @@ export async function startRedisServer(...args: string[]): Promise<RedisServer> 
 export const startValkeyServer = async (): Promise<RedisServer | undefined> =>
   installed('valkey-server') ? start('valkey-server', []) : undefined;
 
-/** What a client must trust of a server with TLS: made once, valid until 2124, for `localhost` and 127.0.0.1. */
+/**
+ * What a client must trust of a server with TLS: made once, valid until 2124, for `localhost` and
+ * 127.0.0.1.
+ */
 export const testAuthority = readFileSync(pemOf('ca'));
-/** Trusted of a server whose certificate says 127.0.0.1 in its subject alone, as those of Memorystore say their address. */
+/**
+ * Trusted of a server whose certificate says 127.0.0.1 in its subject alone, as those of
+ * Memorystore say their address.
+ */
 export const addressAuthority = readFileSync(pemOf('address'));
-/** Trusted of a server whose certificate says `localhost` and no address, as that of a cluster behind one name. */
+/**
+ * Trusted of a server whose certificate says `localhost` and no address, as that of a cluster
+ * behind one name.
+ */
 export const nameAuthority = readFileSync(pemOf('named'));
 
 type Certificate = 'server' | 'address' | 'named';
@@ -60,12 +73,31 @@ export async function startSecureRedisServer(
 ): Promise<RedisServer> {
   const port = await freePort();
   const authority = pemOf(certificate === 'server' ? 'ca' : certificate);
-  const identity = ['--tls-cert-file', pemOf(certificate), '--tls-key-file', pemOf(`${certificate}-key`), '--tls-ca-cert-file', authority];
+  const identity = [
+    '--tls-cert-file',
+    pemOf(certificate),
+    '--tls-key-file',
+    pemOf(`${certificate}-key`),
+    '--tls-ca-cert-file',
+    authority,
+  ];
   const tls = [...identity, '--tls-auth-clients', 'no'];
   const nobodyElse = user === 'default' ? [] : ['--user', 'default', 'off'];
   const access = ['--user', user, 'on', `>${password}`, '~*', '+@all', ...nobodyElse];
-  const server = await startRedisServer('--port', '0', '--tls-port', String(port), ...tls, ...access, ...args);
-  return { ...server, port, url: `rediss://${user}:${encodeURIComponent(password)}@localhost:${port}` };
+  const server = await startRedisServer(
+    '--port',
+    '0',
+    '--tls-port',
+    String(port),
+    ...tls,
+    ...access,
+    ...args,
+  );
+  return {
+    ...server,
+    port,
+    url: `rediss://${user}:${encodeURIComponent(password)}@localhost:${port}`,
+  };
 }
 
 function pemOf(name: 'ca' | Certificate | `${Certificate}-key`): string {
@@ -75,7 +107,8 @@ function pemOf(name: 'ca' | Certificate | `${Certificate}-key`): string {
 async function start(command: string, args: readonly string[]): Promise<RedisServer> {
   const port = await freePort();
   let begun = Promise.withResolvers<void>();
-  // A server that has had a replica leaves its data where it ran, and the next one there would begin with it.
+  // A server that has had a replica leaves its data where it ran, and the next one there would
+  // begin with it.
   const file = `ptk-redis-${port}.rdb`;
   const { kill, restart } = await runProgram({
     name: command,

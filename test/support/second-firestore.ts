@@ -10,8 +10,8 @@ const require = createRequire(import.meta.url);
 export type SecondFirestore = { readonly copy: typeof firestore; readonly db: firestore.Firestore };
 
 /**
- * A client of a second copy of the package, as `firebase-admin` brings one: its classes are others than those that our adapters
- * import.
+ * A client of a second copy of the package, as `firebase-admin` brings one: its classes are others
+ * than those that our adapters import.
  */
 export function secondFirestore(databases: Databases<Time>, projectId: string): SecondFirestore {
   const copy = secondCopy();
@@ -21,9 +21,13 @@ export function secondFirestore(databases: Databases<Time>, projectId: string): 
   return { copy, db };
 }
 
-const cached = () => Object.entries(require.cache).filter(([path]) => path.includes('/@google-cloud/firestore/'));
+const cached = () =>
+  Object.entries(require.cache).filter(([path]) => path.includes('/@google-cloud/firestore/'));
 
-/** The package loads some modules at their first use, such as the listener. Those must be this copy's too, as they are in a folder of its own. */
+/**
+ * The package loads some modules at their first use, such as the listener. Those must be this
+ * copy's too, as they are in a folder of its own.
+ */
 function secondCopy(): typeof firestore {
   let own: ReturnType<typeof cached> = [];
   let isLoading = false;
@@ -42,7 +46,9 @@ function secondCopy(): typeof firestore {
     } finally {
       isLoading = false;
       own = swap(first);
-      for (const [, module] of own) if (module) module.require = (id) => inOwnCache(() => Module.prototype.require.call(module, id));
+      for (const [, module] of own)
+        if (module)
+          module.require = (id) => inOwnCache(() => Module.prototype.require.call(module, id));
     }
   };
   return inOwnCache(() => require('@google-cloud/firestore'));

@@ -1,19 +1,26 @@
 /**
- * What tests with random input share. `npm run test:nightly` runs every test file that imports this module a second way: with a fresh seed
- * and with the larger sizes.
+ * What tests with random input share. `npm run test:nightly` runs every test file that imports this
+ * module a second way: with a fresh seed and with the larger sizes.
  */
 
 /** The seed of all random input. Fixed, unless `TEST_SEED` names another. */
 export const seed: number = seedOf(process.env.TEST_SEED);
 
 /** How many cases, runs or messages a search tries. */
-export const searchSize = <Size>({ usual, nightly }: { readonly usual: Size; readonly nightly: Size }): Size =>
-  process.env.TEST_TIER === 'nightly' ? nightly : usual;
+export const searchSize = <Size>({
+  usual,
+  nightly,
+}: {
+  readonly usual: Size;
+  readonly nightly: Size;
+}): Size => (process.env.TEST_TIER === 'nightly' ? nightly : usual);
 
 /** @throws Error if the value is set and is not a seed */
 export function seedOf(value: string | undefined): number {
   const text = value?.trim() ?? '';
   if (text === '') return 1;
   if (/^\d+$/.test(text) && Number(text) < 2 ** 32) return Number(text);
-  throw new Error(`TEST_SEED is ${JSON.stringify(value)}; it must be a whole number from 0 to ${2 ** 32 - 1}`);
+  throw new Error(
+    `TEST_SEED is ${JSON.stringify(value)}; it must be a whole number from 0 to ${2 ** 32 - 1}`,
+  );
 }

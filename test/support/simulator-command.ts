@@ -4,9 +4,16 @@ import { expect } from 'vitest';
 /** Runs `npm run simulate` with these arguments. */
 export const simulate = (...args: string[]) =>
   new Promise<{ code: number; lines: string[] }>((resolve) =>
-    execFile(process.execPath, ['simulate/main.ts', ...args], { maxBuffer: 64_000_000 }, (error, stdout, stderr) =>
-      // A process that a signal ended has no exit code.
-      resolve({ code: error ? Number(error.code ?? -1) : 0, lines: `${stdout}${stderr}`.trim().split('\n') }),
+    execFile(
+      process.execPath,
+      ['simulate/main.ts', ...args],
+      { maxBuffer: 64_000_000 },
+      (error, stdout, stderr) =>
+        // A process that a signal ended has no exit code.
+        resolve({
+          code: error ? Number(error.code ?? -1) : 0,
+          lines: `${stdout}${stderr}`.trim().split('\n'),
+        }),
     ),
   );
 

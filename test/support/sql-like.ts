@@ -1,4 +1,7 @@
-/** Stores that behave as they would on a SQL database, to check that their callers await each write and end each step. */
+/**
+ * Stores that behave as they would on a SQL database, to check that their callers await each write
+ * and end each step.
+ */
 
 import { setImmediate as roundTrip } from 'node:timers/promises';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
@@ -24,7 +27,10 @@ export type SqlTransaction = {
 /** One table, and transactions on it that run one after the other. */
 export function sqlDatabase() {
   let committed: Rows = new Map();
-  /** Runs before each statement, with its key or `RELEASE` or `ROLLBACK TO`. It may delay the statement, or fail it. */
+  /**
+   * Runs before each statement, with its key or `RELEASE` or `ROLLBACK TO`. It may delay the
+   * statement, or fail it.
+   */
   const hooks = { before: (_statement: string): unknown => undefined };
 
   const statement = (name: string, apply: () => void): PromiseLike<void> => {
@@ -38,7 +44,10 @@ export function sqlDatabase() {
   };
 
   /** @param beforeCommit the store's own last statements */
-  async function transaction<T>(work: (transaction: SqlTransaction) => Promise<T>, beforeCommit?: (result: T) => unknown): Promise<T> {
+  async function transaction<T>(
+    work: (transaction: SqlTransaction) => Promise<T>,
+    beforeCommit?: (result: T) => unknown,
+  ): Promise<T> {
     let rows = new Map(committed);
     let saved: Rows | undefined;
     const result = await work({
@@ -53,7 +62,10 @@ export function sqlDatabase() {
             if (saved !== before) throw new Error('the step has ended already');
             [rows, saved] = [left(), undefined];
           });
-        return { release: () => end('RELEASE', () => rows), rollBack: () => end('ROLLBACK TO', () => before) };
+        return {
+          release: () => end('RELEASE', () => rows),
+          rollBack: () => end('ROLLBACK TO', () => before),
+        };
       },
     });
     if (saved) throw new Error('a step was left open');
@@ -67,16 +79,22 @@ export function sqlDatabase() {
     hooks,
     transaction,
     /** The committed rows whose keys begin with the prefix, in the order of their first write. */
-    rows: <Row>(prefix: string) => [...committed].flatMap(([key, row]) => (key.startsWith(prefix) ? [row as Row] : [])),
+    rows: <Row>(prefix: string) =>
+      [...committed].flatMap(([key, row]) => (key.startsWith(prefix) ? [row as Row] : [])),
   };
 }
 
 export type SqlDatabase = ReturnType<typeof sqlDatabase>;
 
-const stored = <R>(record: R | undefined) => record && { record, version: '1', writtenAtMs: 0, nowMs: 0 };
+const stored = <R>(record: R | undefined) =>
+  record && { record, version: '1', writtenAtMs: 0, nowMs: 0 };
 
 /** @param isStale whether the database has aborted the current step */
-export function sqlFifoTransactions(db: SqlDatabase, cursors: FifoStore, isStale = () => false): FifoTransactions<SqlTransaction> {
+export function sqlFifoTransactions(
+  db: SqlDatabase,
+  cursors: FifoStore,
+  isStale = () => false,
+): FifoTransactions<SqlTransaction> {
   const begin = (transaction: SqlTransaction): Step<SqlTransaction> => {
     const { release, rollBack } = transaction.savepoint();
     return {
@@ -94,7 +112,8 @@ export function sqlFifoTransactions(db: SqlDatabase, cursors: FifoStore, isStale
         (transaction) => work({ begin: () => begin(transaction) }),
         async ({ cursor, expected, ...change }) => {
           const store: RecordStore<Cursor> = cursors.beside(change);
-          if (!('version' in (await store.put(cursorKey, cursor, expected, 'forever')))) throw new Error('the cursor has changed');
+          if (!('version' in (await store.put(cursorKey, cursor, expected, 'forever'))))
+            throw new Error('the cursor has changed');
         },
       );
       return 'committed';
@@ -103,17 +122,29 @@ export function sqlFifoTransactions(db: SqlDatabase, cursors: FifoStore, isStale
 }
 
 /** A port with only the members that a transaction uses. The others throw. */
-const only = <Port extends object>(members: Partial<Port>, others: readonly (keyof Port)[]): Port => {
-  const unexpected = (name: keyof Port) => () => Promise.reject(new Error(`${String(name)} is not part of a transaction`));
-  return { ...Object.fromEntries(others.map((name) => [name, unexpected(name)])), ...members } as Port;
+const only = <Port extends object>(
+  members: Partial<Port>,
+  others: readonly (keyof Port)[],
+): Port => {
+  const unexpected = (name: keyof Port) => () =>
+    Promise.reject(new Error(`${String(name)} is not part of a transaction`));
+  return {
+    ...Object.fromEntries(others.map((name) => [name, unexpected(name)])),
+    ...members,
+  } as Port;
 };
 
 export const sqlStreams = only<StreamStore<SqlTransaction>>(
   {
     async lookWithin(transaction, stream, group) {
       const counter = await transaction.get<Counter>(`counter/${stream}`);
-      const entries = await Promise.all(group.map(({ key }) => transaction.get<Entry>(`entry/${entryIdOf({ stream, key })}`)));
-      return { state: counter ? { counter, version: `${counter.rev}` } : { absentAtMs: 100 }, entries };
+      const entries = await Promise.all(
+        group.map(({ key }) => transaction.get<Entry>(`entry/${entryIdOf({ stream, key })}`)),
+      );
+      return {
+        state: counter ? { counter, version: `${counter.rev}` } : { absentAtMs: 100 },
+        entries,
+      };
     },
     async appendWithin(transaction, stream, { counter, entries }) {
       await transaction.set(`counter/${stream}`, counter);
@@ -128,7 +159,12 @@ export const sqlDelayTransactions = only<DelayTransactions<SqlTransaction>>(
   {
     nowMs: () => 0,
     lookWithin: (transaction, keys) =>
-      Promise.all(keys.map(async (key) => ({ nowMs: 0, stored: stored(await transaction.get<DelayRecord>(`delay/${key}`)) }))),
+      Promise.all(
+        keys.map(async (key) => ({
+          nowMs: 0,
+          stored: stored(await transaction.get<DelayRecord>(`delay/${key}`)),
+        })),
+      ),
     async setWithin(transaction, record, markId) {
       await transaction.set(`delay/${ledgerKeyOf(record.id)}`, record);
       await transaction.set(`mark/${markId}`, markId);

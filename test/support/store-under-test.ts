@@ -24,7 +24,10 @@ type Fields = Record<string, unknown>;
 
 export type StoreUnderTest = {
   readonly store: Store<unknown>;
-  /** Stores records behind the toolkit's back. They are given as Firestore has them, under paths such as `ptk-cursors/billing~s`. */
+  /**
+   * Stores records behind the toolkit's back. They are given as Firestore has them, under paths
+   * such as `ptk-cursors/billing~s`.
+   */
   plant(documents: Iterable<Planted>): Promise<void>;
   /** The records of a collection or table. An instant is a field such as `dueAtMs`. */
   records(collection: string): Promise<Fields[]>;
@@ -48,27 +51,41 @@ type Parts = {
 };
 
 /** A project's store on the database under test, with its schema. */
-export const storeUnderTest = (parts: Parts): StoreUnderTest => (onPostgres ? inPostgres(parts) : inFirestore(parts));
+export const storeUnderTest = (parts: Parts): StoreUnderTest =>
+  onPostgres ? inPostgres(parts) : inFirestore(parts);
 
-/** The store of a connection, until the end of the test. @param time of its emulator, if that is manual */
+/**
+ * The store of a connection, until the end of the test.
+ * @param time of its emulator, if that is manual
+ */
 export function storeOf(ptk: Toolkit, time?: Parts['time']): StoreUnderTest {
-  const opened = storeUnderTest({ projectId: ptk.projectId, system: patientSystem, firestore: () => ptk.firestore, ...(time && { time }) });
+  const opened = storeUnderTest({
+    projectId: ptk.projectId,
+    system: patientSystem,
+    firestore: () => ptk.firestore,
+    ...(time && { time }),
+  });
   onTestFinished(opened.close);
   return opened;
 }
 
 const recordOf = (fields: object): Fields =>
-  fromWire({ ...fields }, (value) => (value instanceof Date ? value.getTime() : Object(value).toMillis?.()));
+  fromWire({ ...fields }, (value) =>
+    value instanceof Date ? value.getTime() : Object(value).toMillis?.(),
+  );
 
 function inFirestore({ firestore, system, prefix = '' }: Parts): StoreUnderTest {
   const db = firestore();
-  const documents = async (collection: string) => (await db.collection(`${prefix}${collection}`).get()).docs;
+  const documents = async (collection: string) =>
+    (await db.collection(`${prefix}${collection}`).get()).docs;
   return {
     store: firestoreStore(db, system.clock, prefix) as Store<unknown>,
     plant: (planted) => writeDocuments(db, planted, prefix),
-    records: async (collection) => (await documents(collection)).map((document) => recordOf(document.data())),
+    records: async (collection) =>
+      (await documents(collection)).map((document) => recordOf(document.data())),
     async change(collection, fields, where = () => true) {
-      for (const document of await documents(collection)) if (where(recordOf(document.data()))) await document.ref.update(fields);
+      for (const document of await documents(collection))
+        if (where(recordOf(document.data()))) await document.ref.update(fields);
     },
     statements: [],
     ready: async () => {},
@@ -80,7 +97,9 @@ function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
   const settings = settingsOf({ schema: schemaOf(projectId) });
   const parts = { system, log: silentLog, simulatedNowMs: time && (() => time.nowMs()) };
   const plain = poolDriver(testPool(), settings, parts);
-  const migrated = plain.transaction('toolkit', ({ script }) => script(migrationScript(settings.schema)));
+  const migrated = plain.transaction('toolkit', ({ script }) =>
+    script(migrationScript(settings.schema)),
+  );
   const statements: Statement[] = [];
   const driver: Driver = {
     ...plain,
@@ -94,11 +113,16 @@ function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
   const server = serverOf(driver, settings, parts);
   const tables = Object.values(createTables(server)) as unknown as Table<Fields>[];
   const tableOf = (collection: string) => {
-    const table = tables.find(({ tableName }) => `ptk-${tableName.replace('_', '-')}` === collection);
+    const table = tables.find(
+      ({ tableName }) => `ptk-${tableName.replace('_', '-')}` === collection,
+    );
     if (!table) throw new Error(`no table is named after ${collection}`);
     return table;
   };
-  const write = async (table: Table<Fields>, rows: readonly { readonly id: string; readonly record: Fields }[]) => {
+  const write = async (
+    table: Table<Fields>,
+    rows: readonly { readonly id: string; readonly record: Fields }[],
+  ) => {
     const writes = rows.map(({ id, record }) => ({ id, record, keepMs: 'forever' as const }));
     await server.run(table.insert(writes, newVersion(), 'replace', raw('true')));
   };
@@ -106,8 +130,14 @@ function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
   return {
     store: store as Store<unknown>,
     async plant(planted) {
-      const rows = [...planted].map(([path, fields]) => ({ collection: path.split('/')[0] ?? '', id: path.split('/')[1] ?? '', fields }));
-      for (const [collection, own = []] of Object.entries(Object.groupBy(rows, (row) => row.collection)))
+      const rows = [...planted].map(([path, fields]) => ({
+        collection: path.split('/')[0] ?? '',
+        id: path.split('/')[1] ?? '',
+        fields,
+      }));
+      for (const [collection, own = []] of Object.entries(
+        Object.groupBy(rows, (row) => row.collection),
+      ))
         await write(
           tableOf(collection),
           own.map(({ id, fields }) => ({ id, record: recordOf(fields) })),

@@ -4,7 +4,10 @@ import { schemaOf, testPool } from './postgres-schemas.ts';
 
 type Fields = Record<string, unknown>;
 
-/** One collection or table of the toolkit, read and changed behind its back. An instant is a field such as `dueAtMs` on both databases. */
+/**
+ * One collection or table of the toolkit, read and changed behind its back. An instant is a field
+ * such as `dueAtMs` on both databases.
+ */
 export type StoredRows = {
   records(): Promise<(Fields & { readonly id: string })[]>;
   count(): Promise<number>;
@@ -15,7 +18,16 @@ export type StoredRows = {
   clear(): Promise<void>;
 };
 
-type Name = 'dead-letters' | 'dedup' | 'delays' | 'outbox' | 'parked' | 'relays' | 'retries' | 'streams' | 'untasked';
+type Name =
+  | 'dead-letters'
+  | 'dedup'
+  | 'delays'
+  | 'outbox'
+  | 'parked'
+  | 'relays'
+  | 'retries'
+  | 'streams'
+  | 'untasked';
 
 /** @param name of the Firestore collection, without `ptk-` */
 export function storedIn(ptk: Project, name: Name): StoredRows {
@@ -26,13 +38,21 @@ export function storedIn(ptk: Project, name: Name): StoredRows {
 function inFirestore({ firestore: db }: Project, name: Name): Omit<StoredRows, 'count'> {
   const collection = db.collection(`ptk-${name}`);
   const documents = async () => (await collection.get()).docs;
-  const read = ([field, value]: [string, unknown]) => (value instanceof Timestamp ? [`${field}Ms`, value.toMillis()] : [field, value]);
+  const read = ([field, value]: [string, unknown]) =>
+    value instanceof Timestamp ? [`${field}Ms`, value.toMillis()] : [field, value];
   const written = ([field, value]: [string, unknown]) =>
-    field.endsWith('AtMs') ? [field.slice(0, -2), Timestamp.fromMillis(Number(value))] : [field, value];
+    field.endsWith('AtMs')
+      ? [field.slice(0, -2), Timestamp.fromMillis(Number(value))]
+      : [field, value];
   return {
-    records: async () => (await documents()).map((one) => ({ ...Object.fromEntries(Object.entries(one.data()).map(read)), id: one.id })),
+    records: async () =>
+      (await documents()).map((one) => ({
+        ...Object.fromEntries(Object.entries(one.data()).map(read)),
+        id: one.id,
+      })),
     async update(fields) {
-      for (const { ref } of await documents()) await ref.update(Object.fromEntries(Object.entries(fields).map(written)));
+      for (const { ref } of await documents())
+        await ref.update(Object.fromEntries(Object.entries(fields).map(written)));
     },
     async copyTo(ids) {
       const [original] = await documents();
@@ -46,20 +66,34 @@ function inFirestore({ firestore: db }: Project, name: Name): Omit<StoredRows, '
 
 function inPostgres({ projectId }: Project, name: Name): Omit<StoredRows, 'count'> {
   const table = `${schemaOf(projectId)}.${name === 'untasked' ? 'task_marks' : name.replace('-', '_')}`;
-  const query = async (text: string, ...values: unknown[]) => (await testPool().query(text, values)).rows;
+  const query = async (text: string, ...values: unknown[]) =>
+    (await testPool().query(text, values)).rows;
   return {
     // A row without a record is only a lock.
     records: async () =>
-      (await query(`select id, record, expires_at from ${table} where record is not null order by id`)).map(
-        ({ id, record, expires_at: expiry }) => ({ ...JSON.parse(record), id, expireAtMs: expiry?.getTime() }),
-      ),
+      (
+        await query(
+          `select id, record, expires_at from ${table} where record is not null order by id`,
+        )
+      ).map(({ id, record, expires_at: expiry }) => ({
+        ...JSON.parse(record),
+        id,
+        expireAtMs: expiry?.getTime(),
+      })),
     async update(fields) {
-      await query(`update ${table} set record = (record::jsonb || $1)::text, version = gen_random_uuid()`, fields);
-      if ('nextAttemptAtMs' in fields) await query(`update ${table} set due_at = $1`, new Date(Number(fields.nextAttemptAtMs)));
+      await query(
+        `update ${table} set record = (record::jsonb || $1)::text, version = gen_random_uuid()`,
+        fields,
+      );
+      if ('nextAttemptAtMs' in fields)
+        await query(`update ${table} set due_at = $1`, new Date(Number(fields.nextAttemptAtMs)));
     },
     async copyTo(ids) {
       const copy = `jsonb_populate_record(original, jsonb_build_object('id', copy_id))`;
-      await query(`insert into ${table} select copy.* from ${table} original, unnest($1::text[]) copy_id, ${copy} copy`, ids);
+      await query(
+        `insert into ${table} select copy.* from ${table} original, unnest($1::text[]) copy_id, ${copy} copy`,
+        ids,
+      );
     },
     clear: async () => void (await query(`delete from ${table}`)),
   };

@@ -15,10 +15,16 @@ declare module 'vitest' {
 /** What a section G statement is put to: the embedded emulator, and Google's own where it runs. */
 export type Target = { readonly name: 'embedded' | 'google'; readonly address: string };
 
-/** Where Google's emulator is not asked: it differs from production, or lacks what the test needs (time, faults). */
+/**
+ * Where Google's emulator is not asked: it differs from production, or lacks what the test needs
+ * (time, faults).
+ */
 export type Exception = { readonly differs: string } | { readonly notApplicable: string };
 
-/** Google's emulator when it runs on this machine; say so in one `describe` per file beside the embedded one. */
+/**
+ * Google's emulator when it runs on this machine; say so in one `describe` per file beside the
+ * embedded one.
+ */
 export function googleTarget(service: 'pubsub' | 'firestore'): Target | undefined {
   const address = inject(service === 'pubsub' ? 'googlePubsub' : 'googleFirestore');
   return address ? { name: 'google', address } : undefined;
@@ -28,18 +34,27 @@ export function googleTarget(service: 'pubsub' | 'firestore'): Target | undefine
 const differsWithinMs = 8_000;
 
 /**
- * One numbered statement of `docs/internals/facts.md` section G as one test. An exception is not registered on Google's emulator, except that
- * `npm run conformance` looks whether it still differs.
+ * One numbered statement of `docs/internals/facts.md` section G as one test. An exception is not
+ * registered on Google's emulator, except that `npm run conformance` looks whether it still
+ * differs.
  */
-export function statement(target: Target, number: number, title: string, run: () => Promise<void>, google?: Exception): void {
+export function statement(
+  target: Target,
+  number: number,
+  title: string,
+  run: () => Promise<void>,
+  google?: Exception,
+): void {
   const name = `G${number}: ${title}`;
   const meta = { target: target.name };
-  if (target.name === 'embedded' && isOfficial) test(name, { meta }, ({ skip }) => skip('runs on the embedded emulator alone'));
+  if (target.name === 'embedded' && isOfficial)
+    test(name, { meta }, ({ skip }) => skip('runs on the embedded emulator alone'));
   else if (target.name === 'embedded' || !google) test(name, { meta }, run);
   else if ('differs' in google && process.env.CONFORMANCE) {
     test(name, { meta: { ...meta, ...google }, fails: true, timeout: differsWithinMs }, run);
   } else if (isOfficial) {
-    const reason = 'differs' in google ? 'differs on Google’s emulator' : 'needs what Google’s emulator has not';
+    const reason =
+      'differs' in google ? 'differs on Google’s emulator' : 'needs what Google’s emulator has not';
     test(name, { meta }, ({ skip }) => skip(reason));
   }
 }
@@ -49,11 +64,15 @@ export function pubsubClient(target: Target, projectId: string): PubSub {
 }
 
 /**
- * Options of a subscriber whose ack ids a test makes stale under exactly-once delivery. The client extends what it holds at a random moment, and
- * a request with one stale id fails for all: once in some 400 runs it would drop the redelivery too, which then stays away for a minute.
+ * Options of a subscriber whose ack ids a test makes stale under exactly-once delivery. The client
+ * extends what it holds at a random moment, and a request with one stale id fails for all: once in
+ * some 400 runs it would drop the redelivery too, which then stays away for a minute.
  */
 export const neverExtending = { maxExtensionTime: Duration.from({ seconds: 0 }) };
 
 /** A client of the Firestore emulator at this address. */
-export const firestoreClient = (address: string, projectId: string, settings: Settings = {}): Firestore =>
-  new Firestore({ projectId, host: address, ssl: false, ...settings });
+export const firestoreClient = (
+  address: string,
+  projectId: string,
+  settings: Settings = {},
+): Firestore => new Firestore({ projectId, host: address, ssl: false, ...settings });

@@ -1,7 +1,9 @@
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** `quick` is `npm test`, `long` is what `.ci/run` adds to it, `nightly` is `npm run test:nightly`. */
+/**
+ * `quick` is `npm test`, `long` is what `.ci/run` adds to it, `nightly` is `npm run test:nightly`.
+ */
 export const tiers = ['quick', 'long', 'nightly'] as const;
 export type Tier = (typeof tiers)[number];
 
@@ -11,10 +13,12 @@ export const fileBudgets: Readonly<Record<Tier, number>> = { quick: 5, long: 60,
 const root = join(import.meta.dirname, '../..');
 
 /** A file's name gives its tier: `a.test.ts`, `a.long.test.ts` or `a.nightly.test.ts`. */
-export const tierOf = (path: string): Tier => tiers.find((tier) => path.endsWith(`.${tier}.test.ts`)) ?? 'quick';
+export const tierOf = (path: string): Tier =>
+  tiers.find((tier) => path.endsWith(`.${tier}.test.ts`)) ?? 'quick';
 
 /** The test files in a folder of `test/`, as paths from the root of the repository. */
-export const testFiles = (folder: string): string[] => globSync(`test/${folder}/**/*.test.ts`, { cwd: root }).sort();
+export const testFiles = (folder: string): string[] =>
+  globSync(`test/${folder}/**/*.test.ts`, { cwd: root }).sort();
 
 /** Whether a file takes its random input from `seed.ts`. */
 export const isSeeded = (path: string): boolean => imports(path, 'test/support/seed.ts');
@@ -22,7 +26,8 @@ export const isSeeded = (path: string): boolean => imports(path, 'test/support/s
 export const usesBrowser = (path: string): boolean => imports(path, 'test/support/browser.ts');
 
 /** Whether a file may compare our emulator with Google's. */
-export const usesGoogleEmulators = (path: string): boolean => path.startsWith('test/emulator/') && imports(path, 'test/support/targets.ts');
+export const usesGoogleEmulators = (path: string): boolean =>
+  path.startsWith('test/emulator/') && imports(path, 'test/support/targets.ts');
 
 /** Whether a file imports a module, directly or through other files of `test/`. */
 export function imports(path: string, module: string, seen = new Set<string>()): boolean {
@@ -37,7 +42,9 @@ const importsByFile = new Map<string, readonly string[]>();
 function directImports(path: string): readonly string[] {
   const cached = importsByFile.get(path);
   if (cached) return cached;
-  const found = readFileSync(join(root, path), 'utf8').matchAll(/^(?:import (?!type )[^;']*|\} )from '(\.[^']+\.ts)';$/gm);
+  const found = readFileSync(join(root, path), 'utf8').matchAll(
+    /^(?:import (?!type )[^;']*|\} )from '(\.[^']+\.ts)';$/gm,
+  );
   const targets = [...found].map(([, target = '']) => join(dirname(path), target));
   importsByFile.set(path, targets);
   return targets;

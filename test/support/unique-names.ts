@@ -1,6 +1,9 @@
 import { randomUUID } from 'node:crypto';
 
-/** Differs between processes and runs, because Google's emulators and a Redis given by `REDIS_URL` keep what earlier tests stored. */
+/**
+ * Differs between processes and runs, because Google's emulators and a Redis given by `REDIS_URL`
+ * keep what earlier tests stored.
+ */
 const ofProcess = randomUUID().slice(0, 8);
 let count = 0;
 

@@ -6,8 +6,8 @@ import { schemaOf, testPool } from './postgres-schemas.ts';
 type Data = Record<string, unknown>;
 
 /**
- * An application's own data, as JSON objects under paths such as `orders/17`. On Postgres a `Transaction` is really a client of `pg`: only pass it on,
- * to these calls or to the toolkit.
+ * An application's own data, as JSON objects under paths such as `orders/17`. On Postgres a
+ * `Transaction` is really a client of `pg`: only pass it on, to these calls or to the toolkit.
  */
 export type UserData = {
   /** A transaction that the application runs itself, and not through the toolkit. */
@@ -21,13 +21,16 @@ export type UserData = {
 
 export const alreadyExists = onPostgres ? '23505' : 6;
 
-export const userData = (ptk: Project): UserData => (onPostgres ? inPostgres(ptk) : inFirestore(ptk));
+export const userData = (ptk: Project): UserData =>
+  onPostgres ? inPostgres(ptk) : inFirestore(ptk);
 
 function inFirestore({ firestore: db }: Project): UserData {
   return {
     transaction: (work) => db.runTransaction(work),
-    get: async (path, transaction) => (await (transaction ? transaction.get(db.doc(path)) : db.doc(path).get())).data(),
-    set: async (path, data, transaction) => void (await (transaction ? transaction.set(db.doc(path), data) : db.doc(path).set(data))),
+    get: async (path, transaction) =>
+      (await (transaction ? transaction.get(db.doc(path)) : db.doc(path).get())).data(),
+    set: async (path, data, transaction) =>
+      void (await (transaction ? transaction.set(db.doc(path), data) : db.doc(path).set(data))),
     create: async (path, data, transaction) => void transaction.create(db.doc(path), data),
   };
 }
@@ -39,7 +42,12 @@ function inPostgres({ projectId }: Project): UserData {
   const table = `${schema}.data`;
   const query = async (transaction: Transaction | undefined, text: string, values: unknown[]) => {
     if (!tables.has(table))
-      tables.set(table, testPool().query(`create schema ${schema}; create table ${table} (path text primary key, data jsonb)`));
+      tables.set(
+        table,
+        testPool().query(
+          `create schema ${schema}; create table ${table} (path text primary key, data jsonb)`,
+        ),
+      );
     await tables.get(table);
     return ((transaction as PoolClient | undefined) ?? testPool()).query(text, values);
   };
@@ -60,9 +68,15 @@ function inPostgres({ projectId }: Project): UserData {
       }
     },
     get: async (path, transaction) =>
-      (await query(transaction, `select data from ${table} where path = $1 for update`, [path])).rows[0]?.data,
+      (await query(transaction, `select data from ${table} where path = $1 for update`, [path]))
+        .rows[0]?.data,
     set: async (path, data, transaction) =>
-      void (await query(transaction, `${insert} on conflict (path) do update set data = excluded.data`, [path, data])),
-    create: async (path, data, transaction) => void (await query(transaction, insert, [path, data])),
+      void (await query(
+        transaction,
+        `${insert} on conflict (path) do update set data = excluded.data`,
+        [path, data],
+      )),
+    create: async (path, data, transaction) =>
+      void (await query(transaction, insert, [path, data])),
   };
 }

@@ -21,16 +21,32 @@ type Options = Pick<StageOptions, 'container'> & { readonly edits?: readonly Edi
  * Applies a case to a strict emulator and starts its deployables, each as its own account.
  * @throws Error with what Terraform refused
  */
-export async function applied(binary: string, one: Case, { edits = [], container }: Options = {}): Promise<Applied> {
+export async function applied(
+  binary: string,
+  one: Case,
+  { edits = [], container }: Options = {},
+): Promise<Applied> {
   const workspace = copyOf(treeOfRepository, edits);
   const stage = await startStage({ projectId, seed: 1, container });
   const close = () => stage.close().finally(workspace.remove);
   const withVariables = (variables: Case['variables']) =>
-    deploymentOf(binary, workspace.root, { ...one, variables: { ...one.variables, ...variables } }, stage.provider);
+    deploymentOf(
+      binary,
+      workspace.root,
+      { ...one, variables: { ...one.variables, ...variables } },
+      stage.provider,
+    );
   const deployment = withVariables({});
   const refused = [...(await deployment.init()), ...(await deployment.apply())];
   if (refused.length === 0)
-    return { projectId, stage, deployment, outputs: (await deployment.state()).outputs, with: withVariables, close };
+    return {
+      projectId,
+      stage,
+      deployment,
+      outputs: (await deployment.state()).outputs,
+      with: withVariables,
+      close,
+    };
   await close();
   throw new Error(refused.join('\n'));
 }

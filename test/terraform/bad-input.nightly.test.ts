@@ -29,10 +29,17 @@ const mistakes = [
     variables: { ...delay, source_archives: { appengine: './nowhere/appengine.zip' } },
     says: 'source_archives.appengine: there is no file ./nowhere/appengine.zip.',
   },
-  { what: 'an unsupported runtime', variables: { runtime: 'nodejs26' }, says: 'runtime must be nodejs24' },
+  {
+    what: 'an unsupported runtime',
+    variables: { runtime: 'nodejs26' },
+    says: 'runtime must be nodejs24',
+  },
   {
     what: 'one topic before and behind a delay',
-    variables: { ...delay, topics: { final: 'orders', delayed: `projects/${projectId}/topics/orders` } },
+    variables: {
+      ...delay,
+      topics: { final: 'orders', delayed: `projects/${projectId}/topics/orders` },
+    },
     says: 'topics.delayed and topics.final are the same topic, projects/my-project-1/topics/orders:',
   },
   {
@@ -52,7 +59,11 @@ const mistakes = [
   },
   {
     what: 'a prefix that is too long for the release function',
-    variables: { name_prefix: 'fifteen-letters', features: { delay: true }, delay: { release: 'function' } },
+    variables: {
+      name_prefix: 'fifteen-letters',
+      features: { delay: true },
+      delay: { release: 'function' },
+    },
     says: 'with a release function, name_prefix must have 1-14',
   },
   {
@@ -66,7 +77,11 @@ const mistakes = [
 let provider: Provider;
 let workspace: Workspace;
 const withVariables = (variables: Readonly<Record<string, unknown>>) => {
-  const deployed = { name: 'bad input', folder: '.', variables: { project_id: projectId, ...variables } };
+  const deployed = {
+    name: 'bad input',
+    folder: '.',
+    variables: { project_id: projectId, ...variables },
+  };
   return deploymentOf(needTerraform(), workspace.root, deployed, provider);
 };
 beforeAll(async () => {
@@ -79,7 +94,12 @@ afterAll(async () => {
   workspace.remove();
 });
 
-test.each(mistakes)('$what is an error of the plan that says what may be', async ({ variables, says }) => {
-  const errors = (await withVariables(variables).plan()).map((error) => error.replaceAll(/\s+/g, ' '));
-  expect(errors).toEqual([expect.stringContaining(says)]);
-});
+test.each(mistakes)(
+  '$what is an error of the plan that says what may be',
+  async ({ variables, says }) => {
+    const errors = (await withVariables(variables).plan()).map((error) =>
+      error.replaceAll(/\s+/g, ' '),
+    );
+    expect(errors).toEqual([expect.stringContaining(says)]);
+  },
+);

@@ -23,7 +23,9 @@ test('a key takes as many bytes of a Redis as the README says, and its formula l
   const handled = async (from: number, count: number) => {
     const client = await createClient({ url: server.url }).connect();
     const store = redisRecordStore<DedupRecord>(client, 'ptk:dedup:');
-    const handle = createDedup({ consumer: 'ptk-dedup', store, system, log: silentLog })(async () => {});
+    const handle = createDedup({ consumer: 'ptk-dedup', store, system, log: silentLog })(
+      async () => {},
+    );
     const { signal } = new AbortController();
     for (let n = 0; n < count; n += 100) {
       const ids = Array.from({ length: 100 }, (_, index) => String(1e15 + from + n + index));
@@ -38,7 +40,9 @@ test('a key takes as many bytes of a Redis as the README says, and its formula l
     await handled(100, keys);
     expect(await asking.dbSize()).toBe(100 + keys);
     const bytesOfKey = async () => ((await usedBytes()) - before) / keys;
-    await expect.poll(async () => Math.abs((await bytesOfKey()) / numberIn(/about (\d+) bytes/) - 1)).toBeLessThan(0.15);
+    await expect
+      .poll(async () => Math.abs((await bytesOfKey()) / numberIn(/about (\d+) bytes/) - 1))
+      .toBeLessThan(0.15);
     expect((await bytesOfKey()) * 86_400).toBeLessThan(0.85 * gbOfOneMessageASecondForADay * 1e9);
   } finally {
     asking.destroy();
@@ -52,8 +56,13 @@ test('the README says of each node type what the plan goes by, and the rate that
     [...types.matchAll(/\w+/g)].map(([type]) => [type, Number(gb)]),
   );
   const rows = [...said.matchAll(/^\| (`[A-Z].*) \| ([\d.]+) \| ([\d.]+) \|$/gm)];
-  const told = rows.flatMap(([, types = '', gb]) => [...types.matchAll(/`(\w+)`/g)].map(([, type]) => [type, Number(gb)]));
+  const told = rows.flatMap(([, types = '', gb]) =>
+    [...types.matchAll(/`(\w+)`/g)].map(([, type]) => [type, Number(gb)]),
+  );
   expect(Object.fromEntries(told)).toEqual(Object.fromEntries(known));
   expect(told).toHaveLength(10);
-  for (const [, , gb, rate] of rows) expect(Math.floor((Number(gb) / 39 / gbOfOneMessageASecondForADay) * 10) / 10).toBe(Number(rate));
+  for (const [, , gb, rate] of rows)
+    expect(Math.floor((Number(gb) / 39 / gbOfOneMessageASecondForADay) * 10) / 10).toBe(
+      Number(rate),
+    );
 });

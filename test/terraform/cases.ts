@@ -15,16 +15,23 @@ export type Case = {
 
 export const projectId = 'my-project-1';
 const everyFeature = { dedup: true, delay: true, fifo: true, observability: true };
-const existing = (type: string, values: Resource['values']): Resource => ({ type, values: { project: projectId, ...values } });
+const existing = (type: string, values: Resource['values']): Resource => ({
+  type,
+  values: { project: projectId, ...values },
+});
 /** For what does not enable them itself. */
-export const enabledApis: readonly Resource[] = everyApi.map((service) => existing('google_project_service', { service }));
+export const enabledApis: readonly Resource[] = everyApi.map((service) =>
+  existing('google_project_service', { service }),
+);
 
 /** The root with what changes most, and every example. */
 export function casesOf(root: string): readonly Case[] {
   const project = { project_id: projectId };
   // One that an example does not have is ignored.
   const exampleVariables = { ...project, alert_email: 'on-call@example.com' };
-  const examples = existsSync(join(root, 'examples')) ? readdirSync(join(root, 'examples'), { withFileTypes: true }) : [];
+  const examples = existsSync(join(root, 'examples'))
+    ? readdirSync(join(root, 'examples'), { withFileTypes: true })
+    : [];
   return [
     { name: 'defaults', folder: '.', variables: project },
     everyFeatureCase,
@@ -37,7 +44,11 @@ export function casesOf(root: string): readonly Case[] {
     { name: 'valkey', folder: '.', variables: { ...project, dedup_backend: 'valkey' } },
     ...examples
       .filter((entry) => entry.isDirectory())
-      .map(({ name }) => ({ name: `examples/${name}`, folder: `examples/${name}`, variables: exampleVariables })),
+      .map(({ name }) => ({
+        name: `examples/${name}`,
+        folder: `examples/${name}`,
+        variables: exampleVariables,
+      })),
   ];
 }
 
@@ -49,13 +60,22 @@ export const everyFeatureCase: Case = {
 };
 
 /** Carries traffic too: dedup with its keys in a Memorystore. */
-export const redisCase: Case = { name: 'redis', folder: '.', variables: { project_id: projectId, dedup_backend: 'redis' } };
+export const redisCase: Case = {
+  name: 'redis',
+  folder: '.',
+  variables: { project_id: projectId, dedup_backend: 'redis' },
+};
 
 /** Carries traffic too: the release as a function, with the longest names. */
 export const releaseFunctionCase: Case = {
   name: 'release function',
   folder: '.',
-  variables: { project_id: projectId, name_prefix: 'fourteen-chars', features: { delay: true }, delay: { release: 'function' } },
+  variables: {
+    project_id: projectId,
+    name_prefix: 'fourteen-chars',
+    features: { delay: true },
+    delay: { release: 'function' },
+  },
 };
 
 /** Both releases, while the tasks of the other one drain. */
@@ -82,7 +102,10 @@ export const handlerLessCase: Case = {
 };
 
 const channel = `projects/${projectId}/notificationChannels/17`;
-/** Everything beside what others have: APIs, an application, collections, a topic, and somebody whom alerts tell. */
+/**
+ * Everything beside what others have: APIs, an application, collections, a topic, and somebody whom
+ * alerts tell.
+ */
 export const usedProjectCase: Case = {
   name: 'a project in use',
   folder: '.',

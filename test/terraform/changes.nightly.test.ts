@@ -6,14 +6,23 @@ const { withChange, cloud } = testRefusedChanges();
 
 test('what must stay for messages that wait can stay beside what is new', async () => {
   const queues = { count: 1, draining: 2 };
-  expect(await withChange({ queues, delay: { target_topics: ['reminders', 'orders'] } }).plan()).toEqual([]);
+  expect(
+    await withChange({ queues, delay: { target_topics: ['reminders', 'orders'] } }).plan(),
+  ).toEqual([]);
 });
 
 test('once nothing waits it changes, and is kept from then on', { timeout: 600_000 }, async () => {
-  const change = { topics: { final: 'orders' }, delay: { target_topics: ['reminders', 'ptk-final'] } };
+  const change = {
+    topics: { final: 'orders' },
+    delay: { target_topics: ['reminders', 'ptk-final'] },
+  };
   expect(await withChange({ ...change, drained: ['topics.final'] }).apply()).toEqual([]);
-  expect(cloud().find('google_pubsub_topic', `projects/${projectId}/topics/ptk-final`)).toBeDefined();
+  expect(
+    cloud().find('google_pubsub_topic', `projects/${projectId}/topics/ptk-final`),
+  ).toBeDefined();
   expect(await withChange(change).apply()).toEqual([]);
   expect(await withChange(change).changes()).toEqual([]);
-  expect(sentence(await withChange({ ...change, topics: {} }).plan())).toContain('topics.final was "projects/my-project-1/topics/orders"');
+  expect(sentence(await withChange({ ...change, topics: {} }).plan())).toContain(
+    'topics.final was "projects/my-project-1/topics/orders"',
+  );
 });

@@ -6,9 +6,14 @@ import type { TrafficEnv } from './traffic.ts';
 /**
  * Publishes a message that can never be handled to whatever is published to.
  *
- * @returns for which function it did not end, as the only one, in the subscription that keeps its dead letters
+ * @returns for which function it did not end, as the only one, in the subscription that keeps its
+ * dead letters
  */
-export async function deadLetters({ projectId, outputs, stage }: TrafficEnv): Promise<readonly string[]> {
+export async function deadLetters({
+  projectId,
+  outputs,
+  stage,
+}: TrafficEnv): Promise<readonly string[]> {
   const { pubsub: broker } = stage.emulator;
   const { final, delayed } = outputs.topics as Record<string, string>;
   const keeping = Object.entries(outputs.dead_letter_subscriptions as Record<string, string>);
@@ -16,11 +21,18 @@ export async function deadLetters({ projectId, outputs, stage }: TrafficEnv): Pr
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
   try {
     for (const topic of [final, delayed])
-      if (topic) await pubsub.topic(topic).publishMessage({ data: Buffer.from('hopeless'), attributes: { [attribute.key]: '' } });
+      if (topic)
+        await pubsub
+          .topic(topic)
+          .publishMessage({ data: Buffer.from('hopeless'), attributes: { [attribute.key]: '' } });
     const names = keeping.map(([, name]) => name);
-    await until(`each of ${names.join(', ')} has a dead letter`, () => names.every((name) => broker.backlog(name) > 0));
+    await until(`each of ${names.join(', ')} has a dead letter`, () =>
+      names.every((name) => broker.backlog(name) > 0),
+    );
     return keeping.flatMap(([who, name]) => {
-      const reasons = broker.messages(name).map(({ message }) => message.attributes[attribute.deadReason]);
+      const reasons = broker
+        .messages(name)
+        .map(({ message }) => message.attributes[attribute.deadReason]);
       return reasons.join() === 'malformed'
         ? []
         : [`${name} keeps ${reasons.length} letters of ${who}; it must be one, which is malformed`];

@@ -11,29 +11,50 @@ import { needTerraform } from './terraform-needed.ts';
 
 type Report = {
   readonly findings: readonly unknown[];
-  readonly steps?: readonly { readonly name: string; readonly status: string; readonly notChecked: readonly { readonly why: string }[] }[];
+  readonly steps?: readonly {
+    readonly name: string;
+    readonly status: string;
+    readonly notChecked: readonly { readonly why: string }[];
+  }[];
 };
 
 const probes = ['once', 'in order', 'transaction', 'delay', 'cancel', 'dead letter'];
 const onDatabase = ['indexes', 'TTL and exemptions'];
 
-/** The exit code, the findings, and the steps on the database that passed. The others must be listed as not applicable. */
+/**
+ * The exit code, the findings, and the steps on the database that passed. The others must be listed
+ * as not applicable.
+ */
 async function doctor(env: Readonly<Record<string, string>>, ...flags: readonly string[]) {
   const [code, stdout, stderr] = await runCommand(['doctor', '--json', ...flags], env);
-  const { findings, steps = [] }: Report = JSON.parse(stdout || '{}').doctor ?? { findings: [stdout + stderr] };
+  const { findings, steps = [] }: Report = JSON.parse(stdout || '{}').doctor ?? {
+    findings: [stdout + stderr],
+  };
   const applicable = steps.filter(
-    ({ name, notChecked }) => [...onDatabase, ...probes].includes(name) && !notChecked[0]?.why.startsWith('not applicable'),
+    ({ name, notChecked }) =>
+      [...onDatabase, ...probes].includes(name) && !notChecked[0]?.why.startsWith('not applicable'),
   );
-  return { code, findings, passed: applicable.map(({ name, status }) => (status === 'ok' ? name : `${name}: ${status}`)) };
+  return {
+    code,
+    findings,
+    passed: applicable.map(({ name, status }) => (status === 'ok' ? name : `${name}: ${status}`)),
+  };
 }
 
-/** The stage keeps grants with their accounts. Doctor reads those of Pub/Sub's service agent in the policies, so the applied ones are put there. */
+/**
+ * The stage keeps grants with their accounts. Doctor reads those of Pub/Sub's service agent in the
+ * policies, so the applied ones are put there.
+ */
 async function serveAgentGrants({ cloud, env }: Stage): Promise<void> {
   for (const { account, role, on } of grantsIn(cloud.all())) {
     if (!account.includes('@gcp-sa-pubsub.') || !role.startsWith('roles/pubsub.')) continue;
-    const body = JSON.stringify({ policy: { bindings: [{ role, members: [`serviceAccount:${account}`] }] } });
+    const body = JSON.stringify({
+      policy: { bindings: [{ role, members: [`serviceAccount:${account}`] }] },
+    });
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
-    expect((await fetch(`http://${env.PUBSUB_EMULATOR_HOST}/v1/${on}:setIamPolicy`, request)).status).toBe(200);
+    expect(
+      (await fetch(`http://${env.PUBSUB_EMULATOR_HOST}/v1/${on}:setIamPolicy`, request)).status,
+    ).toBe(200);
   }
 }
 
@@ -49,25 +70,41 @@ test.each([
   {
     name: 'handler-less delay',
     own: 'delay',
-    inputs: { features: { dedup: false, delay: true, observability: false }, delay: { mode: 'handler-less' } },
+    inputs: {
+      features: { dedup: false, delay: true, observability: false },
+      delay: { mode: 'handler-less' },
+    },
     passed: [...onDatabase, 'once', 'in order', 'transaction', 'dead letter'],
   },
-])('doctor passes on the root module with only $name', { timeout: 600_000 }, async ({ name, own, inputs, passed }) => {
-  const { stage, outputs, close } = await applied(needTerraform(), { name, folder: '.', variables: { project_id: projectId, ...inputs } });
-  onTestFinished(close);
-  await serveAgentGrants(stage);
-  const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, 'outputs.json');
-  writeFileSync(file, JSON.stringify(Object.fromEntries(Object.entries(outputs).map(([output, value]) => [output, { value }]))));
-  const variables = await stage.environment(Object(outputs.environment)[own]);
+])(
+  'doctor passes on the root module with only $name',
+  { timeout: 600_000 },
+  async ({ name, own, inputs, passed }) => {
+    const { stage, outputs, close } = await applied(needTerraform(), {
+      name,
+      folder: '.',
+      variables: { project_id: projectId, ...inputs },
+    });
+    onTestFinished(close);
+    await serveAgentGrants(stage);
+    const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const file = join(folder, 'outputs.json');
+    writeFileSync(
+      file,
+      JSON.stringify(
+        Object.fromEntries(Object.entries(outputs).map(([output, value]) => [output, { value }])),
+      ),
+    );
+    const variables = await stage.environment(Object(outputs.environment)[own]);
 
-  const [live, plain] = [
-    { code: 0, findings: [], passed },
-    { code: 0, findings: [], passed: [] },
-  ];
-  expect.soft(await doctor(stage.env, '--live', '--terraform', file)).toEqual(live);
-  expect.soft(await doctor(variables, '--live')).toEqual(live);
-  expect.soft(await doctor(stage.env, '--terraform', file)).toEqual(plain);
-  expect.soft(await doctor(variables)).toEqual(plain);
-});
+    const [live, plain] = [
+      { code: 0, findings: [], passed },
+      { code: 0, findings: [], passed: [] },
+    ];
+    expect.soft(await doctor(stage.env, '--live', '--terraform', file)).toEqual(live);
+    expect.soft(await doctor(variables, '--live')).toEqual(live);
+    expect.soft(await doctor(stage.env, '--terraform', file)).toEqual(plain);
+    expect.soft(await doctor(variables)).toEqual(plain);
+  },
+);

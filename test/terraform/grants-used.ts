@@ -2,7 +2,8 @@ import { rolePermissions } from '../../src/emulator/iam/roles.ts';
 import { type AppliedGrant, grantsIn, isEmulated } from './hooks/accounts.ts';
 import type { Stage } from './hooks/stage.ts';
 
-const isOfAgent = ({ account }: AppliedGrant) => account.endsWith('@gcp-sa-pubsub.iam.gserviceaccount.com');
+const isOfAgent = ({ account }: AppliedGrant) =>
+  account.endsWith('@gcp-sa-pubsub.iam.gserviceaccount.com');
 const isOfBuild = ({ account, role }: AppliedGrant) =>
   /-(builder|release)@|@appspot\./.test(account) &&
   /^roles\/(storage\.(admin|objectViewer)|artifactregistry\.writer|logging\.logWriter)$/.test(role);
@@ -10,8 +11,8 @@ const isOfBuild = ({ account, role }: AppliedGrant) =>
 /** Grants that no traffic on the emulator can use, by the reason. */
 const notExercised: Readonly<Record<string, (grant: AppliedGrant) => boolean>> = {
   'nothing is built or logged here; rules/identities.ts checks the grants of builds': isOfBuild,
-  "the emulator forwards dead letters without Pub/Sub's agent; rules/dead-letters.ts checks its grants": (grant) =>
-    isOfAgent(grant) && /^roles\/pubsub\.(publisher|subscriber)$/.test(grant.role),
+  "the emulator forwards dead letters without Pub/Sub's agent; rules/dead-letters.ts checks its grants":
+    (grant) => isOfAgent(grant) && /^roles\/pubsub\.(publisher|subscriber)$/.test(grant.role),
   "the emulator signs the tokens of pushes without Pub/Sub's agent": (grant) =>
     isOfAgent(grant) && grant.role === 'roles/iam.serviceAccountTokenCreator',
   'the platform reads secrets, and not the process; rules/grants.ts checks these': ({ role }) =>
@@ -22,21 +23,32 @@ type Used = Pick<Stage, 'cloud' | 'emulator' | 'fronts'>;
 
 function isUsed(grant: AppliedGrant, { emulator, fronts }: Used): boolean {
   const { account, role, on } = grant;
-  if (role === 'roles/run.invoker') return fronts.get(on.replace(/^.*\//, ''))?.callers.has(account) ?? false;
+  if (role === 'roles/run.invoker')
+    return fronts.get(on.replace(/^.*\//, ''))?.callers.has(account) ?? false;
   return (
     isEmulated(grant) &&
     emulator
       .permissionsUsed()
-      .some((use) => use.account === account && `${use.resource}/`.startsWith(`${on}/`) && rolePermissions.get(role)?.has(use.permission))
+      .some(
+        (use) =>
+          use.account === account &&
+          `${use.resource}/`.startsWith(`${on}/`) &&
+          rolePermissions.get(role)?.has(use.permission),
+      )
   );
 }
 
 /** The applied grants that no call has needed so far. */
 export const unusedGrants = (stage: Used): readonly string[] =>
   grantsIn(stage.cloud.all())
-    .filter((grant) => !Object.values(notExercised).some((isExcused) => isExcused(grant)) && !isUsed(grant, stage))
+    .filter(
+      (grant) =>
+        !Object.values(notExercised).some((isExcused) => isExcused(grant)) && !isUsed(grant, stage),
+    )
     .map(({ account, role, on }) => `${account} has not used ${role} on ${on}`);
 
 /** The permissions that a call lacked, also where the program went on without them. */
 export const missingGrants = ({ emulator }: Pick<Stage, 'emulator'>): readonly string[] =>
-  emulator.permissionsDenied().map(({ account, permission, resource }) => `${account} lacks ${permission} on ${resource}`);
+  emulator
+    .permissionsDenied()
+    .map(({ account, permission, resource }) => `${account} lacks ${permission} on ${resource}`);

@@ -16,18 +16,33 @@ const first = {
   subscriptions: { shipping },
 };
 /** What a later apply adds must be guarded as well as what the first one made. */
-const deployed = { ...first, topics: { orders: {}, refunds: {} }, subscriptions: { shipping, billing: shipping }, queues: { count: 2 } };
+const deployed = {
+  ...first,
+  topics: { orders: {}, refunds: {} },
+  subscriptions: { shipping, billing: shipping },
+  queues: { count: 2 },
+};
 
 let provider: Provider;
 let workspace: Workspace;
 const withInputs = (variables: Readonly<Record<string, unknown>>) =>
-  deploymentOf(needTerraform(), workspace.root, { name: 'a change', folder: 'modules/library', variables }, provider);
-const withChange = (change: Readonly<Record<string, unknown>>) => withInputs({ ...deployed, ...change });
+  deploymentOf(
+    needTerraform(),
+    workspace.root,
+    { name: 'a change', folder: 'modules/library', variables },
+    provider,
+  );
+const withChange = (change: Readonly<Record<string, unknown>>) =>
+  withInputs({ ...deployed, ...change });
 
 beforeAll(async () => {
   provider = await startProvider({});
   workspace = copyOf(treeOfRepository);
-  expect([...(await withInputs(first).init()), ...(await withInputs(first).apply()), ...(await withChange({}).apply())]).toEqual([]);
+  expect([
+    ...(await withInputs(first).init()),
+    ...(await withInputs(first).apply()),
+    ...(await withChange({}).apply()),
+  ]).toEqual([]);
 });
 afterAll(async () => {
   await provider.close();
@@ -36,10 +51,26 @@ afterAll(async () => {
 
 test.each([
   ['a subscription', { subscriptions: { shipping } }, 'A subscription that was applied'],
-  ['a subscription for another', { subscriptions: { shipping, invoices: shipping } }, 'A subscription that was applied'],
-  ['a subscription while another is drained', { subscriptions: {}, drained: ['subscriptions.billing'] }, 'A subscription that was applied'],
-  ['a topic that it created', { topics: { orders: { create: false }, refunds: {} } }, 'A topic that this module created'],
-  ['the grant on a topic', { topics: { orders: {}, refunds: { publish: false } } }, 'may no longer publish'],
+  [
+    'a subscription for another',
+    { subscriptions: { shipping, invoices: shipping } },
+    'A subscription that was applied',
+  ],
+  [
+    'a subscription while another is drained',
+    { subscriptions: {}, drained: ['subscriptions.billing'] },
+    'A subscription that was applied',
+  ],
+  [
+    'a topic that it created',
+    { topics: { orders: { create: false }, refunds: {} } },
+    'A topic that this module created',
+  ],
+  [
+    'the grant on a topic',
+    { topics: { orders: {}, refunds: { publish: false } } },
+    'may no longer publish',
+  ],
   ['a queue', { queues: { count: 1 } }, 'A queue would be deleted'],
   [
     'messages of a week',
@@ -53,10 +84,19 @@ test.each([
 const pushed = { ...shipping, push_path: '/pubsub' };
 
 test.each([
-  ['two push subscriptions on one path', { subscriptions: { shipping: pushed, billing: pushed } }, 'needs a push_path of its own'],
+  [
+    'two push subscriptions on one path',
+    { subscriptions: { shipping: pushed, billing: pushed } },
+    'needs a push_path of its own',
+  ],
   [
     'a push subscription that nothing wakes',
-    { subscriptions: { shipping: pushed, billing: shipping }, queues: { count: 0 }, schedule: { enabled: false }, drained: ['queues'] },
+    {
+      subscriptions: { shipping: pushed, billing: shipping },
+      queues: { count: 0 },
+      schedule: { enabled: false },
+      drained: ['queues'],
+    },
     'needs a queue or the schedule',
   ],
 ])('the plan refuses %s', async (_, change, says) => {
@@ -64,14 +104,25 @@ test.each([
 });
 
 test('null stands for the default of an input', async () => {
-  expect(await withChange({ queues: null, schedule: null, firestore: null, service_account: null, drained: ['queues'] }).plan()).toEqual(
-    [],
-  );
+  expect(
+    await withChange({
+      queues: null,
+      schedule: null,
+      firestore: null,
+      service_account: null,
+      drained: ['queues'],
+    }).plan(),
+  ).toEqual([]);
 });
 
 test('a queue may drain, and what `drained` names may go', async () => {
   expect(await withChange({ queues: { count: 1, draining: 1 } }).plan()).toEqual([]);
-  expect(await withInputs({ ...first, drained: ['subscriptions.billing', 'topics.refunds', 'queues'] }).apply()).toEqual([]);
+  expect(
+    await withInputs({
+      ...first,
+      drained: ['subscriptions.billing', 'topics.refunds', 'queues'],
+    }).apply(),
+  ).toEqual([]);
   expect(await withInputs(first).changes()).toEqual([]);
   expect(await withInputs(first).destroy()).toEqual([]);
 });

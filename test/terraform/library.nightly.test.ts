@@ -2,20 +2,35 @@ import { expect, test } from 'vitest';
 import type { Applied } from './applied.ts';
 import { projectId } from './cases.ts';
 import { missingGrants, unusedGrants } from './grants-used.ts';
-import { appliedExample, expectHandled, liveDoctor, place, skippedByDoctor, startWorker } from './library/services.ts';
+import {
+  appliedExample,
+  expectHandled,
+  liveDoctor,
+  place,
+  skippedByDoctor,
+  startWorker,
+} from './library/services.ts';
 
 const timeout = 600_000;
 const topic = (name: string) => `projects/${projectId}/topics/${name}`;
 const account = (name: string) => `${name}@${projectId}.iam.gserviceaccount.com`;
 
 /** Lets the shop publish, and its own push subscription handle the messages. */
-async function trafficOfShop({ stage }: Applied, { PUSH_AUDIENCE: audience = '', PUSH_ACCOUNT: email = '' }) {
-  await place(stage, audience, { authorization: `Bearer ${await stage.emulator.identity.token({ audience, email })}` });
+async function trafficOfShop(
+  { stage }: Applied,
+  { PUSH_AUDIENCE: audience = '', PUSH_ACCOUNT: email = '' },
+) {
+  await place(stage, audience, {
+    authorization: `Bearer ${await stage.emulator.identity.token({ audience, email })}`,
+  });
   await expectHandled(stage, 'shop', 'shipping', () => stage.log);
 }
 
 function environmentOf({ stage, outputs }: Applied, name: string) {
-  return stage.environment(Object(outputs.environments)[name], Object(outputs.service_accounts)[name]);
+  return stage.environment(
+    Object(outputs.environments)[name],
+    Object(outputs.service_accounts)[name],
+  );
 }
 
 test('a push service and a pull service work with their environment and exactly their grants, and pass doctor --live', {
@@ -23,12 +38,16 @@ test('a push service and a pull service work with their environment and exactly 
 }, async () => {
   const deployed = await appliedExample('library');
   const { stage } = deployed;
-  const [shop, billing] = [await environmentOf(deployed, 'shop'), await environmentOf(deployed, 'billing')];
+  const [shop, billing] = [
+    await environmentOf(deployed, 'shop'),
+    await environmentOf(deployed, 'billing'),
+  ];
   const worker = await startWorker(billing, 'billing', 'orders');
   await trafficOfShop(deployed, shop);
   await expectHandled(stage, 'billing', 'billing', () => worker.lines);
   expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
-  // Each relay tries the entries of a shared outbox, and leaves those that it may not publish to their owner.
+  // Each relay tries the entries of a shared outbox, and leaves those that it may not publish to
+  // their owner.
   const ofOthers = `${account('billing-service')} lacks pubsub.topics.publish on ${topic('orders')}`;
   expect(missingGrants(stage).filter((missing) => missing !== ofOthers)).toEqual([]);
 
@@ -38,7 +57,9 @@ test('a push service and a pull service work with their environment and exactly 
   expect(unusedGrants(stage)).toEqual([]);
 });
 
-test('a worker that takes no requests delays its messages through the release function of the root module', { timeout }, async () => {
+test('a worker that takes no requests delays its messages through the release function of the root module', {
+  timeout,
+}, async () => {
   const { stage, outputs } = await appliedExample('library-worker');
   const env = await stage.environment(outputs.environment, outputs.service_account);
   const worker = await startWorker(env, 'jobs', 'jobs');
@@ -51,9 +72,15 @@ test('a worker that takes no requests delays its messages through the release fu
   expect(unusedGrants(stage).filter((unused) => /worker|jobs/.test(unused))).toEqual([]);
 });
 
-test('a missing grant that the service survives is found, and so is one that it does not need', { timeout }, async () => {
+test('a missing grant that the service survives is found, and so is one that it does not need', {
+  timeout,
+}, async () => {
   const deployed = await appliedExample('library', [
-    { file: 'modules/library/main.tf', from: 'enqueuer_views = true', to: 'enqueuer_views = false' },
+    {
+      file: 'modules/library/main.tf',
+      from: 'enqueuer_views = true',
+      to: 'enqueuer_views = false',
+    },
     {
       file: 'modules/library/main.tf',
       from: 'each.value.push_path == null ? { service = local.member } : {}',
@@ -69,7 +96,9 @@ test('a missing grant that the service survives is found, and so is one that it 
   );
 });
 
-test('doctor --live names an index and a TTL policy that were not applied', { timeout }, async () => {
+test('doctor --live names an index and a TTL policy that were not applied', {
+  timeout,
+}, async () => {
   const file = 'modules/firestore/main.tf';
   const deployed = await appliedExample('library', [
     {
@@ -77,7 +106,11 @@ test('doctor --live names an index and a TTL policy that were not applied', { ti
       from: 'in var.definitions.indexes :',
       to: 'in slice(var.definitions.indexes, min(1, length(var.definitions.indexes)), length(var.definitions.indexes)) :',
     },
-    { file, from: 'each.value.ttl ?', to: 'each.value.ttl && each.value.collectionGroup != "ptk-dedup" ?' },
+    {
+      file,
+      from: 'each.value.ttl ?',
+      to: 'each.value.ttl && each.value.collectionGroup != "ptk-dedup" ?',
+    },
   ]);
   const { code, findings } = await liveDoctor(await environmentOf(deployed, 'shop'));
   expect([code, findings.map(({ what }) => what)]).toEqual([

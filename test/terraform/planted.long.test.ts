@@ -22,13 +22,19 @@ describe('planted faults', () => {
   });
 
   test('must be planted where they are said to be', () => {
-    expect(() => copyOf(treeOfRepository, [{ file: 'main.tf', from: 'no such text', to: '' }])).toThrow(
-      'main.tf does not hold "no such text"',
-    );
+    expect(() =>
+      copyOf(treeOfRepository, [{ file: 'main.tf', from: 'no such text', to: '' }]),
+    ).toThrow('main.tf does not hold "no such text"');
   });
 
   test('that are not found are told of', async () => {
-    const harmless = { kind: 'none', tree: 'terraform', tier: 'A', edits: [], says: /nothing/ } as const;
+    const harmless = {
+      kind: 'none',
+      tree: 'terraform',
+      tier: 'A',
+      edits: [],
+      says: /nothing/,
+    } as const;
     expect(await missed(harmless)).toMatch(/^no finding says/);
   });
 });

@@ -12,23 +12,45 @@ import { until } from '../support/until.ts';
 import { text } from './provider/values.ts';
 import type { TrafficEnv } from './traffic.ts';
 
-/** A publisher numbers a message for each topic and fails to publish it, so only the relay of the fifo function can. */
+/**
+ * A publisher numbers a message for each topic and fails to publish it, so only the relay of the
+ * fifo function can.
+ */
 async function leaveToRelay({ firestore }: Toolkit, topics: readonly string[]): Promise<void> {
   const publisher = { publish: () => Promise.reject(new Error('the publisher dies')) };
   const streams = firestoreStreamStore(firestore, system.clock);
-  const sequencer = createSequencer({ streams, publisher, system, log: silentLog, options: { handoffMs: 1_000, storeTimeoutMs: 60_000 } });
+  const sequencer = createSequencer({
+    streams,
+    publisher,
+    system,
+    log: silentLog,
+    options: { handoffMs: 1_000, storeTimeoutMs: 60_000 },
+  });
   const leave = (topic: string, index: number) =>
-    sequencer.publish({ topic, stream: `left-${index}`, key: `left-${index}`, data: 'x', ...(index === 0 && { delayMs: 1 }) });
+    sequencer.publish({
+      topic,
+      stream: `left-${index}`,
+      key: `left-${index}`,
+      data: 'x',
+      ...(index === 0 && { delayMs: 1 }),
+    });
   await Promise.allSettled(topics.map(leave));
   await sequencer.flush();
 }
 
-/** Takes the paths that the demo's messages leave out, so that each grant has a call that needs it. */
+/**
+ * Takes the paths that the demo's messages leave out, so that each grant has a call that needs it.
+ */
 export async function rarePaths({ projectId, outputs, stage }: TrafficEnv): Promise<void> {
   if (!outputs.connect_environment) return;
   const { pubsub: broker, tasks } = stage.emulator;
   const environment = await stage.environment(outputs.connect_environment);
-  const { PROBE_TOPIC: probe = '', TASK_QUEUES: queue = '', RELEASE_URL: url, RELEASE_ACCOUNT: account = '' } = environment;
+  const {
+    PROBE_TOPIC: probe = '',
+    TASK_QUEUES: queue = '',
+    RELEASE_URL: url,
+    RELEASE_ACCOUNT: account = '',
+  } = environment;
   const { delayed = '', final = '', fifo } = outputs.topics as Record<string, string>;
   const { delay: letters = '' } = outputs.dead_letter_subscriptions as Record<string, string>;
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
@@ -37,18 +59,29 @@ export async function rarePaths({ projectId, outputs, stage }: TrafficEnv): Prom
   const delay = (key: string, delayMs: number) =>
     pubsub.topic(delayed).publishMessage({
       data: Buffer.from(key),
-      attributes: { [attribute.key]: key, [attribute.delayMs]: String(delayMs), [attribute.delayId]: 'replaced' },
+      attributes: {
+        [attribute.key]: key,
+        [attribute.delayMs]: String(delayMs),
+        [attribute.delayId]: 'replaced',
+      },
     });
   try {
     const [watch] = await pubsub.topic(final).createSubscription('watch-final');
     await delay('first', 3_600_000);
     await until('the first message has its task', () => tasks.pending().length === 1);
     await delay('second', 500);
-    await pubsub.topic(delayed).publishMessage({ data: Buffer.from('due'), attributes: { [attribute.delayMs]: '0' } });
-    await until('one message is replaced, and one was due at once', () => broker.backlog(watch.name) === 2 && tasks.pending().length === 0);
+    await pubsub
+      .topic(delayed)
+      .publishMessage({ data: Buffer.from('due'), attributes: { [attribute.delayMs]: '0' } });
+    await until(
+      'one message is replaced, and one was due at once',
+      () => broker.backlog(watch.name) === 2 && tasks.pending().length === 0,
+    );
     if (fifo) {
       await leaveToRelay(ptk, [delayed, fifo]);
-      const relay = stage.cloud.all('google_cloud_scheduler_job').find(({ values }) => text(values.name).endsWith('-fifo-relay'));
+      const relay = stage.cloud
+        .all('google_cloud_scheduler_job')
+        .find(({ values }) => text(values.name).endsWith('-fifo-relay'));
       await until('the relay has published both entries', async () => {
         await stage.fire(text(relay?.values.name));
         return broker.backlog(watch.name) >= 4;
@@ -64,9 +97,21 @@ export async function rarePaths({ projectId, outputs, stage }: TrafficEnv): Prom
     await ptk.delays.cancel('recurring');
 
     const before = broker.backlog(letters);
-    const scheduler = cloudTasksScheduler({ client: queues, release: url ? { url, account } : {}, system });
-    await scheduler.schedule({ queue, id: 'unreadable', scheduledForMs: 0, body: Buffer.from('no task of ours') });
-    await until('a task that cannot be read is a dead letter', () => broker.backlog(letters) > before);
+    const scheduler = cloudTasksScheduler({
+      client: queues,
+      release: url ? { url, account } : {},
+      system,
+    });
+    await scheduler.schedule({
+      queue,
+      id: 'unreadable',
+      scheduledForMs: 0,
+      body: Buffer.from('no task of ours'),
+    });
+    await until(
+      'a task that cannot be read is a dead letter',
+      () => broker.backlog(letters) > before,
+    );
   } finally {
     await Promise.all([ptk.close(), pubsub.close(), queues.close()]);
   }

@@ -29,23 +29,40 @@ const variables = {
 function rolesOf(who: string): readonly string[] {
   const row = page.split('\n').find((line) => line.startsWith(`| ${who} |`));
   if (!row) throw new Error(`terraform/README.md has no row for ${who}`);
-  return [...new Set(row.replace('the task role', 'roles/iam.serviceAccountUser').match(/roles\/\w+\.\w+/g))];
+  return [
+    ...new Set(
+      row.replace('the task role', 'roles/iam.serviceAccountUser').match(/roles\/\w+\.\w+/g),
+    ),
+  ];
 }
 
-/** A stored dead letter and one on the topic alone, two delayed messages that no test waits for, and a stream whose third message is parked behind the delayed second. */
+/**
+ * A stored dead letter and one on the topic alone, two delayed messages that no test waits for, and
+ * a stream whose third message is parked behind the delayed second.
+ */
 async function populated() {
   const emulator = await startEmulator({ strict: true });
   onTestFinished(emulator.close);
   const ptk = await openToolkit({ log: silentLog }, { ...variables, ...emulator.env });
-  const handle = ({ data }: Message) => (Buffer.from(data).toString() === 'hopeless' ? deadLetter('refused', 'no') : undefined);
+  const handle = ({ data }: Message) =>
+    Buffer.from(data).toString() === 'hopeless' ? deadLetter('refused', 'no') : undefined;
   await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { holdMs: 0 } });
   await ptk.publish('orders', { key: 'hopeless', text: 'hopeless' });
   await ptk.publish('orders', { key: 'later', id: 'later', text: 'x', delayMs: 3_600_000 });
   await ptk.publish('orders', { key: 'first', stream: 'order-17', text: '1' });
-  await ptk.publish('orders', { key: 'second', id: 'second', stream: 'order-17', text: '2', delayMs: 3_600_000 });
+  await ptk.publish('orders', {
+    key: 'second',
+    id: 'second',
+    stream: 'order-17',
+    text: '2',
+    delayMs: 3_600_000,
+  });
   await ptk.publish('orders', { key: 'third', stream: 'order-17', text: '3' });
   await ptk.settled();
-  const attributes = { 'ptk-dead-reason': 'tooOld', 'ptk-dead-source': 'projects/shop/subscriptions/billing' };
+  const attributes = {
+    'ptk-dead-reason': 'tooOld',
+    'ptk-dead-source': 'projects/shop/subscriptions/billing',
+  };
   await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from('old'), attributes });
   await ptk.close();
   const [letter] = emulator.pubsub.messages(letters);
@@ -64,23 +81,40 @@ const commands =
 
 async function readConsole(environment: Environment): Promise<string> {
   const url = await serve(consoleHandler({ environment, log: silentLog }));
-  for (const path of [...sections.map((section) => section.path), 'message?key=later'].filter((one) => !one.startsWith('emulator')))
+  for (const path of [...sections.map((section) => section.path), 'message?key=later'].filter(
+    (one) => !one.startsWith('emulator'),
+  ))
     expect((await fetchPage(url + path)).status, path).toBeLessThan(500);
-  expect((await fetchPage(`${url}dead-letters`, {}, { action: 'letters.fetch', subscription: letters })).markup).toContain('hopeless');
+  expect(
+    (await fetchPage(`${url}dead-letters`, {}, { action: 'letters.fetch', subscription: letters }))
+      .markup,
+  ).toContain('hopeless');
   return url;
 }
 
 async function actInConsole(environment: Environment, { messageId }: Letter): Promise<void> {
   const url = await readConsole(environment);
-  const redrive = { action: 'letters.redrive', form: 'one', as: 'accept-new', subscription: letters, ids: messageId };
-  expect((await fetchPage(`${url}dead-letters`, {}, redrive)).markup).toContain('1 letter sent again');
+  const redrive = {
+    action: 'letters.redrive',
+    form: 'one',
+    as: 'accept-new',
+    subscription: letters,
+    ids: messageId,
+  };
+  expect((await fetchPage(`${url}dead-letters`, {}, redrive)).markup).toContain(
+    '1 letter sent again',
+  );
   const delayed = await fetchPage(`${url}delayed?id=later`);
   const { ask: _, ...dueNow } = delayed.formOf('Due now');
   expect((await delayed.submit({ ...dueNow, at: '2099-01-01T00:00:00Z' })).status).toBe(200);
 }
 
 const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promise<unknown>>> = {
-  '`doctor`, `status`': (env) => Promise.all([runCommand(['doctor', '--subscription=billing'], env), runCommand(['status'], env)]),
+  '`doctor`, `status`': (env) =>
+    Promise.all([
+      runCommand(['doctor', '--subscription=billing'], env),
+      runCommand(['status'], env),
+    ]),
   '`dead-letters groups`, `list`, `show`': commands('dead-letters groups', 'dead-letters list'),
   '`dead-letters import`, `retry`, `discard`': commands(
     'dead-letters import',
@@ -96,33 +130,48 @@ const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promis
     'delay repair',
   ),
   '`fifo blocked`, `status`': commands('fifo blocked', 'fifo status order-17'),
-  '`fifo resume`, `skip`, `reset`, `replay`': commands('fifo skip order-17 --number=2', 'fifo skip order-17 --number=3'),
+  '`fifo resume`, `skip`, `reset`, `replay`': commands(
+    'fifo skip order-17 --number=2',
+    'fifo skip order-17 --number=3',
+  ),
   'the console, reading': readConsole,
   'the console, with actions': actInConsole,
 };
 
-test.each(Object.entries(rows))('%s needs the roles of its row in terraform/README.md, and no other', async (who, use) => {
-  const { emulator, letter } = await populated();
-  const roles = rolesOf(who);
-  const { email, env } = await emulator.account(
-    'operator@shop.iam.gserviceaccount.com',
-    roles.map((role) => ({ role })),
-  );
-  await use({ ...variables, ...env }, letter);
-  expect(emulator.permissionsDenied()).toEqual([]);
-  const used = emulator.permissionsUsed().filter(({ account }) => account === email);
-  expect(roles.filter((role) => !used.some(({ permission }) => rolePermissions.get(role)?.has(permission)))).toEqual([]);
-});
+test.each(Object.entries(rows))(
+  '%s needs the roles of its row in terraform/README.md, and no other',
+  async (who, use) => {
+    const { emulator, letter } = await populated();
+    const roles = rolesOf(who);
+    const { email, env } = await emulator.account(
+      'operator@shop.iam.gserviceaccount.com',
+      roles.map((role) => ({ role })),
+    );
+    await use({ ...variables, ...env }, letter);
+    expect(emulator.permissionsDenied()).toEqual([]);
+    const used = emulator.permissionsUsed().filter(({ account }) => account === email);
+    expect(
+      roles.filter(
+        (role) => !used.some(({ permission }) => rolePermissions.get(role)?.has(permission)),
+      ),
+    ).toEqual([]);
+  },
+);
 
-test.each(Object.entries(rows).filter(([who]) => who.startsWith('`fifo')))('%s works without the optional role', async (who, use) => {
-  const { emulator, letter } = await populated();
-  const roles = rolesOf(who).filter((role) => role !== 'roles/cloudtasks.viewer');
-  const { env } = await emulator.account(
-    'operator@shop.iam.gserviceaccount.com',
-    roles.map((role) => ({ role })),
-  );
-  const [, status] = await runCommand(['fifo', 'status', 'order-17'], { ...variables, ...env });
-  expect(status).toMatch(/Not checked: queue .*cloudtasks/);
-  await use({ ...variables, ...env }, letter);
-  expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(new Set(['cloudtasks.queues.get']));
-});
+test.each(Object.entries(rows).filter(([who]) => who.startsWith('`fifo')))(
+  '%s works without the optional role',
+  async (who, use) => {
+    const { emulator, letter } = await populated();
+    const roles = rolesOf(who).filter((role) => role !== 'roles/cloudtasks.viewer');
+    const { env } = await emulator.account(
+      'operator@shop.iam.gserviceaccount.com',
+      roles.map((role) => ({ role })),
+    );
+    const [, status] = await runCommand(['fifo', 'status', 'order-17'], { ...variables, ...env });
+    expect(status).toMatch(/Not checked: queue .*cloudtasks/);
+    await use({ ...variables, ...env }, letter);
+    expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(
+      new Set(['cloudtasks.queues.get']),
+    );
+  },
+);

@@ -24,11 +24,21 @@ export type Terraform = {
   run(...args: readonly string[]): Promise<Outcome>;
 };
 
-/** Longest for one command. `test` plans more than a hundred times, which takes minutes where others use the machine. */
+/**
+ * Longest for one command. `test` plans more than a hundred times, which takes minutes where others
+ * use the machine.
+ */
 const timeoutMs = 600_000;
 
-/** Terraform in a folder, with providers that run already and without registry, settings of the user or a call home. */
-export function terraformIn(binary: string, folder: string, env: Readonly<Record<string, string>>): Terraform {
+/**
+ * Terraform in a folder, with providers that run already and without registry, settings of the user
+ * or a call home.
+ */
+export function terraformIn(
+  binary: string,
+  folder: string,
+  env: Readonly<Record<string, string>>,
+): Terraform {
   return {
     run: (...args) =>
       new Promise((resolve, reject) => {

@@ -11,7 +11,12 @@ function testTraffic(one: Case, { resourcesAbove }: { readonly resourcesAbove: n
   test(`${one.name}: it is applied, the demo’s messages go through what was applied, and everything is destroyed`, {
     timeout: 900_000,
   }, async () => {
-    const { checks, applied, ...figures } = await tierC(needTerraform(), treeOfRepository, [one], seed);
+    const { checks, applied, ...figures } = await tierC(
+      needTerraform(),
+      treeOfRepository,
+      [one],
+      seed,
+    );
     expect(failed(checks)).toEqual([]);
     expect(applied).toBeGreaterThan(resourcesAbove);
     expect(figures).toEqual({ secondPlanChanges: 0, leftAfterDestroy: 0, messagesThrough: 329 });

@@ -1,4 +1,12 @@
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -12,14 +20,18 @@ export type Edit = { readonly file: string; readonly from: string; readonly to: 
 export type Workspace = { /** The copied tree. */ readonly root: string; remove(): void };
 
 /**
- * A copy of a tree of HCL beside a `dist/deploy` as `npm run build` makes it; Terraform writes into the folders that it works in.
+ * A copy of a tree of HCL beside a `dist/deploy` as `npm run build` makes it; Terraform writes into
+ * the folders that it works in.
  *
  * @throws Error where a text that is to be replaced is not there
  */
 export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-terraform-'));
   const root = join(folder, 'terraform');
-  cpSync(tree, root, { recursive: true, filter: (path) => !ofSomebody.test(path.slice(tree.length)) });
+  cpSync(tree, root, {
+    recursive: true,
+    filter: (path) => !ofSomebody.test(path.slice(tree.length)),
+  });
   mkdirSync(join(folder, 'dist'));
   symlinkSync(join(repository, 'dist', 'deploy'), join(folder, 'dist', 'deploy'));
   const remove = () => rmSync(folder, { recursive: true, force: true });
@@ -39,7 +51,9 @@ export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
  * @throws Error where a text that is to be replaced is not there
  */
 export function plant(root: string, edits: readonly Edit[]): () => void {
-  const before = edits.map(({ file }) => [join(root, file), readFileSync(join(root, file), 'utf8')] as const);
+  const before = edits.map(
+    ({ file }) => [join(root, file), readFileSync(join(root, file), 'utf8')] as const,
+  );
   const takeBack = () => {
     for (const [path, text] of before) writeFileSync(path, text);
   };

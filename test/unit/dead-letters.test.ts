@@ -17,7 +17,12 @@ import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import { deadLetterRecordOf as recordOf } from '../../src/testing/contracts/dead-letter-store.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 
-const stored = (more: Partial<DeadLetterRecord>, ageMs = 0) => ({ record: recordOf(more), version: '1', writtenAtMs: 0, nowMs: ageMs });
+const stored = (more: Partial<DeadLetterRecord>, ageMs = 0) => ({
+  record: recordOf(more),
+  version: '1',
+  writtenAtMs: 0,
+  nowMs: ageMs,
+});
 const running = { state: 'retrying', runId: 'run', leaseMs: 1_000, starts: 1 } as const;
 
 describe('the id of a dead letter', () => {
@@ -43,12 +48,19 @@ describe('the id of a dead letter', () => {
 test('a letter on a topic is a copy only with the mark of its own source, and unless Pub/Sub has given it up since', () => {
   const id = 'a'.repeat(32);
   const copy = { 'ptk-dead-record': copyMarkOf(id, 'billing'), 'ptk-dead-source': 'billing' };
-  const others = [{ ...copy, 'ptk-dead-source': 'alerts' }, { ...copy, CloudPubSubDeadLetterSourceDeliveryCount: '5' }, {}];
+  const others = [
+    { ...copy, 'ptk-dead-source': 'alerts' },
+    { ...copy, CloudPubSubDeadLetterSourceDeliveryCount: '5' },
+    {},
+  ];
   expect([copy, ...others].map(recordIdOfCopy)).toEqual([id, undefined, undefined, undefined]);
 });
 
 test('a closed record outlives its letter on a topic', () => {
-  expect([closed(recordOf({ topic: 't' })).keepMs > 31 * 86_400_000, closed(recordOf({})).keepMs]).toEqual([true, 3_600_000]);
+  expect([
+    closed(recordOf({ topic: 't' })).keepMs > 31 * 86_400_000,
+    closed(recordOf({})).keepMs,
+  ]).toEqual([true, 3_600_000]);
 });
 
 test.each([
@@ -59,15 +71,20 @@ test.each([
   [{ imported: true }, 'stopped', false],
   [{ imported: true, reason: 'deliveries', stream: 's' }, 'stores', false],
   [{ imported: true, detail: 'cut, as no topic takes it' }, 'stores', false],
-] as const)('the retry of %j for a service that is %s is run by the service: %s', (more, service, expected) => {
-  expect(isRunByService(recordOf(more), service)).toBe(expected);
-});
+] as const)(
+  'the retry of %j for a service that is %s is run by the service: %s',
+  (more, service, expected) => {
+    expect(isRunByService(recordOf(more), service)).toBe(expected);
+  },
+);
 
 describe('a message that becomes a dead letter again', () => {
   const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
 
   test('replaces the record that a command holds to publish it, which that command then cannot close', () => {
-    expect(decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again)).toMatchObject({
+    expect(
+      decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again),
+    ).toMatchObject({
       state: 'dead',
       runId: '',
       batch: '',
@@ -75,24 +92,40 @@ describe('a message that becomes a dead letter again', () => {
   });
 
   test('keeps its first time and its attempts', () => {
-    expect(decideRecord(stored({ attempts: 3 }), again)).toMatchObject({ rev: 2, firstDeadAtMs: 1_000, deadAtMs: 9_000, attempts: 3 });
+    expect(decideRecord(stored({ attempts: 3 }), again)).toMatchObject({
+      rev: 2,
+      firstDeadAtMs: 1_000,
+      deadAtMs: 9_000,
+      attempts: 3,
+    });
   });
 
   test('does not cancel a retry, and reopens a closed record', () => {
     expect(decideRecord(stored({ state: 'retrying' }), again)).toBeUndefined();
-    expect(decideRecord(stored({ state: 'closed' }), again)).toMatchObject({ state: 'dead', firstDeadAtMs: 9_000 });
+    expect(decideRecord(stored({ state: 'closed' }), again)).toMatchObject({
+      state: 'dead',
+      firstDeadAtMs: 9_000,
+    });
   });
 });
 
 describe('a retry', () => {
   test('is taken over, or discarded, only after its lease', () => {
     expect(decideStart(stored(running, 999), 'next', 1_000, 0)).toBeUndefined();
-    expect(decideStart(stored(running, 1_000), 'next', 1_000, 50)).toMatchObject({ runId: 'next', starts: 2, dueAtMs: 1_050 });
-    expect([999, 1_000].map((ageMs) => isAvailable(stored(running, ageMs), recordOf(running)))).toEqual([false, true]);
+    expect(decideStart(stored(running, 1_000), 'next', 1_000, 50)).toMatchObject({
+      runId: 'next',
+      starts: 2,
+      dueAtMs: 1_050,
+    });
+    expect(
+      [999, 1_000].map((ageMs) => isAvailable(stored(running, ageMs), recordOf(running))),
+    ).toEqual([false, true]);
   });
 
   test('that never finishes is a dead letter again', () => {
-    expect(decideStart(stored({ ...running, starts: maxStarts }, 1_000), 'next', 1_000, 0)).toMatchObject({ state: 'dead', runId: '' });
+    expect(
+      decideStart(stored({ ...running, starts: maxStarts }, 1_000), 'next', 1_000, 0),
+    ).toMatchObject({ state: 'dead', runId: '' });
   });
 
   test.each([
@@ -102,7 +135,10 @@ describe('a retry', () => {
     [nack('inProgress', 30_000), { state: 'retrying', attempts: 1, dueAtMs: 30_100 }],
     [nack('storeUnavailable'), { state: 'retrying', attempts: 1, dueAtMs: 1_100 }],
   ])('that ends with %o leaves %o', (verdict, expected) => {
-    expect(afterRetry(recordOf(running), verdict, undefined, 100)).toMatchObject({ ...expected, runId: '' });
+    expect(afterRetry(recordOf(running), verdict, undefined, 100)).toMatchObject({
+      ...expected,
+      runId: '',
+    });
   });
 });
 
@@ -116,13 +152,20 @@ test.each([
   [10 * minute, 1_000, minute, true, false],
   [10 * minute, 1_000, 5 * minute, true, true],
   [10 * minute, 10 * minute, 0, true, true],
-])('retention %i ms, back-off from %i ms, age %i ms, failed %s: near expiry is %s', (retentionMs, minBackOffMs, ageMs, hasFailed, is) => {
-  expect(isNearExpiry({ retentionMs, minBackOffMs, maxBackOffMs: 10 * minute }, ageMs, hasFailed)).toBe(is);
-});
+])(
+  'retention %i ms, back-off from %i ms, age %i ms, failed %s: near expiry is %s',
+  (retentionMs, minBackOffMs, ageMs, hasFailed, is) => {
+    expect(
+      isNearExpiry({ retentionMs, minBackOffMs, maxBackOffMs: 10 * minute }, ageMs, hasFailed),
+    ).toBe(is);
+  },
+);
 
 test('the causes of an error are kept as codes, also if they form a circle', () => {
   const cause: { code: string; cause?: object } = { code: 'ELOOP' };
   cause.cause = cause;
   expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP']);
-  expect(keptFailureOf(new Error('x', { cause: { code: 'card 4111 1111' } }))).not.toHaveProperty('causes');
+  expect(keptFailureOf(new Error('x', { cause: { code: 'card 4111 1111' } }))).not.toHaveProperty(
+    'causes',
+  );
 });

@@ -27,16 +27,29 @@ export type CommandDefinition = {
   readonly needsVerb?: true;
   /** A value may start with a single dash without `=`, as in `--rate -5`. */
   readonly allowsDashValues?: true;
-  /** The progress text of a slow command. Absent for servers and for commands that finish at once. */
+  /**
+   * The progress text of a slow command. Absent for servers and for commands that finish at once.
+   */
   readonly activity?: string;
 };
 
-const json = { type: 'boolean', about: 'print one line of JSON; a failure is {"error":{"code","message"}}' } as const;
+const json = {
+  type: 'boolean',
+  about: 'print one line of JSON; a failure is {"error":{"code","message"}}',
+} as const;
 const repeatable = { type: 'string', multiple: true } as const;
 
 const databaseFlags = {
-  'database-url': { type: 'string', value: 'URL', about: 'or DATABASE_URL: use this Postgres database instead of Firestore' },
-  'database-schema': { type: 'string', value: 'NAME', about: "or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)" },
+  'database-url': {
+    type: 'string',
+    value: 'URL',
+    about: 'or DATABASE_URL: use this Postgres database instead of Firestore',
+  },
+  'database-schema': {
+    type: 'string',
+    value: 'NAME',
+    about: "or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)",
+  },
 } as const satisfies Flags;
 const databaseFlagNames = Object.keys(databaseFlags);
 
@@ -53,14 +66,24 @@ export const emulatorFlags = {
   'pubsub-port': { ...portFlags['pubsub-port'], about: 'port of Pub/Sub; 0 picks a free port' },
   'app-engine-url': { type: 'string', value: 'URL', about: 'base URL for App Engine tasks' },
   'data-dir': { ...dataDir, about: 'persist all state in this directory' },
-  'firestore-indexes': { type: 'string', value: 'FILE', about: 'firestore.indexes.json; a query without its composite index is rejected' },
-  strict: { type: 'boolean', about: 'enforce indexes and IAM, and return empty responses to some pulls' },
+  'firestore-indexes': {
+    type: 'string',
+    value: 'FILE',
+    about: 'firestore.indexes.json; a query without its composite index is rejected',
+  },
+  strict: {
+    type: 'boolean',
+    about: 'enforce indexes and IAM, and return empty responses to some pulls',
+  },
   accounts: {
     type: 'string',
     value: 'FILE',
     about: 'with --strict: JSON array of { email, grants, ports }; each account gets its own ports',
   },
-  'print-permissions': { type: 'boolean', about: 'with --strict: print the used and denied permissions on exit' },
+  'print-permissions': {
+    type: 'boolean',
+    about: 'with --strict: print the used and denied permissions on exit',
+  },
   ordering: {
     type: 'string',
     default: 'batch',
@@ -76,7 +99,11 @@ export const emulatorFlags = {
     choices: ['real', 'manual'],
   },
   faults: { type: 'string', value: 'FILE', about: 'JSON array of fault rules' },
-  seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults; by default a random seed is chosen and printed' },
+  seed: {
+    type: 'string',
+    value: 'N',
+    about: 'the same seed gives the same faults; by default a random seed is chosen and printed',
+  },
   host: {
     type: 'string',
     default: '127.0.0.1',
@@ -98,7 +125,11 @@ const emulatorEnvFlags = {
 } as const satisfies Flags;
 
 const redriveFlags = {
-  subscription: { type: 'string', value: 'NAME', about: 'the subscription that holds the dead letters; needed only if there are several' },
+  subscription: {
+    type: 'string',
+    value: 'NAME',
+    about: 'the subscription that holds the dead letters; needed only if there are several',
+  },
   list: { type: 'boolean', about: 'list the dead letters, and change nothing' },
   as: {
     type: 'string',
@@ -107,16 +138,33 @@ const redriveFlags = {
       'accept-new retries each message once, in its stream if it has a sequence number, even if its key is already done. keep-old discards conflicts and abandoned runs, and keeps the stored result; it discards a message that failed all attempts only with --reason attempts, --key or --message-id',
     choices: ['accept-new', 'keep-old'],
   },
-  reason: { ...repeatable, value: 'R', about: 'only dead letters with this reason; may be repeated' },
-  source: { ...repeatable, value: 'SUBSCRIPTION', about: 'only dead letters from this subscription; may be repeated' },
+  reason: {
+    ...repeatable,
+    value: 'R',
+    about: 'only dead letters with this reason; may be repeated',
+  },
+  source: {
+    ...repeatable,
+    value: 'SUBSCRIPTION',
+    about: 'only dead letters from this subscription; may be repeated',
+  },
   key: { ...repeatable, value: 'KEY', about: 'only dead letters with this key; may be repeated' },
-  'message-id': { ...repeatable, value: 'ID', about: 'only the dead letter with this message id, or original message id; may be repeated' },
-  'older-than': { type: 'string', value: 'AGE', about: 'only messages first published longer ago than this, such as 90s, 15m, 2h or 3d' },
+  'message-id': {
+    ...repeatable,
+    value: 'ID',
+    about: 'only the dead letter with this message id, or original message id; may be repeated',
+  },
+  'older-than': {
+    type: 'string',
+    value: 'AGE',
+    about: 'only messages first published longer ago than this, such as 90s, 15m, 2h or 3d',
+  },
   limit: { type: 'string', value: 'N', about: 'at most this many dead letters' },
   topic: {
     type: 'string',
     value: 'TOPIC',
-    about: 'publish to this topic; by default the original topic, whose other subscribers also receive the message',
+    about:
+      'publish to this topic; by default the original topic, whose other subscribers also receive the message',
   },
   consumer: {
     type: 'string',
@@ -130,28 +178,57 @@ const redriveFlags = {
     choices: ['firestore', 'redis', 'two-tier', 'postgres'],
   },
   ...databaseFlags,
-  force: { type: 'boolean', about: 'read a subscription that has a dead-letter policy, although each read uses up a delivery attempt' },
-  'dry-run': { type: 'boolean', about: 'print the action for each dead letter, and change nothing' },
+  force: {
+    type: 'boolean',
+    about:
+      'read a subscription that has a dead-letter policy, although each read uses up a delivery attempt',
+  },
+  'dry-run': {
+    type: 'boolean',
+    about: 'print the action for each dead letter, and change nothing',
+  },
   json: { ...json, about: 'print one line of JSON for each dead letter' },
 } as const satisfies Flags;
 
 const deadLetterFilterFlags = {
-  group: { type: 'string', value: 'ID', about: 'only dead letters in this group, as listed by `dead-letters groups`' },
+  group: {
+    type: 'string',
+    value: 'ID',
+    about: 'only dead letters in this group, as listed by `dead-letters groups`',
+  },
   subscription: { type: 'string', value: 'NAME', about: 'only dead letters of this subscription' },
   consumer: { type: 'string', value: 'NAME', about: 'only dead letters of this consumer' },
-  reason: { type: 'string', value: 'REASON', about: 'only dead letters with this reason, such as attempts or conflict' },
-  error: { type: 'string', value: 'CLASS', about: 'only dead letters whose last error has this class, such as TypeError' },
-  code: { type: 'string', value: 'CODE', about: 'only dead letters whose last error has this code' },
+  reason: {
+    type: 'string',
+    value: 'REASON',
+    about: 'only dead letters with this reason, such as attempts or conflict',
+  },
+  error: {
+    type: 'string',
+    value: 'CLASS',
+    about: 'only dead letters whose last error has this class, such as TypeError',
+  },
+  code: {
+    type: 'string',
+    value: 'CODE',
+    about: 'only dead letters whose last error has this code',
+  },
   key: { type: 'string', value: 'KEY', about: 'only dead letters with this key' },
   stream: { type: 'string', value: 'NAME', about: 'only dead letters of this stream' },
-  retrying: { type: 'boolean', about: 'only dead letters whose retry was requested and has not finished' },
+  retrying: {
+    type: 'boolean',
+    about: 'only dead letters whose retry was requested and has not finished',
+  },
 } as const satisfies Flags;
 
 const deadLetterFlags = {
   ...deadLetterFilterFlags,
   all: { type: 'boolean', about: 'select every dead letter; required without an id or a filter' },
   limit: { type: 'string', value: 'N', about: 'select at most this many dead letters' },
-  'dry-run': { type: 'boolean', about: 'print how many dead letters are selected, and change nothing' },
+  'dry-run': {
+    type: 'boolean',
+    about: 'print how many dead letters are selected, and change nothing',
+  },
   yes: { type: 'boolean', about: 'confirm discarding by a filter, which cannot be undone' },
   body: { type: 'boolean', about: 'also print the body and the attributes' },
   ...databaseFlags,
@@ -159,18 +236,42 @@ const deadLetterFlags = {
 } as const satisfies Flags;
 
 const fifoFlags = {
-  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer; needed if several have the stream' },
-  number: { type: 'string', value: 'N', about: 'the sequence number to skip, which must be the next one; required' },
-  from: { type: 'string', value: 'N', about: 'the first sequence number to handle again; required' },
+  consumer: {
+    type: 'string',
+    value: 'NAME',
+    about: 'or CONSUMER: only this consumer; needed if several have the stream',
+  },
+  number: {
+    type: 'string',
+    value: 'N',
+    about: 'the sequence number to skip, which must be the next one; required',
+  },
+  from: {
+    type: 'string',
+    value: 'N',
+    about: 'the first sequence number to handle again; required',
+  },
   to: { type: 'string', value: 'N', about: 'continue after this sequence number' },
-  epoch: { type: 'string', value: 'E', about: "the publisher's epoch; by default that of the parked messages" },
-  'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: also publish the skipped message to this topic' },
+  epoch: {
+    type: 'string',
+    value: 'E',
+    about: "the publisher's epoch; by default that of the parked messages",
+  },
+  'dead-letter-topic': {
+    type: 'string',
+    value: 'TOPIC',
+    about: 'or DEAD_LETTER_TOPIC: also publish the skipped message to this topic',
+  },
   force: {
     type: 'boolean',
     about:
       'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
   },
-  details: { type: 'boolean', about: 'also print the message of the last error, if the service stores it; it may hold user data' },
+  details: {
+    type: 'boolean',
+    about:
+      'also print the message of the last error, if the service stores it; it may hold user data',
+  },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -182,11 +283,20 @@ const delayFlags = {
   state: {
     type: 'string',
     value: 'STATE',
-    about: 'which messages to list: pending (the default), releasing (being published), fired (published) or cancelled',
+    about:
+      'which messages to list: pending (the default), releasing (being published), fired (published) or cancelled',
     choices: ['pending', 'releasing', 'fired', 'cancelled'],
   },
-  at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
-  generation: { type: 'string', value: 'N', about: 'refuse if the message no longer has the generation that get or list showed' },
+  at: {
+    type: 'string',
+    value: 'INSTANT',
+    about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required',
+  },
+  generation: {
+    type: 'string',
+    value: 'N',
+    about: 'refuse if the message no longer has the generation that get or list showed',
+  },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -196,8 +306,17 @@ export const orders = ['outbox', 'compact', 'direct'] as const;
 export const delays = ['ledger', 'no-ledger', 'handler-less'] as const;
 
 export const planFlags = {
-  rate: { type: 'string', value: 'R', about: 'messages per second, or a rate such as 600/min or 2M/day; required' },
-  size: { type: 'string', default: '1kB', value: 'B', about: 'message size in bytes, or with a unit such as 4kB' },
+  rate: {
+    type: 'string',
+    value: 'R',
+    about: 'messages per second, or a rate such as 600/min or 2M/day; required',
+  },
+  size: {
+    type: 'string',
+    default: '1kB',
+    value: 'B',
+    about: 'message size in bytes, or with a unit such as 4kB',
+  },
   order: {
     type: 'string',
     bare: 'outbox',
@@ -205,8 +324,17 @@ export const planFlags = {
     about: 'ordered delivery: outbox (the default), compact or direct',
     choices: orders,
   },
-  streams: { type: 'string', value: 'N', about: 'number of streams that are active at once (default: 1)' },
-  delay: { type: 'string', bare: '1h', value: 'TIME', about: 'delayed delivery: the delay, such as 90s or 3d (default: 1h)' },
+  streams: {
+    type: 'string',
+    value: 'N',
+    about: 'number of streams that are active at once (default: 1)',
+  },
+  delay: {
+    type: 'string',
+    bare: '1h',
+    value: 'TIME',
+    about: 'delayed delivery: the delay, such as 90s or 3d (default: 1h)',
+  },
   'delay-mode': {
     type: 'string',
     value: 'HOW',
@@ -219,28 +347,65 @@ export const planFlags = {
     type: 'string',
     default: 'firestore',
     value: 'STORE',
-    about: "store of the dedup records: firestore, redis, two-tier, or inbox (the handler's transaction)",
+    about:
+      "store of the dedup records: firestore, redis, two-tier, or inbox (the handler's transaction)",
     choices: stores,
   },
-  keep: { type: 'string', value: 'TIME', about: 'retention of dedup records (default: 8d, or 39d with --via functions)' },
+  keep: {
+    type: 'string',
+    value: 'TIME',
+    about: 'retention of dedup records (default: 8d, or 39d with --via functions)',
+  },
   via: {
     type: 'string',
     value: 'HOW',
     about: 'connect (the default) in your own services, or the functions that Terraform deploys',
     choices: ['connect', 'functions'],
   },
-  handling: { type: 'string', default: '100ms', value: 'TIME', about: 'processing time of one message, including your handler' },
-  duplicates: { type: 'string', default: '0%', value: 'SHARE', about: 'share of messages that are delivered twice' },
-  early: { type: 'string', value: 'SHARE', about: 'share of messages that arrive out of sequence (default: 0%)' },
-  together: { type: 'string', value: 'SHARE', about: 'share of messages that arrive in bursts within their stream (default: 0%)' },
-  retries: { type: 'string', value: 'SHARE', about: 'share of messages that fail once and are stored for a retry (default: 0%)' },
-  prices: { type: 'string', value: 'FILE', about: 'JSON file that overrides some or all of the list prices' },
-  'show-prices': { type: 'boolean', about: 'print the list prices in the format of --prices, and exit' },
+  handling: {
+    type: 'string',
+    default: '100ms',
+    value: 'TIME',
+    about: 'processing time of one message, including your handler',
+  },
+  duplicates: {
+    type: 'string',
+    default: '0%',
+    value: 'SHARE',
+    about: 'share of messages that are delivered twice',
+  },
+  early: {
+    type: 'string',
+    value: 'SHARE',
+    about: 'share of messages that arrive out of sequence (default: 0%)',
+  },
+  together: {
+    type: 'string',
+    value: 'SHARE',
+    about: 'share of messages that arrive in bursts within their stream (default: 0%)',
+  },
+  retries: {
+    type: 'string',
+    value: 'SHARE',
+    about: 'share of messages that fail once and are stored for a retry (default: 0%)',
+  },
+  prices: {
+    type: 'string',
+    value: 'FILE',
+    about: 'JSON file that overrides some or all of the list prices',
+  },
+  'show-prices': {
+    type: 'boolean',
+    about: 'print the list prices in the format of --prices, and exit',
+  },
   json,
 } as const satisfies Flags;
 
 const relayFlags = {
-  once: { type: 'boolean', about: 'run one pass and exit; the exit code is 1 if a message could not be published' },
+  once: {
+    type: 'boolean',
+    about: 'run one pass and exit; the exit code is 1 if a message could not be published',
+  },
   ...databaseFlags,
   json: { ...json, about: 'print one line of JSON for each pass that did work' },
 } as const satisfies Flags;
@@ -252,12 +417,32 @@ const doctorFlags = {
     about: 'or SUBSCRIPTION: check only this subscription; may be repeated',
   },
   consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: check only this consumer' },
-  terraform: { type: 'string', value: 'FILE', about: 'read the variables from the output of terraform output -json; - is standard input' },
+  terraform: {
+    type: 'string',
+    value: 'FILE',
+    about: 'read the variables from the output of terraform output -json; - is standard input',
+  },
   live: { type: 'boolean', about: 'also check IAM permissions and send probe messages' },
-  topic: { ...repeatable, value: 'NAME', about: 'with --live: a topic that the service publishes to; may be repeated' },
-  'probe-topic': { type: 'string', value: 'NAME', about: 'with --live, or PROBE_TOPIC: where probes go; by default a temporary topic' },
-  timeout: { type: 'string', value: 'SECONDS', about: 'with --live: the timeout of each step, 1 to 3600 (default: 60)' },
-  'impersonate-service-account': { type: 'string', value: 'EMAIL', about: 'with --live: run as this service account' },
+  topic: {
+    ...repeatable,
+    value: 'NAME',
+    about: 'with --live: a topic that the service publishes to; may be repeated',
+  },
+  'probe-topic': {
+    type: 'string',
+    value: 'NAME',
+    about: 'with --live, or PROBE_TOPIC: where probes go; by default a temporary topic',
+  },
+  timeout: {
+    type: 'string',
+    value: 'SECONDS',
+    about: 'with --live: the timeout of each step, 1 to 3600 (default: 60)',
+  },
+  'impersonate-service-account': {
+    type: 'string',
+    value: 'EMAIL',
+    about: 'with --live: run as this service account',
+  },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -268,7 +453,8 @@ const consoleFlags = {
     type: 'string',
     default: '127.0.0.1',
     value: 'ADDRESS',
-    about: 'listen address; a non-loopback address needs --allow-host, and either --read-only or --iap-audience',
+    about:
+      'listen address; a non-loopback address needs --allow-host, and either --read-only or --iap-audience',
   },
   'allow-host': {
     type: 'string',
@@ -277,7 +463,10 @@ const consoleFlags = {
     about: 'a host name that browsers use to reach the console; may be repeated',
   },
   'read-only': { type: 'boolean', about: 'disable all actions, also on an emulator' },
-  'allow-actions': { type: 'boolean', about: 'enable actions on Google Cloud, where the default is read-only' },
+  'allow-actions': {
+    type: 'boolean',
+    about: 'enable actions on Google Cloud, where the default is read-only',
+  },
   'no-payloads': { type: 'boolean', about: 'never show message bodies' },
   'iap-audience': {
     type: 'string',
@@ -297,8 +486,14 @@ const migrateFlags = {
 const pick = (flags: Flags, ...names: readonly string[]): Flags =>
   Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
 
-const reached = (...names: readonly string[]): string => `The database is chosen by ${names.join(', ')}.`;
-const database = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'DATABASE_URL'] as const;
+const reached = (...names: readonly string[]): string =>
+  `The database is chosen by ${names.join(', ')}.`;
+const database = [
+  'GOOGLE_CLOUD_PROJECT',
+  'FIRESTORE_DATABASE',
+  'COLLECTION_PREFIX',
+  'DATABASE_URL',
+] as const;
 
 const fifoVerb = (
   about: string,
@@ -318,7 +513,12 @@ const fifoVerb = (
   };
 };
 
-const deadLetterVerb = (about: string, own: readonly string[], examples: CommandDefinition['examples'], notes = ''): CommandDefinition => ({
+const deadLetterVerb = (
+  about: string,
+  own: readonly string[],
+  examples: CommandDefinition['examples'],
+  notes = '',
+): CommandDefinition => ({
   about,
   flags: pick(deadLetterFlags, ...own, ...databaseFlagNames, 'json'),
   notes: `${notes} ${reached(...database)}`.trim(),
@@ -360,18 +560,30 @@ With --live it also sends its own messages through the probe topic, the database
 Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, could check nothing, or was interrupted.`,
     examples: [
       ['pubsub-toolkit doctor', 'check every service of the project'],
-      ['pubsub-toolkit doctor --consumer billing --subscription orders', 'check one consumer and one subscription'],
+      [
+        'pubsub-toolkit doctor --consumer billing --subscription orders',
+        'check one consumer and one subscription',
+      ],
       ["pubsub-toolkit doctor --json | jq -r '.doctor.findings[].command'", 'print only the fixes'],
-      ['pubsub-toolkit doctor --live --topic orders --subscription billing', 'test a deployment with probe messages'],
+      [
+        'pubsub-toolkit doctor --live --topic orders --subscription billing',
+        'test a deployment with probe messages',
+      ],
     ],
     activity: 'checking',
   },
   status: {
     about: 'shows each subscription with its counts, and the current problems',
-    flags: { consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: show only this consumer' }, ...databaseFlags, json },
+    flags: {
+      consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: show only this consumer' },
+      ...databaseFlags,
+      json,
+    },
     notes: `A count with + is a lower bound, and ? means that the count could not be read. Running counts only retries and handlers that have run for about 20 s. Pub/Sub's own backlog is not shown. ${reached(...database)}
 Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, or found no toolkit data.`,
-    examples: [['pubsub-toolkit status', 'running, retrying, parked and delayed messages, and dead letters']],
+    examples: [
+      ['pubsub-toolkit status', 'running, retrying, parked and delayed messages, and dead letters'],
+    ],
     activity: 'reading the database',
   },
   message: {
@@ -380,7 +592,10 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
     flags: {
       consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer' },
       stream: { type: 'string', value: 'NAME', about: 'only the message in this stream' },
-      retry: { type: 'boolean', about: 'run the next attempt of a failed message without a stream now' },
+      retry: {
+        type: 'boolean',
+        about: 'run the next attempt of a failed message without a stream now',
+      },
       ...databaseFlags,
       json,
     },
@@ -399,7 +614,10 @@ Exit code 1: nothing is stored under the key, or the retry was refused; 2: it co
 Exit code 0: the schema is current; 2: it could not run, or the schema is newer than this version.`,
     examples: [
       ['pubsub-toolkit migrate', 'in the database at DATABASE_URL'],
-      ['pubsub-toolkit migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"', 'apply the SQL with psql or another migration tool'],
+      [
+        'pubsub-toolkit migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"',
+        'apply the SQL with psql or another migration tool',
+      ],
     ],
     activity: 'migrating',
   },
@@ -410,16 +628,28 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     examples: [
       ['pubsub-toolkit emulator', 'prints the variables that clients need, and runs'],
       ['pubsub-toolkit emulator --data-dir .emulator', 'keeps its data across restarts'],
-      ['pubsub-toolkit emulator --strict --print-permissions', 'shows which permissions a program needs'],
-      ['pubsub-toolkit emulator --json --pubsub-port 0 --firestore-port 0 --tasks-port 0', 'for a script: free ports, printed as JSON'],
+      [
+        'pubsub-toolkit emulator --strict --print-permissions',
+        'shows which permissions a program needs',
+      ],
+      [
+        'pubsub-toolkit emulator --json --pubsub-port 0 --firestore-port 0 --tasks-port 0',
+        'for a script: free ports, printed as JSON',
+      ],
     ],
     verbs: {
       env: {
         about: 'prints the variables that clients need, as shell exports',
         flags: emulatorEnvFlags,
         examples: [
-          ['eval "$(pubsub-toolkit emulator env)"', 'this shell talks to the emulator on the default ports'],
-          ['pubsub-toolkit emulator env --data-dir .emulator', 'for the emulator that uses this directory'],
+          [
+            'eval "$(pubsub-toolkit emulator env)"',
+            'this shell talks to the emulator on the default ports',
+          ],
+          [
+            'pubsub-toolkit emulator env --data-dir .emulator',
+            'for the emulator that uses this directory',
+          ],
         ],
       },
     },
@@ -434,7 +664,8 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     ],
   },
   demo: {
-    about: 'sends 329 real webhooks through the toolkit with injected faults; needs a checkout of the repository',
+    about:
+      'sends 329 real webhooks through the toolkit with injected faults; needs a checkout of the repository',
     flags: {
       seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults' },
       chaos: { type: 'string', value: '0..1', about: 'the rate of injected faults' },
@@ -454,7 +685,12 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       },
     },
     notes: `Exit code 0 if every webhook was handled exactly once, in order and on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, if they are installed.`,
-    examples: [['pubsub-toolkit demo --without dedup', 'see the duplicates that occur without deduplication']],
+    examples: [
+      [
+        'pubsub-toolkit demo --without dedup',
+        'see the duplicates that occur without deduplication',
+      ],
+    ],
   },
   'dead-letters': {
     about: 'lists, retries and discards the dead letters in the database',
@@ -462,7 +698,10 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     flags: deadLetterFlags,
     examples: [
       ['pubsub-toolkit dead-letters groups', 'how many there are, and why'],
-      ['pubsub-toolkit dead-letters retry --subscription billing --reason attempts', 'after an outage'],
+      [
+        'pubsub-toolkit dead-letters retry --subscription billing --reason attempts',
+        'after an outage',
+      ],
     ],
     verbs: {
       groups: deadLetterVerb(
@@ -473,13 +712,23 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       list: deadLetterVerb(
         'prints one line for each dead letter, without its body',
         [...deadLetterFilters, 'limit'],
-        [['pubsub-toolkit dead-letters list --reason conflict --json', 'one line of JSON for each conflict']],
+        [
+          [
+            'pubsub-toolkit dead-letters list --reason conflict --json',
+            'one line of JSON for each conflict',
+          ],
+        ],
       ),
       show: {
         ...deadLetterVerb(
           'prints one dead letter with its last error',
           ['body'],
-          [['pubsub-toolkit dead-letters show 3f2a9c1e5b7d4086a1c3e5f7092b4d68 --body', 'with its body']],
+          [
+            [
+              'pubsub-toolkit dead-letters show 3f2a9c1e5b7d4086a1c3e5f7092b4d68 --body',
+              'with its body',
+            ],
+          ],
           'Exit code 1: there is no such dead letter.',
         ),
         operands: '<id>',
@@ -497,7 +746,12 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         ...deadLetterVerb(
           'deletes dead letters without handling them',
           [...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
-          [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'discard malformed messages']],
+          [
+            [
+              'pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes',
+              'discard malformed messages',
+            ],
+          ],
           'Messages that fail after the command has started are not selected. Exit code 1: a selected dead letter was not discarded.',
         ),
         operands: '[id]',
@@ -514,7 +768,10 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     notes: `It includes dead letters that were imported from that topic; for all stored dead letters, use the dead-letters command. A dead letter that cannot be retried or discarded is printed with the reason. Exit code 1: it could not run, or found nothing on a subscription whose retry policy may hide dead letters. The dedup store is chosen by GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, DATABASE_URL, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
     examples: [
       ['pubsub-toolkit redrive --list', 'list the dead letters with their reasons'],
-      ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'preview a retry'],
+      [
+        'pubsub-toolkit redrive --subscription letters --as accept-new --dry-run',
+        'preview a retry',
+      ],
       [
         'pubsub-toolkit redrive --subscription letters --as accept-new --reason attempts --older-than 15m',
         'retry messages that failed all attempts',
@@ -556,14 +813,25 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         'moves a stream to the start of a new epoch, or past a sequence number',
         ['epoch', 'to', 'force'],
         [
-          ['pubsub-toolkit fifo reset order-17 --consumer billing', "follow the publisher's new epoch"],
-          ['pubsub-toolkit fifo reset order-17 --to 3 --consumer billing', 'continue with sequence number 4'],
+          [
+            'pubsub-toolkit fifo reset order-17 --consumer billing',
+            "follow the publisher's new epoch",
+          ],
+          [
+            'pubsub-toolkit fifo reset order-17 --to 3 --consumer billing',
+            'continue with sequence number 4',
+          ],
         ],
       ),
       replay: fifoVerb(
         'rewinds a stream; then seek the subscription to redeliver its messages',
         ['from', 'force'],
-        [['pubsub-toolkit fifo replay order-17 --from 4 --consumer billing', 'handle sequence number 4 and later again']],
+        [
+          [
+            'pubsub-toolkit fifo replay order-17 --from 4 --consumer billing',
+            'handle sequence number 4 and later again',
+          ],
+        ],
       ),
     },
   },
@@ -612,8 +880,14 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         'changes the due time of a message, or releases it now',
         ['at', 'generation'],
         [
-          ['pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z', 'earlier or later'],
-          ['pubsub-toolkit delay reschedule reminder-4 --at now --generation 1', 'now, unless it was replaced'],
+          [
+            'pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z',
+            'earlier or later',
+          ],
+          [
+            'pubsub-toolkit delay reschedule reminder-4 --at now --generation 1',
+            'now, unless it was replaced',
+          ],
         ],
         `${delayMakes} Exit code 1: the command was refused.`,
         '<id>',
@@ -634,8 +908,14 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       'Calls no service: the estimate uses counted operations and list prices. Exit code 1: a hard limit is exceeded; 2: it could not run.',
     examples: [
       ['pubsub-toolkit plan --rate 50 --size 2kB', 'deduplication only'],
-      ['pubsub-toolkit plan --rate 2M/day --order --streams 500 --delay 15m', 'with ordering and delays'],
-      ['pubsub-toolkit plan --show-prices > prices.json', 'a price file to edit and pass to --prices'],
+      [
+        'pubsub-toolkit plan --rate 2M/day --order --streams 500 --delay 15m',
+        'with ordering and delays',
+      ],
+      [
+        'pubsub-toolkit plan --show-prices > prices.json',
+        'a price file to edit and pass to --prices',
+      ],
     ],
   },
   relay: {
@@ -651,10 +931,17 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     about: 'prints a shell completion script',
     operands: '<shell>',
     flags: {},
-    notes: 'The shell is bash, zsh, fish or powershell. The script calls pubsub-toolkit by name, so it must be on the PATH.',
+    notes:
+      'The shell is bash, zsh, fish or powershell. The script calls pubsub-toolkit by name, so it must be on the PATH.',
     examples: [
-      ['source <(pubsub-toolkit completion bash)', 'for this shell; add it to ~/.bashrc to keep it'],
-      ['pubsub-toolkit completion fish > ~/.config/fish/completions/pubsub-toolkit.fish', 'for all fish sessions'],
+      [
+        'source <(pubsub-toolkit completion bash)',
+        'for this shell; add it to ~/.bashrc to keep it',
+      ],
+      [
+        'pubsub-toolkit completion fish > ~/.config/fish/completions/pubsub-toolkit.fish',
+        'for all fish sessions',
+      ],
     ],
   },
 } as const satisfies Readonly<Record<string, CommandDefinition>>;
@@ -662,6 +949,8 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
 export type CommandName = keyof typeof commands;
 
 export function definitionOf(name: string, verb?: string): CommandDefinition | undefined {
-  const command: CommandDefinition | undefined = Object.hasOwn(commands, name) ? commands[name as CommandName] : undefined;
+  const command: CommandDefinition | undefined = Object.hasOwn(commands, name)
+    ? commands[name as CommandName]
+    : undefined;
   return verb === undefined ? command : command?.verbs?.[verb];
 }

@@ -10,7 +10,9 @@ type FlagValues<F extends Flags> = { readonly [Name in keyof F]: FlagValue<F[Nam
 /** A parsed command line, typed from the command's definition. */
 export type Invocation<Name extends CommandName> = {
   readonly name: Name;
-  readonly verb: (typeof commands)[Name] extends { verbs: infer Verbs; needsVerb: true } ? keyof Verbs : string | undefined;
+  readonly verb: (typeof commands)[Name] extends { verbs: infer Verbs; needsVerb: true }
+    ? keyof Verbs
+    : string | undefined;
   readonly operands: readonly string[];
   readonly flags: FlagValues<(typeof commands)[Name]['flags']>;
 };

@@ -1,14 +1,27 @@
-import { type DatabaseFlags, type PostgresAddress, publicUrlOf } from '../../runtime/config/decide-database.ts';
+import {
+  type DatabaseFlags,
+  type PostgresAddress,
+  publicUrlOf,
+} from '../../runtime/config/decide-database.ts';
 import { quoted } from './quoted.ts';
 
-/** What a printed command needs beyond the variables of the shell, to reach the same data as the command that printed it. Both may be empty. */
-export type Location = { readonly variables?: string | undefined; readonly flags?: string | undefined };
+/**
+ * What a printed command needs beyond the variables of the shell, to reach the same data as the
+ * command that printed it. Both may be empty.
+ */
+export type Location = {
+  readonly variables?: string | undefined;
+  readonly flags?: string | undefined;
+};
 
 /** The URL of a Postgres database as a shell word, without its password. */
 export const urlWordOf = ({ url }: PostgresAddress, given: DatabaseFlags): string =>
   given.url === undefined ? '"$DATABASE_URL"' : quoted(publicUrlOf(url) ?? 'URL');
 
-export const databaseWordsOf = (address: PostgresAddress | undefined, given: DatabaseFlags): string =>
+export const databaseWordsOf = (
+  address: PostgresAddress | undefined,
+  given: DatabaseFlags,
+): string =>
   [
     ...(address && given.url !== undefined ? [`--database-url ${urlWordOf(address, given)}`] : []),
     ...(address && given.schema !== undefined ? [`--database-schema ${address.schema}`] : []),

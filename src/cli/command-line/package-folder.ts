@@ -9,12 +9,15 @@ export type Manifest = {
   readonly peerDependencies?: Readonly<Record<string, string>>;
 };
 
-/** The folder and the package.json of this package, found from source files and bundled files alike. */
+/**
+ * The folder and the package.json of this package, found from source files and bundled files alike.
+ */
 export function ownPackage(): { readonly folder: string; readonly manifest: Manifest } {
   for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
     const manifest = manifestIn(folder);
     if (manifest?.name === 'pubsub-toolkit') return { folder, manifest };
-    if (folder === dirname(folder)) throw new Error('the package.json of pubsub-toolkit is missing; reinstall the package');
+    if (folder === dirname(folder))
+      throw new Error('the package.json of pubsub-toolkit is missing; reinstall the package');
   }
 }
 

@@ -1,8 +1,13 @@
-/** Quotes a shell argument where necessary, and escapes control characters so that it is safe to print. */
+/**
+ * Quotes a shell argument where necessary, and escapes control characters so that it is safe to
+ * print.
+ */
 export function quoted(word: string): string {
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
   if (!/[\p{C}\p{Zl}\p{Zp}]/u.test(word)) return `'${word.replaceAll("'", `'\\''`)}'`;
-  const escaped = word.replace(/[\\']/g, '\\$&').replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => [...Buffer.from(char)].map(hex).join(''));
+  const escaped = word
+    .replace(/[\\']/g, '\\$&')
+    .replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => [...Buffer.from(char)].map(hex).join(''));
   return `$'${escaped}'`;
 }
 

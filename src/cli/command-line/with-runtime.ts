@@ -10,8 +10,9 @@ import { stderrLog } from './log.ts';
 export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
 
 /**
- * The configuration of a command, on the database that its flags and variables choose. Its runtime fills the other missing settings from the registry:
- * see `resolveSettings`. A dry run writes no probe record.
+ * The configuration of a command, on the database that its flags and variables choose. Its runtime
+ * fills the other missing settings from the registry: see `resolveSettings`. A dry run writes no
+ * probe record.
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
 export async function commandConfig(
@@ -20,12 +21,21 @@ export async function commandConfig(
   environment: Environment,
 ): Promise<Config> {
   const postgres = await choosePostgres(environment, databaseFlagsOf(flags), commandLog());
-  const config = configOf(program, await withRegisteredProject(environment, postgres, commandLog()), { postgres });
-  return flags['dry-run'] ? { ...config, preset: { ...config.preset, writesProbes: false } } : config;
+  const config = configOf(
+    program,
+    await withRegisteredProject(environment, postgres, commandLog()),
+    { postgres },
+  );
+  return flags['dry-run']
+    ? { ...config, preset: { ...config.preset, writesProbes: false } }
+    : config;
 }
 
 /** Runs a command on a runtime, and closes the runtime. */
-export async function withRuntime<T>(config: Config, run: (runtime: OpenRuntime) => Promise<T>): Promise<T> {
+export async function withRuntime<T>(
+  config: Config,
+  run: (runtime: OpenRuntime) => Promise<T>,
+): Promise<T> {
   const runtime = openRuntime(config, { log: commandLog(config.projectId) });
   try {
     return await run(runtime);

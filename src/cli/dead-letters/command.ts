@@ -1,4 +1,8 @@
-import { checkDeadLetterTopics, defaultDeadLetterSubscription, prepareImport } from '../../runtime/admin/dead-letter-topics.ts';
+import {
+  checkDeadLetterTopics,
+  defaultDeadLetterSubscription,
+  prepareImport,
+} from '../../runtime/admin/dead-letter-topics.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -31,10 +35,16 @@ import {
 type Call = Invocation<'dead-letters'>;
 /** `say` reports progress on a terminal. */
 type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
-/** Checks the command line, before anything is opened. Its result runs the verb, and resolves to the exit code. */
+/**
+ * Checks the command line, before anything is opened. Its result runs the verb, and resolves to the
+ * exit code.
+ */
 type Runner = (call: Call, output: Output) => (runtime: OpenRuntime) => Promise<number>;
 
-export async function runDeadLetters(call: Call, context: Output & { readonly environment: Environment }): Promise<number> {
+export async function runDeadLetters(
+  call: Call,
+  context: Output & { readonly environment: Environment },
+): Promise<number> {
   const run = runners[call.verb](call, context);
   return withRuntime(await commandConfig('redrive', call.flags, context.environment), run);
 }
@@ -52,15 +62,30 @@ const groups: Runner =
     ]);
     const { total, retrying, isMore, lacksIndex } = found;
     if (flags.json)
-      print(JSON.stringify({ deadLetters: { total, retrying, groups: found.groups.map(groupJson), isMore, lacksIndex, topics } }));
+      print(
+        JSON.stringify({
+          deadLetters: {
+            total,
+            retrying,
+            groups: found.groups.map(groupJson),
+            isMore,
+            lacksIndex,
+            topics,
+          },
+        }),
+      );
     else for (const line of [...groupLines(found), ...topicLines(topics)]) print(line);
     return 0;
   };
 
-const missingIndex = () => invalid('an index of ptk-dead-letters is missing or still being built: run terraform apply');
+const missingIndex = () =>
+  invalid('an index of ptk-dead-letters is missing or still being built: run terraform apply');
 
 /** `undefined` for a group without dead letters. */
-async function targetOf(queries: Queries, choice: Choice): Promise<DeadLetterSelection | GroupRange | undefined> {
+async function targetOf(
+  queries: Queries,
+  choice: Choice,
+): Promise<DeadLetterSelection | GroupRange | undefined> {
   if (!('groupId' in choice)) return choice;
   const group = await findGroup(queries, choice.groupId);
   if (queries.summary().lacksIndex) throw missingIndex();
@@ -80,11 +105,18 @@ const list: Runner = (call, { print }) => {
         ? queries.deadLettersOfGroup(target, size, after)
         : queries.deadLetters(target.query, size, after));
       if (queries.summary().lacksIndex) throw missingIndex();
-      for (const row of page.rows) show(json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()));
+      for (const row of page.rows)
+        show(
+          json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()),
+        );
       [listed, isMore, after] = [listed + page.rows.length, page.isMore, page.next];
       if (!isMore) break;
     }
-    print(json ? JSON.stringify({ deadLetters: { listed, isMore } }) : `${lettersText(listed)}${isMore ? '; there are more' : ''}`);
+    print(
+      json
+        ? JSON.stringify({ deadLetters: { listed, isMore } })
+        : `${lettersText(listed)}${isMore ? '; there are more' : ''}`,
+    );
     return 0;
   };
 };
@@ -104,8 +136,18 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
     }
     const body = flags.body ? await readDeadLetterBody(store, id) : undefined;
     const lines = flags.json
-      ? [JSON.stringify({ deadLetter: { ...letterJson(letter, true), ...(flags.body && { message: body ? bodyJson(body) : null }) } })]
-      : [...letterLines(letter), ...(body ? bodyLines(body) : flags.body ? ['The body is no longer stored.'] : [])];
+      ? [
+          JSON.stringify({
+            deadLetter: {
+              ...letterJson(letter, true),
+              ...(flags.body && { message: body ? bodyJson(body) : null }),
+            },
+          }),
+        ]
+      : [
+          ...letterLines(letter),
+          ...(body ? bodyLines(body) : flags.body ? ['The body is no longer stored.'] : []),
+        ];
     for (const line of lines) print(line);
     return 0;
   };
@@ -114,64 +156,105 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
 const changing =
   (verb: DeadLetterAction): Runner =>
   (call, { print, say }) => {
-    const [choice, limit, { json, yes, 'dry-run': isDryRun }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
+    const [choice, limit, { json, yes, 'dry-run': isDryRun }] = [
+      choiceOf(call),
+      checkedLimit(call.flags.limit),
+      call.flags,
+    ];
     const id = 'groupId' in choice ? undefined : choice.id;
     return async (runtime) => {
-      const [commands, queries] = [await runtime.deadLetterCommands(), (await runtime.store()).inspect.begin()];
+      const [commands, queries] = [
+        await runtime.deadLetterCommands(),
+        (await runtime.store()).inspect.begin(),
+      ];
       const batch = { id: runtime.system.randomId(), untilMs: await queries.fetchNowMs() };
       const of = await targetOf(queries, choice);
-      const counted = of && ('group' in of ? (await queries.countDeadLetterGroup(of, 2 ** 30)).count : await commands.count(of));
+      const counted =
+        of &&
+        ('group' in of
+          ? (await queries.countDeadLetterGroup(of, 2 ** 30)).count
+          : await commands.count(of));
       const selected = Math.min(counted ?? 0, limit);
       if (isDryRun) {
-        print(json ? JSON.stringify({ deadLetters: { selected } }) : `${lettersText(selected)} selected. Nothing was changed.`);
+        print(
+          json
+            ? JSON.stringify({ deadLetters: { selected } })
+            : `${lettersText(selected)} selected. Nothing was changed.`,
+        );
         return 0;
       }
       if (verb === 'discard' && id === undefined && selected > 0 && !yes)
-        throw new UsageError(`this would discard ${lettersText(selected)}, which cannot be undone; add --yes to confirm`);
+        throw new UsageError(
+          `this would discard ${lettersText(selected)}, which cannot be undone; add --yes to confirm`,
+        );
       const counts = { requested: 0, published: 0, discarded: 0, left: 0 };
       if (of)
         await commands.work(verb, {
-          ...{ of, limit, batch: id === undefined ? batch : undefined },
+          of,
+          limit,
+          batch: id === undefined ? batch : undefined,
           onResult({ id: left, record: { key } }, result) {
             counts[result.kind] += 1;
             say(`${Object.values(counts).reduce((sum, count) => sum + count)} of ${selected}`);
             if (result.kind === 'left')
-              print(json ? JSON.stringify({ left: { id: left, key, why: result.why } }) : `${left} left: ${result.why}`);
+              print(
+                json
+                  ? JSON.stringify({ left: { id: left, key, why: result.why } })
+                  : `${left} left: ${result.why}`,
+              );
           },
         });
-      print(json ? JSON.stringify({ deadLetters: { selected, ...counts } }) : summaryOf(selected, counts));
+      print(
+        json
+          ? JSON.stringify({ deadLetters: { selected, ...counts } })
+          : summaryOf(selected, counts),
+      );
       return counts.left > 0 || (id !== undefined && selected === 0) ? 1 : 0;
     };
   };
 
 function summaryOf(
   selected: number,
-  { requested, published, discarded, left }: Record<'requested' | 'published' | 'discarded' | 'left', number>,
+  {
+    requested,
+    published,
+    discarded,
+    left,
+  }: Record<'requested' | 'published' | 'discarded' | 'left', number>,
 ) {
   if (selected === 0) return 'No dead letter matches.';
   return [
-    requested > 0 && `Requested the retry of ${lettersText(requested)}; \`dead-letters groups\` shows how many are still being retried.`,
+    requested > 0 &&
+      `Requested the retry of ${lettersText(requested)}; \`dead-letters groups\` shows how many are still being retried.`,
     published > 0 && `Published ${lettersText(published)} again.`,
     discarded > 0 && `Discarded ${lettersText(discarded)}.`,
     left > 0 && `Left ${lettersText(left)}.`,
-    requested + published + discarded + left === 0 && 'Nothing was changed: the selected dead letters changed meanwhile.',
+    requested + published + discarded + left === 0 &&
+      'Nothing was changed: the selected dead letters changed meanwhile.',
   ]
     .filter(Boolean)
     .join(' ');
 }
 
 const importing: Runner = ({ flags: { subscription: given, json } }, { print, say }) => {
-  if (given === '') throw new UsageError('--subscription is empty; name the dead-letter subscription, or omit the flag');
+  if (given === '')
+    throw new UsageError(
+      '--subscription is empty; name the dead-letter subscription, or omit the flag',
+    );
   return async (runtime) => {
     const name = given ?? (await defaultDeadLetterSubscription(runtime));
     const run = await prepareImport(runtime, name);
-    const { warning, ...counts } = await run(({ imported, known }) => say(`${imported + known} imported`));
+    const { warning, ...counts } = await run(({ imported, known }) =>
+      say(`${imported + known} imported`),
+    );
     const { imported, known, left } = counts;
     const subscription = shortName(name);
     if (warning !== undefined) runtime.log.warn({}, warning);
     print(
       json
-        ? JSON.stringify({ import: { subscription, ...counts, mayHideLetters: warning !== undefined } })
+        ? JSON.stringify({
+            import: { subscription, ...counts, mayHideLetters: warning !== undefined },
+          })
         : `Imported ${lettersText(imported)} from ${subscription}; ${known} were known already, and ${left} were left.`,
     );
     return left > 0 || (warning !== undefined && imported + known === 0) ? 1 : 0;
@@ -179,6 +262,10 @@ const importing: Runner = ({ flags: { subscription: given, json } }, { print, sa
 };
 
 const runners: Readonly<Record<Call['verb'], Runner>> = {
-  ...{ groups, list, show, import: importing },
-  ...{ retry: changing('retry'), discard: changing('discard') },
+  groups,
+  list,
+  show,
+  import: importing,
+  retry: changing('retry'),
+  discard: changing('discard'),
 };

@@ -12,7 +12,9 @@ import { ageText, row } from '../redrive/table.ts';
 
 const countText = ({ count, isMore }: Count): string => `${count}${isMore ? '+' : ''}`;
 const instant = (atMs: number): string => new Date(atMs).toISOString();
-const errorText = ({ failure }: Partial<Pick<DeadLetterGroup | DeadLetterRow, 'failure'>>): string =>
+const errorText = ({
+  failure,
+}: Partial<Pick<DeadLetterGroup | DeadLetterRow, 'failure'>>): string =>
   failure ? failureLine(withoutDetails(failure)) : '';
 
 export const lettersText = (count: number | Count): string =>
@@ -22,14 +24,33 @@ export const lettersText = (count: number | Count): string =>
 
 const groupWidths = [12, 7, 24, 14, 6, 6] as const;
 
-export function groupLines({ total, retrying, groups, isMore, lacksIndex, nowMs }: DeadLetterGroups): string[] {
+export function groupLines({
+  total,
+  retrying,
+  groups,
+  isMore,
+  lacksIndex,
+  nowMs,
+}: DeadLetterGroups): string[] {
   const lineOf = (group: DeadLetterGroup) => {
     const ages = [group.oldestAtMs, group.latestAtMs].map((atMs) => ageText(nowMs - atMs));
-    return row(groupWidths, [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages], errorText(group));
+    return row(
+      groupWidths,
+      [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages],
+      errorText(group),
+    );
   };
-  const header = row(groupWidths, ['group', 'letters', 'subscription', 'reason', 'oldest', 'latest'], 'last error');
-  const reasons = [...new Set(groups.map(({ reason }) => reason))].map((reason) => `${reason}: ${reasonSentence(reason)}`);
-  const cut = lacksIndex ? 'the index of the groups is missing; run terraform apply' : 'some dead letters are in none of these groups';
+  const header = row(
+    groupWidths,
+    ['group', 'letters', 'subscription', 'reason', 'oldest', 'latest'],
+    'last error',
+  );
+  const reasons = [...new Set(groups.map(({ reason }) => reason))].map(
+    (reason) => `${reason}: ${reasonSentence(reason)}`,
+  );
+  const cut = lacksIndex
+    ? 'the index of the groups is missing; run terraform apply'
+    : 'some dead letters are in none of these groups';
   return [
     `${lettersText(total)} in the database${retrying.count > 0 ? `, and ${countText(retrying)} being retried` : ''}`,
     ...(groups.length > 0 ? ['', header, ...groups.map(lineOf), '', ...reasons] : []),
@@ -57,12 +78,22 @@ export const groupJson = ({
   detail: ___,
   ...group
 }: DeadLetterGroup) => ({
-  ...{ id: shortIdOf(group), ...group, count: count.count, isMore: count.isMore, error: failure ?? null },
-  ...{ oldestAt: instant(oldestAtMs), latestAt: instant(latestAtMs), explanation: reasonSentence(group.reason) },
+  id: shortIdOf(group),
+  ...group,
+  count: count.count,
+  isMore: count.isMore,
+  error: failure ?? null,
+  oldestAt: instant(oldestAtMs),
+  latestAt: instant(latestAtMs),
+  explanation: reasonSentence(group.reason),
 });
 
 const letterWidths = [32, 20, 14, 5, 8, 28] as const;
-export const letterHeader = row(letterWidths, ['id', 'subscription', 'reason', 'age', 'attempts', 'key'], 'last error');
+export const letterHeader = row(
+  letterWidths,
+  ['id', 'subscription', 'reason', 'age', 'attempts', 'key'],
+  'last error',
+);
 
 export const letterLine = (letter: DeadLetterRow, nowMs: number): string => {
   const { id, subscription, reason, deadAtMs, attempts, key } = letter;
@@ -75,32 +106,67 @@ export const letterLine = (letter: DeadLetterRow, nowMs: number): string => {
 
 /** @param withDetails with the message and stack of the error, where the service stores them */
 export function letterJson(letter: DeadLetterRow, withDetails = false) {
-  const { id, state, key, consumer, subscription, stream, seq, reason, detail, attempts, failure } = letter;
+  const { id, state, key, consumer, subscription, stream, seq, reason, detail, attempts, failure } =
+    letter;
   return {
-    ...{ id, state, key, consumer, subscription, ...(stream !== '' && { stream, sequence: seq }), reason, detail, attempts },
+    id,
+    state,
+    key,
+    consumer,
+    subscription,
+    ...(stream !== '' && { stream, sequence: seq }),
+    reason,
+    detail,
+    attempts,
     error: failure && (withDetails ? failure : withoutDetails(failure)),
-    ...{ firstDeadAt: instant(letter.firstDeadAtMs), deadAt: instant(letter.deadAtMs), imported: Boolean(letter.imported) },
+    firstDeadAt: instant(letter.firstDeadAtMs),
+    deadAt: instant(letter.deadAtMs),
+    imported: Boolean(letter.imported),
   };
 }
 
-const indented = (text: string | undefined): string[] => (text ? text.split('\n').map((line) => `  ${line}`) : []);
+const indented = (text: string | undefined): string[] =>
+  text ? text.split('\n').map((line) => `  ${line}`) : [];
 
 export function letterLines(letter: DeadLetterRow): string[] {
-  const { id, state, key, consumer, subscription, stream, seq, reason, detail, attempts, failure, topic } = letter;
+  const {
+    id,
+    state,
+    key,
+    consumer,
+    subscription,
+    stream,
+    seq,
+    reason,
+    detail,
+    attempts,
+    failure,
+    topic,
+  } = letter;
   const evidence = evidenceOf(reason, detail);
   const facts = {
-    ...{ id, state, key, subscription, consumer, stream: stream && `${stream}, sequence number ${seq}` },
-    ...{ reason: `${reason}: ${reasonSentence(reason)}`, detail: evidence ? '' : detail },
+    id,
+    state,
+    key,
+    subscription,
+    consumer,
+    stream: stream && `${stream}, sequence number ${seq}`,
+    reason: `${reason}: ${reasonSentence(reason)}`,
+    detail: evidence ? '' : detail,
     ...(evidence &&
       reason === 'conflict' && {
         'this message': `content hash ${evidence.fingerprint}`,
         'handled first': `content hash ${evidence.stored}, received ${evidence.firstSeenAt}`,
       }),
-    ...{ attempts: String(attempts), 'dead since': instant(letter.deadAtMs), imported: letter.imported ? `from ${topic}` : '' },
+    attempts: String(attempts),
+    'dead since': instant(letter.deadAtMs),
+    imported: letter.imported ? `from ${topic}` : '',
     'last error': errorText(letter),
   };
   return [
-    ...Object.entries(facts).flatMap(([name, value]) => (value === '' ? [] : `${name.padEnd(13)} ${value}`)),
+    ...Object.entries(facts).flatMap(([name, value]) =>
+      value === '' ? [] : `${name.padEnd(13)} ${value}`,
+    ),
     ...indented(failure?.message),
     ...indented(failure?.stack),
   ];
@@ -112,11 +178,20 @@ type Body = Pick<Message, 'data' | 'attributes'>;
 export function bodyJson({ data, attributes }: Body) {
   const bytes = Buffer.from(data);
   const isText = Buffer.from(bytes.toString()).equals(bytes);
-  return { attributes, encoding: isText ? 'utf8' : 'base64', data: bytes.toString(isText ? 'utf8' : 'base64') };
+  return {
+    attributes,
+    encoding: isText ? 'utf8' : 'base64',
+    data: bytes.toString(isText ? 'utf8' : 'base64'),
+  };
 }
 
 export function bodyLines(body: Body): string[] {
   const { attributes, encoding, data } = bodyJson(body);
   const named = Object.entries(attributes).map(([name, value]) => `  ${name}: ${value}`);
-  return ['attributes', ...named, encoding === 'base64' ? 'body (base64)' : 'body', ...indented(data)];
+  return [
+    'attributes',
+    ...named,
+    encoding === 'base64' ? 'body (base64)' : 'body',
+    ...indented(data),
+  ];
 }

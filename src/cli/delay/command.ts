@@ -25,10 +25,15 @@ type Report = (answer: object, lines: readonly string[]) => void;
 
 /**
  * Shows and changes what is delayed.
- * @returns the exit code: 1 if the command was refused, or something is wrong: a queue does not run, a message is overdue, a release fails, a repair
- * failed or must be repeated, or too few queues were given
+ * @returns the exit code: 1 if the command was refused, or something is wrong: a queue does not
+ * run, a message is overdue, a release fails, a repair failed or must be repeated, or too few
+ * queues were given
  */
-export async function runDelay(invocation: Invocation<'delay'>, environment: Environment, print: (line: string) => void): Promise<number> {
+export async function runDelay(
+  invocation: Invocation<'delay'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
   const command = delayCommandOf(invocation);
   const report: Report = (answer, lines) => {
     if (command.json) print(JSON.stringify({ delay: answer }));
@@ -47,13 +52,18 @@ export async function runDelay(invocation: Invocation<'delay'>, environment: Env
   });
 }
 
-/** Refuses before anything is changed if neither variables nor the registry say enough. @throws INVALID_SETTINGS */
+/**
+ * Refuses before anything is changed if neither variables nor the registry say enough.
+ * @throws INVALID_SETTINGS
+ */
 async function checkSettings(verb: ConnectedCommand['verb'], runtime: OpenRuntime): Promise<void> {
   if (verb === 'list' || verb === 'get') return;
   const { database, delays, projectId } = runtime.config;
   const { queues, registry, releaseOf } = await runtime.resolvedSettings();
   if (database === 'firestore' && queues.length === 0 && registry.queues.length > 0)
-    throw invalid('the registered services use Cloud Tasks, and the database is an emulator: set CLOUD_TASKS_EMULATOR_HOST');
+    throw invalid(
+      'the registered services use Cloud Tasks, and the database is an emulator: set CLOUD_TASKS_EMULATOR_HOST',
+    );
   if (database === 'firestore' && queues.length === 0 && registry.services.length === 0)
     throw invalid(
       `TASK_QUEUES is not set, and no service is registered in the project ${projectId}: set it to the full names of the queues`,
@@ -65,7 +75,11 @@ async function checkSettings(verb: ConnectedCommand['verb'], runtime: OpenRuntim
   if (mismatch) throw invalid(mismatch);
 }
 
-async function execute(command: ConnectedCommand, delays: DelayCommands, report: Report): Promise<number> {
+async function execute(
+  command: ConnectedCommand,
+  delays: DelayCommands,
+  report: Report,
+): Promise<number> {
   const refused = (id: string, outcome: keyof typeof refusals, line = refusals[outcome](id)) => {
     report({ outcome }, [line]);
     return 1;
@@ -82,7 +96,8 @@ async function execute(command: ConnectedCommand, delays: DelayCommands, report:
       return repaired.failed + repaired.tooNew + (repaired.failing ?? 0) > 0 ? 1 : 0;
     }
     case 'list': {
-      for await (const delayed of delays.list(command.state)) report(delayed, [lineOfDelayed(delayed)]);
+      for await (const delayed of delays.list(command.state))
+        report(delayed, [lineOfDelayed(delayed)]);
       return 0;
     }
     case 'get': {
@@ -105,7 +120,10 @@ async function execute(command: ConnectedCommand, delays: DelayCommands, report:
       if (end.outcome !== 'rescheduled') return refused(command.id, end.outcome);
       const stopped = await delays.stoppedQueueOf(command.id);
       const line = lineOfRescheduled(command.id, end.dueAtMs, end.generation);
-      report({ ...end, ...(stopped && { stoppedQueue: stopped }) }, stopped ? [line, lineOfStoppedQueue(stopped)] : [line]);
+      report(
+        { ...end, ...(stopped && { stoppedQueue: stopped }) },
+        stopped ? [line, lineOfStoppedQueue(stopped)] : [line],
+      );
       return 0;
     }
   }

@@ -23,9 +23,17 @@ export type ConnectedCommand =
   | { readonly verb: 'get'; readonly id: string }
   | { readonly verb: 'cancel'; readonly id: string; readonly generation: number | undefined }
   | { readonly verb: 'list'; readonly state: DelayState }
-  | { readonly verb: 'reschedule'; readonly id: string; readonly at: string; readonly generation: number | undefined };
+  | {
+      readonly verb: 'reschedule';
+      readonly id: string;
+      readonly at: string;
+      readonly generation: number | undefined;
+    };
 
-/** Validates the operands and flags of a verb; throws an error that names the invalid one and the allowed values. */
+/**
+ * Validates the operands and flags of a verb; throws an error that names the invalid one and the
+ * allowed values.
+ */
 export const delayCommandOf = (invocation: Invocation<'delay'>): DelayCommand => ({
   ...commandOf(invocation),
   json: invocation.flags.json,
@@ -37,17 +45,27 @@ function commandOf({ verb, operands, flags }: Invocation<'delay'>) {
     case 'get':
       return { verb, id: idOf(verb, operands) };
     case 'cancel':
-      return { verb, id: idOf(verb, operands), generation: wholeNumber('generation', flags.generation, mostGenerations) };
+      return {
+        verb,
+        id: idOf(verb, operands),
+        generation: wholeNumber('generation', flags.generation, mostGenerations),
+      };
     case 'reschedule': {
       const id = idOf(verb, operands);
       // A duration counts from the database's clock.
       const at = flags.at === 'now' ? 'PT0S' : flags.at;
       if (at === undefined) throw new UsageError('reschedule needs --at');
       dueTimestampOf({ at }, 0);
-      return { verb, id, at, generation: wholeNumber('generation', flags.generation, mostGenerations) };
+      return {
+        verb,
+        id,
+        at,
+        generation: wholeNumber('generation', flags.generation, mostGenerations),
+      };
     }
   }
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; ${verb} takes none`);
+  if (extra !== undefined)
+    throw new UsageError(`unexpected argument "${extra}"; ${verb} takes none`);
   switch (verb) {
     case 'status':
       return { verb, hours: wholeNumber('hours', flags.hours, mostHours) ?? defaultHours };
@@ -64,20 +82,23 @@ function commandOf({ verb, operands, flags }: Invocation<'delay'>) {
 }
 
 function idOf(verb: string, [id = '', more]: readonly string[]): string {
-  if (more !== undefined) throw new UsageError(`unexpected argument "${more}"; ${verb} takes one delay id`);
+  if (more !== undefined)
+    throw new UsageError(`unexpected argument "${more}"; ${verb} takes one delay id`);
   ledgerKeyOf(id);
   return id;
 }
 
 function stateOf(text: string): DelayState {
   const state = states.find((name) => name === text);
-  if (state === undefined) throw new UsageError(`--state is "${text}"; it must be one of ${states.join(', ')}`);
+  if (state === undefined)
+    throw new UsageError(`--state is "${text}"; it must be one of ${states.join(', ')}`);
   return state;
 }
 
 function wholeNumber(flag: string, text: string | undefined, most: number): number | undefined {
   if (text === undefined) return undefined;
   const value = /^[1-9]\d{0,14}$/.test(text) ? Number(text) : Number.NaN;
-  if (!(value <= most)) throw new UsageError(`--${flag} is "${text}"; it must be a whole number from 1 to ${most}`);
+  if (!(value <= most))
+    throw new UsageError(`--${flag} is "${text}"; it must be a whole number from 1 to ${most}`);
   return value;
 }

@@ -9,28 +9,44 @@ import type { QueuePlan } from './plan.ts';
 const instant = (atMs: number): string => new Date(atMs).toISOString();
 /** Stored text may hold the control characters of a terminal. */
 const printable = (text: string): string =>
-  text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => `\\u${(char.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`);
+  text.replace(
+    /[\p{C}\p{Zl}\p{Zp}]/gu,
+    (char) => `\\u${(char.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
+  );
 const quoted = (text: string): string => printable(JSON.stringify(text));
 
-const queueLines = (queues: DelayStatus['queues']): string[] => queues.map(({ queue, state }) => `queue ${queue}: ${state}`);
+const queueLines = (queues: DelayStatus['queues']): string[] =>
+  queues.map(({ queue, state }) => `queue ${queue}: ${state}`);
 
 export function linesOfStatus({ queues, ledger, tasks, lateness }: DelayStatus): string[] {
   const { pending, releasing, fired, cancelled, overdue } = ledger;
   const { fromMs, count, p50Ms, p99Ms, highestMs } = lateness;
-  const late = count === 0 ? '' : `, late by at most ${atMost(p50Ms)} (p50), ${atMost(p99Ms)} (p99), ${atMost(highestMs)} (max)`;
+  const late =
+    count === 0
+      ? ''
+      : `, late by at most ${atMost(p50Ms)} (p50), ${atMost(p99Ms)} (p99), ${atMost(highestMs)} (max)`;
   return [
     ...queueLines(queues),
     `messages: ${pending} pending, ${releasing} being published, ${fired} published, ${cancelled} cancelled; ${overdue} overdue`,
-    ...(overdue > 0 && releasing > 0 ? ['releases may be failing: "delay list --state releasing" shows the errors'] : []),
-    ...(tasks?.missing ? [`tasks: missing for ${tasks.missing} of ${tasks.lookedFor} sampled messages; run "delay repair"`] : []),
+    ...(overdue > 0 && releasing > 0
+      ? ['releases may be failing: "delay list --state releasing" shows the errors']
+      : []),
+    ...(tasks?.missing
+      ? [
+          `tasks: missing for ${tasks.missing} of ${tasks.lookedFor} sampled messages; run "delay repair"`,
+        ]
+      : []),
     ...(tasks?.tooNew
-      ? [`not checked: ${tasks.tooNew} sampled messages have no task yet, and are less than a minute old; run this again in a minute`]
+      ? [
+          `not checked: ${tasks.tooNew} sampled messages have no task yet, and are less than a minute old; run this again in a minute`,
+        ]
       : []),
     `since ${instant(fromMs)}: ${count} published${late}`,
   ];
 }
 
-const atMost = (boundMs: number | null): string => (boundMs !== null && Number.isFinite(boundMs) ? `${boundMs} ms` : 'more than a day');
+const atMost = (boundMs: number | null): string =>
+  boundMs !== null && Number.isFinite(boundMs) ? `${boundMs} ms` : 'more than a day';
 
 /** What the commonest causes mean for a release. */
 const hints: Readonly<Record<string, string>> = {
@@ -39,23 +55,43 @@ const hints: Readonly<Record<string, string>> = {
 };
 
 function textOfFailure({ name, code, causes = [] }: Failure): string {
-  const hint = causes.flatMap((cause) => (Object.hasOwn(hints, cause) ? `; ${hints[cause]}` : [])).join('');
-  return printable(`${code || name}${causes.length > 0 ? `, caused by ${causes.join(', ')}` : ''}${hint}`);
+  const hint = causes
+    .flatMap((cause) => (Object.hasOwn(hints, cause) ? `; ${hints[cause]}` : []))
+    .join('');
+  return printable(
+    `${code || name}${causes.length > 0 ? `, caused by ${causes.join(', ')}` : ''}${hint}`,
+  );
 }
 
 export function linesOfRepair(repaired: Repaired): string[] {
-  const { queues, checked, rearmed, overdue, tooNew, failed, failures = [], failing = 0, failingReleases = [] } = repaired;
-  const more = (total: number, listed: readonly unknown[]) => (total > listed.length ? [`and ${total - listed.length} more`] : []);
+  const {
+    queues,
+    checked,
+    rearmed,
+    overdue,
+    tooNew,
+    failed,
+    failures = [],
+    failing = 0,
+    failingReleases = [],
+  } = repaired;
+  const more = (total: number, listed: readonly unknown[]) =>
+    total > listed.length ? [`and ${total - listed.length} more`] : [];
   return [
     ...queueLines(queues),
     `checked ${checked}: ${rearmed} tasks recreated, ${overdue} overdue with a task, ${failed} not repaired`,
     ...failures.map(({ id, reason }) => `${quoted(id)}: not repaired: ${printable(reason)}`),
     ...more(failed, failures),
     ...failingReleases.map(
-      ({ id, target, failure }) => `${quoted(id)}: the release to ${printable(target)} failed and is retried: ${textOfFailure(failure)}`,
+      ({ id, target, failure }) =>
+        `${quoted(id)}: the release to ${printable(target)} failed and is retried: ${textOfFailure(failure)}`,
     ),
     ...more(failing, failingReleases),
-    ...(tooNew > 0 ? [`${tooNew} without a task were written in the last minute and may still get one: run this again in a minute`] : []),
+    ...(tooNew > 0
+      ? [
+          `${tooNew} without a task were written in the last minute and may still get one: run this again in a minute`,
+        ]
+      : []),
   ];
 }
 
@@ -72,7 +108,18 @@ export function linesOfPlan({ perSecond, needed, queues, isEnough, ...plan }: Qu
 const round = (value: number): number => Math.round(value * 100) / 100;
 
 export function lineOfDelayed(delayed: Delayed): string {
-  const { id, state, dueAtMs, generation, target, key, messageId, recurrence, isDeadLetter, failure } = delayed;
+  const {
+    id,
+    state,
+    dueAtMs,
+    generation,
+    target,
+    key,
+    messageId,
+    recurrence,
+    isDeadLetter,
+    failure,
+  } = delayed;
   return [
     `${quoted(id)}: ${state}`,
     `due ${instant(dueAtMs)}`,
@@ -88,16 +135,26 @@ export function lineOfDelayed(delayed: Delayed): string {
 }
 
 const repeated = (recurrence: Recurrence): string =>
-  'everyMs' in recurrence ? `every ${recurrence.everyMs} ms` : `by cron ${quoted(recurrence.cron)} in ${recurrence.timeZone}`;
+  'everyMs' in recurrence
+    ? `every ${recurrence.everyMs} ms`
+    : `by cron ${quoted(recurrence.cron)} in ${recurrence.timeZone}`;
 
 export const lineOfRescheduled = (id: string, dueAtMs: number, generation: number): string =>
   `${quoted(id)}: rescheduled, due ${instant(dueAtMs)}, generation ${generation}`;
 
-export function lineOfStoppedQueue({ queue, state }: { readonly queue: string; readonly state: QueueState }): string {
+export function lineOfStoppedQueue({
+  queue,
+  state,
+}: {
+  readonly queue: string;
+  readonly state: QueueState;
+}): string {
   const [, project, , location, , name] = queue.split('/');
   const resume = `gcloud tasks queues resume ${name} --location=${location} --project=${project}`;
   const fix = state === 'paused' && location !== 'local' ? `: ${resume}` : '';
-  return printable(`warning: the queue ${queue} is ${state}, so the message is not published until the queue runs${fix}`);
+  return printable(
+    `warning: the queue ${queue} is ${state}, so the message is not published until the queue runs${fix}`,
+  );
 }
 
 /** What a command that changed nothing says about its id. */
@@ -105,7 +162,8 @@ export const refusals = {
   unknown: (id: string) => `refused: no delayed message has the id ${quoted(id)}`,
   cancelled: (id: string) => `refused: ${quoted(id)} is cancelled`,
   tooLate: (id: string) => `refused: ${quoted(id)} is already published, or is being published`,
-  changed: (id: string) => `refused: ${quoted(id)} has a different generation now; "delay get" shows it`,
+  changed: (id: string) =>
+    `refused: ${quoted(id)} has a different generation now; "delay get" shows it`,
 } as const;
 
 /** A cancel that is too late for an occurrence has still ended those that were to follow. */

@@ -5,17 +5,27 @@ import type { Commands } from './facts.ts';
 import { queueFixesFor } from './fixes.ts';
 
 /** Where a printed command runs. */
-export type Shell = { readonly projectId: string; readonly tasksEmulator: string | undefined; readonly location?: Location };
+export type Shell = {
+  readonly projectId: string;
+  readonly tasksEmulator: string | undefined;
+  readonly location?: Location;
+};
 
 type FlagValues = Readonly<Record<string, string | number | true | undefined>>;
 
-/** A command of the toolkit. A value or operand that starts with a dash is written so that it is not taken for a flag. */
+/**
+ * A command of the toolkit. A value or operand that starts with a dash is written so that it is not
+ * taken for a flag.
+ */
 export function toolkitCommand(words: string, flags: FlagValues = {}, operand?: string): string {
   const given = Object.entries(flags).flatMap(([name, value = '']) => {
     if (value === '') return [];
-    return value === true ? `--${name}` : `--${name}${String(value).startsWith('-') ? '=' : ' '}${quoted(String(value))}`;
+    return value === true
+      ? `--${name}`
+      : `--${name}${String(value).startsWith('-') ? '=' : ' '}${quoted(String(value))}`;
   });
-  const last = operand === undefined ? [] : [...(operand.startsWith('-') ? ['--'] : []), quoted(operand)];
+  const last =
+    operand === undefined ? [] : [...(operand.startsWith('-') ? ['--'] : []), quoted(operand)];
   return ['npx pubsub-toolkit', words, ...given, ...last].join(' ');
 }
 
@@ -31,17 +41,26 @@ export function commandsOf(problem: Problem, shell: Shell): Commands {
   });
   const { action, cause, deadLetter } = problem.diagnosis;
   // For a conflict no action is recommended: the operator decides after a look at it.
-  const show = cause === 'dead-letter' && deadLetter ? toolkitCommand('dead-letters show', {}, deadLetter.id) : undefined;
+  const show =
+    cause === 'dead-letter' && deadLetter
+      ? toolkitCommand('dead-letters show', {}, deadLetter.id)
+      : undefined;
   return { command: of(action) ?? (show && located(show, shell.location ?? {})), otherCommands };
 }
 
 /** `undefined` for `restart`, which only the platform can do. */
-function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Problem, shell: Shell): string | undefined {
+function commandOf(
+  action: SafeAction,
+  { consumer, stream, key, diagnosis }: Problem,
+  shell: Shell,
+): string | undefined {
   const { sequence, epoch, deadLetter, delay, queue = '', queueState } = diagnosis;
   switch (action) {
     case 'retry':
       if (deadLetter) return toolkitCommand('dead-letters retry', {}, deadLetter.id);
-      return stream ? toolkitCommand('fifo resume', { consumer }, stream) : toolkitCommand('message --retry', { consumer }, key);
+      return stream
+        ? toolkitCommand('fifo resume', { consumer }, stream)
+        : toolkitCommand('message --retry', { consumer }, key);
     case 'skip':
       return toolkitCommand('fifo skip', { number: sequence, consumer }, stream);
     case 'reset':
@@ -49,11 +68,17 @@ function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Pro
     case 'relay':
       return toolkitCommand('relay --once');
     case 'release':
-      return toolkitCommand('delay reschedule', { at: 'now', generation: delay?.generation }, delay?.id);
+      return toolkitCommand(
+        'delay reschedule',
+        { at: 'now', generation: delay?.generation },
+        delay?.id,
+      );
     case 'repair':
       return toolkitCommand('delay repair');
     case 'resume-queue':
-      return queueFixesFor(shell.projectId, shell.tasksEmulator)[queueState === 'missing' ? 'createQueue' : 'resumeQueue'](queue);
+      return queueFixesFor(shell.projectId, shell.tasksEmulator)[
+        queueState === 'missing' ? 'createQueue' : 'resumeQueue'
+      ](queue);
     case 'restart':
       return undefined;
   }
@@ -64,7 +89,8 @@ export const isRetriedLetter = ({ cause, deadLetter }: Problem['diagnosis']): bo
 
 /** The command that shows the current state of a problem, and changes nothing. */
 export function inspectionOf({ consumer, stream, key, diagnosis }: Problem): string {
-  if (isRetriedLetter(diagnosis)) return toolkitCommand('dead-letters list', { retrying: true, consumer });
+  if (isRetriedLetter(diagnosis))
+    return toolkitCommand('dead-letters list', { retrying: true, consumer });
   if (stream && consumer) return toolkitCommand('fifo status', { consumer }, stream);
   return key ? toolkitCommand('message', { stream }, key) : toolkitCommand('status');
 }

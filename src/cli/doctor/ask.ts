@@ -10,10 +10,27 @@ import type { Place, PostgresPlace, Reach, ServiceName, Told } from './facts.ts'
 /** Where to ask, and how long each answer may take. */
 export type Asking = Place & { readonly timeoutMs: number };
 
-export function placeOf(settings: Settings, environment: Environment, folder: string, postgres?: PostgresPlace): Place {
-  const { GOOGLE_CLOUD_PROJECT: projectId, FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix } = settings;
-  const { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks } = environment;
-  const emulators = { ...(pubsub && { pubsub }), ...(firestore && !postgres && { firestore }), ...(tasks && { tasks }) };
+export function placeOf(
+  settings: Settings,
+  environment: Environment,
+  folder: string,
+  postgres?: PostgresPlace,
+): Place {
+  const {
+    GOOGLE_CLOUD_PROJECT: projectId,
+    FIRESTORE_DATABASE: database,
+    COLLECTION_PREFIX: prefix,
+  } = settings;
+  const {
+    PUBSUB_EMULATOR_HOST: pubsub,
+    FIRESTORE_EMULATOR_HOST: firestore,
+    CLOUD_TASKS_EMULATOR_HOST: tasks,
+  } = environment;
+  const emulators = {
+    ...(pubsub && { pubsub }),
+    ...(firestore && !postgres && { firestore }),
+    ...(tasks && { tasks }),
+  };
   return { projectId, database, prefix, emulators, folder, ...(postgres && { postgres }) };
 }
 
@@ -26,7 +43,10 @@ export function statusOf(error: unknown): unknown {
   return typeof codeOf(error) === 'number' || cause === undefined ? codeOf(error) : statusOf(cause);
 }
 
-/** The answer, or why there is none. @param otherwise answers that a service gives as an error, by its status */
+/**
+ * The answer, or why there is none.
+ * @param otherwise answers that a service gives as an error, by its status
+ */
 export async function told<T>(
   place: Asking,
   work: () => Promise<T>,
@@ -42,29 +62,45 @@ export async function told<T>(
 
 const [permissionDenied, unauthenticated] = [7, 16];
 
-export async function reachOf(name: ServiceName, place: Asking, probe: () => Promise<unknown>): Promise<Told<Reach>> {
+export async function reachOf(
+  name: ServiceName,
+  place: Asking,
+  probe: () => Promise<unknown>,
+): Promise<Told<Reach>> {
   const { emulators } = place;
-  if (emulators[name] === undefined && Object.keys(emulators).length > 0) return { value: 'elsewhere' };
+  if (emulators[name] === undefined && Object.keys(emulators).length > 0)
+    return { value: 'elsewhere' };
   try {
     await timed(place, probe);
     return { value: 'answers' };
   } catch (error) {
     const [status, text] = [statusOf(error), textOf(error)];
     if (status === grpcCode.notFound) return { value: 'missing' };
-    if (status === unauthenticated || text.includes('default credentials')) return { value: 'stranger' };
+    if (status === unauthenticated || text.includes('default credentials'))
+      return { value: 'stranger' };
     // Whoever refuses one question may answer others.
-    if (status === permissionDenied) return { value: /has not been used|is disabled/.test(text) ? 'disabled' : 'answers' };
+    if (status === permissionDenied)
+      return { value: /has not been used|is disabled/.test(text) ? 'disabled' : 'answers' };
     const address = emulators[name];
-    return address === undefined ? { unchecked: text } : { value: (await isListening(address, place)) ? 'slow' : 'silent' };
+    return address === undefined
+      ? { unchecked: text }
+      : { value: (await isListening(address, place)) ? 'slow' : 'silent' };
   }
 }
 
-/** Google's clients retry a refused connection, so they time out whether an emulator is down or only busy. */
+/**
+ * Google's clients retry a refused connection, so they time out whether an emulator is down or only
+ * busy.
+ */
 function isListening(address: string, { timeoutMs }: Asking): Promise<boolean> {
   const url = URL.parse(address.includes('://') ? address : `http://${address}`);
   if (!url) return Promise.resolve(false);
   return new Promise((resolve) => {
-    const socket = connect({ host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || 80), timeout: timeoutMs });
+    const socket = connect({
+      host: url.hostname.replace(/^\[|\]$/g, ''),
+      port: Number(url.port || 80),
+      timeout: timeoutMs,
+    });
     const end = (isOpen: boolean) => () => {
       socket.destroy();
       resolve(isOpen);
@@ -75,7 +111,9 @@ function isListening(address: string, { timeoutMs }: Asking): Promise<boolean> {
   });
 }
 
-export const answers = (reach: Told<Reach>): boolean => 'value' in reach && reach.value === 'answers';
+export const answers = (reach: Told<Reach>): boolean =>
+  'value' in reach && reach.value === 'answers';
 
 /** The short name of what is in the project; the full one of what is in another. */
-export const nameIn = (full: string, { projectId }: Place): string => (full.startsWith(`projects/${projectId}/`) ? shortName(full) : full);
+export const nameIn = (full: string, { projectId }: Place): string =>
+  full.startsWith(`projects/${projectId}/`) ? shortName(full) : full;

@@ -16,17 +16,31 @@ import { diagnose, isLocal } from './decide.ts';
 import { checkedIn, hasFoundNothing } from './decide-checked.ts';
 import { scopeOf } from './decide-scope.ts';
 import { gatherFacts } from './gather.ts';
-import { checkedLines, exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './lines.ts';
+import {
+  checkedLines,
+  exitCodeOf,
+  locatedOutcome,
+  placeLine,
+  problemLines,
+  summaryLines,
+  whereOf,
+} from './lines.ts';
 import { postgresTargetOf } from './read-postgres.ts';
 import { soundSettings } from './sound-settings.ts';
 import { readTerraformOutput } from './terraform-output.ts';
 
 const liveFlags = ['topic', 'probe-topic', 'timeout', 'impersonate-service-account'] as const;
 /** A printed command needs these too, if only `--terraform` has them. */
-const locationVariables = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'DATABASE_SCHEMA'];
+const locationVariables = [
+  'GOOGLE_CLOUD_PROJECT',
+  'FIRESTORE_DATABASE',
+  'COLLECTION_PREFIX',
+  'DATABASE_SCHEMA',
+];
 
 /**
- * Checks the toolkit's settings and cloud resources, and prints each finding with the command that fixes it.
+ * Checks the toolkit's settings and cloud resources, and prints each finding with the command that
+ * fixes it.
  * @returns the exit code: 1 if there is a finding, 2 if nothing could be checked
  */
 export async function runDoctor(
@@ -48,21 +62,40 @@ export async function runDoctor(
   const choice = decideDatabase(given, databaseFlagsOf(flags));
   if (choice.database === 'firestore' && choice.warning) commandLog().warn({}, choice.warning);
   const postgres = postgresTargetOf(choice, databaseFlagsOf(flags));
-  const fromTerraform = locationVariables.filter((name) => given[name] && given[name] !== shell[name]);
+  const fromTerraform = locationVariables.filter(
+    (name) => given[name] && given[name] !== shell[name],
+  );
   const location = {
     variables: fromTerraform.map((name) => `${name}=${quoted(given[name] ?? '')}`).join(' '),
     flags: databaseWordsOf(postgres?.address, databaseFlagsOf(flags)),
   };
   const scope = scopeOf(given, output?.root?.features);
   // Doctor never opens Redis, so it can do without the secret.
-  const environment = scope.isFunctions && scope.usesRedis && !given.REDIS_URL ? { ...given, STORE: undefined } : given;
+  const environment =
+    scope.isFunctions && scope.usesRedis && !given.REDIS_URL
+      ? { ...given, STORE: undefined }
+      : given;
   // Without --live a subscription is compared with the variables, which are those of one function.
   const applied = (live ? output : (output?.root ?? output))?.subscriptions ?? [];
   const named = subscription.length > 0 ? subscription : applied;
-  const subscriptions = [...new Set([...named, trimAndUnquote(environment.SUBSCRIPTION ?? '')])].filter((name) => name !== '');
-  if (live) return (await import('./live.ts')).runLive({ flags, environment, scope, subscriptions, postgres, location, print, say });
+  const subscriptions = [
+    ...new Set([...named, trimAndUnquote(environment.SUBSCRIPTION ?? '')]),
+  ].filter((name) => name !== '');
+  if (live)
+    return (await import('./live.ts')).runLive({
+      flags,
+      environment,
+      scope,
+      subscriptions,
+      postgres,
+      location,
+      print,
+      say,
+    });
 
-  const sound = soundSettings(await withRegisteredProject(environment, postgres?.address, commandLog()));
+  const sound = soundSettings(
+    await withRegisteredProject(environment, postgres?.address, commandLog()),
+  );
   const facts = await gatherFacts({
     sound,
     scope,
@@ -88,6 +121,9 @@ export async function runDoctor(
     ...checkedLines(outcome),
     ...summaryLines(judged, isLocal(facts.place), 'value' in facts.attention),
   ];
-  for (const line of json ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))] : lines()) print(line);
+  for (const line of json
+    ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))]
+    : lines())
+    print(line);
   return exitCodeOf(judged);
 }

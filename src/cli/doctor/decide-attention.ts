@@ -6,7 +6,13 @@ import { titles } from '../../shared/diagnosis/titles.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText } from '../dead-letters/lines.ts';
-import { commandsOf, inspectionOf, isRetriedLetter, type Shell, toolkitCommand } from './action-commands.ts';
+import {
+  commandsOf,
+  inspectionOf,
+  isRetriedLetter,
+  type Shell,
+  toolkitCommand,
+} from './action-commands.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
 import type { Attention } from './read-attention.ts';
@@ -14,36 +20,71 @@ import type { Attention } from './read-attention.ts';
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
 export function decideAttention(attention: Attention, shell: Shell): Required<Outcome> {
   const { only, unknown, isEmpty } = attention;
-  const isAsked = ({ consumer }: { readonly consumer?: string }) => !only || !consumer || only.includes(consumer);
-  const outcome = merged([servicesOf(attention, isAsked), problemsOf(attention, isAsked, shell), lettersOf(attention, isAsked)]);
+  const isAsked = ({ consumer }: { readonly consumer?: string }) =>
+    !only || !consumer || only.includes(consumer);
+  const outcome = merged([
+    servicesOf(attention, isAsked),
+    problemsOf(attention, isAsked, shell),
+    lettersOf(attention, isAsked),
+  ]);
   if (!isEmpty && unknown.length === 0) return outcome;
   const absent = isEmpty
-    ? [{ what: 'messages', why: 'the database holds no toolkit data, and no service has registered' }]
-    : unknown.map((name) => ({ what: `consumer ${quoted(name)}`, why: 'it is not registered, and none of its data was found' }));
+    ? [
+        {
+          what: 'messages',
+          why: 'the database holds no toolkit data, and no service has registered',
+        },
+      ]
+    : unknown.map((name) => ({
+        what: `consumer ${quoted(name)}`,
+        why: 'it is not registered, and none of its data was found',
+      }));
   return { ...outcome, notChecked: [...absent, ...outcome.notChecked], checked: [] };
 }
 
 type IsAsked = (subject: { readonly consumer?: string }) => boolean;
 
 function servicesOf({ registry, retired, isEmpty }: Attention, isAsked: IsAsked): Outcome {
-  const parts = registry.subscriptions.filter(isAsked).map(({ name, consumer, status, lastSeenAtMs, version, keys }): Outcome => {
-    const what = `service of ${quoted(name || consumer)}`;
-    const seen = `last seen ${instant(lastSeenAtMs)}`;
-    if (retired.includes(name)) return { notChecked: [{ what, why: `it was ${seen}, and its subscription was deleted` }] };
-    const hidden = { what: `failing messages of ${quoted(consumer)}`, why: 'its dedup records are not in the database' };
-    const notChecked = keys === 'redis' || keys === 'custom' ? [hidden] : [];
-    if (status !== 'down')
-      return { notChecked, checked: [{ what, found: `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}` }] };
-    const why = `it was ${seen}, so nothing pulls this subscription, or the service cannot reach the database`;
-    const details = ['Start the service. If it is retired, delete its subscription.'];
-    return { notChecked, findings: [{ level: 'error', what, why, consumer, details, command: toolkitCommand('status') }] };
-  });
+  const parts = registry.subscriptions
+    .filter(isAsked)
+    .map(({ name, consumer, status, lastSeenAtMs, version, keys }): Outcome => {
+      const what = `service of ${quoted(name || consumer)}`;
+      const seen = `last seen ${instant(lastSeenAtMs)}`;
+      if (retired.includes(name))
+        return { notChecked: [{ what, why: `it was ${seen}, and its subscription was deleted` }] };
+      const hidden = {
+        what: `failing messages of ${quoted(consumer)}`,
+        why: 'its dedup records are not in the database',
+      };
+      const notChecked = keys === 'redis' || keys === 'custom' ? [hidden] : [];
+      if (status !== 'down')
+        return {
+          notChecked,
+          checked: [
+            { what, found: `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}` },
+          ],
+        };
+      const why = `it was ${seen}, so nothing pulls this subscription, or the service cannot reach the database`;
+      const details = ['Start the service. If it is retired, delete its subscription.'];
+      return {
+        notChecked,
+        findings: [
+          { level: 'error', what, why, consumer, details, command: toolkitCommand('status') },
+        ],
+      };
+    });
   const gaps = [
-    registry.subscriptions.length === 0 && !isEmpty && 'no subscriber has registered; versions up to 0.2.0 do not',
-    registry.unreadable > 0 && `${registry.unreadable} registrations are invalid, or of a later version`,
+    registry.subscriptions.length === 0 &&
+      !isEmpty &&
+      'no subscriber has registered; versions up to 0.2.0 do not',
+    registry.unreadable > 0 &&
+      `${registry.unreadable} registrations are invalid, or of a later version`,
     registry.isMore && 'more are registered than were read',
   ];
-  return merged([...parts, { notChecked: gaps.flatMap((why) => (why ? [{ what: 'services', why }] : [])) }]);
+  return merged([
+    ...parts,
+    { notChecked: gaps.flatMap((why) => (why ? [{ what: 'services', why }] : [])) },
+  ]);
 }
 
 const [relay, delayed] = ['relay', 'delayed messages'];
@@ -65,32 +106,61 @@ function findingOf(first: Problem, all: readonly Problem[], shell: Shell): Findi
   const what = whatOf(first);
   const { command = inspectionOf(first), otherCommands } = commandsOf(first, shell);
   const subjects = [...new Set(all.map(subjectText))].filter((subject) => subject !== what);
-  const named = [...subjects.slice(0, mostNamed), ...(subjects.length > mostNamed ? [`${subjects.length - mostNamed} more`] : [])];
-  const details = [...(named.length > 0 ? [`Affected: ${named.join(', ')}`] : []), ...detailsOf(first)];
+  const named = [
+    ...subjects.slice(0, mostNamed),
+    ...(subjects.length > mostNamed ? [`${subjects.length - mostNamed} more`] : []),
+  ];
+  const details = [
+    ...(named.length > 0 ? [`Affected: ${named.join(', ')}`] : []),
+    ...detailsOf(first),
+  ];
   const level = state === 'retrying' || cause === 'diverted' ? 'warning' : 'error';
   return { level, what, why: summary, command, otherCommands, details, ...first };
 }
 
-function problemsOf({ problems: { groups, notChecked } }: Attention, isAsked: IsAsked, shell: Shell): Outcome {
+function problemsOf(
+  { problems: { groups, notChecked } }: Attention,
+  isAsked: IsAsked,
+  shell: Shell,
+): Outcome {
   const problems = groups
     .flatMap((group) => group.problems)
     .filter(isAsked)
     .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
   const alike = Map.groupBy(problems, (problem) => {
     const what = whatOf(problem);
-    return JSON.stringify([what, problem.diagnosis.cause, commandsOf(problem, shell).command, what === delayed || problem.consumer]);
+    return JSON.stringify([
+      what,
+      problem.diagnosis.cause,
+      commandsOf(problem, shell).command,
+      what === delayed || problem.consumer,
+    ]);
   });
-  const cut = groups.filter(({ isMore }) => isMore).map(({ cause }) => `more ${titles[cause].toLowerCase()}`);
-  const gaps = [...notChecked, ...cut.map((what) => ({ what, why: 'the list is truncated; fix the problems above, and run this again' }))];
+  const cut = groups
+    .filter(({ isMore }) => isMore)
+    .map(({ cause }) => `more ${titles[cause].toLowerCase()}`);
+  const gaps = [
+    ...notChecked,
+    ...cut.map((what) => ({
+      what,
+      why: 'the list is truncated; fix the problems above, and run this again',
+    })),
+  ];
   const sound = (what: string, found: string, isOwn: (problem: Problem) => unknown): Checked[] =>
-    problems.some(isOwn) ? [] : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
+    problems.some(isOwn)
+      ? []
+      : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
   return {
     findings: [...alike.values()].flatMap((all) => (all[0] ? [findingOf(all[0], all, shell)] : [])),
     notChecked: gaps,
     checked: [
       ...sound(relay, 'no outbox message is overdue', (one) => whatOf(one) === relay),
       ...sound('streams', 'none is blocked or stuck', ({ stream }) => stream),
-      ...sound('handlers', 'none is failing or hung', ({ diagnosis: { state, failure } }) => failure || /retrying|hung/.test(state)),
+      ...sound(
+        'handlers',
+        'none is failing or hung',
+        ({ diagnosis: { state, failure } }) => failure || /retrying|hung/.test(state),
+      ),
       ...sound(delayed, 'none is overdue', ({ diagnosis }) => diagnosis.state === 'delayed'),
     ],
   };
@@ -107,14 +177,20 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
     details: [
       `since ${instant(oldestAtMs)}`,
       ...(failure ? [`Last error: ${failureLine(failure)}`] : []),
-      needsDecision ? 'Look at each, then retry or discard it. A retry can repeat an effect.' : 'Fix the cause, then retry them.',
+      needsDecision
+        ? 'Look at each, then retry or discard it. A retry can repeat an effect.'
+        : 'Fix the cause, then retry them.',
     ],
     command: commandOfGroup(needsDecision ? 'list' : 'retry', group),
-    otherCommands: (needsDecision ? (['retry', 'discard'] as const) : (['list', 'discard'] as const)).map((action) => ({
+    otherCommands: (needsDecision
+      ? (['retry', 'discard'] as const)
+      : (['list', 'discard'] as const)
+    ).map((action) => ({
       action,
       command: commandOfGroup(action, group),
     })),
-    ...{ consumer, deadLetters: { reason, ...count } },
+    consumer,
+    deadLetters: { reason, ...count },
   };
 }
 
@@ -136,17 +212,35 @@ function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): 
     why: 'the list is truncated, or its index is missing',
     command: toolkitCommand('dead-letters list'),
   };
-  const isOverdue = problems.groups.some((group) => group.problems.some((one) => isAsked(one) && isRetriedLetter(one.diagnosis)));
-  const notChecked = [...(letters?.isMore ? [more] : []), ...(letters?.retrying.count && !isOverdue ? [unfinished(letters.retrying)] : [])];
+  const isOverdue = problems.groups.some((group) =>
+    group.problems.some((one) => isAsked(one) && isRetriedLetter(one.diagnosis)),
+  );
+  const notChecked = [
+    ...(letters?.isMore ? [more] : []),
+    ...(letters?.retrying.count && !isOverdue ? [unfinished(letters.retrying)] : []),
+  ];
   const isNone = letters && findings.length === 0 && notChecked.length === 0 && !isOverdue;
-  const stored: Outcome = { findings, notChecked, checked: isNone ? [{ what: 'dead letters', found: 'none is stored' }] : [] };
+  const stored: Outcome = {
+    findings,
+    notChecked,
+    checked: isNone ? [{ what: 'dead letters', found: 'none is stored' }] : [],
+  };
   const onTopics = topics.map((check): Outcome => {
     const { subscription } = check;
     const what = `dead letters in ${subscription || 'topics'}`;
     if (check.kind === 'none') return { checked: [{ what, found: 'none waits to be imported' }] };
     const fix = importOf(subscription);
     if (check.kind === 'not-checked') return { notChecked: [{ what, why: check.why, ...fix }] };
-    return { findings: [{ level: 'error', what, why: `at least ${lettersText(check.atLeast)} on the topic`, ...fix }] };
+    return {
+      findings: [
+        {
+          level: 'error',
+          what,
+          why: `at least ${lettersText(check.atLeast)} on the topic`,
+          ...fix,
+        },
+      ],
+    };
   });
   return merged([stored, ...onTopics]);
 }

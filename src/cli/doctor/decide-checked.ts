@@ -7,33 +7,68 @@ import type { Checked, Facts, Finding } from './facts.ts';
 /** What was read and has no finding. It is empty if every call was refused. */
 export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[] {
   const { fields, place } = facts;
-  const read = [...resourcesIn(facts), ...checkedIndexes(facts), ...((fields && decideFields(fields, place).checked) ?? [])];
+  const read = [
+    ...resourcesIn(facts),
+    ...checkedIndexes(facts),
+    ...((fields && decideFields(fields, place).checked) ?? []),
+  ];
   return read.filter(({ what }) => !findings.some((finding) => finding.what === what));
 }
 
-/** Whether the project, or the consumer that was named, is probably the wrong one. An emulator has the same indexes in any project, so they show nothing. */
+/**
+ * Whether the project, or the consumer that was named, is probably the wrong one. An emulator has
+ * the same indexes in any project, so they show nothing.
+ */
 export function hasFoundNothing(facts: Facts): boolean {
   const { attention, place } = facts;
-  return 'value' in attention && resourcesIn(facts).length === 0 && (isLocal(place) || attention.value.unknown.length > 0);
+  return (
+    'value' in attention &&
+    resourcesIn(facts).length === 0 &&
+    (isLocal(place) || attention.value.unknown.length > 0)
+  );
 }
 
 function resourcesIn(facts: Facts): Checked[] {
-  const { topics, subscriptions, place, postgres, attention, without, unlimitedQueues = [] } = facts;
-  const applies = ({ what }: Checked) => !(what === 'relay' && without.outbox) && !(what === 'streams' && without.streams);
+  const {
+    topics,
+    subscriptions,
+    place,
+    postgres,
+    attention,
+    without,
+    unlimitedQueues = [],
+  } = facts;
+  const applies = ({ what }: Checked) =>
+    !(what === 'relay' && without.outbox) && !(what === 'streams' && without.streams);
   return [
-    ...((postgres && place.postgres && decidePostgres(postgres, place.postgres, isLocal(place)).checked) ?? []),
-    ...topics.flatMap(({ name, subscriptions }) => ('value' in subscriptions ? [{ what: `topic ${name}`, found: 'it exists' }] : [])),
+    ...((postgres &&
+      place.postgres &&
+      decidePostgres(postgres, place.postgres, isLocal(place)).checked) ??
+      []),
+    ...topics.flatMap(({ name, subscriptions }) =>
+      'value' in subscriptions ? [{ what: `topic ${name}`, found: 'it exists' }] : [],
+    ),
     ...subscriptions.flatMap(({ name, found, registeredTopic }) => {
       if (!('value' in found && found.value)) return [];
       const state = registeredTopic === undefined ? 'its settings are compatible' : 'it exists';
-      return [{ what: `subscription ${name}`, found: `${state}${found.value.expires ? '' : ', and it never expires'}` }];
+      return [
+        {
+          what: `subscription ${name}`,
+          found: `${state}${found.value.expires ? '' : ', and it never expires'}`,
+        },
+      ];
     }),
-    ...('value' in attention ? decideAttention(attention.value, shellOf(place)).checked.filter(applies) : []),
+    ...('value' in attention
+      ? decideAttention(attention.value, shellOf(place)).checked.filter(applies)
+      : []),
     ...unlimitedQueues.map(soundQueue),
   ];
 }
 
-export const soundQueue = (queue: string): Checked => ({ what: `queue ${queue}`, found: 'it is running, with unlimited attempts' });
+export const soundQueue = (queue: string): Checked => ({
+  what: `queue ${queue}`,
+  found: 'it is running, with unlimited attempts',
+});
 
 export const checkedIndexes = ({ indexes }: Pick<Facts, 'indexes'>): Checked[] =>
   indexes.length > 0 && indexes.every(({ isThere }) => 'value' in isThere && isThere.value)

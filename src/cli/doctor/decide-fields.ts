@@ -6,20 +6,32 @@ const what = 'TTL and exemptions';
 
 export const unenforced = 'the emulator has no index definitions, and needs none';
 
-/** Compares the TTL policies, index exemptions and single-field indexes of a database with the shipped ones. */
+/**
+ * Compares the TTL policies, index exemptions and single-field indexes of a database with the
+ * shipped ones.
+ */
 export function decideFields({ wanted, found }: Fields, place: Place): Outcome {
   if ('unchecked' in found) return { notChecked: [{ what, why: found.unchecked }] };
   const collections = [...new Set(wanted.map(({ collection }) => collection))];
   const findings = collections.flatMap((name) => {
-    const of = (settings: readonly FieldSetting[]) => settings.filter(({ collection }) => collection === name);
+    const of = (settings: readonly FieldSetting[]) =>
+      settings.filter(({ collection }) => collection === name);
     return collectionFindings(name, of(wanted), of(found.value), place);
   });
   const policies = wanted.filter(({ hasTtl }) => hasTtl).length;
-  const sound = { what, found: `${policies} TTL policies, and the exemptions of ${collections.length} collections` };
+  const sound = {
+    what,
+    found: `${policies} TTL policies, and the exemptions of ${collections.length} collections`,
+  };
   return findings.length > 0 ? { findings } : { checked: [sound] };
 }
 
-function collectionFindings(collection: string, wanted: readonly FieldSetting[], found: readonly FieldSetting[], place: Place): Finding[] {
+function collectionFindings(
+  collection: string,
+  wanted: readonly FieldSetting[],
+  found: readonly FieldSetting[],
+  place: Place,
+): Finding[] {
   const fixes = fixesFor(place);
   const settingOf = (name: string) => found.find(({ field }) => field === name);
   const inherited = settingOf('*')?.orders;
@@ -27,7 +39,8 @@ function collectionFindings(collection: string, wanted: readonly FieldSetting[],
     const present = settingOf(field)?.orders ?? fallback;
     return present !== undefined && orders.some((order) => !present.includes(order));
   };
-  const index = ({ field, orders = [] }: FieldSetting) => fixes.indexField(collection, field, orders);
+  const index = ({ field, orders = [] }: FieldSetting) =>
+    fixes.indexField(collection, field, orders);
   const findings = wanted
     .filter(({ field, hasTtl }) => hasTtl && !settingOf(field)?.hasTtl)
     .map(
@@ -51,7 +64,10 @@ function collectionFindings(collection: string, wanted: readonly FieldSetting[],
       what: `index exemption of ${collection}`,
       why: 'it is missing, so every field is indexed, and an index on a timestamp limits the collection to about 500 writes a second',
       // The fields that are queried get their own indexes before the automatic ones go.
-      command: [...wanted.filter((setting) => lacks(setting, [])).map(index), fixes.indexField(collection, '*', [])].join(' && '),
+      command: [
+        ...wanted.filter((setting) => lacks(setting, [])).map(index),
+        fixes.indexField(collection, '*', []),
+      ].join(' && '),
     });
   return findings;
 }

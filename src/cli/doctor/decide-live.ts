@@ -6,7 +6,11 @@ import type { Finding, FoundSubscription, Outcome, Place, Subscription, Told } f
 import { fixesFor } from './fixes.ts';
 
 /** Where it runs, and as which account. */
-export type Caller = { readonly place: Place; readonly account: string; readonly allowsAll?: boolean };
+export type Caller = {
+  readonly place: Place;
+  readonly account: string;
+  readonly allowsAll?: boolean;
+};
 
 export const needsNoGrants = 'the emulator is not strict, and needs none';
 
@@ -15,9 +19,18 @@ const grants = {
   'pubsub.topics.publish': { role: 'pubsub.publisher', effect: 'nothing can be published there' },
   'pubsub.subscriptions.consume': { role: 'pubsub.subscriber', effect: 'no message can be pulled' },
   'pubsub.subscriptions.get': { role: 'pubsub.viewer', effect: 'connect cannot read its settings' },
-  'cloudtasks.tasks.create': { role: 'cloudtasks.enqueuer', effect: 'tasks for delayed messages cannot be created' },
-  'cloudtasks.tasks.delete': { role: 'cloudtasks.taskDeleter', effect: 'the tasks of cancelled messages cannot be deleted' },
-  'iam.serviceAccounts.actAs': { role: 'iam.serviceAccountUser', effect: 'no task can call the service as that account' },
+  'cloudtasks.tasks.create': {
+    role: 'cloudtasks.enqueuer',
+    effect: 'tasks for delayed messages cannot be created',
+  },
+  'cloudtasks.tasks.delete': {
+    role: 'cloudtasks.taskDeleter',
+    effect: 'the tasks of cancelled messages cannot be deleted',
+  },
+  'iam.serviceAccounts.actAs': {
+    role: 'iam.serviceAccountUser',
+    effect: 'no task can call the service as that account',
+  },
 } as const;
 export type Permission = keyof typeof grants;
 
@@ -30,7 +43,8 @@ export function decideGrants(
   held: Told<readonly string[]>,
 ): Outcome {
   if (allowsAll) return { notChecked: [{ what: `grants on ${what}`, why: needsNoGrants }] };
-  if ('unchecked' in held) return { notChecked: [{ what: `grants on ${what}`, why: held.unchecked }] };
+  if ('unchecked' in held)
+    return { notChecked: [{ what: `grants on ${what}`, why: held.unchecked }] };
   const findings = needed
     .filter((permission) => !held.value.includes(permission))
     .map((permission): Finding => {
@@ -45,36 +59,69 @@ export function decideGrants(
 const agent = /^serviceAccount:service-\d+@gcp-sa-pubsub\.iam\.gserviceaccount\.com$/;
 const broadRoles = ['pubsub.editor', 'pubsub.admin', 'editor', 'owner'];
 
-export type Policies = { readonly [On in 'topic' | 'subscription' | 'project']: Told<readonly Binding[]> };
+export type Policies = {
+  readonly [On in 'topic' | 'subscription' | 'project']: Told<readonly Binding[]>;
+};
 
-/** Pub/Sub forwards a message by a dead-letter policy only if its service agent may publish it, and ack it. */
-export function decideForwarding(place: Place, name: string, { deadLetterTopic }: FoundSubscription, policies: Policies): Outcome {
+/**
+ * Pub/Sub forwards a message by a dead-letter policy only if its service agent may publish it, and
+ * ack it.
+ */
+export function decideForwarding(
+  place: Place,
+  name: string,
+  { deadLetterTopic }: FoundSubscription,
+  policies: Policies,
+): Outcome {
   const fixes = fixesFor(place);
   const what = `dead-letter policy of ${name}`;
   const needs = [
-    { role: 'pubsub.publisher', kind: 'topics', resource: fullTopicName(deadLetterTopic, place.projectId), own: policies.topic },
-    { role: 'pubsub.subscriber', kind: 'subscriptions', resource: fullSubscriptionName(name, place.projectId), own: policies.subscription },
+    {
+      role: 'pubsub.publisher',
+      kind: 'topics',
+      resource: fullTopicName(deadLetterTopic, place.projectId),
+      own: policies.topic,
+    },
+    {
+      role: 'pubsub.subscriber',
+      kind: 'subscriptions',
+      resource: fullSubscriptionName(name, place.projectId),
+      own: policies.subscription,
+    },
   ] as const;
   const outcomes = needs.map(({ role, kind, resource, own }) => {
     const isGranted = (policy: Told<readonly Binding[]>) =>
       'value' in policy &&
       policy.value.some(
-        (one) => [role, ...broadRoles].some((name) => one.role === `roles/${name}`) && one.members?.some((m) => agent.test(m)),
+        (one) =>
+          [role, ...broadRoles].some((name) => one.role === `roles/${name}`) &&
+          one.members?.some((m) => agent.test(m)),
       );
     if (isGranted(own) || isGranted(policies.project)) return {};
     const unread = [own, policies.project].find((policy) => 'unchecked' in policy);
     const need = `roles/${role} on ${resource}`;
     if (unread)
       return {
-        unchecked: { what, why: `Pub/Sub's service agent needs ${need}: ${unread.unchecked}`, command: fixes.showPolicy(kind, resource) },
+        unchecked: {
+          what,
+          why: `Pub/Sub's service agent needs ${need}: ${unread.unchecked}`,
+          command: fixes.showPolicy(kind, resource),
+        },
       };
-    const command = fixes.grant(role, 'service-PROJECT_NUMBER@gcp-sa-pubsub.iam.gserviceaccount.com', resource);
+    const command = fixes.grant(
+      role,
+      'service-PROJECT_NUMBER@gcp-sa-pubsub.iam.gserviceaccount.com',
+      resource,
+    );
     const why = `Pub/Sub's service agent lacks ${need}, so a failing message is never forwarded, and expires`;
     return { finding: { level: 'error', what, why, command } as const };
   });
   const findings = outcomes.flatMap(({ finding }) => finding ?? []);
   const notChecked = outcomes.flatMap(({ unchecked }) => unchecked ?? []);
-  const checked = findings.length + notChecked.length > 0 ? [] : [{ what, found: `Pub/Sub may forward to ${deadLetterTopic}` }];
+  const checked =
+    findings.length + notChecked.length > 0
+      ? []
+      : [{ what, found: `Pub/Sub may forward to ${deadLetterTopic}` }];
   return { findings, notChecked, checked };
 }
 
@@ -86,25 +133,41 @@ export function decidePush(
   expected: { readonly account: string; readonly audience: string },
 ): Outcome {
   const what = `push of ${name}`;
-  const [account, audience] = [expected.account || push.account || 'ACCOUNT', expected.audience || push.audience];
+  const [account, audience] = [
+    expected.account || push.account || 'ACCOUNT',
+    expected.audience || push.audience,
+  ];
   // The query of an endpoint may hold a secret.
   const shown = (url: string) => url.replace(/\?.*/s, '?QUERY');
-  const differs = (member: 'account' | 'audience') => expected[member] !== '' && expected[member] !== push[member];
+  const differs = (member: 'account' | 'audience') =>
+    expected[member] !== '' && expected[member] !== push[member];
   const tokenFaults = [
     ...(differs('account')
-      ? [`its tokens are issued for ${push.account}, and PUSH_ACCOUNT is ${account}, so the service rejects every push`]
+      ? [
+          `its tokens are issued for ${push.account}, and PUSH_ACCOUNT is ${account}, so the service rejects every push`,
+        ]
       : []),
     ...(differs('audience')
-      ? [`its tokens are for ${shown(push.audience)}, and PUSH_AUDIENCE is ${audience}, so the service rejects every push`]
+      ? [
+          `its tokens are for ${shown(push.audience)}, and PUSH_AUDIENCE is ${audience}, so the service rejects every push`,
+        ]
       : []),
   ];
   const faults = [
-    ...(push.account === '' ? ['it sends no token, so the service cannot tell a push from a forged request'] : tokenFaults),
-    ...(push.dropsAttributes ? ['it pushes unwrapped bodies without metadata, so keys and sequence numbers are lost'] : []),
+    ...(push.account === ''
+      ? ['it sends no token, so the service cannot tell a push from a forged request']
+      : tokenFaults),
+    ...(push.dropsAttributes
+      ? ['it pushes unwrapped bodies without metadata, so keys and sequence numbers are lost']
+      : []),
   ];
-  const flags = [`--push-auth-service-account=${quoted(account)}`, `--push-auth-token-audience=${quoted(shown(audience))}`];
+  const flags = [
+    `--push-auth-service-account=${quoted(account)}`,
+    `--push-auth-token-audience=${quoted(shown(audience))}`,
+  ];
   const command = fixesFor(place).changePush(name, shown(push.endpoint), ...flags);
-  if (faults.length > 0) return { findings: [{ level: 'error', what, why: faults.join('; '), command }] };
+  if (faults.length > 0)
+    return { findings: [{ level: 'error', what, why: faults.join('; '), command }] };
   return { checked: [{ what, found: `to ${shown(push.endpoint)} as ${push.account}` }] };
 }
 
@@ -120,16 +183,32 @@ export function decideProbeTopic(
   { name, found }: Subscription,
 ): Finding | undefined {
   const fixes = fixesFor(place);
-  const fault = (why: string, command: string): Finding => ({ level: 'error', what: `probe topic ${topic}`, why, command });
+  const fault = (why: string, command: string): Finding => ({
+    level: 'error',
+    what: `probe topic ${topic}`,
+    why,
+    command,
+  });
   const others = subscriptions.filter((other) => other !== name);
   const another = 'export PROBE_TOPIC=A-TOPIC-FOR-PROBES-ONLY';
-  if (others.length > 0) return fault(`probes would reach its other subscriptions (${others.join(', ')})`, another);
-  if ('unchecked' in found) return fault(`its subscription cannot be read: ${found.unchecked}`, 'npx pubsub-toolkit doctor --live');
-  if (!found.value) return fault(`it has no subscription ${name}`, fixes.createSubscription(name, topic));
-  if (found.value.topic !== topic) return fault(`the subscription ${name} belongs to ${found.value.topic}`, another);
-  if (found.value.push) return fault(`the subscription ${name} pushes, and probes are pulled`, another);
+  if (others.length > 0)
+    return fault(`probes would reach its other subscriptions (${others.join(', ')})`, another);
+  if ('unchecked' in found)
+    return fault(
+      `its subscription cannot be read: ${found.unchecked}`,
+      'npx pubsub-toolkit doctor --live',
+    );
+  if (!found.value)
+    return fault(`it has no subscription ${name}`, fixes.createSubscription(name, topic));
+  if (found.value.topic !== topic)
+    return fault(`the subscription ${name} belongs to ${found.value.topic}`, another);
+  if (found.value.push)
+    return fault(`the subscription ${name} pushes, and probes are pulled`, another);
   if (found.value.deadLetterTopic !== '')
-    return fault(`its subscription would forward probes to ${found.value.deadLetterTopic}`, fixes.keepDeadLetters(name));
+    return fault(
+      `its subscription would forward probes to ${found.value.deadLetterTopic}`,
+      fixes.keepDeadLetters(name),
+    );
   return undefined;
 }
 
@@ -155,18 +234,35 @@ const failed = ({ release }: Releasing, why: string, command: string): Outcome =
 function unpublished(place: Place, probe: Releasing, answer: string): Outcome {
   const { release, topic, isOwnTopic } = probe;
   if (isOwnTopic) {
-    const why = 'it accepted the task and found the message, but did not publish it to the temporary topic, on which it has no grant';
-    return { notChecked: [{ what: nameOf(release), why, command: 'export PROBE_TOPIC=A-TOPIC-FOR-PROBES-ONLY' }] };
+    const why =
+      'it accepted the task and found the message, but did not publish it to the temporary topic, on which it has no grant';
+    return {
+      notChecked: [
+        { what: nameOf(release), why, command: 'export PROBE_TOPIC=A-TOPIC-FOR-PROBES-ONLY' },
+      ],
+    };
   }
   const why = `it found the message and could not publish it (${answer}): its account needs roles/pubsub.publisher on ${topic}`;
-  return failed(probe, why, fixesFor(place).grant('pubsub.publisher', 'ACCOUNT-OF-THE-RELEASE', fullTopicName(topic, place.projectId)));
+  return failed(
+    probe,
+    why,
+    fixesFor(place).grant(
+      'pubsub.publisher',
+      'ACCOUNT-OF-THE-RELEASE',
+      fullTopicName(topic, place.projectId),
+    ),
+  );
 }
 
 /** The release has taken the task, and not claimed the message. */
 function untouched(place: Place, probe: Releasing, behaviour: string): Outcome {
   if (place.postgres) {
     const why = `${behaviour} without touching the message, which suggests that it reads Firestore, or another database or schema`;
-    return failed(probe, `${why}. It needs STORE=postgres and this DATABASE_URL and DATABASE_SCHEMA`, fixesFor(place).showReleaseLog());
+    return failed(
+      probe,
+      `${why}. It needs STORE=postgres and this DATABASE_URL and DATABASE_SCHEMA`,
+      fixesFor(place).showReleaseLog(),
+    );
   }
   const here = `FIRESTORE_DATABASE=${place.database} and COLLECTION_PREFIX=${place.prefix || "''"}`;
   const why = `${behaviour} without touching the message, which suggests that it reads a database or prefix other than ${here}`;
@@ -175,15 +271,31 @@ function untouched(place: Place, probe: Releasing, behaviour: string): Outcome {
 
 /** Why the release has ended the task after `DELAY_MAX_ATTEMPTS`, and created a later one. */
 export const decideGivenUp = (place: Place, probe: Releasing): Outcome =>
-  probe.hasClaimed ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS') : untouched(place, probe, 'it gave up');
+  probe.hasClaimed
+    ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS')
+    : untouched(place, probe, 'it gave up');
 
-/** Why the release does not publish the delayed probe; `undefined` while its task may still succeed. */
-export function decideRelease(place: Place, { dispatchCount = 0, lastAttempt }: TaskState, probe: Releasing): Outcome | undefined {
+/**
+ * Why the release does not publish the delayed probe; `undefined` while its task may still succeed.
+ */
+export function decideRelease(
+  place: Place,
+  { dispatchCount = 0, lastAttempt }: TaskState,
+  probe: Releasing,
+): Outcome | undefined {
   const { code = 0, message = '' } = lastAttempt?.responseStatus ?? {};
   // Cloud Tasks reports the HTTP status in the message, and as the nearest gRPC code.
-  const status = Number(/status code (\d{3})/i.exec(message)?.[1] ?? { 5: 404, 7: 403, 16: 401, 13: 500 }[code] ?? 0);
+  const status = Number(
+    /status code (\d{3})/i.exec(message)?.[1] ?? { 5: 404, 7: 403, 16: 401, 13: 500 }[code] ?? 0,
+  );
   const isFinal = status >= 400 && status < 500 && status !== 409 && status !== 429;
-  if (code === 0 || status === 409 || status === 429 || (!isFinal && dispatchCount < attemptsBeforeFailure)) return undefined;
+  if (
+    code === 0 ||
+    status === 409 ||
+    status === 429 ||
+    (!isFinal && dispatchCount < attemptsBeforeFailure)
+  )
+    return undefined;
   const { release, queue, hasClaimed } = probe;
   const fixes = fixesFor(place);
   const isUrl = 'url' in release;
@@ -193,28 +305,55 @@ export function decideRelease(place: Place, { dispatchCount = 0, lastAttempt }: 
     : ['RELEASE_SERVICE', 'export RELEASE_SERVICE=SERVICE'];
   if (hasClaimed) return unpublished(place, probe, message);
   if (status === 401 || status === 403) {
-    const token = isUrl ? `RELEASE_ACCOUNT=${release.account}, the audience RELEASE_URL=${release.url}, and ` : '';
+    const token = isUrl
+      ? `RELEASE_ACCOUNT=${release.account}, the audience RELEASE_URL=${release.url}, and `
+      : '';
     const invoker = isUrl ? '; behind Cloud Run that account also needs roles/run.invoker' : '';
-    return fault(`it rejects the task (${status}). It must have ${token}${queue} in TASK_QUEUES${invoker}`, fixes.showReleaseLog());
+    return fault(
+      `it rejects the task (${status}). It must have ${token}${queue} in TASK_QUEUES${invoker}`,
+      fixes.showReleaseLog(),
+    );
   }
   if (status === 500) return untouched(place, probe, 'it returns 500');
-  if (status > 500 && place.postgres) return fault(`it returns ${status}: it is down, or cannot use Postgres`, fixes.showReleaseLog());
+  if (status > 500 && place.postgres)
+    return fault(
+      `it returns ${status}: it is down, or cannot use Postgres`,
+      fixes.showReleaseLog(),
+    );
   if (status > 500) {
     const why = `it returns ${status}: it is down, or cannot use the database, for which its account needs roles/datastore.user`;
     return fault(why, fixes.grant('datastore.user', 'ACCOUNT-OF-THE-RELEASE'));
   }
-  if (status === 0) return fault(`Cloud Tasks cannot reach it (${message}): ${target} is wrong, or it is not running`, setTarget);
-  return fault(`POST /tasks/release returns ${status}: ${target} is wrong, or the service has not mounted the release handler`, setTarget);
+  if (status === 0)
+    return fault(
+      `Cloud Tasks cannot reach it (${message}): ${target} is wrong, or it is not running`,
+      setTarget,
+    );
+  return fault(
+    `POST /tasks/release returns ${status}: ${target} is wrong, or the service has not mounted the release handler`,
+    setTarget,
+  );
 }
 
-/** The finding of a step that failed in a way that no rule knows. The library's errors name the role that is missing. */
+/**
+ * The finding of a step that failed in a way that no rule knows. The library's errors name the role
+ * that is missing.
+ */
 export function decideFailure({ place, account }: Caller, step: string, reason: string): Finding {
-  const [hint = '', role] = /; `gcloud [^`]* --role=roles\/([\w.]+)` grants the permission/.exec(reason) ?? [];
+  const [hint = '', role] =
+    /; `gcloud [^`]* --role=roles\/([\w.]+)` grants the permission/.exec(reason) ?? [];
   const needed = /appengine\.applications\.get/.test(reason) ? 'appengine.appViewer' : role;
   const doubt = needed === 'iam.serviceAccountUser' ? ', unless RELEASE_ACCOUNT is wrong' : '';
   const why = needed ? `${reason.replace(hint, '')}; it needs roles/${needed}${doubt}` : reason;
   const again = `npx pubsub-toolkit doctor --live${/ after [\d.]+ s/.test(reason) ? ' --timeout 300' : ''}`;
   const actsAs =
-    needed === 'iam.serviceAccountUser' ? /[\w.-]+@[\w.-]+\.gserviceaccount\.com/.exec(reason.split('actAs')[1] ?? '')?.[0] : '';
-  return { level: 'error', what: step, why, command: needed ? fixesFor(place).grant(needed, account, actsAs) : again };
+    needed === 'iam.serviceAccountUser'
+      ? /[\w.-]+@[\w.-]+\.gserviceaccount\.com/.exec(reason.split('actAs')[1] ?? '')?.[0]
+      : '';
+  return {
+    level: 'error',
+    what: step,
+    why,
+    command: needed ? fixesFor(place).grant(needed, account, actsAs) : again,
+  };
 }

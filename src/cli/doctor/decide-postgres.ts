@@ -1,25 +1,64 @@
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import { quoted } from '../command-line/quoted.ts';
-import { type Finding, merged, type Outcome, type PostgresFacts, type PostgresPlace } from './facts.ts';
+import {
+  type Finding,
+  merged,
+  type Outcome,
+  type PostgresFacts,
+  type PostgresPlace,
+} from './facts.ts';
 
-/** What is wrong with the server, the schema, the privileges, autovacuum and durability, and what is sound. */
-export function decidePostgres(facts: PostgresFacts, place: PostgresPlace, isLocal: boolean): Outcome {
-  const hint = place.isImplied ? '. If the toolkit keeps its data in Firestore, set STORE=firestore' : '';
+/**
+ * What is wrong with the server, the schema, the privileges, autovacuum and durability, and what is
+ * sound.
+ */
+export function decidePostgres(
+  facts: PostgresFacts,
+  place: PostgresPlace,
+  isLocal: boolean,
+): Outcome {
+  const hint = place.isImplied
+    ? '. If the toolkit keeps its data in Firestore, set STORE=firestore'
+    : '';
   if ('lacksDriver' in facts)
-    return { findings: [error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg')] };
+    return {
+      findings: [
+        error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg'),
+      ],
+    };
   if ('unreachable' in facts)
-    return { findings: [error('Postgres', `it cannot be reached: ${facts.unreachable}${hint}`, `psql ${place.target} -c 'SELECT 1'`)] };
+    return {
+      findings: [
+        error(
+          'Postgres',
+          `it cannot be reached: ${facts.unreachable}${hint}`,
+          `psql ${place.target} -c 'SELECT 1'`,
+        ),
+      ],
+    };
   const { health } = facts;
   const another = (kind: string) => `export DATABASE_URL=URL-OF-${kind}`;
-  if (health.serverFault) return { findings: [error('Postgres', health.serverFault, another('ANOTHER-DATABASE'))] };
+  if (health.serverFault)
+    return { findings: [error('Postgres', health.serverFault, another('ANOTHER-DATABASE'))] };
   const server: Outcome = health.isReadOnly
     ? {
-        findings: [error('Postgres', 'it is read-only: it is a replica, or default_transaction_read_only is on', another('THE-PRIMARY'))],
+        findings: [
+          error(
+            'Postgres',
+            'it is read-only: it is a replica, or default_transaction_read_only is on',
+            another('THE-PRIMARY'),
+          ),
+        ],
       }
     : { checked: [{ what: 'Postgres', found: `version ${health.server} answers` }] };
   const hasTables = health.version === health.neededVersion || health.version === undefined;
   const ofTables = hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [];
-  return merged([server, schemaOf(health, place, hint), ...ofTables, durabilityOf(health, place, isLocal)]);
+  return merged([
+    server,
+    schemaOf(health, place, hint),
+    ...ofTables,
+    durabilityOf(health, place, isLocal),
+  ]);
 }
 
 /** Whether the toolkit's tables can be read. */
@@ -30,17 +69,32 @@ export const isReadable = (facts: PostgresFacts): boolean =>
   facts.health.missingTables.length === 0 &&
   facts.health.tables.every(({ lacks }) => !lacks.includes('SELECT'));
 
-const error = (what: string, why: string, command: string): Finding => ({ level: 'error', what, why, command });
-const asOwner = (statements: readonly string[]) => `psql URL-AS-THE-OWNER -c ${quoted(statements.join('; '))}`;
+const error = (what: string, why: string, command: string): Finding => ({
+  level: 'error',
+  what,
+  why,
+  command,
+});
+const asOwner = (statements: readonly string[]) =>
+  `psql URL-AS-THE-OWNER -c ${quoted(statements.join('; '))}`;
 const identifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
-function schemaOf({ version, neededVersion, missingTables }: DatabaseHealth, { schema }: PostgresPlace, hint: string): Outcome {
+function schemaOf(
+  { version, neededVersion, missingTables }: DatabaseHealth,
+  { schema }: PostgresPlace,
+  hint: string,
+): Outcome {
   const what = `schema ${schema}`;
   const fault = (why: string, command: string) => ({ findings: [error(what, why, command)] });
-  if (version === undefined) return { notChecked: [{ what, why: 'this role may not read its version' }] };
-  if (version === 0) return fault(`it is missing, so no program starts${hint}`, 'npx pubsub-toolkit migrate');
+  if (version === undefined)
+    return { notChecked: [{ what, why: 'this role may not read its version' }] };
+  if (version === 0)
+    return fault(`it is missing, so no program starts${hint}`, 'npx pubsub-toolkit migrate');
   if (version < neededVersion)
-    return fault(`it has version ${version}, and this package needs ${neededVersion}`, 'npx pubsub-toolkit migrate');
+    return fault(
+      `it has version ${version}, and this package needs ${neededVersion}`,
+      'npx pubsub-toolkit migrate',
+    );
   if (version > neededVersion)
     return fault(
       `a newer "pubsub-toolkit migrate" has written version ${version}, and this package knows ${neededVersion}`,
@@ -54,19 +108,33 @@ function schemaOf({ version, neededVersion, missingTables }: DatabaseHealth, { s
   return { checked: [{ what, found: `it has version ${version}, as this package needs` }] };
 }
 
-function privilegesOf({ role, mayUseSchema, tables }: DatabaseHealth, { schema }: PostgresPlace): Outcome {
+function privilegesOf(
+  { role, mayUseSchema, tables }: DatabaseHealth,
+  { schema }: PostgresPlace,
+): Outcome {
   const what = `privileges of ${role}`;
   const lacking = tables.filter(({ lacks }) => lacks.length > 0);
-  if (mayUseSchema && lacking.length === 0) return { checked: [{ what, found: 'it may read and write every table' }] };
+  if (mayUseSchema && lacking.length === 0)
+    return { checked: [{ what, found: 'it may read and write every table' }] };
   const privileges = [...new Set(lacking.flatMap(({ lacks }) => lacks))].join(', ');
-  const where = lacking.length > 3 ? `${lacking.length} tables` : lacking.map(({ name }) => name).join(', ');
-  const lacks = [...(mayUseSchema ? [] : ['USAGE on the schema']), ...(lacking.length > 0 ? [`${privileges} on ${where}`] : [])];
+  const where =
+    lacking.length > 3 ? `${lacking.length} tables` : lacking.map(({ name }) => name).join(', ');
+  const lacks = [
+    ...(mayUseSchema ? [] : ['USAGE on the schema']),
+    ...(lacking.length > 0 ? [`${privileges} on ${where}`] : []),
+  ];
   const [on, to] = [`SCHEMA ${identifier(schema)}`, `TO ${identifier(role)}`];
-  const command = asOwner([`GRANT USAGE ON ${on} ${to}`, `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN ${on} ${to}`]);
+  const command = asOwner([
+    `GRANT USAGE ON ${on} ${to}`,
+    `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN ${on} ${to}`,
+  ]);
   return { findings: [error(what, `it lacks ${lacks.join(', and ')}`, command)] };
 }
 
-function autovacuumOf({ hasAutovacuum, tables }: DatabaseHealth, { schema }: PostgresPlace): Outcome {
+function autovacuumOf(
+  { hasAutovacuum, tables }: DatabaseHealth,
+  { schema }: PostgresPlace,
+): Outcome {
   const what = 'autovacuum';
   const warning = (why: string, command: string): Finding => ({
     level: 'warning',
@@ -75,7 +143,11 @@ function autovacuumOf({ hasAutovacuum, tables }: DatabaseHealth, { schema }: Pos
     command,
   });
   const off = tables.filter((table) => !table.hasAutovacuum).map(({ name }) => name);
-  const turnOn = ['ALTER SYSTEM SET autovacuum = on', 'ALTER SYSTEM SET track_counts = on', 'SELECT pg_reload_conf()'];
+  const turnOn = [
+    'ALTER SYSTEM SET autovacuum = on',
+    'ALTER SYSTEM SET track_counts = on',
+    'SELECT pg_reload_conf()',
+  ];
   const findings = [
     ...(hasAutovacuum
       ? []
@@ -90,15 +162,26 @@ function autovacuumOf({ hasAutovacuum, tables }: DatabaseHealth, { schema }: Pos
       : [
           warning(
             `it is off for the tables ${off.join(', ')}`,
-            asOwner(off.map((name) => `ALTER TABLE ${identifier(schema)}.${name} RESET (autovacuum_enabled)`)),
+            asOwner(
+              off.map(
+                (name) => `ALTER TABLE ${identifier(schema)}.${name} RESET (autovacuum_enabled)`,
+              ),
+            ),
           ),
         ]),
   ];
-  return findings.length > 0 ? { findings } : { checked: [{ what, found: 'it is on for every table' }] };
+  return findings.length > 0
+    ? { findings }
+    : { checked: [{ what, found: 'it is on for every table' }] };
 }
 
-function durabilityOf({ hasFsync, hasSynchronousCommit }: DatabaseHealth, { target }: PostgresPlace, isLocal: boolean): Outcome {
-  if (hasFsync && hasSynchronousCommit) return { checked: [{ what: 'durability', found: 'fsync and synchronous_commit are on' }] };
+function durabilityOf(
+  { hasFsync, hasSynchronousCommit }: DatabaseHealth,
+  { target }: PostgresPlace,
+  isLocal: boolean,
+): Outcome {
+  if (hasFsync && hasSynchronousCommit)
+    return { checked: [{ what: 'durability', found: 'fsync and synchronous_commit are on' }] };
   const fsync: Finding = {
     level: 'warning',
     what: 'fsync',
@@ -113,5 +196,8 @@ function durabilityOf({ hasFsync, hasSynchronousCommit }: DatabaseHealth, { targ
   };
   const unsynced = hasFsync ? [] : [fsync];
   // Test servers usually run without fsync.
-  return { findings: [...(isLocal ? [] : unsynced), ...(hasSynchronousCommit ? [] : [commits])], notes: isLocal ? unsynced : [] };
+  return {
+    findings: [...(isLocal ? [] : unsynced), ...(hasSynchronousCommit ? [] : [commits])],
+    notes: isLocal ? unsynced : [],
+  };
 }

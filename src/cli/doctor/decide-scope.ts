@@ -1,6 +1,8 @@
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
-/** The functions of the root module. Doctor takes the variables of the first one that is deployed. */
+/**
+ * The functions of the root module. Doctor takes the variables of the first one that is deployed.
+ */
 export const features = ['fifo', 'delay', 'dedup'] as const;
 export type Feature = (typeof features)[number];
 
@@ -16,7 +18,9 @@ export type Scope = {
   readonly keepsKeys: boolean;
   /** The collections that need their indexes and TTL policies, without the prefix. */
   readonly collections: readonly string[] | 'all';
-  readonly without: { readonly [Part in 'database' | 'streams' | 'outbox' | 'deadLetters' | 'release']: Absence };
+  readonly without: {
+    readonly [Part in 'database' | 'streams' | 'outbox' | 'deadLetters' | 'release']: Absence;
+  };
 };
 
 /** As `local.collections` in terraform/main.tf. */
@@ -24,28 +28,46 @@ const dedupCollections = ['ptk-dedup', 'ptk-duplicates', 'ptk-services'];
 
 /**
  * The function that the root module gave these variables, by the names that it chooses.
- * Variables that were written by hand fit none: a fifo function can have the same ones as a dedup function.
+ * Variables that were written by hand fit none: a fifo function can have the same ones as a dedup
+ * function.
  */
 function functionOf(environment: Environment): Feature | undefined {
-  const { SINK, STORE, CONSUMER = '', DEAD_LETTER_TOPIC = '', TASK_QUEUES, DELAY_MODE } = environment;
+  const {
+    SINK,
+    STORE,
+    CONSUMER = '',
+    DEAD_LETTER_TOPIC = '',
+    TASK_QUEUES,
+    DELAY_MODE,
+  } = environment;
   const named = features.find((feature) => DEAD_LETTER_TOPIC.endsWith(`-${feature}-dead-letter`));
   if (TASK_QUEUES) return named === 'delay' && DELAY_MODE ? named : undefined;
   if (named === 'fifo' && SINK) return named;
   const isDedup = STORE && (named === 'dedup' || CONSUMER.endsWith('-dedup'));
-  return isDedup && !Object.keys(environment).some((name) => name.startsWith('FIFO_')) ? 'dedup' : undefined;
+  return isDedup && !Object.keys(environment).some((name) => name.startsWith('FIFO_'))
+    ? 'dedup'
+    : undefined;
 }
 
-/** @param deployed the features in Terraform's outputs; without them the variables decide, and in doubt everything applies */
+/**
+ * @param deployed the features in Terraform's outputs; without them the variables decide, and in
+ * doubt everything applies
+ */
 export function scopeOf(environment: Environment, deployed?: readonly Feature[]): Scope {
   const own = functionOf(environment);
   const present = deployed ?? (own && [own]);
-  const [store, mode, delayMode] = [environment.STORE, environment.DEDUP_MODE, environment.DELAY_MODE].map((value) =>
-    trimAndUnquote(value ?? ''),
-  );
+  const [store, mode, delayMode] = [
+    environment.STORE,
+    environment.DEDUP_MODE,
+    environment.DELAY_MODE,
+  ].map((value) => trimAndUnquote(value ?? ''));
   const has = (feature: Feature) => present?.includes(feature) ?? true;
   const isKeysOnly = !has('fifo') && !has('delay') && mode !== 'inbox';
-  const subject = deployed ? `the deployment has only ${deployed.join(' and ')}` : `the variables are those of the ${own} function`;
-  const unless = (applies: boolean, detail = ''): Absence => !applies && `not applicable: ${subject}${detail}`;
+  const subject = deployed
+    ? `the deployment has only ${deployed.join(' and ')}`
+    : `the variables are those of the ${own} function`;
+  const unless = (applies: boolean, detail = ''): Absence =>
+    !applies && `not applicable: ${subject}${detail}`;
   return {
     isFunctions: present !== undefined,
     usesRedis: store === 'redis' || store === 'two-tier',
@@ -58,7 +80,11 @@ export function scopeOf(environment: Environment, deployed?: readonly Feature[])
       outbox: unless(!isKeysOnly),
       deadLetters: unless(!isKeysOnly, ', whose dead letters go to a topic'),
       release:
-        unless(has('delay')) || unless(present === undefined || delayMode !== 'handler-less', ', with tasks that call no release service'),
+        unless(has('delay')) ||
+        unless(
+          present === undefined || delayMode !== 'handler-less',
+          ', with tasks that call no release service',
+        ),
     },
   };
 }

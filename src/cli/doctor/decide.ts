@@ -29,7 +29,9 @@ export function diagnose(facts: Facts): Diagnosis {
     settingsOf(facts),
     clientsOf(facts),
     servicesOf(facts),
-    facts.postgres && facts.place.postgres ? decidePostgres(facts.postgres, facts.place.postgres, isLocal(facts.place)) : {},
+    facts.postgres && facts.place.postgres
+      ? decidePostgres(facts.postgres, facts.place.postgres, isLocal(facts.place))
+      : {},
     topicsOf(facts),
     subscriptionsOf(facts),
     indexesOf(facts),
@@ -46,15 +48,24 @@ type Part = Partial<Diagnosis>;
 
 /** Two rules may ask for the same change. */
 const once = (findings: readonly Finding[]): Finding[] =>
-  findings.filter(({ what, command }, index) => findings.findIndex((other) => other.what === what && other.command === command) === index);
+  findings.filter(
+    ({ what, command }, index) =>
+      findings.findIndex((other) => other.what === what && other.command === command) === index,
+  );
 
 export const settingsOf = ({ settings }: Pick<Facts, 'settings'>): Part => ({
   findings: settings.map(({ name, why }) => ({
     level: 'error',
     what: `setting ${name}`,
     ...(why.startsWith('RELEASE_ACCOUNT is not set')
-      ? { why: `${why}. Set it to the account whose tokens the tasks carry`, command: 'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT' }
-      : { why: `${why}. No program starts with this value; unset it to use the default`, command: `unset ${name}` }),
+      ? {
+          why: `${why}. Set it to the account whose tokens the tasks carry`,
+          command: 'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT',
+        }
+      : {
+          why: `${why}. No program starts with this value; unset it to use the default`,
+          command: `unset ${name}`,
+        }),
   })),
 });
 
@@ -69,7 +80,8 @@ const clientsOf = ({ clients }: Facts): Part => ({
     })),
 });
 
-const numbersOf = (version: string): readonly number[] => (version.match(/\d+/g) ?? []).slice(0, 3).map(Number);
+const numbersOf = (version: string): readonly number[] =>
+  (version.match(/\d+/g) ?? []).slice(0, 3).map(Number);
 
 function isBefore(one: string, other: string): boolean {
   const [own, its] = [numbersOf(one), numbersOf(other)];
@@ -77,7 +89,10 @@ function isBefore(one: string, other: string): boolean {
   return at !== -1 && (own[at] ?? 0) < (its[at] ?? 0);
 }
 
-/** Whether a version is in a range: of a version, `^` or `>=` before it, and `||`. Of a version alone later ones of its first number do as well. */
+/**
+ * Whether a version is in a range: of a version, `^` or `>=` before it, and `||`. Of a version
+ * alone later ones of its first number do as well.
+ */
 const fits = ({ installed, range }: Client): boolean =>
   range.split('||').some((part) => {
     const [least = '', below] = part.split('<');
@@ -86,7 +101,11 @@ const fits = ({ installed, range }: Client): boolean =>
     return numbersOf(installed)[0] === numbersOf(least)[0];
   });
 
-const serviceNames: Readonly<Record<ServiceName, string>> = { pubsub: 'Pub/Sub', firestore: 'Firestore', tasks: 'Cloud Tasks' };
+const serviceNames: Readonly<Record<ServiceName, string>> = {
+  pubsub: 'Pub/Sub',
+  firestore: 'Firestore',
+  tasks: 'Cloud Tasks',
+};
 
 export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'>): Part {
   const fixes = fixesFor(place);
@@ -96,14 +115,20 @@ export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'
       case 'answers':
         return undefined;
       case 'silent':
-        return { why: `nothing listens at ${place.emulators[name]}`, command: fixes.startEmulator() };
+        return {
+          why: `nothing listens at ${place.emulators[name]}`,
+          command: fixes.startEmulator(),
+        };
       case 'slow':
         return {
           why: `${place.emulators[name]} accepts connections, but did not respond in time. It may be busy, or another program`,
           command: 'PROBE_TIMEOUT_MS=60000 npx pubsub-toolkit doctor',
         };
       case 'disabled':
-        return { why: `its API is not enabled in project ${place.projectId}`, command: fixes.enable(name) };
+        return {
+          why: `its API is not enabled in project ${place.projectId}`,
+          command: fixes.enable(name),
+        };
       case 'stranger':
         return { why: 'no valid credentials were found', command: fixes.login() };
       case 'elsewhere':
@@ -145,7 +170,12 @@ export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Pa
         command: isForLetters ? `${create} && ${subscribe}` : create,
       });
     } else if (isForLetters && subscriptions.value.length === 0)
-      findings.push({ level: 'error', what, why: 'it has no subscription, so Pub/Sub drops what is published to it', command: subscribe });
+      findings.push({
+        level: 'error',
+        what,
+        why: 'it has no subscription, so Pub/Sub drops what is published to it',
+        command: subscribe,
+      });
   }
   return { findings, notChecked };
 }
@@ -155,7 +185,8 @@ const shortOf = (name: string): string => shortName(name);
 /** Pub/Sub's name for the topic of a subscription whose topic was deleted. */
 const deletedTopic = '_deleted-topic_';
 
-const subscriptionsOf = (facts: Facts): Part => usableSubscriptionsOf(facts, (name, found) => unfitting(facts, name, found));
+const subscriptionsOf = (facts: Facts): Part =>
+  usableSubscriptionsOf(facts, (name, found) => unfitting(facts, name, found));
 
 /** @param check the findings of a subscription that exists and has a topic */
 export function usableSubscriptionsOf(
@@ -186,10 +217,15 @@ export function usableSubscriptionsOf(
   return { findings, notChecked };
 }
 
-/** Deadlines, lifetimes, dead letters and ordering, by the rules that consumers themselves start by. */
+/**
+ * Deadlines, lifetimes, dead letters and ordering, by the rules that consumers themselves start by.
+ */
 function unfitting({ consuming, place }: Facts, name: string, found: FoundSubscription): Finding[] {
   const { fifo, ...dedup } = consuming;
-  const wrong = [...checkSubscription(found.facts, dedup), ...(fifo ? checkFifoSubscription(found.facts, fifo) : [])];
+  const wrong = [
+    ...checkSubscription(found.facts, dedup),
+    ...(fifo ? checkFifoSubscription(found.facts, fifo) : []),
+  ];
   return wrong.map(({ level, text }) => ({
     level: level === 'refuse' ? 'error' : 'warning',
     what: `subscription ${name}`,
@@ -211,7 +247,8 @@ export function changeFor(
   const least = /at least (\d+)|(\d+) s\b/.exec(text);
   if (text.startsWith('ttlSeconds')) return `export DEDUP_TTL_SECONDS=${least?.[1] ?? least?.[2]}`;
   if (text.startsWith('leaseMs') && least?.[1]) return `export DEDUP_LEASE_MS=${least[1]}`;
-  if (text.startsWith('leaseMs')) return fixes.changeSubscription(name, { topic: deadLetterTopic, attempts: mostAttempts });
+  if (text.startsWith('leaseMs'))
+    return fixes.changeSubscription(name, { topic: deadLetterTopic, attempts: mostAttempts });
   if (text.startsWith('retryPolicy')) return fixes.changeSubscription(name);
   if (text.startsWith('a dead-letter policy')) return fixes.keepDeadLetters(name);
   // Ordering is for good.
@@ -232,19 +269,29 @@ function unpulled(topics: Facts['topics']): Unchecked[] {
 
 export function indexesOf({ indexes, place }: Pick<Facts, 'indexes' | 'place'>): Part {
   const fixes = fixesFor(place);
-  const whatOf = ({ collection, fields }: Index) => `index of ${collection} by ${fields.join(', ')}`;
+  const whatOf = ({ collection, fields }: Index) =>
+    `index of ${collection} by ${fields.join(', ')}`;
   const notChecked = indexes.flatMap((index) =>
     'unchecked' in index.isThere ? [{ what: whatOf(index), why: index.isThere.unchecked }] : [],
   );
   const missing = indexes.filter(({ isThere }) => 'value' in isThere && !isThere.value);
   if (missing.length > 0 && place.emulators.firestore !== undefined) {
-    const why = 'its index file lacks them, so queries fail. This restarts it, and without --data-dir it loses its data';
+    const why =
+      'its index file lacks them, so queries fail. This restarts it, and without --data-dir it loses its data';
     const what = `${missing.length} indexes of the emulator`;
-    return { findings: [{ level: 'error', what, why, command: fixes.restartWithIndexes() }], notChecked };
+    return {
+      findings: [{ level: 'error', what, why, command: fixes.restartWithIndexes() }],
+      notChecked,
+    };
   }
   const findings = missing.map((index): Finding => {
     const command = fixes.createIndex(index.collection, index.fields);
-    return { level: 'error', what: whatOf(index), why: 'it is missing, and queries fail without it', command };
+    return {
+      level: 'error',
+      what: whatOf(index),
+      why: 'it is missing, and queries fail without it',
+      command,
+    };
   });
   return { findings, notChecked };
 }
@@ -256,40 +303,69 @@ function fieldSettingsOf({ fields, indexes, place }: Facts): Part {
   if (indexes.some(({ isThere }) => 'value' in isThere && !isThere.value)) return {};
   const why = `its index file lacks: ${named(part.findings.map(({ what }) => what))}. This restarts it, and without --data-dir it loses its data`;
   const command = fixesFor(place).restartWithIndexes();
-  return { findings: [{ level: 'warning', what: 'TTL policies and index exemptions of the emulator', why, command }] };
+  return {
+    findings: [
+      { level: 'warning', what: 'TTL policies and index exemptions of the emulator', why, command },
+    ],
+  };
 }
 
 export const isLocal = ({ emulators }: Place): boolean => Object.keys(emulators).length > 0;
-export const shellOf = ({ projectId, emulators }: Place): Shell => ({ projectId, tasksEmulator: emulators.tasks });
+export const shellOf = ({ projectId, emulators }: Place): Shell => ({
+  projectId,
+  tasksEmulator: emulators.tasks,
+});
 
 function attentionOf({ attention, without, topics, place }: Facts): Part {
-  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(([what, why]) =>
-    why ? [{ what, why }] : [],
+  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(
+    ([what, why]) => (why ? [{ what, why }] : []),
   );
   const unread = (whats: readonly string[], why: string) =>
     whats.filter((what) => !absent.some((one) => one.what === what)).map((what) => ({ what, why }));
   if ('unchecked' in attention) {
-    const stored = unread(['outbox', 'streams', 'delayed messages', 'handlers', 'dead letters'], attention.unchecked);
+    const stored = unread(
+      ['outbox', 'streams', 'delayed messages', 'handlers', 'dead letters'],
+      attention.unchecked,
+    );
     return { notChecked: [...absent, ...stored, ...unpulled(topics)] };
   }
   const { findings, notChecked } = decideAttention(attention.value, shellOf(place));
   // A deployment without the outbox lacks the indexes of its lists.
-  return { findings, notChecked: [...absent, ...notChecked.filter(({ what }) => !(without.outbox && what === 'some lists'))] };
+  return {
+    findings,
+    notChecked: [
+      ...absent,
+      ...notChecked.filter(({ what }) => !(without.outbox && what === 'some lists')),
+    ],
+  };
 }
 
 const mostNamed = 3;
 const named = (streams: readonly string[]): string =>
-  [...streams.slice(0, mostNamed), ...(streams.length > mostNamed ? [`${streams.length - mostNamed} more`] : [])].join(', ');
+  [
+    ...streams.slice(0, mostNamed),
+    ...(streams.length > mostNamed ? [`${streams.length - mostNamed} more`] : []),
+  ].join(', ');
 
 export function stoppedQueue(queue: string, state: string, place: Place): Finding {
   const fixes = fixesFor(place);
   const isMissing = state === 'missing';
-  const deleted = isMissing ? '. Cloud Tasks rejects the name of a deleted queue for days: then TASK_QUEUES must name a new one' : '';
+  const deleted = isMissing
+    ? '. Cloud Tasks rejects the name of a deleted queue for days: then TASK_QUEUES must name a new one'
+    : '';
   const why = `it is ${state}, so its delayed messages are not released${deleted}`;
-  return { level: 'error', what: `queue ${queue}`, why, command: isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue) };
+  return {
+    level: 'error',
+    what: `queue ${queue}`,
+    why,
+    command: isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue),
+  };
 }
 
-/** Defaults of Google Cloud that drop messages after days, which no emulator runs long enough to reach. */
+/**
+ * Defaults of Google Cloud that drop messages after days, which no emulator runs long enough to
+ * reach.
+ */
 const limitsOf = (facts: Facts): Part => (isLocal(facts.place) ? {} : lossyDefaultsOf(facts));
 
 export function lossyDefaultsOf({
@@ -320,7 +396,11 @@ export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
   usesRedis
     ? {
         notChecked: [
-          { what: 'Redis', why: 'testing it needs a write, which consumers do when they start', command: 'redis-cli -u "$REDIS_URL" ping' },
+          {
+            what: 'Redis',
+            why: 'testing it needs a write, which consumers do when they start',
+            command: 'redis-cli -u "$REDIS_URL" ping',
+          },
         ],
       }
     : {};

@@ -4,21 +4,30 @@ import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './facts.ts';
 
-export const instant = (atMs: number): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
+export const instant = (atMs: number): string =>
+  new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
 /** The state as a line begins with it. `hung` also covers a run whose process died. */
-export const stateText = ({ state, cause }: Problem['diagnosis']): string => (cause === 'process-died' ? 'process died' : state);
+export const stateText = ({ state, cause }: Problem['diagnosis']): string =>
+  cause === 'process-died' ? 'process died' : state;
 
 export function subjectText({ stream, key, queue }: Subject): string {
   if (stream) return `stream ${quoted(stream)}`;
   return key === undefined ? `queue ${queue}` : `message ${quoted(key)}`;
 }
 
-/** The message and stack of an error may hold user data, and the output of a scheduled command goes to a log. */
-export const withoutErrorDetails = <T extends { readonly failure?: Failure | undefined }>(holder: T): T =>
-  holder.failure ? { ...holder, failure: withoutDetails(holder.failure) } : holder;
+/**
+ * The message and stack of an error may hold user data, and the output of a scheduled command goes
+ * to a log.
+ */
+export const withoutErrorDetails = <T extends { readonly failure?: Failure | undefined }>(
+  holder: T,
+): T => (holder.failure ? { ...holder, failure: withoutDetails(holder.failure) } : holder);
 
-/** What follows the summary of a diagnosis: what was not checked, who and when, the last error, and the advice. */
+/**
+ * What follows the summary of a diagnosis: what was not checked, who and when, the last error, and
+ * the advice.
+ */
 export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
   const { state, sinceMs, dueAtMs, failure, advice, notChecked = [] } = diagnosis;
   const gaps = notChecked.map(({ what, why }) => `Not checked: ${what}: ${why}`);
@@ -28,14 +37,26 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
     sinceMs !== undefined && `since ${instant(sinceMs)}`,
     dueAtMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${instant(dueAtMs)}`,
   ];
-  return [...gaps, facts.filter(Boolean).join(', '), failure ? `Last error: ${failureLine(failure)}` : '', advice].filter(Boolean);
+  return [
+    ...gaps,
+    facts.filter(Boolean).join(', '),
+    failure ? `Last error: ${failureLine(failure)}` : '',
+    advice,
+  ].filter(Boolean);
 }
 
 const verbOf = (action: string): string => (action === 'release' ? 'publish it now' : action);
 
 /** Only the recommended command has a line to itself. */
-export const fixLines = ({ details = [], command, otherCommands = [] }: Partial<Commands> & { readonly details?: readonly string[] }) => [
+export const fixLines = ({
+  details = [],
+  command,
+  otherCommands = [],
+}: Partial<Commands> & { readonly details?: readonly string[] }) => [
   ...details.map((detail) => `  ${detail}`),
   ...(command === undefined ? [] : [`    ${command}`]),
-  ...otherCommands.map((other) => `  To ${verbOf(other.action)}${command === undefined ? '' : ' instead'}: ${other.command}`),
+  ...otherCommands.map(
+    (other) =>
+      `  To ${verbOf(other.action)}${command === undefined ? '' : ' instead'}: ${other.command}`,
+  ),
 ];

@@ -1,7 +1,10 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
-import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';
+import type {
+  FifoSubscriptionRules,
+  SubscriptionFacts,
+} from '../../shared/transports/subscription.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Attention } from './read-attention.ts';
 
@@ -30,19 +33,34 @@ export type PostgresPlace = {
   readonly target: string;
 };
 
-export type PostgresFacts = { readonly health: DatabaseHealth } | { readonly unreachable: string } | { readonly lacksDriver: true };
+export type PostgresFacts =
+  | { readonly health: DatabaseHealth }
+  | { readonly unreachable: string }
+  | { readonly lacksDriver: true };
 
 export type ServiceName = 'pubsub' | 'firestore' | 'tasks';
 
 /**
- * `silent`: nothing listens at an emulator's address. `slow`: something does, and has timed out. `stranger`: no valid credentials. `disabled`: the API is
- * off in this project. `missing`: there is no such database. `elsewhere`: other services are emulators and this one is not, so it was not called.
+ * `silent`: nothing listens at an emulator's address. `slow`: something does, and has timed out.
+ * `stranger`: no valid credentials. `disabled`: the API is off in this project. `missing`: there is
+ * no such database. `elsewhere`: other services are emulators and this one is not, so it was not
+ * called.
  */
-export type Reach = 'answers' | 'silent' | 'slow' | 'stranger' | 'disabled' | 'missing' | 'elsewhere';
+export type Reach =
+  | 'answers'
+  | 'silent'
+  | 'slow'
+  | 'stranger'
+  | 'disabled'
+  | 'missing'
+  | 'elsewhere';
 
 export type WrongSetting = { readonly name: string; readonly why: string };
 
-/** A package of Google's as the program in this folder finds it, and the versions that the toolkit is made for. */
+/**
+ * A package of Google's as the program in this folder finds it, and the versions that the toolkit
+ * is made for.
+ */
 export type Client = { readonly name: string; readonly installed: string; readonly range: string };
 
 export type Topic = {
@@ -63,7 +81,12 @@ export type FoundSubscription = {
   /** Whether Pub/Sub deletes it when it is idle. */
   readonly expires?: boolean;
   /** Absent for a pull subscription. `account` is empty if pushes carry no token. */
-  readonly push?: { readonly endpoint: string; readonly account: string; readonly audience: string; readonly dropsAttributes: boolean };
+  readonly push?: {
+    readonly endpoint: string;
+    readonly account: string;
+    readonly audience: string;
+    readonly dropsAttributes: boolean;
+  };
 };
 
 export type Subscription = {
@@ -74,17 +97,31 @@ export type Subscription = {
   readonly registeredTopic?: string;
 };
 
-export type Index = { readonly collection: string; readonly fields: readonly string[]; readonly isThere: Told<boolean> };
+export type Index = {
+  readonly collection: string;
+  readonly fields: readonly string[];
+  readonly isThere: Told<boolean>;
+};
 
-/** The TTL policies and single-field indexes that the toolkit ships, and those that the database has. */
-export type Fields = { readonly wanted: readonly FieldSetting[]; readonly found: Told<readonly FieldSetting[]> };
+/**
+ * The TTL policies and single-field indexes that the toolkit ships, and those that the database
+ * has.
+ */
+export type Fields = {
+  readonly wanted: readonly FieldSetting[];
+  readonly found: Told<readonly FieldSetting[]>;
+};
 
 export type Facts = {
   readonly place: Place;
   readonly settings: readonly WrongSetting[];
   readonly clients: readonly Client[];
   /** Cloud Tasks is asked where settings name a queue. */
-  readonly services: { readonly pubsub: Told<Reach>; readonly firestore?: Told<Reach>; readonly tasks?: Told<Reach> };
+  readonly services: {
+    readonly pubsub: Told<Reach>;
+    readonly firestore?: Told<Reach>;
+    readonly tasks?: Told<Reach>;
+  };
   /** In place of `services.firestore`, `indexes` and `fields`. */
   readonly postgres?: PostgresFacts;
   readonly topics: readonly Topic[];
@@ -124,11 +161,20 @@ export type Finding = Partial<Problem> & {
   readonly otherCommands?: Commands['otherCommands'];
   /** Lines with the last error and the advice. */
   readonly details?: readonly string[];
-  readonly deadLetters?: { readonly reason: string; readonly count: number; readonly isMore: boolean };
+  readonly deadLetters?: {
+    readonly reason: string;
+    readonly count: number;
+    readonly isMore: boolean;
+  };
 };
 
 /** What nobody may take for fine; the command, where there is one, shows it. */
-export type Unchecked = { readonly what: string; readonly why: string; readonly details?: readonly string[]; readonly command?: string };
+export type Unchecked = {
+  readonly what: string;
+  readonly why: string;
+  readonly details?: readonly string[];
+  readonly command?: string;
+};
 
 /** Something that was read and is sound. */
 export type Checked = { readonly what: string; readonly found: string };

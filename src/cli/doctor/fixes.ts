@@ -1,4 +1,10 @@
-import { createIndexArguments, noExpiry, safeQueue, safeRetries, safeSubscription } from '../../shared/google/safe-resources.ts';
+import {
+  createIndexArguments,
+  noExpiry,
+  safeQueue,
+  safeRetries,
+  safeSubscription,
+} from '../../shared/google/safe-resources.ts';
 import { emulatorFlags } from '../command-line/definitions.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Place, ServiceName } from './facts.ts';
@@ -6,8 +12,16 @@ import type { Place, ServiceName } from './facts.ts';
 /** Each service's port flag, emulator variable and Google Cloud API name. */
 const names = {
   pubsub: { flag: 'pubsub-port', variable: 'PUBSUB_EMULATOR_HOST', api: 'pubsub.googleapis.com' },
-  firestore: { flag: 'firestore-port', variable: 'FIRESTORE_EMULATOR_HOST', api: 'firestore.googleapis.com' },
-  tasks: { flag: 'tasks-port', variable: 'CLOUD_TASKS_EMULATOR_HOST', api: 'cloudtasks.googleapis.com' },
+  firestore: {
+    flag: 'firestore-port',
+    variable: 'FIRESTORE_EMULATOR_HOST',
+    api: 'firestore.googleapis.com',
+  },
+  tasks: {
+    flag: 'tasks-port',
+    variable: 'CLOUD_TASKS_EMULATOR_HOST',
+    api: 'cloudtasks.googleapis.com',
+  },
 } as const satisfies Readonly<Record<ServiceName, object>>;
 
 /** A back-off long enough for a lease to expire: five attempts take two and a half minutes. */
@@ -26,8 +40,9 @@ const gcloudIn =
     ['gcloud', ...args, `--project=${quoted(projectId)}`].join(' ');
 
 /**
- * The shell commands that fix doctor's findings: `gcloud` in the cloud. The emulator has no REST API for `gcloud`, so its fixes call
- * Google's clients, which find the emulator through the shell's environment variables.
+ * The shell commands that fix doctor's findings: `gcloud` in the cloud. The emulator has no REST
+ * API for `gcloud`, so its fixes call Google's clients, which find the emulator through the shell's
+ * environment variables.
  */
 export function fixesFor(place: Place) {
   const { projectId, emulators } = place;
@@ -44,7 +59,8 @@ export function fixesFor(place: Place) {
   ];
 
   return {
-    createTopic: (name: string) => pubsub(`createTopic(${js(name)})`, 'topics create', quoted(name)),
+    createTopic: (name: string) =>
+      pubsub(`createTopic(${js(name)})`, 'topics create', quoted(name)),
 
     createSubscription(name: string, topic: string, isForDeadLetters = false) {
       const { fields, flags } = safeSubscription(isForDeadLetters, minimumBackOffSeconds);
@@ -62,17 +78,28 @@ export function fixesFor(place: Place) {
         noExpiry.flags,
       ),
 
-    deleteSubscription: (name: string) => pubsub(`subscription(${js(name)}).delete()`, 'subscriptions delete', quoted(name)),
+    deleteSubscription: (name: string) =>
+      pubsub(`subscription(${js(name)}).delete()`, 'subscriptions delete', quoted(name)),
 
     /** Sets the retry policy, and the dead-letter policy if `deadLetters` is given. */
-    changeSubscription(name: string, deadLetters?: { readonly topic: string; readonly attempts: number }) {
+    changeSubscription(
+      name: string,
+      deadLetters?: { readonly topic: string; readonly attempts: number },
+    ) {
       const [fields, flags] = [[members(retries.fields)], [retries.flags]];
       if (deadLetters) {
         const { topic, attempts } = deadLetters;
-        fields.push(`deadLetterPolicy: { deadLetterTopic: ${js(topic)}, maxDeliveryAttempts: ${attempts} }`);
+        fields.push(
+          `deadLetterPolicy: { deadLetterTopic: ${js(topic)}, maxDeliveryAttempts: ${attempts} }`,
+        );
         flags.push(`--dead-letter-topic=${quoted(topic)}`, `--max-delivery-attempts=${attempts}`);
       }
-      return pubsub(`subscription(${js(name)}).setMetadata({ ${fields.join(', ')} })`, 'subscriptions update', quoted(name), ...flags);
+      return pubsub(
+        `subscription(${js(name)}).setMetadata({ ${fields.join(', ')} })`,
+        'subscriptions update',
+        quoted(name),
+        ...flags,
+      );
     },
 
     keepDeadLetters: (name: string) =>
@@ -93,39 +120,55 @@ export function fixesFor(place: Place) {
     indexField: (collection: string, field: string, orders: readonly string[]) =>
       gcloud(
         ...['firestore indexes fields update', ...fieldArguments(collection, field)],
-        ...(orders.length === 0 ? ['--disable-indexes'] : orders.map((order) => `--index=order=${order.toLowerCase()}`)),
+        ...(orders.length === 0
+          ? ['--disable-indexes']
+          : orders.map((order) => `--index=order=${order.toLowerCase()}`)),
       ),
 
     /** @param on a full resource name or the email of a service account; by default the project */
     grant(role: string, account: string, on = '') {
       const binding = `--member=${quoted(`serviceAccount:${account}`)} --role=roles/${role}`;
       const [, kind = ''] = /\/(topics|subscriptions|queues)\/[^/]+$/.exec(on) ?? [];
-      if (on === '') return `gcloud projects add-iam-policy-binding ${quoted(projectId)} ${binding}`;
-      const group = kind === '' ? 'iam service-accounts' : `${kind === 'queues' ? 'tasks' : 'pubsub'} ${kind}`;
+      if (on === '')
+        return `gcloud projects add-iam-policy-binding ${quoted(projectId)} ${binding}`;
+      const group =
+        kind === '' ? 'iam service-accounts' : `${kind === 'queues' ? 'tasks' : 'pubsub'} ${kind}`;
       return gcloud(group, 'add-iam-policy-binding', quoted(on), binding);
     },
 
     changePush: (name: string, endpoint: string, ...flags: readonly string[]) =>
-      gcloud('pubsub subscriptions update', quoted(name), `--push-endpoint=${quoted(endpoint)}`, ...flags),
+      gcloud(
+        'pubsub subscriptions update',
+        quoted(name),
+        `--push-endpoint=${quoted(endpoint)}`,
+        ...flags,
+      ),
 
-    showPolicy: (kind: 'topics' | 'subscriptions', name: string) => gcloud('pubsub', kind, 'get-iam-policy', quoted(name)),
+    showPolicy: (kind: 'topics' | 'subscriptions', name: string) =>
+      gcloud('pubsub', kind, 'get-iam-policy', quoted(name)),
 
-    showReleaseLog: () => gcloud('logging read', quoted('jsonPayload.message=~"released|refused"'), '--freshness=10m'),
+    showReleaseLog: () =>
+      gcloud('logging read', quoted('jsonPayload.message=~"released|refused"'), '--freshness=10m'),
 
     restartWithIndexes() {
       // The index file has no collection prefix; without the file the emulator requires no index.
-      const file = place.prefix === '' ? ` --firestore-indexes ${quoted(`${place.folder}/terraform/firestore.indexes.json`)}` : '';
+      const file =
+        place.prefix === ''
+          ? ` --firestore-indexes ${quoted(`${place.folder}/terraform/firestore.indexes.json`)}`
+          : '';
       return `curl -sS -X POST ${quoted(`http://${emulators.firestore}/shutdown`)} && ${startEmulator(place)}${file}`;
     },
 
-    createDatabase: () => gcloud(`firestore databases create --database=${quoted(place.database)} --location=nam5`),
+    createDatabase: () =>
+      gcloud(`firestore databases create --database=${quoted(place.database)} --location=nam5`),
 
     startEmulator: () => startEmulator(place),
 
     enable: (service: ServiceName) => gcloud(`services enable ${names[service].api}`),
 
     /** Assumes the service's default port. */
-    useEmulator: (service: ServiceName) => `export ${names[service].variable}=127.0.0.1:${emulatorFlags[names[service].flag].default}`,
+    useEmulator: (service: ServiceName) =>
+      `export ${names[service].variable}=127.0.0.1:${emulatorFlags[names[service].flag].default}`,
 
     login: () => 'gcloud auth application-default login',
   };
@@ -146,16 +189,19 @@ export function queueFixesFor(projectId: string, emulator: string | undefined) {
         ...['queues create', quoted(name), safeQueue.flags],
       ),
 
-    removeAttemptLimit: (name: string) => gcloud('tasks queues update', quoted(name), safeQueue.flags),
+    removeAttemptLimit: (name: string) =>
+      gcloud('tasks queues update', quoted(name), safeQueue.flags),
 
-    resumeQueue: (name: string) => tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
+    resumeQueue: (name: string) =>
+      tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
   };
 }
 
 /** Uses the ports that the environment variables name. */
 function startEmulator({ emulators }: Place): string {
   const flags = Object.entries(emulators).map(
-    ([service, address]) => `--${names[service as ServiceName].flag} ${address.slice(address.lastIndexOf(':') + 1)}`,
+    ([service, address]) =>
+      `--${names[service as ServiceName].flag} ${address.slice(address.lastIndexOf(':') + 1)}`,
   );
   return ['npx pubsub-toolkit emulator', ...flags].join(' ');
 }

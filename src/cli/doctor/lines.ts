@@ -6,22 +6,41 @@ import { printable } from '../command-line/printable.ts';
 import { fixLines } from './diagnosis-lines.ts';
 import type { Finding, Outcome, Unchecked } from './facts.ts';
 
-const colours = { ok: 'green', error: 'red', failed: 'red', warning: 'yellow', 'not checked': 'gray' } as const;
+const colours = {
+  ok: 'green',
+  error: 'red',
+  failed: 'red',
+  warning: 'yellow',
+  'not checked': 'gray',
+} as const;
 
 /** Coloured on a terminal, and not where NO_COLOR is set. */
-export const coloured = (level: keyof typeof colours): string => styleText(colours[level], level, { stream: process.stdout });
+export const coloured = (level: keyof typeof colours): string =>
+  styleText(colours[level], level, { stream: process.stdout });
 
 /** The project and database that a command looks at. It holds no password. */
 export function whereOf({ projectId, settings, postgres, emulators }: Config) {
   const database = postgres
-    ? { kind: 'Postgres', name: publicUrlOf(postgres.url) ?? 'DATABASE_URL', schema: postgres.schema }
+    ? {
+        kind: 'Postgres',
+        name: publicUrlOf(postgres.url) ?? 'DATABASE_URL',
+        schema: postgres.schema,
+      }
     : { kind: 'Firestore', name: settings.FIRESTORE_DATABASE, prefix: settings.COLLECTION_PREFIX };
-  return { project: projectId, database, isEmulator: Boolean(emulators.pubsub || (!postgres && emulators.firestore)) };
+  return {
+    project: projectId,
+    database,
+    isEmulator: Boolean(emulators.pubsub || (!postgres && emulators.firestore)),
+  };
 }
 
 export type Where = ReturnType<typeof whereOf>;
 
-export function placeLine({ project, database: { kind, name, schema, prefix }, isEmulator }: Where): string {
+export function placeLine({
+  project,
+  database: { kind, name, schema, prefix },
+  isEmulator,
+}: Where): string {
   const parts = [
     `project ${project}${isEmulator ? ' (emulator)' : ''}`,
     `${kind} database ${name}`,
@@ -38,7 +57,11 @@ export function locatedOutcome<Part extends Outcome>(outcome: Part, location: Lo
     ...(one.command !== undefined && { command: located(one.command, location) }),
     ...(one.otherCommands && { otherCommands: one.otherCommands.map(add) }),
   });
-  return { ...outcome, findings: (outcome.findings ?? []).map(add), notChecked: (outcome.notChecked ?? []).map(add) };
+  return {
+    ...outcome,
+    findings: (outcome.findings ?? []).map(add),
+    notChecked: (outcome.notChecked ?? []).map(add),
+  };
 }
 
 const linesOf = (level: keyof typeof colours, one: Finding | Unchecked): string[] => [
@@ -55,19 +78,35 @@ export const problemLines = ({ findings = [], notes = [], notChecked = [] }: Out
 export const checkedLines = ({ checked = [] }: Outcome): string[] =>
   checked.map(({ what, found }) => `${coloured('ok')}  ${printable(`${what}: ${found}`)}`);
 
-/** @param isReadable the account was allowed to read, so nothing was checked because nothing is there */
-export function summaryLines({ findings, notChecked, checked }: Required<Outcome>, isLocal: boolean, isReadable = false): string[] {
+/**
+ * @param isReadable the account was allowed to read, so nothing was checked because nothing is
+ * there
+ */
+export function summaryLines(
+  { findings, notChecked, checked }: Required<Outcome>,
+  isLocal: boolean,
+  isReadable = false,
+): string[] {
   const left = notChecked.length === 0 ? '' : `; ${notChecked.length} not checked`;
   if (findings.length > 0)
     return [
       `${findings.length} ${findings.length === 1 ? 'problem' : 'problems'} found${left}`,
-      ...(isLocal ? [] : ['If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.']),
+      ...(isLocal
+        ? []
+        : [
+            'If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.',
+          ]),
     ];
   if (checked.length > 0) return [`nothing is wrong with what was checked${left}`];
   if (isReadable)
-    return ['nothing could be checked about messages: is this the right project, database and consumer, and has a service run?'];
-  return ['nothing could be checked: this account needs roles/datastore.viewer and roles/pubsub.viewer'];
+    return [
+      'nothing could be checked about messages: is this the right project, database and consumer, and has a service run?',
+    ];
+  return [
+    'nothing could be checked: this account needs roles/datastore.viewer and roles/pubsub.viewer',
+  ];
 }
 
 /** 1 for a finding, and 2 if nothing could be checked. */
-export const exitCodeOf = ({ findings, checked }: Required<Outcome>): number => (findings.length > 0 ? 1 : checked.length > 0 ? 0 : 2);
+export const exitCodeOf = ({ findings, checked }: Required<Outcome>): number =>
+  findings.length > 0 ? 1 : checked.length > 0 ? 0 : 2;

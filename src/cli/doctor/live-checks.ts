@@ -5,12 +5,33 @@ import { isReleaseRecorded } from '../../shared/delay/release-record.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
 import { attemptLimitOf } from '../../shared/google/safe-resources.ts';
 import { type Asking, nameIn, statusOf, told } from './ask.ts';
-import { indexesOf as decideIndexes, isLocal, lossyDefaultsOf, stoppedQueue, topicsOf, usableSubscriptionsOf } from './decide.ts';
+import {
+  indexesOf as decideIndexes,
+  isLocal,
+  lossyDefaultsOf,
+  stoppedQueue,
+  topicsOf,
+  usableSubscriptionsOf,
+} from './decide.ts';
 import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideFields } from './decide-fields.ts';
-import { decideForwarding, decideGrants, decidePush, needsNoGrants, type Permission } from './decide-live.ts';
+import {
+  decideForwarding,
+  decideGrants,
+  decidePush,
+  needsNoGrants,
+  type Permission,
+} from './decide-live.ts';
 import { decidePostgres } from './decide-postgres.ts';
-import { type Fields, type Finding, type Index, merged, type Outcome, type PostgresPlace, type Subscription } from './facts.ts';
+import {
+  type Fields,
+  type Finding,
+  type Index,
+  merged,
+  type Outcome,
+  type PostgresPlace,
+  type Subscription,
+} from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import type { Live } from './live-context.ts';
 import { readPostgres } from './read-postgres.ts';
@@ -24,13 +45,21 @@ const skipped = (what: string, why: string): Outcome => ({ notChecked: [{ what, 
 /** An emulator cannot create an index, so the fix is always the one for Google Cloud. */
 const asCloud = ({ place }: Live) => ({ ...place, emulators: {} });
 
-/** Firestore has no `testIamPermissions`, and that of the project misses a grant on one database. So it reads here, and writes later. */
+/**
+ * Firestore has no `testIamPermissions`, and that of the project misses a grant on one database. So
+ * it reads here, and writes later.
+ */
 export async function checkDatabase({ place, account, runtime, admin }: Live): Promise<Outcome> {
   const what = `database ${place.database}`;
-  const fault = (why: string, command: string): Outcome => ({ findings: [{ level: 'error', what, why, command }] });
+  const fault = (why: string, command: string): Outcome => ({
+    findings: [{ level: 'error', what, why, command }],
+  });
   const type = await told(place, admin.databaseType);
   if ('value' in type && type.value === 'DATASTORE_MODE')
-    return fault('it is in Datastore mode, and the toolkit needs Native mode', 'export FIRESTORE_DATABASE=A-DATABASE-IN-NATIVE-MODE');
+    return fault(
+      'it is in Datastore mode, and the toolkit needs Native mode',
+      'export FIRESTORE_DATABASE=A-DATABASE-IN-NATIVE-MODE',
+    );
   try {
     await (await runtime.store()).ready();
     return { checked: [{ what, found: 'this account may read it' }] };
@@ -41,8 +70,10 @@ export async function checkDatabase({ place, account, runtime, admin }: Live): P
   }
 }
 
-export const checkPostgres = async ({ place, runtime }: Live, postgres: PostgresPlace): Promise<Outcome> =>
-  decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
+export const checkPostgres = async (
+  { place, runtime }: Live,
+  postgres: PostgresPlace,
+): Promise<Outcome> => decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
 
 /** Whether Pub/Sub is an emulator that enforces no grants. Only a strict one lists its accounts. */
 export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
@@ -50,7 +81,9 @@ export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
   if (pubsub === undefined) return false;
   const isStrict = await told(
     place,
-    async () => (await fetch(`http://${pubsub}/accounts`, { signal: AbortSignal.timeout(place.timeoutMs) })).ok,
+    async () =>
+      (await fetch(`http://${pubsub}/accounts`, { signal: AbortSignal.timeout(place.timeoutMs) }))
+        .ok,
   );
   return !('value' in isStrict && isStrict.value);
 }
@@ -60,9 +93,15 @@ export const checkIndexes = (live: Live, indexes: readonly Index[]): Outcome => 
   checked: checkedIndexes({ indexes }),
 });
 
-export const checkFields = (live: Live, fields: Fields): Outcome => decideFields(fields, asCloud(live));
+export const checkFields = (live: Live, fields: Fields): Outcome =>
+  decideFields(fields, asCloud(live));
 
-export async function checkPubsubGrants(live: Live, kind: 'topic' | 'subscription', name: string, needed: readonly Permission[]) {
+export async function checkPubsubGrants(
+  live: Live,
+  kind: 'topic' | 'subscription',
+  name: string,
+  needed: readonly Permission[],
+) {
   const { place, pubsub } = live;
   const held = await told(place, async () => {
     const [answers] = await pubsub[kind](name).iam.testPermissions([...needed]);
@@ -73,31 +112,57 @@ export async function checkPubsubGrants(live: Live, kind: 'topic' | 'subscriptio
 }
 
 const foundIn = (subscriptions: readonly Subscription[]) =>
-  subscriptions.flatMap(({ name, found }) => ('value' in found && found.value ? [{ name, found: found.value }] : []));
+  subscriptions.flatMap(({ name, found }) =>
+    'value' in found && found.value ? [{ name, found: found.value }] : [],
+  );
 
-/** The topics that the service publishes to: those that are named, and those of its dead letters. */
-export async function checkTopics(live: Live, named: readonly string[], subscriptions: readonly Subscription[]): Promise<Outcome> {
+/**
+ * The topics that the service publishes to: those that are named, and those of its dead letters.
+ */
+export async function checkTopics(
+  live: Live,
+  named: readonly string[],
+  subscriptions: readonly Subscription[],
+): Promise<Outcome> {
   const { place, pubsub, settings } = live;
-  const letters = [settings.DEAD_LETTER_TOPIC, ...foundIn(subscriptions).map(({ found }) => found.deadLetterTopic)];
+  const letters = [
+    settings.DEAD_LETTER_TOPIC,
+    ...foundIn(subscriptions).map(({ found }) => found.deadLetterTopic),
+  ];
   const needs: Need[] = [
     ...named.map((name) => ({ name, need: '--topic names it', isForLetters: false })),
     ...letters.map((name) => ({ name, need: 'dead letters go there', isForLetters: true })),
   ];
-  const byName = new Map(needs.filter(({ name }) => name !== '').map((need) => [nameIn(need.name, place), need]));
+  const byName = new Map(
+    needs.filter(({ name }) => name !== '').map((need) => [nameIn(need.name, place), need]),
+  );
   // With DEAD_LETTER_TOPIC, only Pub/Sub itself publishes to the topic of a dead-letter policy.
-  const published = [...named, ...(settings.DEAD_LETTER_TOPIC ? [settings.DEAD_LETTER_TOPIC] : letters)].map((name) => nameIn(name, place));
+  const published = [
+    ...named,
+    ...(settings.DEAD_LETTER_TOPIC ? [settings.DEAD_LETTER_TOPIC] : letters),
+  ].map((name) => nameIn(name, place));
   const outcomes = [...byName].map(async ([name, need]) => {
     const exists = topicsOf({ topics: [await readTopic(pubsub, { ...need, name }, place)], place });
     if (!isSound(exists) || !published.includes(name)) return exists;
-    return merged([exists, await checkPubsubGrants(live, 'topic', name, ['pubsub.topics.publish'])]);
+    return merged([
+      exists,
+      await checkPubsubGrants(live, 'topic', name, ['pubsub.topics.publish']),
+    ]);
   });
-  const unnamed = named.length === 0 ? [skipped('topics', 'name the topics that the service publishes to with --topic')] : [];
+  const unnamed =
+    named.length === 0
+      ? [skipped('topics', 'name the topics that the service publishes to with --topic')]
+      : [];
   return merged([...(await Promise.all(outcomes)), ...unnamed]);
 }
 
-export async function checkSubscriptions(live: Live, subscriptions: readonly Subscription[]): Promise<Outcome> {
+export async function checkSubscriptions(
+  live: Live,
+  subscriptions: readonly Subscription[],
+): Promise<Outcome> {
   const { place } = live;
-  if (subscriptions.length === 0) return skipped('subscriptions', "name the service's subscriptions with --subscription");
+  if (subscriptions.length === 0)
+    return skipped('subscriptions', "name the service's subscriptions with --subscription");
   const outcomes = subscriptions.map(async (subscription): Promise<Outcome> => {
     const facts = { subscriptions: [subscription], place };
     const exists = usableSubscriptionsOf(facts, () => []);
@@ -105,31 +170,48 @@ export async function checkSubscriptions(live: Live, subscriptions: readonly Sub
     const [one] = foundIn([subscription]);
     // Whether it is pulled is known only once it can be read.
     const needed: Permission = one ? 'pubsub.subscriptions.consume' : 'pubsub.subscriptions.get';
-    const grants = one?.found.push ? {} : await checkPubsubGrants(live, 'subscription', subscription.name, [needed]);
-    const lasts = one && !one.found.expires && { checked: [{ what: `subscription ${one.name}`, found: 'it never expires' }] };
+    const grants = one?.found.push
+      ? {}
+      : await checkPubsubGrants(live, 'subscription', subscription.name, [needed]);
+    const lasts = one &&
+      !one.found.expires && {
+        checked: [{ what: `subscription ${one.name}`, found: 'it never expires' }],
+      };
     return merged([isSound(grants) ? exists : {}, grants, lasts || lossyDefaultsOf(facts)]);
   });
   return merged(await Promise.all(outcomes));
 }
 
-export async function checkForwarding(live: Live, subscriptions: readonly Subscription[]): Promise<Outcome> {
+export async function checkForwarding(
+  live: Live,
+  subscriptions: readonly Subscription[],
+): Promise<Outcome> {
   const { place, pubsub, admin } = live;
   const forwarding = foundIn(subscriptions).filter(({ found }) => found.deadLetterTopic !== '');
-  if (forwarding.length === 0) return skipped('dead-letter grants', 'no subscription that was read has a dead-letter policy');
+  if (forwarding.length === 0)
+    return skipped('dead-letter grants', 'no subscription that was read has a dead-letter policy');
   if (live.allowsAll) return skipped('dead-letter grants', needsNoGrants);
   const project = place.emulators.pubsub ? { value: [] } : await told(place, admin.projectBindings);
   const policyOf = (kind: 'topic' | 'subscription', name: string) =>
     told(place, async () => (await pubsub[kind](name).iam.getPolicy())[0].bindings ?? []);
   const outcomes = forwarding.map(async ({ name, found }) => {
-    const [topic, subscription] = await Promise.all([policyOf('topic', found.deadLetterTopic), policyOf('subscription', name)]);
+    const [topic, subscription] = await Promise.all([
+      policyOf('topic', found.deadLetterTopic),
+      policyOf('subscription', name),
+    ]);
     return decideForwarding(place, name, found, { topic, subscription, project });
   });
   return merged(await Promise.all(outcomes));
 }
 
-export async function checkPushes(live: Live, subscriptions: readonly Subscription[]): Promise<Outcome> {
+export async function checkPushes(
+  live: Live,
+  subscriptions: readonly Subscription[],
+): Promise<Outcome> {
   const { place, settings, runtime, admin } = live;
-  const pushes = foundIn(subscriptions).flatMap(({ name, found: { push } }) => (push ? [{ name, push }] : []));
+  const pushes = foundIn(subscriptions).flatMap(({ name, found: { push } }) =>
+    push ? [{ name, push }] : [],
+  );
   if (pushes.length === 0) return skipped('push', 'no subscription that was read pushes');
   const expected = { account: settings.PUSH_ACCOUNT, audience: settings.PUSH_AUDIENCE };
   const outcomes = pushes.map(({ name, push }) => decidePush(place, name, push, expected));
@@ -158,37 +240,71 @@ export async function checkQueues(live: Live): Promise<Outcome> {
     const maxAttempts = attemptLimitOf(response);
     const findings: Finding[] = [
       ...(state === 'running' ? [] : [stoppedQueue(queue, state, place)]),
-      ...((maxAttempts && lossyDefaultsOf({ subscriptions: [], attemptLimits: [{ queue, maxAttempts }], place }).findings) || []),
+      ...((maxAttempts &&
+        lossyDefaultsOf({ subscriptions: [], attemptLimits: [{ queue, maxAttempts }], place })
+          .findings) ||
+        []),
     ];
     return findings.length > 0 ? { findings } : { checked: [soundQueue(queue)] };
   };
   const outcomes = queues.map(async (queue): Promise<Outcome> => {
     const what = `queue ${queue}`;
-    const read = await told(place, () => runtime.tasks.getQueue(queue), [[grpcCode.notFound, 'missing']]);
-    if ('value' in read && read.value === 'missing') return { findings: [stoppedQueue(queue, 'missing', place)] };
-    const grants = decideGrants(live, what, queue, needed, await told(place, () => admin.queuePermissions(queue, needed)));
+    const read = await told(place, () => runtime.tasks.getQueue(queue), [
+      [grpcCode.notFound, 'missing'],
+    ]);
+    if ('value' in read && read.value === 'missing')
+      return { findings: [stoppedQueue(queue, 'missing', place)] };
+    const grants = decideGrants(
+      live,
+      what,
+      queue,
+      needed,
+      await told(place, () => admin.queuePermissions(queue, needed)),
+    );
     if ('value' in read) return merged([settingsOf(queue, read.value), grants]);
     const command = fixesFor(place).grant('cloudtasks.viewer', account, queue);
-    return merged([grants, { notChecked: [{ what: `state and attempts of ${what}`, why: read.unchecked, command }] }]);
+    return merged([
+      grants,
+      { notChecked: [{ what: `state and attempts of ${what}`, why: read.unchecked, command }] },
+    ]);
   });
   return merged(await Promise.all(outcomes));
 }
 
-/** A release on App Engine records itself in the database that it reads. For any other, the delay probe tells. */
+/**
+ * A release on App Engine records itself in the database that it reads. For any other, the delay
+ * probe tells.
+ */
 export async function checkReleaseDatabase({ place, scope, runtime }: Live): Promise<Outcome> {
   const what = 'release database';
   if (scope.without.release) return skipped(what, scope.without.release);
   const { queues, release } = runtime.config.delays;
   const [queue] = queues;
   if (queue === undefined) return skipped(what, noQueues);
-  const unknown = skipped(what, 'the release service has left no record; the delay probe shows whether it reads this database');
+  const unknown = skipped(
+    what,
+    'the release service has left no record; the delay probe shows whether it reads this database',
+  );
   if ('url' in release) return unknown;
   const address = { queue, service: release.service ?? '' };
   if (await isReleaseRecorded((await runtime.store()).releases, address))
-    return { checked: [{ what, found: `it reads ${place.postgres ? `the schema ${place.postgres.schema}` : place.database}` }] };
+    return {
+      checked: [
+        {
+          what,
+          found: `it reads ${place.postgres ? `the schema ${place.postgres.schema}` : place.database}`,
+        },
+      ],
+    };
   if (place.postgres) return unknown;
-  const elsewhere = await told(place, async () => runtime.readTerraformStore?.(({ releases }) => isReleaseRecorded(releases, address)));
+  const elsewhere = await told(place, async () =>
+    runtime.readTerraformStore?.(({ releases }) => isReleaseRecorded(releases, address)),
+  );
   if (!('value' in elsewhere && elsewhere.value)) return unknown;
   const why = `the release service reads the database ${terraformDatabase} and FIRESTORE_DATABASE is ${place.database}, so no delayed message is published`;
-  return { findings: [{ level: 'error', what, why, command: `export FIRESTORE_DATABASE=${terraformDatabase}` }] };
+  return {
+    findings: [
+      { level: 'error', what, why, command: `export FIRESTORE_DATABASE=${terraformDatabase}` },
+    ],
+  };
 }

@@ -24,7 +24,8 @@ const unlessGone = (deleting: Promise<unknown>) =>
 
 /**
  * Cancels a delayed probe and deletes its task.
- * @returns whether its entry may be deleted: a release that finds no entry for its task publishes a dead letter
+ * @returns whether its entry may be deleted: a release that finds no entry for its task publishes a
+ * dead letter
  */
 async function endDelay(live: Live, id: string): Promise<boolean> {
   const { runtime } = live;
@@ -33,28 +34,44 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
   if (!stored) return true;
   const { record, writtenAtMs } = stored;
   const { scheduler } = await runtime.delays.services();
-  const followUps = record.state === 'fired' ? [] : followUpsOf(record, runtime.config.delays.queues, nowMs);
+  const followUps =
+    record.state === 'fired' ? [] : followUpsOf(record, runtime.config.delays.queues, nowMs);
   const tasks = [...taskNamesOf(record, nowMs), ...followUps];
-  const remove = (names: readonly TaskName[]) => Promise.all(names.map((task) => scheduler.remove(task)));
+  const remove = (names: readonly TaskName[]) =>
+    Promise.all(names.map((task) => scheduler.remove(task)));
   const isOpen = record.state === 'pending' || record.state === 'releasing';
-  const wereIdle = isOpen && (await Promise.all(tasks.map((task) => untilIdle(live, task)))).every(Boolean);
+  const wereIdle =
+    isOpen && (await Promise.all(tasks.map((task) => untilIdle(live, task)))).every(Boolean);
   if (record.state === 'pending') await (await runtime.delays.commands()).cancel(id);
   await remove(tasks);
   const deletedAtMs = (await ledger.look(ledgerKeyOf(id))).nowMs;
-  if (record.state === 'fired' || record.dueAtMs > deletedAtMs || nowMs > writtenAtMs + longestAttemptMs) return true;
+  if (
+    record.state === 'fired' ||
+    record.dueAtMs > deletedAtMs ||
+    nowMs > writtenAtMs + longestAttemptMs
+  )
+    return true;
   if (!wereIdle) return false;
   await pause(system.clock, graceMs);
   await remove(followUps);
   return true;
 }
 
-/** Waits a little for an attempt that is under way. @returns whether the task is known to have none */
+/**
+ * Waits a little for an attempt that is under way.
+ * @returns whether the task is known to have none
+ */
 async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
-  // A worker that has begun a stored task has claimed its entry, or does so within the grace period.
+  // A worker that has begun a stored task has claimed its entry, or does so within the grace
+  // period.
   if (isStoredQueue(queue)) return true;
   const { clock } = system;
   const gone = [grpcCode.notFound, grpcCode.failedPrecondition].map((code) => [code, {}] as const);
-  for (const untilMs = clock.monotonicMs() + Math.min(place.timeoutMs / 2, 10_000); ; await pause(clock, 100)) {
+  for (
+    const untilMs = clock.monotonicMs() + Math.min(place.timeoutMs / 2, 10_000);
+    ;
+    await pause(clock, 100)
+  ) {
     const task = await told<TaskState>(place, () => admin.task(`${queue}/tasks/${id}`), gone);
     if ('unchecked' in task) return false;
     if (!task.value.lastAttempt || task.value.lastAttempt.responseStatus) return true;
@@ -64,7 +81,8 @@ async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promi
 
 /**
  * Deletes the tasks, documents and temporary resources of a run. It may be repeated.
- * @returns whether nothing is left, which is not so while the release may still be working on its task
+ * @returns whether nothing is left, which is not so while the release may still be working on its
+ * task
  */
 export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Promise<boolean> {
   const { pubsub, admin } = live;
@@ -79,15 +97,24 @@ export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Pro
     if (delayIds.length === ids.length) await unlessGone(pubsub.topic(names.topic).delete());
   };
   const deleted = await Promise.allSettled([
-    store.erase({ consumer: run.name, streams, unordered: [{ topic: run.topic, key: names.unordered }], delayIds, sinceMs: run.startedMs }),
+    store.erase({
+      consumer: run.name,
+      streams,
+      unordered: [{ topic: run.topic, key: names.unordered }],
+      delayIds,
+      sinceMs: run.startedMs,
+    }),
     run.hasOwnTopic && deleteTopic(),
     run.ownQueue !== '' && unlessGone(admin.deleteQueue(run.ownQueue)),
   ]);
-  for (const result of [...ended, ...deleted]) if (result.status === 'rejected') throw result.reason;
+  for (const result of [...ended, ...deleted])
+    if (result.status === 'rejected') throw result.reason;
   return delayIds.length === ids.length;
 }
 
-/** Acks every message of the probe subscription, by the store's clock: this machine's may be wrong. */
+/**
+ * Acks every message of the probe subscription, by the store's clock: this machine's may be wrong.
+ */
 export async function purge({ runtime, pubsub }: Live, topic: string): Promise<void> {
   const { nowMs } = await (await runtime.store()).delays.look(ledgerKeyOf(topic));
   await pubsub.subscription(shortName(topic)).seek(new Date(Math.ceil(nowMs) + 1));

@@ -16,7 +16,10 @@ export type Live = {
   readonly account: string;
   /** On an emulator that is known not to be strict. */
   readonly allowsAll?: boolean;
-  /** For checks and cleanup. The probes have a runtime of their own, which is closed before the cleanup. */
+  /**
+   * For checks and cleanup. The probes have a runtime of their own, which is closed before the
+   * cleanup.
+   */
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly admin: CloudAdmin;

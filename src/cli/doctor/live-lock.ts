@@ -12,7 +12,8 @@ const mostRuns = 20;
 export type Lock = ReturnType<typeof createLock>;
 
 /**
- * Lets one run at a time use the probe subscription. A run is listed in the lock before it creates anything, so the next one cleans up after it.
+ * Lets one run at a time use the probe subscription. A run is listed in the lock before it creates
+ * anything, so the next one cleans up after it.
  * @param onLost called if another run has taken over, as after this process was suspended
  */
 export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void) {
@@ -27,7 +28,8 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
     return held !== undefined;
   };
   const renew = async () => {
-    if (held && !(await write({ ...held.record, rev: held.record.rev + 1 }, held.version))) onLost();
+    if (held && !(await write({ ...held.record, rev: held.record.rev + 1 }, held.version)))
+      onLost();
   };
   const renewLater = () => {
     cancel = system.clock.after(renewEveryMs, () => {
@@ -42,7 +44,13 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
     const current = await settledGet(parts, lockKey);
     if (current) refuseUnreadable(current.record, 'the lock of doctor');
     const { runId = '', rev = 0, runs = [] } = current?.record ?? {};
-    if (current && runId !== '' && runId !== run.name && current.nowMs < current.writtenAtMs + leaseMs) return false;
+    if (
+      current &&
+      runId !== '' &&
+      runId !== run.name &&
+      current.nowMs < current.writtenAtMs + leaseMs
+    )
+      return false;
     const record = {
       v: 1,
       rev: rev + 1,
@@ -77,7 +85,11 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
       if (!held) return;
       const { record, version } = held;
       if (left.length === 0) await store.removeLock(lockKey, version);
-      else await write({ ...record, rev: record.rev + 1, runId: '', opId: run.name, runs: left }, version);
+      else
+        await write(
+          { ...record, rev: record.rev + 1, runId: '', opId: run.name, runs: left },
+          version,
+        );
       held = undefined;
     },
   };

@@ -26,8 +26,16 @@ const cancelledDelayMs = 3 * 3_600_000;
 
 export type Probes = ReturnType<typeof createProbes>;
 
-/** The probes of one run. They use the runtime of `connect`, without its relay and without the user's dead-letter topic. */
-export function createProbes(live: Live, run: ProbeRun, topic: string, clients: Pick<RuntimeDependencies, 'authClient'>) {
+/**
+ * The probes of one run. They use the runtime of `connect`, without its relay and without the
+ * user's dead-letter topic.
+ */
+export function createProbes(
+  live: Live,
+  run: ProbeRun,
+  topic: string,
+  clients: Pick<RuntimeDependencies, 'authClient'>,
+) {
   const { place, environment, settings, admin } = live;
   const names = namesOf(run);
   const {
@@ -35,7 +43,11 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
     delays: { storesTasks },
   } = live.runtime.config;
   // An emulator has no App Engine of its own, so there `connect` releases its messages itself.
-  const standsIn = !storesTasks && place.emulators.tasks !== undefined && settings.RELEASE_URL === '' && settings.RELEASE_SERVICE === '';
+  const standsIn =
+    !storesTasks &&
+    place.emulators.tasks !== undefined &&
+    settings.RELEASE_URL === '' &&
+    settings.RELEASE_SERVICE === '';
   const given = configOf(
     'connect',
     { ...environment, DEAD_LETTER_TOPIC: undefined },
@@ -49,10 +61,15 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       ...(standsIn && { release: { service: run.name } }),
     },
   );
-  const config = { ...given, isLocal: false, delays: { ...given.delays, mayMissRelease: false, isOnAppEngine: standsIn } };
+  const config = {
+    ...given,
+    isLocal: false,
+    delays: { ...given.delays, mayMissRelease: false, isOnAppEngine: standsIn },
+  };
 
   /** The warnings of the library, which say why a call that resolved has not done all its work. */
-  const warnings: { readonly delayId?: string; readonly reason?: string; readonly text: string }[] = [];
+  const warnings: { readonly delayId?: string; readonly reason?: string; readonly text: string }[] =
+    [];
   const note = (fields: object, text: string) => void warnings.push({ ...fields, text });
   const log: Log = { debug() {}, info() {}, warn: note, error: note };
   let duplicates = 0;
@@ -64,15 +81,20 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
   const handle = async (message: Message) => {
     const key = message.attributes[attribute.key] ?? '';
     handled.push({ key, message });
-    return key === names.poison ? deadLetter('malformed', 'a probe of pubsub-toolkit doctor') : undefined;
+    return key === names.poison
+      ? deadLetter('malformed', 'a probe of pubsub-toolkit doctor')
+      : undefined;
   };
   const text = 'a probe of pubsub-toolkit doctor';
-  const send = (key: string, more: object = {}) => runtime.publish(topic, [{ key, text, ...more }], undefined);
+  const send = (key: string, more: object = {}) =>
+    runtime.publish(topic, [{ key, text, ...more }], undefined);
   const ok = (what: string, found: string): Outcome => ({ checked: [{ what, found }] });
   const expectKeys = (start: string, expected: readonly string[]) => {
     const keys = runsOf(start).map(({ key }) => key);
     if (keys.join() !== expected.join())
-      throw new Error(`the handler ran for ${keys.join(', ')}, and should have for ${expected.join(', ')}`);
+      throw new Error(
+        `the handler ran for ${keys.join(', ')}, and should have for ${expected.join(', ')}`,
+      );
   };
 
   /** @throws the reason why the library could not create or delete the task of a delayed message */
@@ -97,24 +119,42 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
     };
     const listener = Object.assign(noting, { fetch: release.fetch });
     // On standby it gets only the tasks of its own service.
-    standIn ??= serveReleases(runtime, listener, { queues: config.delays.queues, service: run.name, standby: true });
+    standIn ??= serveReleases(runtime, listener, {
+      queues: config.delays.queues,
+      service: run.name,
+      standby: true,
+    });
     return standIn;
   };
 
   /** Releases the delayed probe, and no other message, unless a worker is faster. */
   const releaseStored = async (until: Until): Promise<Outcome> => {
-    const [{ scheduler }, { release }] = await Promise.all([runtime.delays.services(), runtime.delays.taskCalls()]);
+    const [{ scheduler }, { release }] = await Promise.all([
+      runtime.delays.services(),
+      runtime.delays.taskCalls(),
+    ]);
     return until('the delayed message was not published', async () => {
       const { record, nowMs, name } = await entryOf(names.delayed);
       if (record.state === 'fired') {
         const by = hasStoodIn ? 'doctor itself, as no worker was faster' : 'a worker';
-        return runsOf(names.delayed).length > 0 && ok('delay', `a delayed message waited in the database, and was published by ${by}`);
+        return (
+          runsOf(names.delayed).length > 0 &&
+          ok('delay', `a delayed message waited in the database, and was published by ${by}`)
+        );
       }
       if (nowMs < record.dueAtMs + workersFirstMs) return undefined;
-      if (!(await scheduler.exists(name)) && (await entryOf(names.delayed)).record.state === 'pending')
+      if (
+        !(await scheduler.exists(name)) &&
+        (await entryOf(names.delayed)).record.state === 'pending'
+      )
         throw new Error('the delayed message has no task');
       const schedule = async ({ id, body }: Task) => {
-        const { kind } = await release({ id, queue: shortName(record.queue), body: Buffer.from(body).toString(), attempt: 1 });
+        const { kind } = await release({
+          id,
+          queue: shortName(record.queue),
+          body: Buffer.from(body).toString(),
+          attempt: 1,
+        });
         hasStoodIn ||= kind === 'published';
       };
       await createEntryTask({ ...scheduler, schedule }, record);
@@ -127,17 +167,31 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
     lastWarning: () => warnings.findLast(({ reason }) => reason !== undefined),
 
     async subscribe(): Promise<void> {
-      const consumer = { name: run.name, mode: 'lease', dedup: {}, fifo: { startAt: 1, options: { holdMs: 0 } } } as const;
+      const consumer = {
+        name: run.name,
+        mode: 'lease',
+        dedup: {},
+        fifo: { startAt: 1, options: { holdMs: 0 } },
+      } as const;
       await runtime.subscribe({ name: shortName(topic), topic, consumer, pull: {} }, handle);
     },
 
     async once(until: Until): Promise<Outcome> {
-      const [records, id] = [await runtime.records(), dedupIdOf({ consumer: run.name, key: names.once, round: 0 })];
+      const [records, id] = [
+        await runtime.records(),
+        dedupIdOf({ consumer: run.name, key: names.once, round: 0 }),
+      ];
       await send(names.once);
-      await until('the first message was not handled', async () => (await records.get(id))?.record.state === 'done');
+      await until(
+        'the first message was not handled',
+        async () => (await records.get(id))?.record.state === 'done',
+      );
       const before = duplicates;
       await send(names.once);
-      await until('the second message has not arrived', () => duplicates > before || runsOf(names.once).length > 1);
+      await until(
+        'the second message has not arrived',
+        () => duplicates > before || runsOf(names.once).length > 1,
+      );
       expectKeys(names.once, [names.once]);
       return ok('once', 'one key was published twice, and handled once');
     },
@@ -146,7 +200,11 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       const keyOf = (sequence: number) => `${names.ordered}-${sequence}`;
       // `publish` numbers messages in order, so these get their numbers by hand.
       const sendNumber = (sequence: number) => {
-        const position = { [attribute.stream]: names.ordered, [attribute.epoch]: `${run.startedMs}`, [attribute.sequence]: `${sequence}` };
+        const position = {
+          [attribute.stream]: names.ordered,
+          [attribute.epoch]: `${run.startedMs}`,
+          [attribute.sequence]: `${sequence}`,
+        };
         const attributes = { [attribute.key]: keyOf(sequence), ...position };
         return runtime.publisher.publish(run.topic, [{ data: Buffer.from(text), attributes }]);
       };
@@ -155,7 +213,8 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       await sendNumber(2);
       await until(
         'the early messages were not parked',
-        async () => runsOf(names.ordered).length > 0 || (await commands.status(names.ordered)).parked >= 2,
+        async () =>
+          runsOf(names.ordered).length > 0 || (await commands.status(names.ordered)).parked >= 2,
       );
       await sendNumber(1);
       await until('not all three messages were handled', () => runsOf(names.ordered).length >= 3);
@@ -168,11 +227,19 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
         { key: names.committed, stream: names.committed, text },
         { key: names.unordered, text },
       ];
-      // Not a user transaction: on Firestore, that would leave a commit receipt which the cleanup cannot find.
-      await (await runtime.store()).transaction((transaction) => runtime.publish(topic, messages, transaction));
+      // Not a user transaction: on Firestore, that would leave a commit receipt which the cleanup
+      // cannot find.
+      await (await runtime.store()).transaction((transaction) =>
+        runtime.publish(topic, messages, transaction),
+      );
       await runtime.flush();
-      await until('the messages have not left the outbox', () => messages.every(({ key }) => runsOf(key).length > 0));
-      return ok('transaction', 'two messages were committed, published from the outbox, and handled');
+      await until('the messages have not left the outbox', () =>
+        messages.every(({ key }) => runsOf(key).length > 0),
+      );
+      return ok(
+        'transaction',
+        'two messages were committed, published from the outbox, and handled',
+      );
     },
 
     async delay(until: Until): Promise<Outcome> {
@@ -183,24 +250,44 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       if (storesTasks) return releaseStored(until);
       const { task, record: first } = await entryOf(names.delayed);
       const { dueAtMs } = first;
-      const probe = { release: config.delays.release, queue: first.queue, topic, isOwnTopic: run.hasOwnTopic };
-      const [followUp] = followUpsOf(first, config.delays.queues, dueAtMs).map(({ queue, id }) => `${queue}/tasks/${id}`);
-      const awaited = 'the release service has not published the message (with roles/cloudtasks.viewer doctor can show its response)';
+      const probe = {
+        release: config.delays.release,
+        queue: first.queue,
+        topic,
+        isOwnTopic: run.hasOwnTopic,
+      };
+      const [followUp] = followUpsOf(first, config.delays.queues, dueAtMs).map(
+        ({ queue, id }) => `${queue}/tasks/${id}`,
+      );
+      const awaited =
+        'the release service has not published the message (with roles/cloudtasks.viewer doctor can show its response)';
       return until(awaited, async () => {
         const { record } = await entryOf(names.delayed);
         const [arrived] = runsOf(names.delayed);
         if (arrived && record.state === 'fired') {
           const lateMs = Math.round((arrived.message.publishTimeMs ?? dueAtMs) - dueAtMs);
-          const by = hasStoodIn ? 'doctor itself, as no release service is configured,' : 'the release service';
+          const by = hasStoodIn
+            ? 'doctor itself, as no release service is configured,'
+            : 'the release service';
           return ok('delay', `${by} published a delayed message ${lateMs} ms after its due time`);
         }
         if (record.state === 'fired') return undefined;
         const state = await told(place, () => admin.task(task));
-        if ('unchecked' in state && !(followUp && 'value' in (await told(place, () => admin.task(followUp))))) return undefined;
-        // Read after the task, so that it shows what the failed attempt wrote. A claimed entry never becomes pending again.
+        if (
+          'unchecked' in state &&
+          !(followUp && 'value' in (await told(place, () => admin.task(followUp))))
+        )
+          return undefined;
+        // Read after the task, so that it shows what the failed attempt wrote. A claimed entry
+        // never becomes pending again.
         const { state: now } = (await entryOf(names.delayed)).record;
         const releasing = { ...probe, hasClaimed: now === 'releasing' };
-        return now !== 'fired' && ('value' in state ? decideRelease(place, state.value, releasing) : decideGivenUp(place, releasing));
+        return (
+          now !== 'fired' &&
+          ('value' in state
+            ? decideRelease(place, state.value, releasing)
+            : decideGivenUp(place, releasing))
+        );
       });
     },
 
@@ -213,7 +300,11 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       if (outcome !== 'cancelled' || record.state !== 'cancelled')
         throw new Error(`cancel returned ${outcome}, and the message is ${record.state}`);
       const { scheduler } = await runtime.delays.services();
-      if (storesTasks ? await scheduler.exists(name) : 'value' in (await told(place, () => admin.task(task))))
+      if (
+        storesTasks
+          ? await scheduler.exists(name)
+          : 'value' in (await told(place, () => admin.task(task)))
+      )
         throw new Error('the task of the cancelled message still exists');
       return ok('cancel', 'a delayed message was cancelled, and its task deleted');
     },
@@ -223,7 +314,9 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       await send(names.poison);
       await until(
         'the message has not become a dead letter',
-        async () => (await commands.count(selectionOf('doctor', { consumer: run.name, key: names.poison }))) > 0,
+        async () =>
+          (await commands.count(selectionOf('doctor', { consumer: run.name, key: names.poison }))) >
+          0,
       );
       return ok('dead letter', 'a rejected message was stored as a dead letter');
     },

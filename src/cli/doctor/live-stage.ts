@@ -27,8 +27,15 @@ const temporarySubscription = {
   messageRetentionDuration: { seconds: 600 },
 };
 
-/** Prepares the topic, the subscription and the lock for one run's probes, and removes everything afterwards. */
-export async function createStage(live: Live, clients: Pick<RuntimeDependencies, 'authClient'>, onLost: () => void) {
+/**
+ * Prepares the topic, the subscription and the lock for one run's probes, and removes everything
+ * afterwards.
+ */
+export async function createStage(
+  live: Live,
+  clients: Pick<RuntimeDependencies, 'authClient'>,
+  onLost: () => void,
+) {
   const { place, settings, account, runtime, pubsub } = live;
   const { probes: store, name: product } = await runtime.uncheckedStore();
   const { storesTasks } = runtime.config.delays;
@@ -43,7 +50,12 @@ export async function createStage(live: Live, clients: Pick<RuntimeDependencies,
     startedMs: system.clock.nowMs(),
     hasOwnTopic: settings.PROBE_TOPIC === '',
     ownQueue:
-      place.emulators.tasks && settings.TASK_QUEUES === '' && !storesTasks && !live.scope.without.release ? `${parent}/queues/${name}` : '',
+      place.emulators.tasks &&
+      settings.TASK_QUEUES === '' &&
+      !storesTasks &&
+      !live.scope.without.release
+        ? `${parent}/queues/${name}`
+        : '',
   };
   const subscription = shortName(topic);
   const lock = createLock(store, run, onLost);
@@ -54,7 +66,11 @@ export async function createStage(live: Live, clients: Pick<RuntimeDependencies,
   let creating: Promise<unknown> = Promise.resolve();
 
   const checkProbeTopic = async (): Promise<Outcome> => {
-    const found = await readTopic(pubsub, { name: topic, need: 'PROBE_TOPIC names it', isForLetters: false }, place);
+    const found = await readTopic(
+      pubsub,
+      { name: topic, need: 'PROBE_TOPIC names it', isForLetters: false },
+      place,
+    );
     const { subscriptions } = found;
     if ('unchecked' in subscriptions) {
       const why = `it cannot be read, so probes might reach other subscriptions; reading it requires roles/pubsub.viewer (${subscriptions.unchecked})`;
@@ -65,11 +81,24 @@ export async function createStage(live: Live, clients: Pick<RuntimeDependencies,
     const read = await readSubscription(pubsub, subscription, place);
     const grants = merged([
       await checkPubsubGrants(live, 'topic', topic, ['pubsub.topics.publish']),
-      await checkPubsubGrants(live, 'subscription', subscription, ['pubsub.subscriptions.consume', 'pubsub.subscriptions.get']),
+      await checkPubsubGrants(live, 'subscription', subscription, [
+        'pubsub.subscriptions.consume',
+        'pubsub.subscriptions.get',
+      ]),
     ]);
     const isMissing = !subscriptions.value.includes(subscription) && 'unchecked' in read.found;
-    const fault = decideProbeTopic(place, topic, subscriptions.value, isMissing ? { ...read, found: { value: undefined } } : read);
-    return { findings: fault && (isMissing || 'value' in read.found || grants.findings.length === 0) ? [fault] : grants.findings };
+    const fault = decideProbeTopic(
+      place,
+      topic,
+      subscriptions.value,
+      isMissing ? { ...read, found: { value: undefined } } : read,
+    );
+    return {
+      findings:
+        fault && (isMissing || 'value' in read.found || grants.findings.length === 0)
+          ? [fault]
+          : grants.findings,
+    };
   };
 
   const createTemporary = async (): Promise<Outcome> => {
@@ -130,7 +159,8 @@ export async function createStage(live: Live, clients: Pick<RuntimeDependencies,
     async cleanUp(): Promise<Outcome> {
       await Promise.all([probes.close(), creating]);
       const runs = await lock.runs();
-      if (runs.length === 0) return { notChecked: [{ what: 'cleanup', why: 'this run has nothing to remove' }] };
+      if (runs.length === 0)
+        return { notChecked: [{ what: 'cleanup', why: 'this run has nothing to remove' }] };
       const left: ProbeRun[] = [];
       const outcomes = runs.map(async (listed): Promise<Outcome> => {
         const one = listed.name === name ? toClean : listed;
@@ -150,7 +180,9 @@ export async function createStage(live: Live, clients: Pick<RuntimeDependencies,
           left.push(one);
           const why = `they could not be removed, and the next run tries again: ${textOf(error)}`;
           const command = 'npx pubsub-toolkit doctor --live';
-          return one === toClean ? { findings: [{ level: 'warning', what, why, command }] } : { notChecked: [{ what, why }] };
+          return one === toClean
+            ? { findings: [{ level: 'warning', what, why, command }] }
+            : { notChecked: [{ what, why }] };
         }
       });
       const outcome = merged(await Promise.all(outcomes));
@@ -165,7 +197,12 @@ export async function createStage(live: Live, clients: Pick<RuntimeDependencies,
         checked:
           left.length > 0
             ? []
-            : [{ what: 'cleanup', found: `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}` }],
+            : [
+                {
+                  what: 'cleanup',
+                  found: `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}`,
+                },
+              ],
       };
     },
   };

@@ -4,10 +4,20 @@ import { printable } from '../command-line/printable.ts';
 import type { Finding, Outcome } from './facts.ts';
 import { coloured, problemLines } from './lines.ts';
 
-export type Step = Required<Outcome> & { readonly name: string; readonly status: 'ok' | 'failed' | 'not checked'; readonly ms: number };
+export type Step = Required<Outcome> & {
+  readonly name: string;
+  readonly status: 'ok' | 'failed' | 'not checked';
+  readonly ms: number;
+};
 
-/** Polls until `read` gives a truthy value. @param awaited what has not happened if the step times out meanwhile */
-export type Until = <T>(awaited: string, read: () => T | Promise<T>) => Promise<NonNullable<Exclude<T, false>>>;
+/**
+ * Polls until `read` gives a truthy value.
+ * @param awaited what has not happened if the step times out meanwhile
+ */
+export type Until = <T>(
+  awaited: string,
+  read: () => T | Promise<T>,
+) => Promise<NonNullable<Exclude<T, false>>>;
 
 export type StepsParts = {
   readonly timeoutMs: number;
@@ -23,11 +33,22 @@ export type StepsParts = {
 const pollMs = 100;
 
 /** Runs steps one at a time, each until it ends, times out or is interrupted. */
-export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => outcome, onStart, onEnd }: StepsParts) {
+export function createSteps({
+  timeoutMs,
+  signal,
+  explain,
+  amend = (outcome) => outcome,
+  onStart,
+  onEnd,
+}: StepsParts) {
   const { clock } = system;
   const steps: Step[] = [];
 
-  const bounded = async (name: string, work: (until: Until) => Outcome | Promise<Outcome>, mayInterrupt: boolean): Promise<Outcome> => {
+  const bounded = async (
+    name: string,
+    work: (until: Until) => Outcome | Promise<Outcome>,
+    mayInterrupt: boolean,
+  ): Promise<Outcome> => {
     let [awaited, isOver] = ['a service has not responded', false];
     const until: Until = async (what, read) => {
       awaited = what;
@@ -39,7 +60,8 @@ export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => o
     };
     const { promise: ended, resolve } = Promise.withResolvers<Outcome>();
     const fail = (reason: string) => isOver || resolve({ findings: [explain(name, reason)] });
-    const interrupt = () => mayInterrupt && resolve({ notChecked: [{ what: name, why: textOf(signal.reason) }] });
+    const interrupt = () =>
+      mayInterrupt && resolve({ notChecked: [{ what: name, why: textOf(signal.reason) }] });
     const cancel = clock.after(timeoutMs, () => fail(`${awaited} after ${timeoutMs / 1_000} s`));
     signal.addEventListener('abort', interrupt);
     (async () => work(until))().then(resolve, (error: unknown) => fail(textOf(error)));
@@ -50,14 +72,34 @@ export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => o
     });
   };
 
-  /** After an interrupt it runs only a step with `mayInterrupt` false. @returns whether it ran, and found no error */
-  const run = async (name: string, work: Parameters<typeof bounded>[1], mayInterrupt = true): Promise<boolean> => {
+  /**
+   * After an interrupt it runs only a step with `mayInterrupt` false.
+   * @returns whether it ran, and found no error
+   */
+  const run = async (
+    name: string,
+    work: Parameters<typeof bounded>[1],
+    mayInterrupt = true,
+  ): Promise<boolean> => {
     if (signal.aborted && mayInterrupt) return false;
     onStart(name);
     const startMs = clock.monotonicMs();
-    const { findings = [], notChecked = [], checked = [], notes = [] } = amend(await bounded(name, work, mayInterrupt));
+    const {
+      findings = [],
+      notChecked = [],
+      checked = [],
+      notes = [],
+    } = amend(await bounded(name, work, mayInterrupt));
     const status = findings.length > 0 ? 'failed' : checked.length > 0 ? 'ok' : 'not checked';
-    const step = { name, status, ms: Math.round(clock.monotonicMs() - startMs), findings, notChecked, checked, notes } as const;
+    const step = {
+      name,
+      status,
+      ms: Math.round(clock.monotonicMs() - startMs),
+      findings,
+      notChecked,
+      checked,
+      notes,
+    } as const;
     steps.push(step);
     onEnd(step);
     return !signal.aborted && findings.every(({ level }) => level !== 'error');
@@ -66,13 +108,32 @@ export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => o
 }
 
 /** The step's line, and below it each fix and whatever else it found. */
-export function stepLines({ name, status, ms, findings, notChecked, checked, notes }: Step): string[] {
+export function stepLines({
+  name,
+  status,
+  ms,
+  findings,
+  notChecked,
+  checked,
+  notes,
+}: Step): string[] {
   const [problem] = status === 'failed' ? findings : status === 'not checked' ? notChecked : [];
-  const parts = problem ? [[problem.what, problem.why]] : checked.map(({ what, found }) => [what, found]);
-  const text = parts.map(([what, found]) => (what === name ? found : `${what}: ${found}`)).join('; ');
-  const others = { notes, findings: findings.filter((one) => one !== problem), notChecked: notChecked.filter((one) => one !== problem) };
+  const parts = problem
+    ? [[problem.what, problem.why]]
+    : checked.map(({ what, found }) => [what, found]);
+  const text = parts
+    .map(([what, found]) => (what === name ? found : `${what}: ${found}`))
+    .join('; ');
+  const others = {
+    notes,
+    findings: findings.filter((one) => one !== problem),
+    notChecked: notChecked.filter((one) => one !== problem),
+  };
   return [
     `${coloured(status)}${' '.repeat(13 - status.length)}${name.padEnd(20)}${`${ms} ms`.padStart(8)}  ${printable(text)}`,
-    ...[...(problem?.command === undefined ? [] : [printable(problem.command)]), ...problemLines(others)].map((line) => `    ${line}`),
+    ...[
+      ...(problem?.command === undefined ? [] : [printable(problem.command)]),
+      ...problemLines(others),
+    ].map((line) => `    ${line}`),
   ];
 }

@@ -8,12 +8,22 @@ const intervalMs = 60_000;
 const mostFollowUps = 100;
 
 /**
- * A release that reaches `DELAY_MAX_ATTEMPTS` ends the task, and creates a later one under a name that the ledger does not record.
+ * A release that reaches `DELAY_MAX_ATTEMPTS` ends the task, and creates a later one under a name
+ * that the ledger does not record.
  * @param queues those of the release
  * @returns every name that such a task may have by now, oldest first
  */
-export function followUpsOf(record: DelayRecord, queues: readonly string[], nowMs: number): TaskName[] {
+export function followUpsOf(
+  record: DelayRecord,
+  queues: readonly string[],
+  nowMs: number,
+): TaskName[] {
   const count = Math.min(Math.floor((nowMs - record.dueAtMs) / intervalMs) + 2, mostFollowUps);
-  const ids = Array.from({ length: Math.max(count, 0) }, (_, index) => ledgerTaskId(record, index + 2));
-  return ids.map((id) => ({ id, queue: queues.length > 0 ? taskQueueOf(id, queues) : record.queue }));
+  const ids = Array.from({ length: Math.max(count, 0) }, (_, index) =>
+    ledgerTaskId(record, index + 2),
+  );
+  return ids.map((id) => ({
+    id,
+    queue: queues.length > 0 ? taskQueueOf(id, queues) : record.queue,
+  }));
 }

@@ -66,7 +66,10 @@ export async function runLive({
     PROBE_TOPIC: probeTopic,
   });
   // A request times out before its step does, so that the step can say which one it was.
-  const place = { ...placeOf(settings, environment, ownPackage().folder, postgres?.place), timeoutMs: timeoutMs / 2 };
+  const place = {
+    ...placeOf(settings, environment, ownPackage().folder, postgres?.place),
+    timeoutMs: timeoutMs / 2,
+  };
   checkProbeTopicName(trimAndUnquote(probeTopic ?? ''), [
     ...flags.topic,
     ...subscriptions,
@@ -81,7 +84,10 @@ export async function runLive({
     );
   const identity = isLocal ? undefined : await findIdentity(impersonated);
   const clients = { authClient: identity?.authClient };
-  const runtime = openRuntime(configOf('doctor', environment, { postgres: postgres?.address }), { ...clients, log: silent });
+  const runtime = openRuntime(configOf('doctor', environment, { postgres: postgres?.address }), {
+    ...clients,
+    log: silent,
+  });
   const admin = cloudAdmin({ ...place, credentials: identity?.headers });
   const live: Live = {
     place,
@@ -96,13 +102,19 @@ export async function runLive({
 
   const stop = new AbortController();
   const interrupt = () => stop.abort(new Error('interrupted'));
-  const stage = await createStage(live, clients, () => stop.abort(new Error('another doctor --live has taken over')));
+  const stage = await createStage(live, clients, () =>
+    stop.abort(new Error('another doctor --live has taken over')),
+  );
   const { run, steps } = createSteps({
     timeoutMs,
     signal: stop.signal,
     explain(step, reason) {
       const warning = / after [\d.]+ s$/.test(reason) && stage.probes.lastWarning();
-      return decideFailure(live, step, warning ? `${reason}; the last warning was "${warning.text}": ${warning.reason}` : reason);
+      return decideFailure(
+        live,
+        step,
+        warning ? `${reason}; the last warning was "${warning.text}": ${warning.reason}` : reason,
+      );
     },
     amend: (outcome) => locatedOutcome(outcome, location),
     onStart: say,
@@ -114,9 +126,14 @@ export async function runLive({
   try {
     const as =
       identity &&
-      (identity.email ? `as ${identity.email}` : "as a user, whose grants are not the service's (see --impersonate-service-account)");
+      (identity.email
+        ? `as ${identity.email}`
+        : "as a user, whose grants are not the service's (see --impersonate-service-account)");
     const found = `project ${place.projectId}, ${as ?? 'on an emulator'}`;
-    const isSet = await run('settings', () => ({ ...settingsOf({ settings: wrong }), checked: [{ what: 'settings', found }] }));
+    const isSet = await run('settings', () => ({
+      ...settingsOf({ settings: wrong }),
+      checked: [{ what: 'settings', found }],
+    }));
     if (isSet && (await reachServices(live, run))) {
       const names = subscriptions.map((name) => nameIn(name, place));
       const obstacles = await check(live, run, flags.topic, names);
@@ -128,31 +145,58 @@ export async function runLive({
     }
   } finally {
     for (const signal of signals) process.off(signal, interrupt);
-    await withTimeout(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', runtime.close()).catch(() => {});
+    await withTimeout(
+      system.clock,
+      closeMs,
+      'SERVICE_UNAVAILABLE',
+      'closing',
+      runtime.close(),
+    ).catch(() => {});
   }
   const outcome = merged(steps);
   const { aborted, reason } = stop.signal;
-  if (flags.json) print(printable(JSON.stringify({ doctor: { ...outcome, steps, ...(aborted && { stopped: textOf(reason) }) } })));
-  else for (const line of aborted ? [`stopped: ${textOf(reason)}`] : summaryLines(outcome, isLocal)) print(line);
+  if (flags.json)
+    print(
+      printable(
+        JSON.stringify({
+          doctor: { ...outcome, steps, ...(aborted && { stopped: textOf(reason) }) },
+        }),
+      ),
+    );
+  else
+    for (const line of aborted ? [`stopped: ${textOf(reason)}`] : summaryLines(outcome, isLocal))
+      print(line);
   return aborted ? 2 : exitCodeOf(outcome);
 }
 
 /** @throws UsageError */
 function timeoutOf(seconds = '60'): number {
   if (!/^\d+$/.test(seconds) || Number(seconds) < 1 || Number(seconds) > 3_600)
-    throw new UsageError(`--timeout is ${JSON.stringify(seconds)}; it must be a whole number of seconds from 1 to 3600`);
+    throw new UsageError(
+      `--timeout is ${JSON.stringify(seconds)}; it must be a whole number of seconds from 1 to 3600`,
+    );
   return Number(seconds) * 1_000;
 }
 
-/** Its subscription is purged, so a topic with real messages must never be taken for it. @throws INVALID_SETTINGS */
+/**
+ * Its subscription is purged, so a topic with real messages must never be taken for it.
+ * @throws INVALID_SETTINGS
+ */
 function checkProbeTopicName(topic: string, usersOwn: readonly string[]): void {
-  if (topic === '' || (/probe/i.test(shortName(topic)) && !usersOwn.map(shortName).includes(shortName(topic)))) return;
+  if (
+    topic === '' ||
+    (/probe/i.test(shortName(topic)) && !usersOwn.map(shortName).includes(shortName(topic)))
+  )
+    return;
   throw invalid(
     `the probe topic is ${JSON.stringify(topic)}; it must have "probe" in its name and serve nothing else, because doctor deletes the messages of its subscription`,
   );
 }
 
-/** @returns whether every service answers @throws SERVICE_UNAVAILABLE if it is unknown why one does not */
+/**
+ * @returns whether every service answers
+ * @throws SERVICE_UNAVAILABLE if it is unknown why one does not
+ */
 async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run): Promise<boolean> {
   const [queue] = runtime.config.delays.queues;
   let unknown: Outcome['notChecked'] = [];
@@ -161,32 +205,53 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
     const store = place.postgres ? undefined : await runtime.store();
     const [ofPubsub, firestore, tasks] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
-      scope.without.database || !store ? ({ value: 'answers' } as const) : reachOf('firestore', place, () => store.ready()),
+      scope.without.database || !store
+        ? ({ value: 'answers' } as const)
+        : reachOf('firestore', place, () => store.ready()),
       queue === undefined
         ? undefined
-        : reachOf('tasks', place, () => runtime.tasks.schedulerFor(runtime.config.delays.release).stateOf(queue)),
+        : reachOf('tasks', place, () =>
+            runtime.tasks.schedulerFor(runtime.config.delays.release).stateOf(queue),
+          ),
     ]);
-    const outcome = servicesOf({ services: { pubsub: ofPubsub, firestore, ...(tasks && { tasks }) }, place });
+    const outcome = servicesOf({
+      services: { pubsub: ofPubsub, firestore, ...(tasks && { tasks }) },
+      place,
+    });
     unknown = outcome.notChecked;
     const found =
       scope.without.database || !store
         ? `Pub/Sub ${tasks ? 'and Cloud Tasks answer' : 'answers'}`
         : `${tasks ? 'Pub/Sub, Firestore and Cloud Tasks' : 'Pub/Sub and Firestore'} answer`;
-    return outcome.findings?.length || unknown?.length ? outcome : { checked: [{ what: 'services', found }] };
+    return outcome.findings?.length || unknown?.length
+      ? outcome
+      : { checked: [{ what: 'services', found }] };
   });
   if (isReached && unknown.length > 0)
-    throw new ToolkitError('SERVICE_UNAVAILABLE', unknown.map(({ what, why }) => `${what} cannot be queried: ${why}`).join('; '));
+    throw new ToolkitError(
+      'SERVICE_UNAVAILABLE',
+      unknown.map(({ what, why }) => `${what} cannot be queried: ${why}`).join('; '),
+    );
   return isReached;
 }
 
-/** Why probes cannot be sent: all of them, those that query, and the delayed ones. A cause is reported once, by its own step. */
+/**
+ * Why probes cannot be sent: all of them, those that query, and the delayed ones. A cause is
+ * reported once, by its own step.
+ */
 type Obstacles = { readonly [Kind in 'all' | 'queries' | 'delays']: string | false };
 
 /** Runs a step, or lists it with the reason why it is left out. */
-const runUnless = (run: Run) => (obstacle: string | false, name: string, work: Parameters<Run>[1]) =>
-  run(name, obstacle ? () => ({ notChecked: [{ what: name, why: obstacle }] }) : work);
+const runUnless =
+  (run: Run) => (obstacle: string | false, name: string, work: Parameters<Run>[1]) =>
+    run(name, obstacle ? () => ({ notChecked: [{ what: name, why: obstacle }] }) : work);
 
-async function check(given: Live, run: Run, topics: readonly string[], names: readonly string[]): Promise<Obstacles> {
+async function check(
+  given: Live,
+  run: Run,
+  topics: readonly string[],
+  names: readonly string[],
+): Promise<Obstacles> {
   const { place, scope, runtime, pubsub, admin } = given;
   let live = given;
   const unless = runUnless(run);
@@ -196,7 +261,8 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   const noDatabase = scope.without.database || (!isReadable && 'the step "database" failed');
   const onDatabase = (name: string, work: () => Promise<Outcome>) => unless(noDatabase, name, work);
   // A migration creates the indexes of Postgres.
-  const onFirestore = async (name: string, work: () => Promise<Outcome>) => place.postgres !== undefined || onDatabase(name, work);
+  const onFirestore = async (name: string, work: () => Promise<Outcome>) =>
+    place.postgres !== undefined || onDatabase(name, work);
   if (place.postgres) live = { ...given, allowsAll: await checks.isPermissiveEmulator(place) };
   let indexes: readonly Index[] = [];
   let subscriptions: readonly Subscription[] = [];
@@ -206,7 +272,10 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   });
   const hasFieldIndexes = await onFirestore('TTL and exemptions', async () => {
     const fields = await fieldsOf(admin, indexes, place, scope);
-    live = { ...given, allowsAll: 'unchecked' in fields.found && fields.found.unchecked === unenforced };
+    live = {
+      ...given,
+      allowsAll: 'unchecked' in fields.found && fields.found.unchecked === unenforced,
+    };
     return checks.checkFields(live, fields);
   });
   await run('subscriptions', async () => {
@@ -218,11 +287,14 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   await run('push', () => checks.checkPushes(live, subscriptions));
   const { storesTasks } = runtime.config.delays;
   const hasQueues = storesTasks || (await run('queues', () => checks.checkQueues(live)));
-  const hasRelease = storesTasks || (await onDatabase('release database', () => checks.checkReleaseDatabase(live)));
+  const hasRelease =
+    storesTasks || (await onDatabase('release database', () => checks.checkReleaseDatabase(live)));
   return {
     all: noDatabase,
     queries: !(hasIndexes && hasFieldIndexes) && 'an index is missing',
-    delays: (!hasQueues && 'the step "queues" failed') || (!hasRelease && 'the step "release database" failed'),
+    delays:
+      (!hasQueues && 'the step "queues" failed') ||
+      (!hasRelease && 'the step "release database" failed'),
   };
 }
 
@@ -241,6 +313,10 @@ async function probe(
   await unless(without.streams || all || obstacles.queries, 'in order', probes.inOrder);
   await unless(without.outbox || all || obstacles.queries, 'transaction', probes.transaction);
   await unless(delays, 'delay', probes.delay);
-  await unless(delays || (!probes.hasCreatedTask() && 'the step "delay" could not create its task'), 'cancel', probes.cancel);
+  await unless(
+    delays || (!probes.hasCreatedTask() && 'the step "delay" could not create its task'),
+    'cancel',
+    probes.cancel,
+  );
   await unless(without.deadLetters || all || obstacles.queries, 'dead letter', probes.deadLetter);
 }

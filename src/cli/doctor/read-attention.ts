@@ -4,7 +4,11 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
-import { type ProblemsReport, readProblems, thorough } from '../../shared/diagnosis/read-problems.ts';
+import {
+  type ProblemsReport,
+  readProblems,
+  thorough,
+} from '../../shared/diagnosis/read-problems.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
@@ -24,17 +28,29 @@ export type Attention = {
   readonly isEmpty: boolean;
 };
 
-export type Narrowing = { readonly subscriptions?: readonly string[]; readonly storesLetters?: boolean; readonly hasPubsub?: boolean };
+export type Narrowing = {
+  readonly subscriptions?: readonly string[];
+  readonly storesLetters?: boolean;
+  readonly hasPubsub?: boolean;
+};
 
 const mostGroups = 100;
 
-/** Changes nothing. `CONSUMER`, or else the named subscriptions, narrow it to their consumers. @throws STORE_UNAVAILABLE */
-export async function readAttention(runtime: OpenRuntime, narrowing: Narrowing = {}): Promise<Attention> {
+/**
+ * Changes nothing. `CONSUMER`, or else the named subscriptions, narrow it to their consumers.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readAttention(
+  runtime: OpenRuntime,
+  narrowing: Narrowing = {},
+): Promise<Attention> {
   const { subscriptions = [], storesLetters = true, hasPubsub = true } = narrowing;
   const { CONSUMER } = runtime.config.settings;
   const [registry, sources] = await Promise.all([runtime.registry(), sourcesOf(runtime)]);
   const queries = sources.store.inspect.begin();
-  const stopped = hasPubsub ? registry.subscriptions.filter(({ status, name }) => status !== 'up' && name !== '') : [];
+  const stopped = hasPubsub
+    ? registry.subscriptions.filter(({ status, name }) => status !== 'up' && name !== '')
+    : [];
   const [problems, letters, topics, stored, counters, delays, outbox, deleted] = await Promise.all([
     readProblems(sources, thorough),
     storesLetters ? readDeadLetterGroups(sources, { mostGroups }) : undefined,
@@ -47,13 +63,32 @@ export async function readAttention(runtime: OpenRuntime, narrowing: Narrowing =
   ]);
   const known = [...stored, ...registry.subscriptions.map(({ consumer }) => consumer)];
   const ofNamed = subscriptions.map(
-    (name) => registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ?? shortName(name),
+    (name) =>
+      registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ??
+      shortName(name),
   );
   // The consumer of an unregistered subscription may have any name.
-  const only = CONSUMER !== '' ? [CONSUMER] : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one)) ? ofNamed : undefined;
-  const lists = [known, registry.services, counters.rows, delays.rows, outbox.rows, problems.groups, letters?.groups ?? []];
+  const only =
+    CONSUMER !== ''
+      ? [CONSUMER]
+      : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one))
+        ? ofNamed
+        : undefined;
+  const lists = [
+    known,
+    registry.services,
+    counters.rows,
+    delays.rows,
+    outbox.rows,
+    problems.groups,
+    letters?.groups ?? [],
+  ];
   return {
-    ...{ problems, letters, topics, registry, only },
+    problems,
+    letters,
+    topics,
+    registry,
+    only,
     retired: stopped.filter((_, index) => deleted[index]).map(({ name }) => name),
     unknown: only?.filter((consumer) => !known.includes(consumer)) ?? [],
     isEmpty: lists.every((list) => list.length === 0),

@@ -1,4 +1,8 @@
-import type { DatabaseChoice, DatabaseFlags, PostgresAddress } from '../../runtime/config/decide-database.ts';
+import type {
+  DatabaseChoice,
+  DatabaseFlags,
+  PostgresAddress,
+} from '../../runtime/config/decide-database.ts';
 import { type OpenRuntime, postgresOf } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { urlWordOf } from '../command-line/location.ts';
@@ -8,14 +12,24 @@ import type { PostgresFacts, PostgresPlace } from './facts.ts';
 /** The Postgres database that doctor looks at. Only `place` may be printed. */
 export type PostgresTarget = { readonly address: PostgresAddress; readonly place: PostgresPlace };
 
-export function postgresTargetOf(choice: DatabaseChoice, given: DatabaseFlags): PostgresTarget | undefined {
+export function postgresTargetOf(
+  choice: DatabaseChoice,
+  given: DatabaseFlags,
+): PostgresTarget | undefined {
   if (choice.database !== 'postgres') return undefined;
   const { address, isImplied } = choice;
-  return { address, place: { schema: address.schema, isImplied, target: urlWordOf(address, given) } };
+  return {
+    address,
+    place: { schema: address.schema, isImplied, target: urlWordOf(address, given) },
+  };
 }
 
-export async function readPostgres({ config, uncheckedStore }: OpenRuntime, place: Asking): Promise<PostgresFacts> {
-  if (config.postgres && !(await postgresOf(config.postgres).catch(() => undefined))) return { lacksDriver: true };
+export async function readPostgres(
+  { config, uncheckedStore }: OpenRuntime,
+  place: Asking,
+): Promise<PostgresFacts> {
+  if (config.postgres && !(await postgresOf(config.postgres).catch(() => undefined)))
+    return { lacksDriver: true };
   try {
     const health = await timed(place, async () => (await uncheckedStore()).inspect.health?.());
     return health ? { health } : { unreachable: 'it has no catalogs' };

@@ -5,7 +5,11 @@ import { factsOf } from '../../shared/transports/subscription.ts';
 import { type Asking, nameIn, told } from './ask.ts';
 import type { FoundSubscription, Subscription, Topic } from './facts.ts';
 
-export async function readSubscription(pubsub: PubSub, name: string, place: Asking): Promise<Subscription> {
+export async function readSubscription(
+  pubsub: PubSub,
+  name: string,
+  place: Asking,
+): Promise<Subscription> {
   const read = async (): Promise<FoundSubscription> => {
     const [metadata] = await pubsub.subscription(name).getMetadata();
     const { topic, deadLetterPolicy, expirationPolicy, pushConfig } = metadata;
@@ -24,12 +28,21 @@ export async function readSubscription(pubsub: PubSub, name: string, place: Aski
       ...(push && { push }),
     };
   };
-  return { name, found: await told<FoundSubscription | undefined>(place, read, [[grpcCode.notFound, undefined]]) };
+  return {
+    name,
+    found: await told<FoundSubscription | undefined>(place, read, [[grpcCode.notFound, undefined]]),
+  };
 }
 
 export type Need = Omit<Topic, 'subscriptions'>;
 
 export async function readTopic(pubsub: PubSub, need: Need, place: Asking): Promise<Topic> {
-  const names = async () => (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => shortName(name));
-  return { ...need, subscriptions: await told<readonly string[] | undefined>(place, names, [[grpcCode.notFound, undefined]]) };
+  const names = async () =>
+    (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => shortName(name));
+  return {
+    ...need,
+    subscriptions: await told<readonly string[] | undefined>(place, names, [
+      [grpcCode.notFound, undefined],
+    ]),
+  };
 }

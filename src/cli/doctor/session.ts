@@ -15,7 +15,12 @@ export async function withShell<T>(
   environment: Environment,
   run: (runtime: OpenRuntime, shell: Shell & { readonly location: Location }) => Promise<T>,
 ): Promise<T> {
-  const config = await commandConfig(program, flags, { ...environment, ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }) });
+  const config = await commandConfig(program, flags, {
+    ...environment,
+    ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }),
+  });
   const location = { flags: databaseWordsOf(config.postgres, databaseFlagsOf(flags)) };
-  return withRuntime(config, (runtime) => run(runtime, { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location }));
+  return withRuntime(config, (runtime) =>
+    run(runtime, { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location }),
+  );
 }

@@ -7,10 +7,15 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import type { WrongSetting } from './facts.ts';
 
-/** Every setting, with its default where the variable is wrong, and what is wrong with each of these. */
+/**
+ * Every setting, with its default where the variable is wrong, and what is wrong with each of
+ * these.
+ */
 export function soundSettings(given: Environment) {
   if (trimAndUnquote(given.GOOGLE_CLOUD_PROJECT ?? '') === '')
-    throw invalid(`GOOGLE_CLOUD_PROJECT is not set; doctor needs it. ${settings.GOOGLE_CLOUD_PROJECT.about}`);
+    throw invalid(
+      `GOOGLE_CLOUD_PROJECT is not set; doctor needs it. ${settings.GOOGLE_CLOUD_PROJECT.about}`,
+    );
   const wrong: WrongSetting[] = [];
   let environment = given;
   const sound = <T>(read: (environment: Environment) => T): T => {
@@ -19,7 +24,8 @@ export function soundSettings(given: Environment) {
         return read(environment);
       } catch (error) {
         const name = blamedIn(textOf(error));
-        if (errorCodeOf(error) !== 'INVALID_SETTINGS' || environment[name] === undefined) throw error;
+        if (errorCodeOf(error) !== 'INVALID_SETTINGS' || environment[name] === undefined)
+          throw error;
         wrong.push({ name, why: textOf(error) });
         environment = { ...environment, [name]: undefined };
       }
@@ -36,4 +42,5 @@ export function soundSettings(given: Environment) {
 }
 
 /** The variable that a refusal names; of one that lacks another, the one that asks for it. */
-const blamedIn = (refusal: string): string => /^\w+ is not set; (\w+)=/.exec(refusal)?.[1] ?? /^\w+/.exec(refusal)?.[0] ?? '';
+const blamedIn = (refusal: string): string =>
+  /^\w+ is not set; (\w+)=/.exec(refusal)?.[1] ?? /^\w+/.exec(refusal)?.[0] ?? '';

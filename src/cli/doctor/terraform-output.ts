@@ -9,12 +9,19 @@ export type TerraformOutput = {
   readonly variables: Variables;
   /** The full names in the output of that name. */
   readonly subscriptions: readonly string[];
-  /** For a root module without a release: its features, and the subscription of the function whose variables these are. */
-  readonly root?: { readonly features: readonly Feature[]; readonly subscriptions: readonly string[] };
+  /**
+   * For a root module without a release: its features, and the subscription of the function whose
+   * variables these are.
+   */
+  readonly root?: {
+    readonly features: readonly Feature[];
+    readonly subscriptions: readonly string[];
+  };
 };
 
 const isVariables = (value: unknown): value is Variables =>
-  typeof Object(value).GOOGLE_CLOUD_PROJECT === 'string' && Object.values(Object(value)).every((one) => typeof one === 'string');
+  typeof Object(value).GOOGLE_CLOUD_PROJECT === 'string' &&
+  Object.values(Object(value)).every((one) => typeof one === 'string');
 
 const fullNames = (values: readonly unknown[]): string[] =>
   values.map(String).filter((name) => /^projects\/[^/]+\/subscriptions\/[^/]+$/.test(name));
@@ -34,14 +41,20 @@ export function parseTerraformOutput(json: string): TerraformOutput {
   const byKey = Object(outputs.subscriptions?.value);
   const subscriptions = fullNames(Object.values(byKey));
   if (chosen) return { variables: chosen, subscriptions };
-  const maps = Object.entries(outputs).flatMap(([name, output]) => (isVariables(output?.value) ? [[name, output.value] as const] : []));
+  const maps = Object.entries(outputs).flatMap(([name, output]) =>
+    isVariables(output?.value) ? [[name, output.value] as const] : [],
+  );
   const [first] = maps;
   if (first && maps.length === 1) return { variables: first[1], subscriptions: [] };
   const byFunction = Object(outputs.environment?.value ?? outputs);
   const deployed = features.filter((feature) => isVariables(byFunction[feature]));
   const [own] = deployed;
   if (own && !first)
-    return { variables: byFunction[own], subscriptions, root: { features: deployed, subscriptions: fullNames([byKey[own]]) } };
+    return {
+      variables: byFunction[own],
+      subscriptions,
+      root: { features: deployed, subscriptions: fullNames([byKey[own]]) },
+    };
   throw invalid(
     first
       ? `--terraform has the variables of several services (${maps.map(([name]) => name).join(', ')}); pass \`terraform output -json ${first[0]}\``
@@ -51,8 +64,10 @@ export function parseTerraformOutput(json: string): TerraformOutput {
 
 /** @param path `-` for standard input @throws INVALID_SETTINGS */
 export async function readTerraformOutput(path: string): Promise<TerraformOutput> {
-  const json = await (path === '-' ? text(process.stdin) : readFile(path, 'utf8')).catch((error: unknown) => {
-    throw invalid(`--terraform cannot be read: ${textOf(error)}`);
-  });
+  const json = await (path === '-' ? text(process.stdin) : readFile(path, 'utf8')).catch(
+    (error: unknown) => {
+      throw invalid(`--terraform cannot be read: ${textOf(error)}`);
+    },
+  );
   return parseTerraformOutput(json);
 }

@@ -4,16 +4,33 @@ import type { Load, Usage } from './usage.ts';
 import { type Measure, total, type Way } from './ways.ts';
 
 /** A line of a month's bill. */
-export type Item = { readonly item: string; readonly amount: number; readonly unit: string; readonly cost: number };
+export type Item = {
+  readonly item: string;
+  readonly amount: number;
+  readonly unit: string;
+  readonly cost: number;
+};
 
-/** Terraform's defaults. A function has one CPU; ten instances of the release take what one queue dispatches. */
-export const deployed = { concurrency: 20, instances: 20, memoryGib: 0.5, releasesPerSecond: 50, releaseInstances: 10 };
+/**
+ * Terraform's defaults. A function has one CPU; ten instances of the release take what one queue
+ * dispatches.
+ */
+export const deployed = {
+  concurrency: 20,
+  instances: 20,
+  memoryGib: 0.5,
+  releasesPerSecond: 50,
+  releaseInstances: 10,
+};
 
 const monthSeconds = monthMs / 1_000;
 const monthHours = monthSeconds / 3_600;
 /** Cloud Tasks bills an operation for each so many bytes of a task. */
 const taskChunkBytes = 32_000;
-/** An instance of App Engine is billed for so long after its last request, one of a function in steps of so long. */
+/**
+ * An instance of App Engine is billed for so long after its last request, one of a function in
+ * steps of so long.
+ */
 const lingerSeconds = 900;
 const billedStepMs = 100;
 /** Memorystore's capacity tiers, by their least size in GiB. */
@@ -27,18 +44,42 @@ const cacheTiers = [
 
 export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item[] {
   const monthly = (...measures: readonly Measure[]) =>
-    measures.reduce((sum, measure) => sum + total(usage.counts, measure), 0) * load.perSecond * monthSeconds;
-  const underWay = usage.pushes.map((perSecond) => (perSecond * Math.ceil(load.handlingMs / billedStepMs) * billedStepMs) / 1_000);
-  const functionInstances = sum(underWay.map((requests) => Math.max(busyShare(requests), requests / deployed.concurrency)));
+    measures.reduce((sum, measure) => sum + total(usage.counts, measure), 0) *
+    load.perSecond *
+    monthSeconds;
+  const underWay = usage.pushes.map(
+    (perSecond) => (perSecond * Math.ceil(load.handlingMs / billedStepMs) * billedStepMs) / 1_000,
+  );
+  const functionInstances = sum(
+    underWay.map((requests) => Math.max(busyShare(requests), requests / deployed.concurrency)),
+  );
   const releases = way.delay === 'handler-less' ? 0 : monthly('dispatches') / monthSeconds;
-  const releaseInstances = Math.max(busyShare(releases * lingerSeconds), releases / deployed.releasesPerSecond);
+  const releaseInstances = Math.max(
+    busyShare(releases * lingerSeconds),
+    releases / deployed.releasesPerSecond,
+  );
   return [
-    itemOf('Pub/Sub throughput', (monthly('publishes', 'deliveries') * usage.messageBytes) / 2 ** 30, 'GiB', prices.pubsubPerTib / 1_024),
+    itemOf(
+      'Pub/Sub throughput',
+      (monthly('publishes', 'deliveries') * usage.messageBytes) / 2 ** 30,
+      'GiB',
+      prices.pubsubPerTib / 1_024,
+    ),
     itemOf('Firestore reads', monthly('reads'), 'documents', prices.readsPer100k / 1e5),
     itemOf('Firestore writes', monthly('writes'), 'documents', prices.writesPer100k / 1e5),
-    itemOf('Firestore refused writes', monthly('refused'), 'documents', prices.refusedWritesPer100k / 1e5),
+    itemOf(
+      'Firestore refused writes',
+      monthly('refused'),
+      'documents',
+      prices.refusedWritesPer100k / 1e5,
+    ),
     itemOf('Firestore deletes', monthly('deletes'), 'documents', prices.deletesPer100k / 1e5),
-    itemOf('Firestore TTL deletes', monthly('ttlDeletes'), 'documents', prices.deletesPer100k / 1e5),
+    itemOf(
+      'Firestore TTL deletes',
+      monthly('ttlDeletes'),
+      'documents',
+      prices.deletesPer100k / 1e5,
+    ),
     itemOf('Firestore storage', usage.storedGib, 'GiB', prices.storagePerGibMonth),
     ...(way.store === 'redis' || way.store === 'two-tier' ? [cacheOf(usage.cacheGib, prices)] : []),
     itemOf(
@@ -47,8 +88,18 @@ export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item
       'operations',
       prices.tasksPerMillion / 1e6,
     ),
-    itemOf('App Engine release', releaseInstances * monthHours, 'instance hours', prices.appEnginePerHour),
-    itemOf('Function requests', sum(usage.pushes) * monthSeconds, 'requests', prices.requestsPerMillion / 1e6),
+    itemOf(
+      'App Engine release',
+      releaseInstances * monthHours,
+      'instance hours',
+      prices.appEnginePerHour,
+    ),
+    itemOf(
+      'Function requests',
+      sum(usage.pushes) * monthSeconds,
+      'requests',
+      prices.requestsPerMillion / 1e6,
+    ),
     itemOf(
       'Function time',
       functionInstances * monthHours,
@@ -58,11 +109,20 @@ export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item
   ].filter(({ amount }) => amount > 0);
 }
 
-const itemOf = (item: string, amount: number, unit: string, price: number): Item => ({ item, amount, unit, cost: amount * price });
+const itemOf = (item: string, amount: number, unit: string, price: number): Item => ({
+  item,
+  amount,
+  unit,
+  cost: amount * price,
+});
 
-export const sum = (values: readonly number[]): number => values.reduce((all, value) => all + value, 0);
+export const sum = (values: readonly number[]): number =>
+  values.reduce((all, value) => all + value, 0);
 
-/** The share of the time with a request under way, where they come at random and so many are under way on average. */
+/**
+ * The share of the time with a request under way, where they come at random and so many are under
+ * way on average.
+ */
 const busyShare = (requests: number): number => 1 - Math.exp(-requests);
 
 /** The cheapest instance that is large enough: the smallest of the next tier may cost less. */
@@ -70,6 +130,13 @@ function cacheOf(neededGib: number, prices: Prices): Item {
   const size = Math.ceil(neededGib);
   return cacheTiers
     .filter((_, index) => size < (cacheTiers[index + 1]?.[0] ?? Number.POSITIVE_INFINITY))
-    .map(([least, tier]) => itemOf('Memorystore for Redis', Math.max(size, least), 'GiB', prices[`redis${tier}PerGibHour`] * monthHours))
+    .map(([least, tier]) =>
+      itemOf(
+        'Memorystore for Redis',
+        Math.max(size, least),
+        'GiB',
+        prices[`redis${tier}PerGibHour`] * monthHours,
+      ),
+    )
     .reduce((best, other) => (other.cost < best.cost ? other : best));
 }

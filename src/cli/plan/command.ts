@@ -21,7 +21,8 @@ export function runPlan({ flags }: Invocation<'plan'>, print: (line: string) => 
   }
   const { way, load } = needOf(flags, recorded);
   const plan = planMonth(recorded, way, load, prices);
-  for (const line of flags.json ? [JSON.stringify({ plan })] : linesOf(plan, flags.prices)) print(line);
+  for (const line of flags.json ? [JSON.stringify({ plan })] : linesOf(plan, flags.prices))
+    print(line);
   return plan.exceeds.length > 0 ? 1 : 0;
 }
 
@@ -29,6 +30,8 @@ function pricesIn(file: string): Prices {
   try {
     return pricesOf(savedJson(readFileSync(file)));
   } catch (error) {
-    throw new UsageError(`--prices "${file}" cannot be read as a JSON file of prices: ${textOf(error)}`);
+    throw new UsageError(
+      `--prices "${file}" cannot be read as a JSON file of prices: ${textOf(error)}`,
+    );
   }
 }

@@ -28,18 +28,42 @@ export type MonthPlan = Omit<Offer, 'tradeOffs'> & {
   readonly cheapestWithoutTradeOff: string | null;
 };
 
-export function planMonth(table: readonly CountedWay[], asked: Way, load: Load, prices: Prices): MonthPlan {
+export function planMonth(
+  table: readonly CountedWay[],
+  asked: Way,
+  load: Load,
+  prices: Prices,
+): MonthPlan {
   const estimate = (way: Way) => {
     const usage = usageOf(table, way, load);
     const items = billOf(way, load, usage, prices);
     const limits = limitsOf(way, load, usage);
-    const exceeds = limits.filter(({ kind, state }) => kind === 'hard' && state === 'over').map(({ limit }) => limit);
-    return { name: nameOf(way), way, cost: sum(items.map(({ cost }) => cost)), exceeds, items, limits };
+    const exceeds = limits
+      .filter(({ kind, state }) => kind === 'hard' && state === 'over')
+      .map(({ limit }) => limit);
+    return {
+      name: nameOf(way),
+      way,
+      cost: sum(items.map(({ cost }) => cost)),
+      exceeds,
+      items,
+      limits,
+    };
   };
   const ways = alternativesOf(table, asked, load)
     .map(estimate)
-    .map(({ name, way, cost, exceeds }): Offer => ({ name, way, cost, exceeds, tradeOffs: tradeOffsOf(way, asked) }))
-    .sort((left, right) => left.cost - right.cost || left.tradeOffs.length - right.tradeOffs.length);
+    .map(
+      ({ name, way, cost, exceeds }): Offer => ({
+        name,
+        way,
+        cost,
+        exceeds,
+        tradeOffs: tradeOffsOf(way, asked),
+      }),
+    )
+    .sort(
+      (left, right) => left.cost - right.cost || left.tradeOffs.length - right.tradeOffs.length,
+    );
   const possible = ways.filter(({ exceeds }) => exceeds.length === 0);
   return {
     ...estimate(asked),
@@ -51,8 +75,15 @@ export function planMonth(table: readonly CountedWay[], asked: Way, load: Load, 
   };
 }
 
-/** Those of the same `via`: what processes of the user's own cost is not known, so they compare with no function. */
-function alternativesOf(table: readonly CountedWay[], asked: Way, { early, together }: Load): Way[] {
+/**
+ * Those of the same `via`: what processes of the user's own cost is not known, so they compare with
+ * no function.
+ */
+function alternativesOf(
+  table: readonly CountedWay[],
+  asked: Way,
+  { early, together }: Load,
+): Way[] {
   const consumers = table
     .map(({ way }) => way)
     .filter(({ via, order, delay }) => via === asked.via && !delay && !order === !asked.order)
@@ -62,12 +93,15 @@ function alternativesOf(table: readonly CountedWay[], asked: Way, { early, toget
     .filter(({ commitEvery }) => !commitEvery || early + together > 0);
   if (!asked.delay) return consumers;
   const modes = asked.via === 'functions' ? delays : [asked.delay];
-  return consumers.filter(({ order }) => order !== 'compact').flatMap((way) => modes.map((delay) => ({ ...way, delay })));
+  return consumers
+    .filter(({ order }) => order !== 'compact')
+    .flatMap((way) => modes.map((delay) => ({ ...way, delay })));
 }
 
 function tradeOffsOf(way: Way, asked: Way): string[] {
   const before = drawbacksOf(asked);
-  const unbound = asked.store === 'inbox' && way.store !== 'inbox' ? ['a crash may repeat an effect'] : [];
+  const unbound =
+    asked.store === 'inbox' && way.store !== 'inbox' ? ['a crash may repeat an effect'] : [];
   return [...unbound, ...drawbacksOf(way).filter((drawback) => !before.includes(drawback))];
 }
 

@@ -3,7 +3,15 @@ import { dedupOptions } from '../../shared/dedup/options.ts';
 import { delays, orders, planFlags, stores } from '../command-line/definitions.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { bytesOf, countOf, dayMs, isAmbiguous, millisecondsOf, perSecondOf, shareOf } from './quantities.ts';
+import {
+  bytesOf,
+  countOf,
+  dayMs,
+  isAmbiguous,
+  millisecondsOf,
+  perSecondOf,
+  shareOf,
+} from './quantities.ts';
 import type { Load } from './usage.ts';
 import { type CountedWay, countedIn, type Way } from './ways.ts';
 
@@ -15,11 +23,21 @@ const wholeOf = (text: string) => (Number.isInteger(countOf(text)) ? countOf(tex
 const share = [shareOf, 0, 1, 'a share from 0% to 100%, such as 5% or 0.05'] as const;
 
 const quantities = {
-  rate: [perSecondOf, 1e-9, 1e6, 'above 0 and at most a million messages a second, such as 50, 600/min or 2M/day'],
+  rate: [
+    perSecondOf,
+    1e-9,
+    1e6,
+    'above 0 and at most a million messages a second, such as 50, 600/min or 2M/day',
+  ],
   size: [bytesOf, 0, maxMessageBytes, 'a size of at most 10MB, such as 300, 4kB or 1MiB'],
   streams: [wholeOf, 1, 1e9, 'a whole number from 1 to a billion'],
   queues: [wholeOf, 1, 10_000, 'a whole number from 1 to 10000'],
-  delay: [millisecondsOf, 1, 36_500 * dayMs, 'a time with its unit, from 1ms to 100y, such as 90s, 15min or 3d'],
+  delay: [
+    millisecondsOf,
+    1,
+    36_500 * dayMs,
+    'a time with its unit, from 1ms to 100y, such as 90s, 15min or 3d',
+  ],
   keep: [
     millisecondsOf,
     ttlSeconds.min * 1_000,
@@ -31,12 +49,21 @@ const quantities = {
   early: share,
   together: share,
   retries: share,
-} as const satisfies Record<string, readonly [read: (text: string) => number, least: number, most: number, wanted: string]>;
+} as const satisfies Record<
+  string,
+  readonly [read: (text: string) => number, least: number, most: number, wanted: string]
+>;
 
 type Values = Invocation<'plan'>['flags'];
 
-/** The way and the load that the flags describe; throws a sentence that names the flag and what it may be. */
-export function needOf(given: Values, table: readonly CountedWay[]): { readonly way: Way; readonly load: Load } {
+/**
+ * The way and the load that the flags describe; throws a sentence that names the flag and what it
+ * may be.
+ */
+export function needOf(
+  given: Values,
+  table: readonly CountedWay[],
+): { readonly way: Way; readonly load: Load } {
   const values = {
     ...given,
     order: switched(given, 'order', ['streams', 'early', 'together']),
@@ -44,18 +71,34 @@ export function needOf(given: Values, table: readonly CountedWay[]): { readonly 
   };
   // `--delay handler-less`, by analogy with `--order direct`.
   if (delays.some((mode) => mode === plain(values.delay ?? '')))
-    Object.assign(values, { 'delay-mode': values['delay-mode'] ?? values.delay, delay: planFlags.delay.bare });
+    Object.assign(values, {
+      'delay-mode': values['delay-mode'] ?? values.delay,
+      delay: planFlags.delay.bare,
+    });
   const order = values.order === undefined ? undefined : choiceOf('order', values.order, orders);
-  const delay = values.delay === undefined ? undefined : choiceOf('delay-mode', values['delay-mode'] ?? 'ledger', delays);
-  const beyondConnect = order === 'direct' ? '--order direct' : delay && delay !== 'ledger' && `--delay-mode ${delay}`;
-  const via = choiceOf('via', values.via ?? (beyondConnect ? 'functions' : 'connect'), planFlags.via.choices);
-  if (via === 'connect' && beyondConnect) throw new UsageError(`connect does not support ${beyondConnect}; it needs --via functions`);
+  const delay =
+    values.delay === undefined
+      ? undefined
+      : choiceOf('delay-mode', values['delay-mode'] ?? 'ledger', delays);
+  const beyondConnect =
+    order === 'direct' ? '--order direct' : delay && delay !== 'ledger' && `--delay-mode ${delay}`;
+  const via = choiceOf(
+    'via',
+    values.via ?? (beyondConnect ? 'functions' : 'connect'),
+    planFlags.via.choices,
+  );
+  if (via === 'connect' && beyondConnect)
+    throw new UsageError(`connect does not support ${beyondConnect}; it needs --via functions`);
 
   if (order === 'compact' && delay)
     throw new UsageError(
       '--order compact was not measured with --delay: a delayed message keeps its dedup record, so plan it with --order outbox',
     );
-  const consumer: Way = { via, store: choiceOf('store', values.store, stores), ...(order && { order }) };
+  const consumer: Way = {
+    via,
+    store: choiceOf('store', values.store, stores),
+    ...(order && { order }),
+  };
   if (!countedIn(table, consumer)) {
     const counted = stores.filter((store) => countedIn(table, { ...consumer, store }));
     throw new UsageError(
@@ -63,8 +106,10 @@ export function needOf(given: Values, table: readonly CountedWay[]): { readonly 
     );
   }
 
-  const read = (flag: keyof typeof quantities, otherwise = 0) => (values[flag] === undefined ? otherwise : quantityOf(flag, values[flag]));
-  if (values.rate === undefined) throw new UsageError('--rate is required, such as --rate 50 (a second) or --rate 2M/day');
+  const read = (flag: keyof typeof quantities, otherwise = 0) =>
+    values[flag] === undefined ? otherwise : quantityOf(flag, values[flag]);
+  if (values.rate === undefined)
+    throw new UsageError('--rate is required, such as --rate 50 (a second) or --rate 2M/day');
   const load: Load = {
     perSecond: read('rate'),
     bytes: read('size'),
@@ -83,25 +128,42 @@ export function needOf(given: Values, table: readonly CountedWay[]): { readonly 
       '--retries is for connect without --order: a stream parks a message that waits, and a function leaves it to Pub/Sub',
     );
   if (load.early + load.together > 1 + Number.EPSILON)
-    throw new UsageError(`--early is "${values.early}" and --together "${values.together}"; their sum must be at most 100%`);
+    throw new UsageError(
+      `--early is "${values.early}" and --together "${values.together}"; their sum must be at most 100%`,
+    );
   return { way: { ...consumer, ...(delay && { delay }) }, load };
 }
 
-/** The value of a feature's flag; undefined where it is off. A flag that is about the feature switches it on. */
-function switched(values: Values, flag: 'order' | 'delay', details: readonly (keyof Values)[]): string | undefined {
+/**
+ * The value of a feature's flag; undefined where it is off. A flag that is about the feature
+ * switches it on.
+ */
+function switched(
+  values: Values,
+  flag: 'order' | 'delay',
+  details: readonly (keyof Values)[],
+): string | undefined {
   const detail = details.find((name) => values[name] !== undefined);
   const text = values[flag] ?? (detail ? 'yes' : 'no');
   if (/^(yes|true|on)$/.test(plain(text))) return planFlags[flag].bare;
   if (!/^(no|none|false|off|0|0s|0ms)$/.test(plain(text))) return text;
-  if (detail) throw new UsageError(`--${flag} is "${text}", so --${detail} has no effect; remove one of them`);
+  if (detail)
+    throw new UsageError(
+      `--${flag} is "${text}", so --${detail} has no effect; remove one of them`,
+    );
   return undefined;
 }
 
 const plain = (text: string): string => text.trim().toLowerCase().replace(/[_ ]/g, '-');
 
-function choiceOf<Choice extends string>(flag: string, text: string, choices: readonly Choice[]): Choice {
+function choiceOf<Choice extends string>(
+  flag: string,
+  text: string,
+  choices: readonly Choice[],
+): Choice {
   const choice = choices.find((name) => name.replace('-', '') === plain(text).replace('-', ''));
-  if (choice === undefined) throw new UsageError(`--${flag} is "${text}"; it must be one of ${choices.join(', ')}`);
+  if (choice === undefined)
+    throw new UsageError(`--${flag} is "${text}"; it must be one of ${choices.join(', ')}`);
   return choice;
 }
 
@@ -112,6 +174,7 @@ function quantityOf(flag: keyof typeof quantities, text: string): number {
       `--${flag} is "${text}", where the point could be a thousands separator or a decimal point; remove it, or use a different number of decimals`,
     );
   const value = read(text);
-  if (!(value >= least && value <= most)) throw new UsageError(`--${flag} is "${text}"; it must be ${wanted}`);
+  if (!(value >= least && value <= most))
+    throw new UsageError(`--${flag} is "${text}"; it must be ${wanted}`);
   return value;
 }

@@ -6,7 +6,10 @@ import { dayMs } from './quantities.ts';
 import { envelopeBytes, type Load, type Usage } from './usage.ts';
 import { total, type Way } from './ways.ts';
 
-/** `hard`: the way cannot go beyond it. `adjustable`: a setting or a quota lifts it. `guideline`: beyond it latency and contention rise. */
+/**
+ * `hard`: the way cannot go beyond it. `adjustable`: a setting or a quota lifts it. `guideline`:
+ * beyond it latency and contention rise.
+ */
 type Kind = 'hard' | 'adjustable' | 'guideline';
 
 export type Limit = {
@@ -25,7 +28,14 @@ const growingIndexWrites = 500;
 const enough = (used: number, each: number): number => Math.ceil(used / each / nearShare);
 
 function limitOf(limit: string, kind: Kind, used: number, most: number, remedy: string): Limit {
-  return { limit, kind, used, most, state: used > most ? 'over' : used > most * nearShare ? 'near' : 'ok', remedy };
+  return {
+    limit,
+    kind,
+    used,
+    most,
+    state: used > most ? 'over' : used > most * nearShare ? 'near' : 'ok',
+    remedy,
+  };
 }
 
 /** The limits that a way uses anything of; docs/internals/cost-model.md says where each is from. */
@@ -46,8 +56,20 @@ export function limitsOf(way: Way, load: Load, usage: Usage): Limit[] {
     ),
     way.via === 'functions'
       ? limitOf('MB a second pushed', 'adjustable', megabytes, 40, quota)
-      : limitOf('MB a second published', 'adjustable', (load.perSecond * usage.messageBytes) / 1e6, 200, quota),
-    limitOf('GiB of the cache', 'hard', usage.cacheGib, 300, 'keep the keys for a shorter time (--keep), or in Firestore'),
+      : limitOf(
+          'MB a second published',
+          'adjustable',
+          (load.perSecond * usage.messageBytes) / 1e6,
+          200,
+          quota,
+        ),
+    limitOf(
+      'GiB of the cache',
+      'hard',
+      usage.cacheGib,
+      300,
+      'keep the keys for a shorter time (--keep), or in Firestore',
+    ),
   ].filter(({ used }) => used > 0);
 }
 
@@ -57,12 +79,23 @@ const writesOf = (collection: string, { perSecond }: Load, { counts }: Usage): n
 function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
   const writes = (collection: string) => writesOf(collection, load, usage);
   const row = (of: string, used: number, over: string, most = growingIndexWrites) =>
-    limitOf(`writes a second of ${of}`, 'guideline', used, most, `spread the messages over ${enough(used, most)} ${over}`);
+    limitOf(
+      `writes a second of ${of}`,
+      'guideline',
+      used,
+      most,
+      `spread the messages over ${enough(used, most)} ${over}`,
+    );
   const prefixes = 'values of COLLECTION_PREFIX';
-  // The bill counts early messages of `connect` as waiting in the process. They are parked all the same once a gap lasts 5 s.
+  // The bill counts early messages of `connect` as waiting in the process. They are parked all the
+  // same once a gap lasts 5 s.
   const parked = Math.max(writes('parked'), load.early * load.perSecond);
   return [
-    row('a collection indexed by time', Math.max(writes(order === 'compact' ? 'streams' : 'outbox'), writes('untasked')), prefixes),
+    row(
+      'a collection indexed by time',
+      Math.max(writes(order === 'compact' ? 'streams' : 'outbox'), writes('untasked')),
+      prefixes,
+    ),
     row('parked messages', parked, 'subscriptions'),
     row('waiting retries', writes('retries'), 'subscriptions'),
     row('the ledger of delays', writes('delays'), prefixes, growingIndexWrites * shards),
@@ -100,8 +133,20 @@ function ofStreams({ order }: Way, load: Load, usage: Usage): Limit[] {
       `they run one at a time: use ${enough(load.perSecond, inTurn)} streams (--streams), or a faster handler (--handling)`,
     ),
     order !== 'direct'
-      ? limitOf('bytes of an outbox entry', 'hard', bytes, 1e6, 'store the body elsewhere, and send its name')
-      : limitOf('bytes of a parked message', 'guideline', bytes, 1e6, 'a larger message that arrives early is nacked'),
+      ? limitOf(
+          'bytes of an outbox entry',
+          'hard',
+          bytes,
+          1e6,
+          'store the body elsewhere, and send its name',
+        )
+      : limitOf(
+          'bytes of a parked message',
+          'guideline',
+          bytes,
+          1e6,
+          'a larger message that arrives early is nacked',
+        ),
   ];
 }
 

@@ -2,8 +2,12 @@ import type { MonthPlan, Offer } from './decide.ts';
 import { dayMs, monthMs } from './quantities.ts';
 
 const amount = (value: number): string =>
-  value.toLocaleString('en-US', value < 100 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 0 });
-const money = (value: number): string => value.toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
+  value.toLocaleString(
+    'en-US',
+    value < 100 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 0 },
+  );
+const money = (value: number): string =>
+  value.toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 
 const timeUnits = [
   ['d', dayMs],
@@ -19,8 +23,11 @@ function time(ms: number): string {
 
 /** @param sides for each column `l` or `r`, where it is flush */
 function columns(sides: string, rows: readonly (readonly string[])[]): string[] {
-  const widths = [...sides].map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
-  const padded = (cell: string, column: number) => cell[sides[column] === 'r' ? 'padStart' : 'padEnd'](widths[column] ?? 0);
+  const widths = [...sides].map((_, column) =>
+    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
+  );
+  const padded = (cell: string, column: number) =>
+    cell[sides[column] === 'r' ? 'padStart' : 'padEnd'](widths[column] ?? 0);
   return rows.map((row) => `  ${row.map(padded).join('  ')}`.trimEnd());
 }
 
@@ -38,7 +45,11 @@ export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {
     ),
   ];
   const remarkOn = ({ name, exceeds, tradeOffs }: Offer) =>
-    exceeds.length > 0 ? `not possible: ${exceeds.join(', ')}` : name === plan.name ? 'as above' : tradeOffs.join('; ');
+    exceeds.length > 0
+      ? `not possible: ${exceeds.join(', ')}`
+      : name === plan.name
+        ? 'as above'
+        : tradeOffs.join('; ');
   const source = pricesFile
     ? `the prices of ${pricesFile}`
     : `list prices for ${prices.region}, compiled ${prices.date} (--prices replaces them)`;
@@ -69,7 +80,9 @@ export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {
     `Cheapest: ${short(plan.cheapest ?? 'none is possible')}`,
     ...(plan.cheapest === plan.cheapestWithoutTradeOff
       ? []
-      : [`Cheapest without a trade-off: ${short(plan.cheapestWithoutTradeOff ?? 'none is possible')}`]),
+      : [
+          `Cheapest without a trade-off: ${short(plan.cheapestWithoutTradeOff ?? 'none is possible')}`,
+        ]),
     '',
     `By ${source}.`,
     `Excludes free tiers, network, logs, and ${way.via === 'functions' ? 'what your sink costs' : 'your own processes'}.`,

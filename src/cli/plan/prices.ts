@@ -20,8 +20,16 @@ const amounts = {
   redisM5PerGibHour: 0.016,
 };
 
-/** `date` is when the table was compiled, from older copies and quotations of Google's lists: docs/internals/cost-model.md names them. */
-export const listPrices = { date: '2026-12-25', region: 'us-central1', currency: 'USD', ...amounts };
+/**
+ * `date` is when the table was compiled, from older copies and quotations of Google's lists:
+ * docs/internals/cost-model.md names them.
+ */
+export const listPrices = {
+  date: '2026-12-25',
+  region: 'us-central1',
+  currency: 'USD',
+  ...amounts,
+};
 export type Prices = Readonly<typeof listPrices>;
 
 const names = Object.keys(listPrices);
@@ -34,7 +42,10 @@ export function pricesOf(saved: unknown): Prices {
   const own: Record<string, string | number> = {};
   for (const [given, value] of Object.entries(saved)) {
     const name = names.find((known) => bare(known) === bare(given));
-    if (name === undefined) throw new UsageError(`"${given}" is not a known price; the valid names are ${names.join(', ')}`);
+    if (name === undefined)
+      throw new UsageError(
+        `"${given}" is not a known price; the valid names are ${names.join(', ')}`,
+      );
     if (name in own) throw new UsageError(`${name} is given twice`);
     own[name] = name in amounts ? amountOf(name, value) : labelOf(name, value);
   }
@@ -52,7 +63,9 @@ function amountOf(name: string, value: unknown): number {
   const isText = typeof value === 'string' && !/^\D*[1-9]\d{0,2},\d{3}\D*$/.test(value);
   const amount = isText ? decimalOf(value.replace(/^\s*\$|\$\s*$/, '').trim()) : value;
   if (typeof amount === 'number' && amount >= 0 && Number.isFinite(amount)) return amount;
-  throw new UsageError(`${name} is ${JSON.stringify(value)}; it must be a non-negative number, such as 0.09`);
+  throw new UsageError(
+    `${name} is ${JSON.stringify(value)}; it must be a non-negative number, such as 0.09`,
+  );
 }
 
 function labelOf(name: string, value: unknown): string {

@@ -32,7 +32,8 @@ const sizes: Units = [
   [/^mib?$/i, 2 ** 20],
 ];
 
-const sizeOf = (unit: string, units: Units): number => units.find(([spellings]) => spellings.test(unit))?.[1] ?? Number.NaN;
+const sizeOf = (unit: string, units: Units): number =>
+  units.find(([spellings]) => spellings.test(unit))?.[1] ?? Number.NaN;
 
 /** With a decimal point or comma. */
 export const decimalOf = (text: string): number =>
@@ -43,7 +44,9 @@ export const isAmbiguous = (text: string): boolean => /^\s*[1-9]\d{0,2}\.\d{3}(?
 
 function numberOf(text: string): number {
   if (/^[1-9]\d{0,2}(\.\d{3}){2,}$/.test(text)) return Number(text.replaceAll('.', ''));
-  return decimalOf(/^[1-9]\d{0,2}([,_'’\s]\d{3})+(\.\d+)?$/.test(text) ? text.replace(/[^\d.]/g, '') : text);
+  return decimalOf(
+    /^[1-9]\d{0,2}([,_'’\s]\d{3})+(\.\d+)?$/.test(text) ? text.replace(/[^\d.]/g, '') : text,
+  );
 }
 
 function withUnit(text: string, units: Units): number {
@@ -65,7 +68,10 @@ export function perSecondOf(text: string): number {
     .replace(/[mqrt]ps$/i, '/s')
     .split(/\s*\/\s*|\s+(?:per|an?)\s+/i);
   if (more.length > 0) return Number.NaN;
-  return (countOf(amount.replace(/(msgs?|messages?|events?)$/i, '')) * 1_000) / millisecondsOf(/^\d/.test(time) ? time : `1${time}`);
+  return (
+    (countOf(amount.replace(/(msgs?|messages?|events?)$/i, '')) * 1_000) /
+    millisecondsOf(/^\d/.test(time) ? time : `1${time}`)
+  );
 }
 
 /** `5%` or `0.05`. A bare 1 may be either. */

@@ -3,12 +3,34 @@ import { chunkBytes, packedBytes } from '../../shared/delay/payloads.ts';
 import { hopMs } from '../../shared/delay/tasks.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { dayMs } from './quantities.ts';
-import { type Arrival, type CountedWay, type Counts, countedIn, nameOf, total, type Way, weighted } from './ways.ts';
+import {
+  type Arrival,
+  type CountedWay,
+  type Counts,
+  countedIn,
+  nameOf,
+  total,
+  type Way,
+  weighted,
+} from './ways.ts';
 
-/** A steady flow through one subscription. `duplicates`, `early`, `together` and `retries` are shares of its messages. */
+/**
+ * A steady flow through one subscription. `duplicates`, `early`, `together` and `retries` are
+ * shares of its messages.
+ */
 export type Load = Readonly<
   Record<
-    'perSecond' | 'bytes' | 'streams' | 'queues' | 'delayMs' | 'keepMs' | 'handlingMs' | 'duplicates' | 'early' | 'together' | 'retries',
+    | 'perSecond'
+    | 'bytes'
+    | 'streams'
+    | 'queues'
+    | 'delayMs'
+    | 'keepMs'
+    | 'handlingMs'
+    | 'duplicates'
+    | 'early'
+    | 'together'
+    | 'retries',
     number
   >
 >;
@@ -42,9 +64,11 @@ const gib = 2 ** 30;
 export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usage {
   const { delay, ...prompt } = way;
   const single = countsOf(table, prompt, 'single');
-  const instead = (arrival: Arrival) => (way.order ? weighted([1, countsOf(table, prompt, arrival)], [-1, single]) : {});
+  const instead = (arrival: Arrival) =>
+    way.order ? weighted([1, countsOf(table, prompt, arrival)], [-1, single]) : {};
   // Of messages that come at random: those behind which their stream rests.
-  const loneShare = (1 - load.early - load.together) * Math.exp((-load.perSecond / load.streams) * restSeconds);
+  const loneShare =
+    (1 - load.early - load.together) * Math.exp((-load.perSecond / load.streams) * restSeconds);
   const handling = weighted(
     [1, single],
     [load.duplicates, countsOf(table, prompt, 'redelivered')],
@@ -55,10 +79,15 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   );
 
   const encodedBytes = Math.ceil(load.bytes / 3) * 4 + envelopeBytes;
-  const chunks = delay && delay !== 'handler-less' && encodedBytes > packedBytes ? Math.ceil((load.bytes + envelopeBytes) / chunkBytes) : 0;
+  const chunks =
+    delay && delay !== 'handler-less' && encodedBytes > packedBytes
+      ? Math.ceil((load.bytes + envelopeBytes) / chunkBytes)
+      : 0;
   const delaying = delay ? addedByDelay(table, { ...way, delay }, load, chunks) : {};
   // Both may save the same operation.
-  const counts = Object.fromEntries(Object.entries(weighted([1, handling], [1, delaying])).filter(([, count]) => count > 1e-9));
+  const counts = Object.fromEntries(
+    Object.entries(weighted([1, handling], [1, delaying])).filter(([, count]) => count > 1e-9),
+  );
 
   const bytesIn = (of: Counts, collection: string) => of[`storedBytes ptk-${collection}`] ?? 0;
   const byteMs =
@@ -81,20 +110,48 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
 
 /** A stored wait, and the store's operations of one more attempt. */
 function addedByRetry(single: Counts): Counts {
-  const attempt = Object.entries(single).filter(([name]) => /^(reads|writes|redisCalls)\b/.test(name));
-  return { ...Object.fromEntries(attempt), 'reads ptk-retries': 2, 'writes ptk-retries': 2, 'deletes ptk-retries': 1 };
+  const attempt = Object.entries(single).filter(([name]) =>
+    /^(reads|writes|redisCalls)\b/.test(name),
+  );
+  return {
+    ...Object.fromEntries(attempt),
+    'reads ptk-retries': 2,
+    'writes ptk-retries': 2,
+    'deletes ptk-retries': 1,
+  };
 }
 
-/** The delay function is a stage in front of any consumer, and was counted with a bare one; `connect` was counted whole. */
-function addedByDelay(table: readonly CountedWay[], way: Way & Required<Pick<Way, 'delay'>>, load: Load, chunks: number): Counts {
+/**
+ * The delay function is a stage in front of any consumer, and was counted with a bare one;
+ * `connect` was counted whole.
+ */
+function addedByDelay(
+  table: readonly CountedWay[],
+  way: Way & Required<Pick<Way, 'delay'>>,
+  load: Load,
+  chunks: number,
+): Counts {
   const { delay, commitEvery: _, ...prompt } = way;
   const isStage = way.via === 'functions';
   const delayed: Way = isStage ? { via: way.via, delay } : { ...prompt, delay };
   const without = isStage ? { publishes: 1, deliveries: 1 } : countsOf(table, prompt, 'single');
-  const chunk = Object.fromEntries(Object.entries(countsOf(table, delayed, 'large')).filter(([name]) => name.endsWith(' ptk-payloads')));
-  const hop = { taskCalls: 1, dispatches: 1, ...(delay === 'ledger' && { 'reads ptk-delays': 1, 'writes ptk-delays': 1 }) };
+  const chunk = Object.fromEntries(
+    Object.entries(countsOf(table, delayed, 'large')).filter(([name]) =>
+      name.endsWith(' ptk-payloads'),
+    ),
+  );
+  const hop = {
+    taskCalls: 1,
+    dispatches: 1,
+    ...(delay === 'ledger' && { 'reads ptk-delays': 1, 'writes ptk-delays': 1 }),
+  };
   const furtherHops = delay === 'handler-less' ? 0 : Math.ceil(load.delayMs / hopMs) - 1;
-  return weighted([1, countsOf(table, delayed, 'single')], [-1, without], [chunks, chunk], [furtherHops, hop]);
+  return weighted(
+    [1, countsOf(table, delayed, 'single')],
+    [-1, without],
+    [chunks, chunk],
+    [furtherHops, hop],
+  );
 }
 
 function countsOf(table: readonly CountedWay[], way: Way, arrival: Arrival): Counts {

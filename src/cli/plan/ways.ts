@@ -47,19 +47,39 @@ export type Counts = Readonly<Record<string, number>>;
 
 /** The sum over all collections. */
 export const total = (counts: Counts, measure: Measure): number =>
-  Object.entries(counts).reduce((sum, [name, count]) => (name.split(' ')[0] === measure ? sum + count : sum), 0);
+  Object.entries(counts).reduce(
+    (sum, [name, count]) => (name.split(' ')[0] === measure ? sum + count : sum),
+    0,
+  );
 
 /** The sum of counts, each times its factor. */
 export function weighted(...terms: readonly (readonly [factor: number, counts: Counts])[]): Counts {
   const sum: Record<string, number> = {};
-  for (const [factor, counts] of terms) for (const [name, count] of Object.entries(counts)) sum[name] = (sum[name] ?? 0) + factor * count;
+  for (const [factor, counts] of terms)
+    for (const [name, count] of Object.entries(counts))
+      sum[name] = (sum[name] ?? 0) + factor * count;
   return sum;
 }
 
-/** How a message comes; docs/internals/cost-model.md describes each. `redelivered` and `republished` hold what the copy adds. */
-export type Arrival = 'single' | 'lone' | 'redelivered' | 'republished' | 'early' | 'parked' | 'oneByOne' | 'together' | 'large';
+/**
+ * How a message comes; docs/internals/cost-model.md describes each. `redelivered` and `republished`
+ * hold what the copy adds.
+ */
+export type Arrival =
+  | 'single'
+  | 'lone'
+  | 'redelivered'
+  | 'republished'
+  | 'early'
+  | 'parked'
+  | 'oneByOne'
+  | 'together'
+  | 'large';
 
-export type CountedWay = { readonly way: Way; readonly arrivals: Partial<Readonly<Record<Arrival, Counts>>> };
+export type CountedWay = {
+  readonly way: Way;
+  readonly arrivals: Partial<Readonly<Record<Arrival, Counts>>>;
+};
 
 export const countedIn = (table: readonly CountedWay[], way: Way): CountedWay | undefined =>
   table.find((row) => nameOf(row.way) === nameOf(way));

@@ -1,4 +1,8 @@
-import { defaultDeadLetterSubscription, hasDeadLetterStore, readableSubscription } from '../../runtime/admin/dead-letter-topics.ts';
+import {
+  defaultDeadLetterSubscription,
+  hasDeadLetterStore,
+  readableSubscription,
+} from '../../runtime/admin/dead-letter-topics.ts';
 import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
@@ -22,10 +26,17 @@ type Print = (line: string) => void;
  * Lists or resolves dead letters; prints a line for each, and the counts as one line of JSON.
  * @returns the exit code: 1 if it found none while a retry policy may hide some
  */
-export async function runRedrive(invocation: Invocation<'redrive'>, environment: Environment, print: Print): Promise<number> {
+export async function runRedrive(
+  invocation: Invocation<'redrive'>,
+  environment: Environment,
+  print: Print,
+): Promise<number> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
-  const config = await commandConfig('redrive', invocation.flags, { ...environment, ...command.settings });
+  const config = await commandConfig('redrive', invocation.flags, {
+    ...environment,
+    ...command.settings,
+  });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
   return withRuntime(config, async (runtime) => {
     const name = command.subscription ?? (await defaultDeadLetterSubscription(runtime));
@@ -51,15 +62,32 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
     const show = withHeader(print, json ? undefined : header);
     const counts = as
       ? await runtime.redrive({
-          ...{ ...selection, as, topic, dryRun, consumer, keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined },
+          ...selection,
+          as,
+          topic,
+          dryRun,
+          consumer,
+          keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined,
           deadLetterTopic,
           namesUnhandled: choice.keys.length > 0 || choice.reasons.includes('attempts'),
-          report: (info, outcome) => show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
+          report: (info, outcome) =>
+            show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
         })
-      : await list(command, { ...selection, deadLetters: await withStore(runtime, selection.deadLetters, deadLetterTopic) }, print);
+      : await list(
+          command,
+          {
+            ...selection,
+            deadLetters: await withStore(runtime, selection.deadLetters, deadLetterTopic),
+          },
+          print,
+        );
     const warning = setup && found < limit ? warningOfHiding(setup) : undefined;
     if (warning !== undefined) runtime.log.warn({}, warning);
-    print(JSON.stringify({ redrive: { ...counts, ...(warning !== undefined && { mayHideLetters: true }) } }));
+    print(
+      JSON.stringify({
+        redrive: { ...counts, ...(warning !== undefined && { mayHideLetters: true }) },
+      }),
+    );
     return warning !== undefined && found === 0 ? 1 : 0;
   });
 }
@@ -72,7 +100,10 @@ async function withStore(
 ): Promise<DeadLetterSubscription> {
   if (!(await hasDeadLetterStore(runtime))) return deadLetters;
   try {
-    return withStoredLetters(await letterStorePartsOf(runtime), deadLetters, { topic, isLooking: true });
+    return withStoredLetters(await letterStorePartsOf(runtime), deadLetters, {
+      topic,
+      isLooking: true,
+    });
   } catch (error) {
     runtime.log.warn(
       { reason: textOf(error) },
@@ -82,7 +113,11 @@ async function withStore(
   }
 }
 
-async function list({ json }: RedriveCommand, selection: RedriveSelection, print: Print): Promise<RedriveCounts> {
+async function list(
+  { json }: RedriveCommand,
+  selection: RedriveSelection,
+  print: Print,
+): Promise<RedriveCounts> {
   const show = withHeader(print, json ? undefined : listHeader);
   const left = await forEachDeadLetter(selection, async ({ info }) => {
     const nowMs = system.clock.nowMs();

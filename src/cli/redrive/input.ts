@@ -33,14 +33,25 @@ export type Choice = {
 /** Validates the flags; throws an error that names the invalid flag and the allowed values. */
 export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveCommand {
   const { subscription, topic, list, store, consumer } = flags;
-  if (subscription === '') throw new UsageError('--subscription is empty; name the dead-letter subscription, or omit the flag');
+  if (subscription === '')
+    throw new UsageError(
+      '--subscription is empty; name the dead-letter subscription, or omit the flag',
+    );
   if (list && flags.as !== undefined)
-    throw new UsageError('--list changes nothing and cannot be combined with --as; --dry-run shows what --as would do');
+    throw new UsageError(
+      '--list changes nothing and cannot be combined with --as; --dry-run shows what --as would do',
+    );
   const as = list ? undefined : checkedAs(flags.as);
   const limit = checkedLimit(flags.limit);
-  if (topic !== undefined && !topicName.test(topic)) throw new UsageError(`--topic is "${topic}", which is not a valid topic name`);
+  if (topic !== undefined && !topicName.test(topic))
+    throw new UsageError(`--topic is "${topic}", which is not a valid topic name`);
   return {
-    ...{ subscription, as, topic, limit, json: flags.json, dryRun: flags['dry-run'] },
+    subscription,
+    as,
+    topic,
+    limit,
+    json: flags.json,
+    dryRun: flags['dry-run'],
     messageIds: new Set(flags['message-id']),
     choice: {
       reasons: flags.reason.map(checkedReason),
@@ -48,24 +59,38 @@ export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveComma
       keys: flags.key,
       leastAgeMs: checkedAge(flags['older-than']),
     },
-    settings: { ...(store !== undefined && { STORE: store }), ...(consumer !== undefined && { CONSUMER: consumer }) },
+    settings: {
+      ...(store !== undefined && { STORE: store }),
+      ...(consumer !== undefined && { CONSUMER: consumer }),
+    },
   };
 }
 
-export const isChosen = ({ reasons, sources, keys, leastAgeMs }: Choice, info: DeadLetterInfo, nowMs: number): boolean =>
+export const isChosen = (
+  { reasons, sources, keys, leastAgeMs }: Choice,
+  info: DeadLetterInfo,
+  nowMs: number,
+): boolean =>
   (reasons.length === 0 || reasons.includes(info.reason)) &&
-  (sources.length === 0 || sources.some((name) => info.source === name || info.source.endsWith(`/subscriptions/${name}`))) &&
+  (sources.length === 0 ||
+    sources.some(
+      (name) => info.source === name || info.source.endsWith(`/subscriptions/${name}`),
+    )) &&
   (keys.length === 0 || keys.includes(info.key)) &&
-  (leastAgeMs === 0 || (info.firstPublishedMs !== undefined && nowMs - info.firstPublishedMs >= leastAgeMs));
+  (leastAgeMs === 0 ||
+    (info.firstPublishedMs !== undefined && nowMs - info.firstPublishedMs >= leastAgeMs));
 
 function checkedAs(text: string | undefined): Redrive {
   if (text === 'accept-new' || text === 'keep-old') return text;
-  throw new UsageError(`--as is ${text === undefined ? 'missing' : `"${text}"`}; it must be accept-new or keep-old`);
+  throw new UsageError(
+    `--as is ${text === undefined ? 'missing' : `"${text}"`}; it must be accept-new or keep-old`,
+  );
 }
 
 export function checkedLimit(text: string | undefined): number {
   if (text === undefined) return Number.POSITIVE_INFINITY;
-  if (!/^[1-9]\d{0,8}$/.test(text)) throw new UsageError(`--limit is "${text}"; it must be a whole number from 1 to 999999999`);
+  if (!/^[1-9]\d{0,8}$/.test(text))
+    throw new UsageError(`--limit is "${text}"; it must be a whole number from 1 to 999999999`);
   return Number(text);
 }
 
@@ -74,11 +99,19 @@ export function checkedReason(text: string): Reason {
   throw new UsageError('--reason is empty; it must be a reason such as attempts or conflict');
 }
 
-const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const unitMs: Readonly<Record<string, number>> = {
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
 
 function checkedAge(text: string | undefined): number {
   if (text === undefined) return 0;
   const [, count, unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  if (count === undefined) throw new UsageError(`--older-than is "${text}"; it must be a number of s, m, h or d, such as 90s or 2d`);
+  if (count === undefined)
+    throw new UsageError(
+      `--older-than is "${text}"; it must be a number of s, m, h or d, such as 90s or 2d`,
+    );
   return Number(count) * (unitMs[unit] ?? 0);
 }

@@ -4,48 +4,96 @@ import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 const unprintable = /[\p{C}\p{Z}]/gu;
 
 export const row = (widths: readonly number[], cells: readonly string[], last: string): string =>
-  [...widths.map((width, index) => shown(cells[index] ?? '', width).padEnd(width)), last].join('  ');
+  [...widths.map((width, index) => shown(cells[index] ?? '', width).padEnd(width)), last].join(
+    '  ',
+  );
 
 const decidedWidths = [20, 24, 32, 12, 12, 24] as const;
-export const header = row(decidedWidths, ['message id', 'consumer', 'key', 'its content', 'stored', 'first seen'], 'outcome');
+export const header = row(
+  decidedWidths,
+  ['message id', 'consumer', 'key', 'its content', 'stored', 'first seen'],
+  'outcome',
+);
 
 /** One letter that was decided as a line; of its content the fingerprint alone. */
-export function rowOf({ deadLetter, evidence, key, source, firstPublishedMs }: DeadLetterInfo, fate: string): string {
+export function rowOf(
+  { deadLetter, evidence, key, source, firstPublishedMs }: DeadLetterInfo,
+  fate: string,
+): string {
   const { consumer, fingerprint, stored, firstSeenAt } = evidence ?? {
     consumer: shortName(source),
     fingerprint: '',
     stored: '',
     firstSeenAt: instant(firstPublishedMs) ?? '',
   };
-  return row(decidedWidths, [deadLetter.messageId, consumer, key, fingerprint, stored, firstSeenAt], printable(fate));
+  return row(
+    decidedWidths,
+    [deadLetter.messageId, consumer, key, fingerprint, stored, firstSeenAt],
+    printable(fate),
+  );
 }
 
 const listedWidths = [20, 14, 24, 5, 8, 32] as const;
-export const listHeader = row(listedWidths, ['message id', 'reason', 'source', 'age', 'attempts', 'key'], 'detail');
+export const listHeader = row(
+  listedWidths,
+  ['message id', 'reason', 'source', 'age', 'attempts', 'key'],
+  'detail',
+);
 
 /** One letter as it lies there. */
 export function listRowOf(info: DeadLetterInfo, nowMs: number): string {
   const { deadLetter, reason, source, firstPublishedMs, attempts, key, evidence, detail } = info;
   const age = firstPublishedMs === undefined ? '' : ageText(nowMs - firstPublishedMs);
   const about = evidence ? `known to consumer ${evidence.consumer}` : detail;
-  return row(listedWidths, [deadLetter.messageId, reason, shortName(source), age, String(attempts ?? ''), key], printable(about));
+  return row(
+    listedWidths,
+    [deadLetter.messageId, reason, shortName(source), age, String(attempts ?? ''), key],
+    printable(about),
+  );
 }
 
 /** The same as a line of JSON. */
 export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): string {
-  const { deadLetter, reason, source, firstPublishedMs, attempts = null, key, evidence, detail } = info;
-  const known = evidence && { consumer: evidence.consumer, content: evidence.fingerprint, stored: evidence.stored };
+  const {
+    deadLetter,
+    reason,
+    source,
+    firstPublishedMs,
+    attempts = null,
+    key,
+    evidence,
+    detail,
+  } = info;
+  const known = evidence && {
+    consumer: evidence.consumer,
+    content: evidence.fingerprint,
+    stored: evidence.stored,
+  };
   const ageMs = firstPublishedMs === undefined ? null : Math.max(nowMs - firstPublishedMs, 0);
   const firstPublishedAt = instant(firstPublishedMs) ?? null;
   const { messageId } = deadLetter;
-  const fields = { messageId, reason, source, key, firstPublishedAt, ageMs, attempts, ...(known ?? { detail }), outcome };
+  const fields = {
+    messageId,
+    reason,
+    source,
+    key,
+    firstPublishedAt,
+    ageMs,
+    attempts,
+    ...(known ?? { detail }),
+    outcome,
+  };
   // What JSON leaves as it is may drive a terminal all the same.
-  return JSON.stringify({ letter: fields }).replace(unprintable, (text) => (text === ' ' ? text : units(text).map(escaped).join('')));
+  return JSON.stringify({ letter: fields }).replace(unprintable, (text) =>
+    text === ' ' ? text : units(text).map(escaped).join(''),
+  );
 }
 
-const instant = (atMs: number | undefined): string | undefined => (atMs === undefined ? undefined : new Date(atMs).toISOString());
+const instant = (atMs: number | undefined): string | undefined =>
+  atMs === undefined ? undefined : new Date(atMs).toISOString();
 
-const units = (text: string): number[] => Array.from({ length: text.length }, (_, index) => text.charCodeAt(index));
+const units = (text: string): number[] =>
+  Array.from({ length: text.length }, (_, index) => text.charCodeAt(index));
 const escaped = (unit: number): string => `\\u${unit.toString(16).padStart(4, '0')}`;
 
 const ageUnits = [

@@ -29,5 +29,9 @@ export const deadLetters: Section = {
     'letters.import': importLetters,
     'letters.redrive': oncePerForm(redriveLetters(false)),
   },
-  looks: { 'letters.error': showError, 'letters.fetch': fetchLetters, 'letters.try': redriveLetters(true) },
+  looks: {
+    'letters.error': showError,
+    'letters.fetch': fetchLetters,
+    'letters.try': redriveLetters(true),
+  },
 };

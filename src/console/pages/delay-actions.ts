@@ -15,20 +15,33 @@ export function endOf({ state, messageId, isDeadLetter }: Delayed): string {
   return state === 'cancelled' ? 'The message was cancelled.' : 'The message is being published.';
 }
 
-const changedSince = 'Nothing was changed: the message under this id was replaced or rescheduled since the page was loaded.';
+const changedSince =
+  'Nothing was changed: the message under this id was replaced or rescheduled since the page was loaded.';
 const tooLate = 'Too late: the message has just been published or cancelled.';
 
-/** Changes the message that the form's page showed, and no other that has taken its id. `change` writes only if the generation is still that one. */
-async function changed(view: View, form: URLSearchParams, change: (current: Delayed) => Promise<Outcome>): Promise<Outcome> {
+/**
+ * Changes the message that the form's page showed, and no other that has taken its id. `change`
+ * writes only if the generation is still that one.
+ */
+async function changed(
+  view: View,
+  form: URLSearchParams,
+  change: (current: Delayed) => Promise<Outcome>,
+): Promise<Outcome> {
   const id = form.get('id') ?? '';
   const current = await view.delays.get(id);
-  if (!current) return { kind: 'refused', text: 'No delayed message has this id.', about: { delayId: id } };
+  if (!current)
+    return { kind: 'refused', text: 'No delayed message has this id.', about: { delayId: id } };
   const { state, generation, dueAtMs, key } = current;
   const about = { delayId: id, before: { state, generation, dueAtMs } };
   if (state !== 'pending') return { kind: 'nothing', text: endOf(current), about };
   const shown = form.get('generation');
   if (shown !== null && shown !== String(generation))
-    return { kind: 'refused', text: html`${changedSince} The id now holds ${named(key || id)}, due at ${instant(dueAtMs)}.`, about };
+    return {
+      kind: 'refused',
+      text: html`${changedSince} The id now holds ${named(key || id)}, due at ${instant(dueAtMs)}.`,
+      about,
+    };
   try {
     const outcome = await change(current);
     return { ...outcome, about: { ...about, ...outcome.about } };
@@ -41,7 +54,8 @@ async function changed(view: View, form: URLSearchParams, change: (current: Dela
 const cancel: Action = (view, form) =>
   changed(view, form, async ({ id, key, generation }) => {
     const { outcome } = await view.delays.cancelSeen(id, { generation });
-    if (outcome !== 'cancelled') return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
+    if (outcome !== 'cancelled')
+      return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
     return {
       kind: 'done',
       text: html`${named(key || id)} was cancelled, and will not be published.`,
@@ -53,13 +67,24 @@ const reschedule = oncePerForm((view, form) =>
   changed(view, form, async (current) => {
     const { id, key, generation } = current;
     const at = form.get('at') ?? '';
-    const refusal = (await queueMismatch(view.runtime, id)) ?? (at === 'now' ? await whyStopped(view, id) : undefined);
+    const refusal =
+      (await queueMismatch(view.runtime, id)) ??
+      (at === 'now' ? await whyStopped(view, id) : undefined);
     if (refusal !== undefined) return { kind: 'refused', text: `Nothing was changed: ${refusal}.` };
     if (isAsking(form)) return dueNowQuestion(view, form, current);
-    const end = await view.delays.rescheduleSeen(id, at === 'same' ? current.dueAtMs : at === 'now' ? 'PT0S' : atOf(at), { generation });
-    if (end.outcome !== 'rescheduled') return { kind: 'refused', text: end.outcome === 'changed' ? changedSince : tooLate };
+    const end = await view.delays.rescheduleSeen(
+      id,
+      at === 'same' ? current.dueAtMs : at === 'now' ? 'PT0S' : atOf(at),
+      { generation },
+    );
+    if (end.outcome !== 'rescheduled')
+      return { kind: 'refused', text: end.outcome === 'changed' ? changedSince : tooLate };
     const after = { generation: end.generation, dueAtMs: end.dueAtMs };
-    return { kind: 'done', text: html`${named(key || id)} is due at ${instant(end.dueAtMs)}.`, about: { after } };
+    return {
+      kind: 'done',
+      text: html`${named(key || id)} is due at ${instant(end.dueAtMs)}.`,
+      about: { after },
+    };
   }),
 );
 
@@ -71,14 +96,21 @@ async function whyStopped({ delays, system }: View, id: string): Promise<string 
   return `${summary} ${advice}`.replace(/\.$/, '');
 }
 
-const dueNowQuestion = ({ system, emulator }: View, form: URLSearchParams, { id, key, target, dueAtMs, recurrence }: Delayed): Outcome =>
+const dueNowQuestion = (
+  { system, emulator }: View,
+  form: URLSearchParams,
+  { id, key, target, dueAtMs, recurrence }: Delayed,
+): Outcome =>
   question(form, {
     title: 'Publish this message now?',
     about: [
       ['Key', key && named(key)],
       ['Delay id', named(id)],
       ['Topic', topicName(target)],
-      ['Due', html`${instant(dueAtMs)} (${distance(dueAtMs, (emulator?.time ?? system.clock).nowMs())})`],
+      [
+        'Due',
+        html`${instant(dueAtMs)} (${distance(dueAtMs, (emulator?.time ?? system.clock).nowMs())})`,
+      ],
     ],
     consequence: `It is published at once instead of at its due time${recurrence ? ', and keeps repeating' : ''}. This cannot be undone.`,
     label: 'Due now',

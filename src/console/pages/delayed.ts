@@ -1,7 +1,14 @@
 import type { Recurrence } from '../../shared/core/ports.ts';
 import { isTaskId } from '../../shared/delay/tasks.ts';
 import { isWaiting } from '../../shared/diagnosis/decide.ts';
-import { type Bar, type DiagnosedDelay, readDelay, readDelayed, readDueTimes, readLateness } from '../reads/delayed.ts';
+import {
+  type Bar,
+  type DiagnosedDelay,
+  readDelay,
+  readDelayed,
+  readDueTimes,
+  readLateness,
+} from '../reads/delayed.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
@@ -35,10 +42,16 @@ const page: Page = async (view, query) => {
   const id = query.get('id');
   if (id !== null) return one(view, id);
   const topic = query.get('topic') || undefined;
-  const { rows, next, isMore, nowMs } = await view.read(readDelayed, query.get('after') ?? undefined, topic);
+  const { rows, next, isMore, nowMs } = await view.read(
+    readDelayed,
+    query.get('after') ?? undefined,
+    topic,
+  );
   const shown = rows.map((row) => rowOf(view, row, nowMs));
   const list = table(['State', 'Due', 'Key', 'Delay id', 'Topic', 'Repeats', ''], shown);
-  const filter = topic !== undefined && html`<p class="cut">Only topic ${topicName(topic)}. ${linkTo('delayed', {}, 'Show all')}</p>`;
+  const filter =
+    topic !== undefined &&
+    html`<p class="cut">Only topic ${topicName(topic)}. ${linkTo('delayed', {}, 'Show all')}</p>`;
   const cut = html`<p class="cut">Showing ${rows.length}, not necessarily the earliest; there are more. The list of all topics is in order of due time.</p>`;
   return html`
 <h1>Delayed</h1>
@@ -56,20 +69,29 @@ ${filter && isMore ? cut : pager('delayed', query, next)}
 const problemsOf = (view: View, rows: readonly DiagnosedDelay[], nowMs: number): readonly Html[] =>
   rows
     .filter(
-      ({ diagnosis: { level, cause } }, index) => level === 'problem' && rows.findIndex((row) => row.diagnosis.cause === cause) === index,
+      ({ diagnosis: { level, cause } }, index) =>
+        level === 'problem' && rows.findIndex((row) => row.diagnosis.cause === cause) === index,
     )
     .map(
       ({ diagnosis, key, id }) => html`<section class="why bad" id="${diagnosis.cause}">
 ${diagnosisOf(diagnosis, nowMs, [['Earliest', linkTo('delayed', { id }, key || id)]])}<div class="buttons">${remedies(view, diagnosis, {})}</div></section>`,
     );
 
-function rowOf(view: View, { id, key, target, dueAtMs, recurrence, body, diagnosis }: DiagnosedDelay, nowMs: number): Row {
+function rowOf(
+  view: View,
+  { id, key, target, dueAtMs, recurrence, body, diagnosis }: DiagnosedDelay,
+  nowMs: number,
+): Row {
   const isProblem = diagnosis.level === 'problem';
   const cells = [
     diagnosisBadge(diagnosis),
     distance(dueAtMs, nowMs),
     key !== '' && keyLink(key),
-    linkTo('delayed', { id }, html`<bdi class="id" title="${id}">${isTaskId(id) ? `${id.slice(0, 8)}…` : id}</bdi>`),
+    linkTo(
+      'delayed',
+      { id },
+      html`<bdi class="id" title="${id}">${isTaskId(id) ? `${id.slice(0, 8)}…` : id}</bdi>`,
+    ),
     topicName(target),
     recurrence && repeats(recurrence),
     html`<div class="buttons">${!isProblem && remedies(view, diagnosis, {}, 'quiet')}${lookButton(view, body)}</div>`,
@@ -78,7 +100,9 @@ function rowOf(view: View, { id, key, target, dueAtMs, recurrence, body, diagnos
 }
 
 const repeats = (recurrence: Recurrence): string =>
-  'everyMs' in recurrence ? `every ${plural(recurrence.everyMs / 1_000, 'second')}` : `${recurrence.cron} in ${recurrence.timeZone}`;
+  'everyMs' in recurrence
+    ? `every ${plural(recurrence.everyMs / 1_000, 'second')}`
+    : `${recurrence.cron} in ${recurrence.timeZone}`;
 
 async function lateness(view: View): Promise<Html | false> {
   const { count: published, p50Ms, p99Ms } = await view.read(readLateness);
@@ -101,7 +125,13 @@ const barWidth = 50;
 const [tallest, labelHeight] = [64, 13];
 
 /** How many messages are due when. Each bar covers a longer time than the one before it. */
-function timeLine({ bars, nowMs }: { readonly bars: readonly Bar[]; readonly nowMs: number }): Html {
+function timeLine({
+  bars,
+  nowMs,
+}: {
+  readonly bars: readonly Bar[];
+  readonly nowMs: number;
+}): Html {
   const highest = Math.max(...bars.map((bar) => bar.count));
   const drawn = bars.map((bar, index) => {
     const tall = bar.count === 0 ? 0 : Math.max((bar.count / highest) * tallest, 2);
@@ -109,10 +139,18 @@ function timeLine({ bars, nowMs }: { readonly bars: readonly Bar[]; readonly now
     const tone = index === 0 && bar.count > 0 && html` class="bad"`;
     const text = (atY: number, shown: string) =>
       html`<text x="${x + barWidth / 2 - 2}" y="${atY}" text-anchor="middle" font-size="11" fill="currentColor"${tone}>${shown}</text>`;
-    const within = index === 0 ? 'past due' : Number.isFinite(bar.untilMs) ? lengthOf(bar.untilMs - nowMs) : 'later';
+    const within =
+      index === 0
+        ? 'past due'
+        : Number.isFinite(bar.untilMs)
+          ? lengthOf(bar.untilMs - nowMs)
+          : 'later';
     return html`<rect x="${x}" y="${y}" width="${barWidth - 4}" height="${tall}"${tone}/>${bar.count > 0 && text(y - 2, shortCount(bar))}${text(tallest + 2 * labelHeight, within)}`;
   });
-  const sum = { count: bars.reduce((total, bar) => total + bar.count, 0), isMore: bars.some(({ isMore }) => isMore) };
+  const sum = {
+    count: bars.reduce((total, bar) => total + bar.count, 0),
+    isMore: bars.some(({ isMore }) => isMore),
+  };
   return html`
 <div id="times" class="panel"><span class="hint">${count(sum)} delayed, by time until due</span>
 <svg class="bars" viewBox="0 0 ${bars.length * barWidth} ${tallest + 2 * labelHeight + 4}" role="img" aria-label="${count(sum)} by due time">${drawn}</svg></div>`;
@@ -127,7 +165,8 @@ const showTimes: Action = async (view) => ({
 /** One message that is or was delayed. */
 async function one(view: View, id: string): Promise<Html> {
   const { found, nowMs } = await view.read(readDelay, id);
-  if (!found) return html`<h1>${named(id)}</h1><p class="notice">No delayed message has this id.</p>`;
+  if (!found)
+    return html`<h1>${named(id)}</h1><p class="notice">No delayed message has this id.</p>`;
   const { state, dueAtMs, target, key, recurrence, messageId, diagnosis, body } = found;
   // What happened after it was published is on the page of its key.
   const status =
@@ -153,7 +192,10 @@ ${state === 'pending' && changes(view, found)}
 function changes(view: View, found: DiagnosedDelay): Html {
   const { id, key, generation, dueAtMs, recurrence } = found;
   const cancelling = {
-    ...{ action: 'delay.cancel', label: 'Cancel', fields: { id, generation }, id: `cancel-${generation}` },
+    action: 'delay.cancel',
+    label: 'Cancel',
+    fields: { id, generation },
+    id: `cancel-${generation}`,
     before: html`${named(key || id)} is due at ${instant(dueAtMs)}.`,
     after: recurrence ? 'It is never published again.' : 'It is never published.',
   };
@@ -169,5 +211,7 @@ export const delayed: Section = {
   actions: delayActions,
   looks: { 'delayed.times': showTimes },
   badge: ({ overdue, delayed: all }) =>
-    overdue.count > 0 ? { count: overdue, tone: 'bad', what: 'overdue' } : { count: all, tone: 'plain', what: 'delayed' },
+    overdue.count > 0
+      ? { count: overdue, tone: 'bad', what: 'overdue' }
+      : { count: all, tone: 'plain', what: 'delayed' },
 };

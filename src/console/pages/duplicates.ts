@@ -21,7 +21,9 @@ const meanings: Readonly<Record<string, string>> = {
 
 function totals(rows: readonly DuplicatesHour[]) {
   const sums = new Map<string, number>();
-  for (const { counts } of rows) for (const [kind, number] of Object.entries(counts)) sums.set(kind, (sums.get(kind) ?? 0) + number);
+  for (const { counts } of rows)
+    for (const [kind, number] of Object.entries(counts))
+      sums.set(kind, (sums.get(kind) ?? 0) + number);
   return [...sums].map(([kind, number]) => [kind, grouped(number), meanings[kind]]);
 }
 
@@ -34,7 +36,8 @@ function bars(rows: readonly DuplicatesHour[], nowMs: number): Html {
   const heights = Array.from({ length: hours }, () => 0);
   for (const { hourAtMs, counts } of rows) {
     const index = Math.round((hourAtMs - firstMs) / hourMs);
-    if (heights[index] !== undefined) heights[index] += Object.values(counts).reduce((sum, number) => sum + number, 0);
+    if (heights[index] !== undefined)
+      heights[index] += Object.values(counts).reduce((sum, number) => sum + number, 0);
   }
   const highest = Math.max(...heights, 1);
   const bar = (number: number, index: number) => {

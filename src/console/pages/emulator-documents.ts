@@ -6,7 +6,10 @@ import { emulatorOf } from './emulator-time.ts';
 
 const perPage = 50;
 
-/** `projects/P/databases/D/documents/orders/17` has an even number of segments behind `documents`, and a collection an odd one. */
+/**
+ * `projects/P/databases/D/documents/orders/17` has an even number of segments behind `documents`,
+ * and a collection an odd one.
+ */
 const isDocument = (path: string) => path.split('/').length % 2 === 1;
 
 const page: Page = async (view, query) => {
@@ -15,7 +18,9 @@ const page: Page = async (view, query) => {
   if (path === '') return html`<h1>Documents</h1>${list(view, firestore.collections())}`;
   try {
     if (isDocument(path)) return documentOf(view, path);
-    const ids = Object.keys(firestore.collection(path, { after: query.get('after') ?? undefined, limit: perPage }));
+    const ids = Object.keys(
+      firestore.collection(path, { after: query.get('after') ?? undefined, limit: perPage }),
+    );
     const documents = ids.map((id) => `${path}/${id}`);
     return html`<h1>${named(below(path))}</h1>${list(view, documents)}${pager('emulator-documents', query, ids.length < perPage ? undefined : ids.at(-1))}`;
   } catch (error) {
@@ -46,10 +51,15 @@ ${collections.length > 0 && html`<h2>Collections</h2>${list(view, collections)}`
 /** Fields may hold messages, so they come after a click. */
 const showFields: Action = async (view, posted) => {
   const path = posted.get('path') ?? '';
-  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about: { path } };
+  if (!view.showsPayloads)
+    return { kind: 'refused', text: 'This console shows no payloads.', about: { path } };
   const fields = emulatorOf(view).firestore.document(path);
   if (!fields) return { kind: 'nothing', text: 'The document no longer exists.', about: { path } };
-  return { kind: 'done', text: html`<pre>${JSON.stringify(fields, shown, 2)}</pre>`, about: { path } };
+  return {
+    kind: 'done',
+    text: html`<pre>${JSON.stringify(fields, shown, 2)}</pre>`,
+    about: { path },
+  };
 };
 
 /** What JSON has no form for. */
@@ -57,7 +67,9 @@ function shown(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   // A Buffer has turned itself into `{ type, data }` by now.
   const { type, data } = Object(value) as { readonly type?: unknown; readonly data?: unknown };
-  return type === 'Buffer' && Array.isArray(data) ? `${data.length} bytes: ${Buffer.from(data).toString('base64')}` : value;
+  return type === 'Buffer' && Array.isArray(data)
+    ? `${data.length} bytes: ${Buffer.from(data).toString('base64')}`
+    : value;
 }
 
 export const emulatorDocuments: Section = {

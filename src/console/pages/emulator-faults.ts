@@ -10,7 +10,9 @@ export function faultsOf(view: View): Html {
   const { faults } = emulatorOf(view);
   const rules = faults.rules();
   const counts = Object.entries(faults.counts());
-  const happened = counts.filter(([, count]) => count > 0).map(([kind, count]) => `${kind} ${grouped(count)}`);
+  const happened = counts
+    .filter(([, count]) => count > 0)
+    .map(([kind, count]) => `${kind} ${grouped(count)}`);
   return html`
 <div id="faults" data-live>
 <p>${rules.length === 0 ? 'No fault rules.' : 'Active fault rules.'}${happened.length > 0 && ` Injected so far: ${happened.join(', ')}.`}</p>
@@ -36,12 +38,27 @@ const formFor = (kinds: readonly string[]) => html`
 <form method="post">
 <input type="hidden" name="action" value="emulator.fault">
 ${facts([
-  ['Fault', html`<select name="kind" aria-label="Fault">${kinds.map((kind) => html`<option>${kind}</option>`)}</select>`],
-  ['Resource', html`<input name="resource" aria-label="Resource" placeholder="part of a name; empty: any">`],
+  [
+    'Fault',
+    html`<select name="kind" aria-label="Fault">${kinds.map((kind) => html`<option>${kind}</option>`)}</select>`,
+  ],
+  [
+    'Resource',
+    html`<input name="resource" aria-label="Resource" placeholder="part of a name; empty: any">`,
+  ],
   ['RPC', html`<input name="rpc" aria-label="RPC" placeholder="Publisher.Publish; empty: any">`],
-  ['Probability', html`<input name="percent" aria-label="Probability" type="number" min="0" max="100" value="100"> %`],
-  ['Times', html`<input name="times" aria-label="Times" type="number" min="1" value="1" placeholder="unlimited">`],
-  ['Delay', html`<input name="delayMs" aria-label="Delay" type="number" min="1"> ms, for delay, reorder and slow-call`],
+  [
+    'Probability',
+    html`<input name="percent" aria-label="Probability" type="number" min="0" max="100" value="100"> %`,
+  ],
+  [
+    'Times',
+    html`<input name="times" aria-label="Times" type="number" min="1" value="1" placeholder="unlimited">`,
+  ],
+  [
+    'Delay',
+    html`<input name="delayMs" aria-label="Delay" type="number" min="1"> ms, for delay, reorder and slow-call`,
+  ],
 ])}
 <button class="main">Add rule</button>
 </form></details>`;
@@ -58,7 +75,9 @@ export const addFault: Action = async (view, form) => {
     times: number('times'),
     delayMs: number('delayMs'),
   };
-  const rule = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as FaultRule;
+  const rule = Object.fromEntries(
+    Object.entries(given).filter(([, value]) => value !== undefined),
+  ) as FaultRule;
   const isThere = faults.rules().some((other) => JSON.stringify(other) === JSON.stringify(rule));
   if (isThere) return { kind: 'nothing', text: 'This rule already exists.' };
   try {

@@ -13,17 +13,23 @@ const page: Page = async (view, query) => {
   if (message !== null) return life(view, message);
   const emulator = emulatorOf(view);
   const subscription = query.get('subscription') ?? '';
-  if (!isThere(emulator, subscription)) return html`<h1>Messages</h1><p class="notice">Subscription not found.</p>`;
+  if (!isThere(emulator, subscription))
+    return html`<h1>Messages</h1><p class="notice">Subscription not found.</p>`;
   const nowMs = emulator.time.nowMs();
-  const found = emulator.pubsub.messages(subscription, { after: query.get('after') ?? undefined, limit: perPage });
-  const rows = found.map(({ message: { messageId, publishTime, orderingKey, data }, deliveryAttempts, lease }) => [
-    linkTo('emulator-messages', { message: messageId }, messageId),
-    distance(Number(publishTime.seconds) * 1_000 + publishTime.nanos / 1_000_000, nowMs),
-    orderingKey && named(orderingKey),
-    `${data.length} B`,
-    deliveryAttempts,
-    lease && instant(lease.untilMs),
-  ]);
+  const found = emulator.pubsub.messages(subscription, {
+    after: query.get('after') ?? undefined,
+    limit: perPage,
+  });
+  const rows = found.map(
+    ({ message: { messageId, publishTime, orderingKey, data }, deliveryAttempts, lease }) => [
+      linkTo('emulator-messages', { message: messageId }, messageId),
+      distance(Number(publishTime.seconds) * 1_000 + publishTime.nanos / 1_000_000, nowMs),
+      orderingKey && named(orderingKey),
+      `${data.length} B`,
+      deliveryAttempts,
+      lease && instant(lease.untilMs),
+    ],
+  );
   return html`
 <h1>${named(shortName(subscription, view))}</h1>
 <div id="messages" data-live>
@@ -33,7 +39,8 @@ ${pager('emulator-messages', query, found.length < perPage ? undefined : found.a
 </div>`;
 };
 
-const isThere = ({ pubsub }: Emulator, subscription: string) => pubsub.subscriptions().some(({ name }) => name === subscription);
+const isThere = ({ pubsub }: Emulator, subscription: string) =>
+  pubsub.subscriptions().some(({ name }) => name === subscription);
 
 const eventNames = {
   published: 'published',
@@ -65,22 +72,34 @@ ${isHeld && form({ action: 'emulator.message', label: 'Show body', fields: { mes
 
 const linkOf = (resource: string, view: View) =>
   resource.includes('/subscriptions/')
-    ? linkTo('emulator-messages', { subscription: resource }, html`<bdi>${shortName(resource, view)}</bdi>`)
+    ? linkTo(
+        'emulator-messages',
+        { subscription: resource },
+        html`<bdi>${shortName(resource, view)}</bdi>`,
+      )
     : html`<bdi>${shortName(resource, view)}</bdi>`;
 
 /** A message is there as long as a subscription waits for its ack. */
 function heldMessage({ pubsub }: Emulator, messageId: string) {
   const after = String(Number(messageId) - 1);
-  const firsts = pubsub.subscriptions().map(({ name }) => pubsub.messages(name, { after, limit: 1 })[0]?.message);
+  const firsts = pubsub
+    .subscriptions()
+    .map(({ name }) => pubsub.messages(name, { after, limit: 1 })[0]?.message);
   return firsts.find((message) => message?.messageId === messageId);
 }
 
 const showMessage: Action = async (view, posted) => {
   const messageId = posted.get('message') ?? '';
   const about = { messageId };
-  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about };
+  if (!view.showsPayloads)
+    return { kind: 'refused', text: 'This console shows no payloads.', about };
   const held = heldMessage(emulatorOf(view), messageId);
-  if (!held) return { kind: 'nothing', text: 'Every subscription has acked it, so it is no longer stored.', about };
+  if (!held)
+    return {
+      kind: 'nothing',
+      text: 'Every subscription has acked it, so it is no longer stored.',
+      about,
+    };
   const lines = Object.entries(held.attributes).map(([key, value]) => `${key}: ${value}\n`);
   const text = html`<b>Body</b><pre>${readable(held.data)}</pre>${lines.length > 0 && html`<b>Attributes</b><pre>${lines}</pre>`}`;
   return { kind: 'done', text, about };

@@ -11,7 +11,9 @@ import { oncePerForm } from './form-once.ts';
 /** @param topics full names */
 export function publishForm(view: View, topics: readonly string[]): Html | undefined {
   if (!view.may('emulator.publish') || topics.length === 0) return undefined;
-  const options = topics.map((topic) => html`<option value="${topic}">${shortName(topic, view)}</option>`);
+  const options = topics.map(
+    (topic) => html`<option value="${topic}">${shortName(topic, view)}</option>`,
+  );
   return html`
 <details id="publish" class="ask"><summary>Publish a message …</summary>
 <form method="post">
@@ -63,9 +65,16 @@ async function published(view: View, form: URLSearchParams): Promise<Outcome> {
     return { kind: 'done', text: html`Published as ${life}.`, about: { topic, messageId } };
   }
   await Promise.all(view.runtime.config.delays.queues.map(view.runtime.resources.queue));
-  const { dueAtMs } = await view.delays.schedule({ ...draft, target: topic }, { id, at: atOf(due) });
+  const { dueAtMs } = await view.delays.schedule(
+    { ...draft, target: topic },
+    { id, at: atOf(due) },
+  );
   const entry = linkTo('delayed', { id }, 'delayed');
-  return { kind: 'done', text: html`The message is ${entry}, and due at ${instant(dueAtMs)}.`, about: { topic, delayId: id, dueAtMs } };
+  return {
+    kind: 'done',
+    text: html`The message is ${entry}, and due at ${instant(dueAtMs)}.`,
+    about: { topic, delayId: id, dueAtMs },
+  };
 }
 
 /** `name=value` on each line. @throws MALFORMED_MESSAGE */

@@ -36,4 +36,10 @@ function placeIn(after: string): { readonly dueAtMs: number; readonly name: stri
   return dueAtMs === undefined ? undefined : { dueAtMs: Number(dueAtMs), name };
 }
 
-export const emulatorTasks: Section = { path: 'emulator-tasks', title: 'Tasks', page, under: 'emulator', needsEmulator: true };
+export const emulatorTasks: Section = {
+  path: 'emulator-tasks',
+  title: 'Tasks',
+  page,
+  under: 'emulator',
+  needsEmulator: true,
+};

@@ -12,7 +12,8 @@ export function emulatorOf({ emulator }: View): Emulator {
   return emulator;
 }
 
-const isManual = (emulator: Emulator): emulator is Emulator<ManualTime> => 'advance' in emulator.time;
+const isManual = (emulator: Emulator): emulator is Emulator<ManualTime> =>
+  'advance' in emulator.time;
 
 const tasksAtOnce = 100;
 
@@ -41,7 +42,9 @@ export async function timeOf(view: View): Promise<Html | undefined> {
     return html`<p>Emulator time: ${instant(nowMs)}, from the system clock. Start with <code>--time manual</code> to advance it here.</p>`;
   // Without a queue, the tasks are in the database and not in the emulator.
   const stored = view.runtime.config.delays.storesTasks ? (await view.read(readDelayed)).rows : [];
-  const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap((atMs) => atMs ?? []);
+  const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap(
+    (atMs) => atMs ?? [],
+  );
   const next = due.length > 0 ? Math.min(...due) : undefined;
   const go = (label: string, untilMs: number, kind?: string) =>
     button(view, { action: 'emulator.time', label, fields: { until: untilMs } }, kind);
@@ -56,10 +59,20 @@ const steps = [1_000, 60_000, 3_600_000, 86_400_000];
 export const moveTime: Action = async (view, form) => {
   const emulator = emulatorOf(view);
   const untilMs = Number(form.get('until') || Number.NaN);
-  if (!isManual(emulator)) return { kind: 'refused', text: 'The emulator uses the system clock; start it with --time manual.' };
-  if (!(untilMs > 0 && untilMs < 8.64e15)) return { kind: 'refused', text: 'The form has no valid time to advance to.' };
+  if (!isManual(emulator))
+    return {
+      kind: 'refused',
+      text: 'The emulator uses the system clock; start it with --time manual.',
+    };
+  if (!(untilMs > 0 && untilMs < 8.64e15))
+    return { kind: 'refused', text: 'The form has no valid time to advance to.' };
   const beforeMs = emulator.time.nowMs();
-  if (untilMs <= beforeMs) return { kind: 'nothing', text: html`Emulator time is already ${instant(beforeMs)}.` };
+  if (untilMs <= beforeMs)
+    return { kind: 'nothing', text: html`Emulator time is already ${instant(beforeMs)}.` };
   await emulator.time.advance(untilMs - beforeMs);
-  return { kind: 'done', text: html`Emulator time is now ${instant(untilMs)}.`, about: { before: beforeMs, after: untilMs } };
+  return {
+    kind: 'done',
+    text: html`Emulator time is now ${instant(untilMs)}.`,
+    about: { before: beforeMs, after: untilMs },
+  };
 };

@@ -1,5 +1,14 @@
 import { html } from '../view/html.ts';
-import { askedButton, button, empty, grouped, linkTo, numberColumn, plural, table } from '../view/parts.ts';
+import {
+  askedButton,
+  button,
+  empty,
+  grouped,
+  linkTo,
+  numberColumn,
+  plural,
+  table,
+} from '../view/parts.ts';
 import type { Action, Page, Section, View } from '../view/view.ts';
 import { addFault, faultsOf, removeFaults } from './emulator-faults.ts';
 import { projectsOf, shortName } from './emulator-names.ts';
@@ -10,18 +19,27 @@ const page: Page = async (view) => {
   const { pubsub, firestore, tasks } = emulatorOf(view);
   const topics = pubsub.topics().map(({ name }) => name);
   const isOnItsPorts = view.mount.startsWith('/console/');
-  const others = isOnItsPorts ? projectsOf(emulatorOf(view)).filter((project) => project !== view.place.project) : [];
+  const others = isOnItsPorts
+    ? projectsOf(emulatorOf(view)).filter((project) => project !== view.place.project)
+    : [];
   const queues = tasks.queues();
   const streams = pubsub.openStreams();
   const subscriptions = pubsub
     .subscriptions()
     .map(({ name, topic, pushConfig }) => [
       html`<bdi class="id">${shortName(topic, view)}</bdi>`,
-      linkTo('emulator-messages', { subscription: name }, html`<bdi class="id">${shortName(name, view)}</bdi>`),
+      linkTo(
+        'emulator-messages',
+        { subscription: name },
+        html`<bdi class="id">${shortName(name, view)}</bdi>`,
+      ),
       grouped(pubsub.backlog(name)),
-      pushConfig?.pushEndpoint || plural(streams.filter((open) => open === name).length, 'open stream'),
+      pushConfig?.pushEndpoint ||
+        plural(streams.filter((open) => open === name).length, 'open stream'),
     ]);
-  const alone = topics.filter((name) => !pubsub.subscriptions().some(({ topic }) => topic === name));
+  const alone = topics.filter(
+    (name) => !pubsub.subscriptions().some(({ topic }) => topic === name),
+  );
   return html`
 <h1>Emulator</h1>
 <div id="time" data-live>${await timeOf(view)}</div>
@@ -38,7 +56,11 @@ ${
     ? table(
         ['Queue', 'State', numberColumn('Tasks'), numberColumn('Dispatching')],
         queues.map(({ name, state, tasks: waiting, dispatching }) => [
-          linkTo('emulator-tasks', { queue: name }, html`<bdi class="id">${shortName(name, view)}</bdi>`),
+          linkTo(
+            'emulator-tasks',
+            { queue: name },
+            html`<bdi class="id">${shortName(name, view)}</bdi>`,
+          ),
           state.toLowerCase(),
           grouped(waiting),
           grouped(dispatching),
@@ -66,7 +88,8 @@ const reset = (view: View) => {
     id: 'reset',
     fields: {},
     before: `${plural(pubsub.backlog(), 'message')}, ${plural(firestore.documentCount(), 'document')} and ${plural(waiting, 'task')}, of all projects.`,
-    after: 'All topics, subscriptions, documents and queues are deleted, and the initial fault rules apply.',
+    after:
+      'All topics, subscriptions, documents and queues are deleted, and the initial fault rules apply.',
   };
 };
 
@@ -79,7 +102,11 @@ const resetAll: Action = async (view) => {
 const sweep: Action = async (view) => {
   const swept = await emulatorOf(view).firestore.sweep();
   const hint = swept === 0 ? ' TTL policies come from --firestore-indexes.' : '';
-  return { kind: swept === 0 ? 'nothing' : 'done', text: `${plural(swept, 'document')} deleted.${hint}`, about: { swept } };
+  return {
+    kind: swept === 0 ? 'nothing' : 'done',
+    text: `${plural(swept, 'document')} deleted.${hint}`,
+    about: { swept },
+  };
 };
 
 export const emulator: Section = {

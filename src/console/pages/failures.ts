@@ -25,12 +25,15 @@ import { errorButton } from './message-actions.ts';
 import { remedies } from './remedies.ts';
 
 const onlyNote = (consumer: string | undefined, list?: string) =>
-  consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('once', { list }, 'Show all')}</p>`;
+  consumer !== undefined &&
+  html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('once', { list }, 'Show all')}</p>`;
 
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
   const answer = await view.read(readRetrying, consumer);
-  const groups = Map.groupBy(answer.rows, ({ failure }) => (failure ? textOfFailure(withoutDetails(failure)) : ''));
+  const groups = Map.groupBy(answer.rows, ({ failure }) =>
+    failure ? textOfFailure(withoutDetails(failure)) : '',
+  );
   const panels = [...groups].map(([name, rows]) => groupOf(view, name, rows, answer.nowMs));
   return html`
 ${onlyNote(consumer)}
@@ -42,7 +45,16 @@ ${cutNote(answer)}
 
 function groupOf(view: View, name: string, rows: readonly Retrying[], nowMs: number): Html {
   const failure = rows[0]?.failure;
-  const head = ['State', 'Key', 'Consumer', 'Stream', numberColumn('Attempts'), 'Last failed', 'Next attempt', ''];
+  const head = [
+    'State',
+    'Key',
+    'Consumer',
+    'Stream',
+    numberColumn('Attempts'),
+    'Last failed',
+    'Next attempt',
+    '',
+  ];
   return html`<section class="why wait" id="failed ${name}">
 <p><b>${plural(rows.length, 'message')}</b> ${failure ? failureLine(failure) : 'waiting for a retry that the handler asked for'}</p>
 ${table(
@@ -51,7 +63,11 @@ ${table(
 )}</section>`;
 }
 
-function rowOf(view: View, { consumer, key, stream, attempts, failure, diagnosis }: Retrying, nowMs: number): Row {
+function rowOf(
+  view: View,
+  { consumer, key, stream, attempts, failure, diagnosis }: Retrying,
+  nowMs: number,
+): Row {
   const cells = [
     diagnosisBadge(diagnosis),
     keyLink(key),
@@ -59,7 +75,9 @@ function rowOf(view: View, { consumer, key, stream, attempts, failure, diagnosis
     stream !== undefined && streamLink(stream, consumer),
     attempts,
     failure && distance(failure.failedAtMs, nowMs),
-    diagnosis.dueAtMs === undefined ? diagnosis.state === 'retrying' && 'when redelivered' : distance(diagnosis.dueAtMs, nowMs),
+    diagnosis.dueAtMs === undefined
+      ? diagnosis.state === 'retrying' && 'when redelivered'
+      : distance(diagnosis.dueAtMs, nowMs),
     html`<div class="buttons">${errorButton(view, diagnosis.failure, { consumer, key })}${remedies(view, diagnosis, { consumer, key }, 'quiet')}</div>`,
   ];
   return { id: JSON.stringify([consumer, key]), cells };
@@ -89,7 +107,11 @@ const page: Page = async (view, query) => {
 <h1>Failures</h1>
 ${tabs(
   'Filter',
-  lists.map(({ name, label }) => ({ label, href: link('once', { list: name }), isCurrent: name === current.name })),
+  lists.map(({ name, label }) => ({
+    label,
+    href: link('once', { list: name }),
+    isCurrent: name === current.name,
+  })),
 )}
 ${isInRedis && html`<p class="notice">Not checked: messages whose dedup records are in Redis cannot be listed. ${linkTo('message', {}, 'Find one by its key.')}</p>`}
 <div id="once" data-live>${await current.list(view, query)}</div>`;

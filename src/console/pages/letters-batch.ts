@@ -26,10 +26,17 @@ import {
 /** "Retry all" and "Discard all". */
 
 /** A group as a page showed it: the store's clock then, and the position of its latest letter. */
-export type ShownGroup = { readonly group: GroupKey; readonly untilMs: number; readonly untilOrderMs: number };
+export type ShownGroup = {
+  readonly group: GroupKey;
+  readonly untilMs: number;
+  readonly untilOrderMs: number;
+};
 type Batch = ShownGroup & { readonly id: string };
 
-const labels: Readonly<Record<DeadLetterAction, string>> = { retry: 'Retry all', discard: 'Discard all' };
+const labels: Readonly<Record<DeadLetterAction, string>> = {
+  retry: 'Retry all',
+  discard: 'Discard all',
+};
 
 /** The script takes the field `form` for a nonce. */
 const fieldsOf = ({ id, group, untilMs, untilOrderMs }: Batch) => ({
@@ -76,16 +83,29 @@ export const actOnGroup =
       queries.countDeadLetterGroup(batch, maxCountedLetters),
       queries.latestOfDeadLetterGroup(group),
     ]);
-    if (queries.summary().lacksIndex) return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
-    if (untilMs > queries.nowMs()) return { kind: 'refused', text: 'Nothing was changed: the form names a time in the future.', about };
+    if (queries.summary().lacksIndex)
+      return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
+    if (untilMs > queries.nowMs())
+      return {
+        kind: 'refused',
+        text: 'Nothing was changed: the form names a time in the future.',
+        about,
+      };
     if (isAsking(form)) {
-      if (count.count === 0) return { kind: 'nothing', text: 'These dead letters were already retried or discarded.', about };
+      if (count.count === 0)
+        return {
+          kind: 'nothing',
+          text: 'These dead letters were already retried or discarded.',
+          about,
+        };
       const consequence =
         verb === 'retry'
           ? consequenceOfRetry(group.reason, Boolean(latest?.imported))
           : 'The messages are deleted and never handled. This cannot be undone.';
       return question(form, {
-        ...{ title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`, about: factsOfGroup(group), label: labels[verb] },
+        title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`,
+        about: factsOfGroup(group),
+        label: labels[verb],
         consequence: `${consequence} Messages that failed after the page was shown are not included.`,
       });
     }
@@ -93,15 +113,20 @@ export const actOnGroup =
     const run = ({ progress: left }: Job<Map<string, number>>) =>
       withCheckedRuntime(view, async (runtime) =>
         (await runtime.deadLetterCommands()).work(verb, {
-          ...{ of: { group, untilOrderMs }, batch: { id, untilMs } },
+          of: { group, untilOrderMs },
+          batch: { id, untilMs },
           onResult(_, result) {
             if (result.kind !== 'left') return;
-            const why = left.has(result.why) || left.size < mostReasons ? result.why : 'other reasons, which are in the log';
+            const why =
+              left.has(result.why) || left.size < mostReasons
+                ? result.why
+                : 'other reasons, which are in the log';
             left.set(why, (left.get(why) ?? 0) + 1);
           },
         }),
       );
-    const isStarted = (!known || known.error !== undefined) && (await jobs.start(view, id, new Map(), run));
+    const isStarted =
+      (!known || known.error !== undefined) && (await jobs.start(view, id, new Map(), run));
     const location = link(path, { run: verb, ...fieldsOf(batch) });
     return {
       kind: isStarted ? 'done' : 'nothing',
@@ -113,7 +138,11 @@ export const actOnGroup =
 
 const none: Count = { count: 0, isMore: false };
 
-export async function batchPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+export async function batchPage(
+  view: View,
+  query: URLSearchParams,
+  outcome: Outcome | undefined,
+): Promise<Html> {
   const [verb, batch] = [query.get('run'), batchIn(query)];
   if (verb !== 'retry' && verb !== 'discard') throw malformed('run must be retry or discard');
   const { id, group, untilOrderMs } = batch;
@@ -153,9 +182,16 @@ ${facts(factsOfGroup(group))}
 </article>`;
 }
 
-/** `isOver` is only part of the key under which viewers share the answer, so that the final counts are read anew. */
-const readBatchAt = (sources: View['sources'], range: Parameters<typeof readBatch>[1], id: string, _isOver: boolean) =>
-  readBatch(sources, range, id);
+/**
+ * `isOver` is only part of the key under which viewers share the answer, so that the final counts
+ * are read anew.
+ */
+const readBatchAt = (
+  sources: View['sources'],
+  range: Parameters<typeof readBatch>[1],
+  id: string,
+  _isOver: boolean,
+) => readBatch(sources, range, id);
 
 function statusOf(
   verb: DeadLetterAction,
@@ -164,14 +200,33 @@ function statusOf(
   error: string | undefined,
 ) {
   const safe = 'No dead letter is lost, and it is safe to continue.';
-  if (error !== undefined) return { kind: 'refused', text: `This was interrupted: ${error}. ${safe}` };
+  if (error !== undefined)
+    return { kind: 'refused', text: `This was interrupted: ${error}. ${safe}` };
   if (isRunning) return { kind: 'wait', text: 'In progress. You can leave this page.' };
-  if (lacksIndex) return { kind: 'wait', text: 'The progress cannot be counted without its index.' };
+  if (lacksIndex)
+    return { kind: 'wait', text: 'The progress cannot be counted without its index.' };
   if (pending.count > 0)
-    return { kind: 'wait', text: `This console is not working on it: it was restarted, or another instance has the work. ${safe}` };
+    return {
+      kind: 'wait',
+      text: `This console is not working on it: it was restarted, or another instance has the work. ${safe}`,
+    };
   if (retrying.count > 0)
-    return { kind: 'wait', text: 'All retries are requested. A running service picks them up; a push service does so on its next tick.' };
-  if (failed.count > 0) return { kind: 'refused', text: `Finished. ${letters(failed)} failed again, or could not be retried.` };
-  if (done.count === 0) return { kind: 'nothing', text: 'Finished, with no dead letter to show: they had changed, or this was long ago.' };
-  return { kind: 'done', text: `Finished: ${letters(done)} ${verb === 'retry' ? 'handled, or published again' : 'discarded'}.` };
+    return {
+      kind: 'wait',
+      text: 'All retries are requested. A running service picks them up; a push service does so on its next tick.',
+    };
+  if (failed.count > 0)
+    return {
+      kind: 'refused',
+      text: `Finished. ${letters(failed)} failed again, or could not be retried.`,
+    };
+  if (done.count === 0)
+    return {
+      kind: 'nothing',
+      text: 'Finished, with no dead letter to show: they had changed, or this was long ago.',
+    };
+  return {
+    kind: 'done',
+    text: `Finished: ${letters(done)} ${verb === 'retry' ? 'handled, or published again' : 'discarded'}.`,
+  };
 }

@@ -1,4 +1,8 @@
-import { type ImportResult, prepareImport, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
+import {
+  type ImportResult,
+  prepareImport,
+  type TopicCheck,
+} from '../../runtime/admin/dead-letter-topics.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { importWarning } from '../../shared/dead-letters/explanations.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';
@@ -25,12 +29,18 @@ export const topicNotices = (view: View, checks: readonly TopicCheck[]): readonl
         ? html`At least ${plural(check.atLeast, 'dead letter')} on the subscription ${named(subscription)} ${check.atLeast === 1 ? 'is' : 'are'} not imported, and not counted below.`
         : html`Not checked: dead letters may be waiting on ${subscription === '' ? 'a topic' : html`the subscription ${named(subscription)}`}, but ${check.why}.`;
     const fix =
-      subscription !== '' && (importButton(view, subscription) ?? html`<code>pubsub-toolkit dead-letters import</code> imports them.`);
+      subscription !== '' &&
+      (importButton(view, subscription) ??
+        html`<code>pubsub-toolkit dead-letters import</code> imports them.`);
     return html`<section class="notice offer"><span>${text}</span>${fix}</section>`;
   });
 
 /** For any subscription, also one that the console does not find. */
-export function topicSection(view: View, checks: readonly TopicCheck[], given: string | undefined): Html {
+export function topicSection(
+  view: View,
+  checks: readonly TopicCheck[],
+  given: string | undefined,
+): Html {
   const known = checks.map(({ subscription }) => subscription);
   const chosen = given ?? known[0] ?? '';
   return html`
@@ -54,14 +64,21 @@ export const importLetters: Action = async (view, form) => {
   const run = await prepareImport(view.runtime, subscription, waitMs);
   if (isAsking(form))
     return question(form, {
-      ...{ title: 'Import dead letters?', about: [['Subscription', named(subscription)]], label: 'Import' },
+      title: 'Import dead letters?',
+      about: [['Subscription', named(subscription)]],
+      label: 'Import',
       consequence: `${importWarning} Nothing is retried or discarded, and redrive still finds the dead letters.`,
     });
-  const isStarted = await jobs.start(view, subscription, { imported: 0, known: 0, left: 0, warning: undefined }, async (job) => {
-    job.progress = await run((counts) => {
-      job.progress = { ...counts, warning: undefined };
-    }).finally(() => forgetTopicChecks(view));
-  });
+  const isStarted = await jobs.start(
+    view,
+    subscription,
+    { imported: 0, known: 0, left: 0, warning: undefined },
+    async (job) => {
+      job.progress = await run((counts) => {
+        job.progress = { ...counts, warning: undefined };
+      }).finally(() => forgetTopicChecks(view));
+    },
+  );
   return {
     kind: isStarted ? 'done' : 'nothing',
     text: 'The import was started.',
@@ -71,7 +88,10 @@ export const importLetters: Action = async (view, form) => {
 };
 
 /** Of the last import that this console started; `undefined` if there was none. */
-export function importStatus(view: View, subscription: string): { readonly isRunning: boolean; readonly status: Html } | undefined {
+export function importStatus(
+  view: View,
+  subscription: string,
+): { readonly isRunning: boolean; readonly status: Html } | undefined {
   const job = jobs.find(view, subscription);
   if (!job) return undefined;
   const { isRunning, error } = job;
@@ -82,7 +102,8 @@ export function importStatus(view: View, subscription: string): { readonly isRun
     : error !== undefined
       ? ['refused', 'has stopped']
       : [warning ? 'wait' : 'done', 'has finished'];
-  const note = error !== undefined ? `No dead letter is lost. Cause: ${error}.` : warning && `${warning}.`;
+  const note =
+    error !== undefined ? `No dead letter is lost. Cause: ${error}.` : warning && `${warning}.`;
   return {
     isRunning,
     status: html`<div class="outcome ${kind}" role="status">The import from ${named(subscription)} ${state}: ${counts} ${note}</div>`,

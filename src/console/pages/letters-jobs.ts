@@ -3,7 +3,10 @@ import { withTimeout } from '../../shared/core/time.ts';
 import { type Html, html } from '../view/html.ts';
 import type { View } from '../view/view.ts';
 
-/** Work that goes on after its request has been answered. All that matters is in the store, so a job may die with its process, and be started again. */
+/**
+ * Work that goes on after its request has been answered. All that matters is in the store, so a job
+ * may die with its process, and be started again.
+ */
 export type Job<Progress> = { isRunning: boolean; progress: Progress; error?: string };
 
 const mostKept = 100;
@@ -16,26 +19,47 @@ export function createJobs<Progress>() {
   const find = ({ runtime }: View, id: string) => byRuntime.get(runtime)?.get(id);
   return {
     find,
-    /** Starts a job unless it is running, and waits for a moment. @returns whether it started one */
-    async start(view: View, id: string, progress: Progress, run: (job: Job<Progress>) => Promise<unknown>): Promise<boolean> {
+    /**
+     * Starts a job unless it is running, and waits for a moment.
+     * @returns whether it started one
+     */
+    async start(
+      view: View,
+      id: string,
+      progress: Progress,
+      run: (job: Job<Progress>) => Promise<unknown>,
+    ): Promise<boolean> {
       if (find(view, id)?.isRunning) return false;
       const jobs = byRuntime.get(view.runtime) ?? new Map<string, Job<Progress>>();
       const job: Job<Progress> = { isRunning: true, progress };
       byRuntime.set(view.runtime, jobs.set(id, job));
-      for (const [other, { isRunning }] of jobs) if (jobs.size > mostKept && !isRunning) jobs.delete(other);
+      for (const [other, { isRunning }] of jobs)
+        if (jobs.size > mostKept && !isRunning) jobs.delete(other);
       const ended = run(job)
         .catch((error: unknown) => {
           job.error = textOf(error);
-          view.log.error({ job: id, ...failureOf(error) }, 'console: work on dead letters was interrupted');
+          view.log.error(
+            { job: id, ...failureOf(error) },
+            'console: work on dead letters was interrupted',
+          );
         })
         .finally(() => {
           job.isRunning = false;
         });
-      await withTimeout(view.system.clock, patienceMs, 'SERVICE_UNAVAILABLE', 'the job', ended).catch(() => {});
+      await withTimeout(
+        view.system.clock,
+        patienceMs,
+        'SERVICE_UNAVAILABLE',
+        'the job',
+        ended,
+      ).catch(() => {});
       return true;
     },
   };
 }
 
-/** Keeps a page up to date without JavaScript. It must stand outside the regions that the script refreshes. */
+/**
+ * Keeps a page up to date without JavaScript. It must stand outside the regions that the script
+ * refreshes.
+ */
 export const reloading: Html = html`<noscript><meta http-equiv="refresh" content="2"></noscript>`;

@@ -7,14 +7,35 @@ import { letterBodyName } from '../reads/body.ts';
 import { type LetterList, readLetters } from '../reads/dead-letters.ts';
 import { hiddenFields } from '../view/fields.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { distance, empty, linkTo, named, numberColumn, pager, streamLink, table } from '../view/parts.ts';
+import {
+  distance,
+  empty,
+  linkTo,
+  named,
+  numberColumn,
+  pager,
+  streamLink,
+  table,
+} from '../view/parts.ts';
 import type { Outcome, View } from '../view/view.ts';
 import { groupButtons } from './letters-batch.ts';
 import { letterButtons } from './letters-one.ts';
-import { allGroups, causeOf, heading, letters, path, reasonBadge, sourceOf } from './letters-parts.ts';
+import {
+  allGroups,
+  causeOf,
+  heading,
+  letters,
+  path,
+  reasonBadge,
+  sourceOf,
+} from './letters-parts.ts';
 
 /** The letters of a group, oldest first. */
-export async function groupPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+export async function groupPage(
+  view: View,
+  query: URLSearchParams,
+  outcome: Outcome | undefined,
+): Promise<Html> {
   const group = decodeGroup(query.get('group') ?? '');
   const list = await view.read(readLetters, { group }, query.get('after') ?? undefined);
   const { latest, total, startedAtMs: untilMs } = list;
@@ -35,13 +56,21 @@ ${heading(html`${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
 const filters = ['key', 'stream', 'consumer', 'subscription', 'batch'] as const;
 
 /** Letters of any group: all, those of a key, stream or batch, or those that are being retried. */
-export async function listPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+export async function listPage(
+  view: View,
+  query: URLSearchParams,
+  outcome: Outcome | undefined,
+): Promise<Html> {
   const state = query.get('state') ?? 'dead';
   if (state !== 'dead' && state !== 'retrying') throw malformed('state must be dead or retrying');
-  const given = filters.flatMap((name) => (query.get(name) ? [[name, query.get(name) ?? ''] as const] : []));
+  const given = filters.flatMap((name) =>
+    query.get(name) ? [[name, query.get(name) ?? ''] as const] : [],
+  );
   const filter: DeadLetterQuery = { state, ...Object.fromEntries(given) };
   const list = await view.read(readLetters, filter, query.get('after') ?? undefined);
-  const about = given.map(([name, value]) => (name === 'batch' ? ' of this "Retry all"' : html` with ${name} ${named(value)}`));
+  const about = given.map(([name, value]) =>
+    name === 'batch' ? ' of this "Retry all"' : html` with ${name} ${named(value)}`,
+  );
   return html`
 ${heading(state === 'dead' ? (filter.batch ? 'Failed again' : 'Dead letters') : 'Retrying', outcome, allGroups)}
 <div id="letters" data-live>
@@ -54,13 +83,23 @@ ${rowsOf(view, query, list, true)}
 const bodyButton = (id: string): Html =>
   html`<form method="post" action="${link(path, { id })}">${hiddenFields({ action: 'message.body', body: letterBodyName(id) })}<button class="quiet">Show body</button></form>`;
 
-function rowsOf(view: View, query: URLSearchParams, { rows, next, nowMs, lacksIndex }: LetterList, isMixed: boolean): Html {
-  if (rows.length === 0) return empty(lacksIndex ? 'This list cannot be read without its index.' : 'No dead letters here.');
+function rowsOf(
+  view: View,
+  query: URLSearchParams,
+  { rows, next, nowMs, lacksIndex }: LetterList,
+  isMixed: boolean,
+): Html {
+  if (rows.length === 0)
+    return empty(
+      lacksIndex ? 'This list cannot be read without its index.' : 'No dead letters here.',
+    );
   const hasStreams = rows.some(({ stream }) => stream !== '');
   const cellsOf = (letter: DeadLetterRow) => [
     linkTo(path, { id: letter.id }, html`<bdi class="id">${letter.key}</bdi>`),
     ...(isMixed ? [sourceOf(letter), reasonBadge(letter.reason)] : []),
-    ...(hasStreams ? [letter.stream !== '' && html`${streamLink(letter.stream, letter.consumer)} #${letter.seq}`] : []),
+    ...(hasStreams
+      ? [letter.stream !== '' && html`${streamLink(letter.stream, letter.consumer)} #${letter.seq}`]
+      : []),
     causeOf(letter),
     letter.attempts,
     distance(letter.deadAtMs, nowMs),

@@ -1,5 +1,8 @@
 import { malformed } from '../../shared/core/errors.ts';
-import type { DeadLetterAction, DeadLetterCommandResult } from '../../shared/dead-letters/commands.ts';
+import type {
+  DeadLetterAction,
+  DeadLetterCommandResult,
+} from '../../shared/dead-letters/commands.ts';
 import { isDeadLetterId, retryLeaseRemainingMs } from '../../shared/dead-letters/decide.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { encodeGroup, groupOf } from '../../shared/dead-letters/group-key.ts';
@@ -10,7 +13,20 @@ import { type Handled, readLetter } from '../reads/dead-letters.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { failureDetails } from '../view/failure.ts';
 import { type Html, html } from '../view/html.ts';
-import { button, distance, empty, facts, form, instant, keyLink, linkTo, lookButton, named, streamLink, topicName } from '../view/parts.ts';
+import {
+  button,
+  distance,
+  empty,
+  facts,
+  form,
+  instant,
+  keyLink,
+  linkTo,
+  lookButton,
+  named,
+  streamLink,
+  topicName,
+} from '../view/parts.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 import {
@@ -38,22 +54,45 @@ function idIn(fields: URLSearchParams): string {
 
 const labels: Readonly<Record<DeadLetterAction, string>> = { retry: 'Retry', discard: 'Discard' };
 
-/** In place of the buttons while a run holds the letter. A retry that no service has started can be discarded. */
-export function letterButtons(view: View, letter: DeadLetterRow, nowMs: number, kind: 'main' | 'quiet'): Html {
+/**
+ * In place of the buttons while a run holds the letter. A retry that no service has started can be
+ * discarded.
+ */
+export function letterButtons(
+  view: View,
+  letter: DeadLetterRow,
+  nowMs: number,
+  kind: 'main' | 'quiet',
+): Html {
   const { id, rev, state, reason } = letter;
   if (retryLeaseRemainingMs({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }) > 0)
     return stateBadge('running', { label: 'being retried' });
-  const deedOf = (verb: DeadLetterAction) => ({ action: `letters.${verb}`, label: labels[verb], fields: { id, rev } });
+  const deedOf = (verb: DeadLetterAction) => ({
+    action: `letters.${verb}`,
+    label: labels[verb],
+    fields: { id, rev },
+  });
   const retry =
-    state === 'dead' && (isRiskyToRetry(reason) ? confirmButton(view, deedOf('retry'), 'quiet') : button(view, deedOf('retry'), kind));
+    state === 'dead' &&
+    (isRiskyToRetry(reason)
+      ? confirmButton(view, deedOf('retry'), 'quiet')
+      : button(view, deedOf('retry'), kind));
   return html`${retry}${confirmButton(view, deedOf('discard'), 'quiet')}`;
 }
 
-export async function letterPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+export async function letterPage(
+  view: View,
+  query: URLSearchParams,
+  outcome: Outcome | undefined,
+): Promise<Html> {
   const { letter, handled, nowMs } = await view.read(readLetter, idIn(query));
   if (!letter)
     return html`${heading('Dead letter', outcome, allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
-  const group = linkTo(path, { group: encodeGroup(groupOf(letter)) }, `${letter.subscription || 'No subscription'}, ${letter.reason}`);
+  const group = linkTo(
+    path,
+    { group: encodeGroup(groupOf(letter)) },
+    `${letter.subscription || 'No subscription'}, ${letter.reason}`,
+  );
   return html`
 ${heading(named(letter.key), outcome, allGroups, ...(letter.state === 'dead' ? [group] : []))}
 <div id="letter" data-live>${letter.state === 'closed' ? closed(letter) : open(view, letter, handled, nowMs)}</div>`;
@@ -62,7 +101,12 @@ ${heading(named(letter.key), outcome, allGroups, ...(letter.state === 'dead' ? [
 const closed = ({ key, writtenAtMs }: DeadLetterRow): Html =>
   html`<section class="why plain"><p>This is no longer a dead letter: it was retried or discarded at ${instant(writtenAtMs)}.</p>${linkTo('message', { key }, 'Show the message')}</section>`;
 
-function open(view: View, letter: DeadLetterRow, handled: Handled | undefined, nowMs: number): Html {
+function open(
+  view: View,
+  letter: DeadLetterRow,
+  handled: Handled | undefined,
+  nowMs: number,
+): Html {
   const {
     id,
     key,
@@ -107,9 +151,15 @@ ${state === 'dead' && reason === 'conflict' && evidence && conflict(view, letter
 
 type Evidence = NonNullable<ReturnType<typeof evidenceOf>>;
 
-function conflict(view: View, { deadAtMs }: DeadLetterRow, evidence: Evidence, handled: Handled | undefined): Html {
+function conflict(
+  view: View,
+  { deadAtMs }: DeadLetterRow,
+  evidence: Evidence,
+  handled: Handled | undefined,
+): Html {
   const firstSeenAtMs = Date.parse(evidence.firstSeenAt);
-  const fingerprint = (digest: string) => html`<code title="${digest}">${digest.slice(0, 16)}</code> <small>a hash of the content</small>`;
+  const fingerprint = (digest: string) =>
+    html`<code title="${digest}">${digest.slice(0, 16)}</code> <small>a hash of the content</small>`;
   return html`
 <div class="sides">
 <section class="panel"><h2>Handled first</h2>
@@ -136,9 +186,14 @@ ${facts([
 export const showError: Action = async (view, posted) => {
   const id = idIn(posted);
   if (!view.showsPayloads)
-    return { kind: 'refused', text: 'This console shows no payloads, and an error message may quote one.', about: { id } };
+    return {
+      kind: 'refused',
+      text: 'This console shows no payloads, and an error message may quote one.',
+      about: { id },
+    };
   const { failure } = (await readLetter(view.sources, id)).letter ?? {};
-  if (!failure?.message && !failure?.stack) return { kind: 'nothing', text: 'No error message is stored.', about: { id } };
+  if (!failure?.message && !failure?.stack)
+    return { kind: 'nothing', text: 'No error message is stored.', about: { id } };
   return { kind: 'done', text: failureDetails(view.redactError(failure)), about: { id } };
 };
 
@@ -154,7 +209,8 @@ export const actOnLetter =
     const [id, rev] = [idIn(posted), wholeNumberIn(posted, 'rev')];
     const { letter } = await readLetter(view.sources, id);
     const about = { id, consumer: letter?.consumer, key: letter?.key, before: letter?.state };
-    if (!letter || letter.state === 'closed') return { kind: 'nothing', text: 'This dead letter was already retried or discarded.', about };
+    if (!letter || letter.state === 'closed')
+      return { kind: 'nothing', text: 'This dead letter was already retried or discarded.', about };
     if (verb === 'retry' && letter.state === 'retrying')
       return { kind: 'nothing', text: 'This dead letter is already being retried.', about };
     const changed = {
@@ -165,11 +221,9 @@ export const actOnLetter =
     if (letter.rev !== rev) return changed;
     if (isAsking(posted))
       return question(posted, {
-        ...{
-          title: `${labels[verb]} this dead letter?`,
-          label: labels[verb],
-          about: [['Key', named(letter.key)], ...factsOfGroup(groupOf(letter))],
-        },
+        title: `${labels[verb]} this dead letter?`,
+        label: labels[verb],
+        about: [['Key', named(letter.key)], ...factsOfGroup(groupOf(letter))],
         consequence:
           verb === 'retry'
             ? consequenceOfRetry(letter.reason, Boolean(letter.imported))
@@ -180,9 +234,16 @@ export const actOnLetter =
       of: { id, rev, query: { state: letter.state } },
       onResult: (_: unknown, result: DeadLetterCommandResult) => void results.push(result),
     };
-    await withCheckedRuntime(view, async (runtime) => (await runtime.deadLetterCommands()).work(verb, work));
+    await withCheckedRuntime(view, async (runtime) =>
+      (await runtime.deadLetterCommands()).work(verb, work),
+    );
     const [result] = results;
     if (!result) return changed;
-    if (result.kind === 'left') return { kind: 'refused', text: `This dead letter was left: ${result.why}.`, about };
-    return { kind: 'done', text: html`${named(letter.key)} ${resultTexts[result.kind]}.`, about: { ...about, after: result.kind } };
+    if (result.kind === 'left')
+      return { kind: 'refused', text: `This dead letter was left: ${result.why}.`, about };
+    return {
+      kind: 'done',
+      text: html`${named(letter.key)} ${resultTexts[result.kind]}.`,
+      about: { ...about, after: result.kind },
+    };
   };

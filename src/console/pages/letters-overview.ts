@@ -13,7 +13,11 @@ import { reloading } from './letters-jobs.ts';
 import { allGroups, causeOf, heading, path, reasonBadge, sourceOf } from './letters-parts.ts';
 
 /** The totals and the groups, of all subscriptions or of one. */
-export async function overviewPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+export async function overviewPage(
+  view: View,
+  query: URLSearchParams,
+  outcome: Outcome | undefined,
+): Promise<Html> {
   const [subscription, after] = [query.get('subscription') || undefined, query.get('after')];
   const importing = importStatus(view, query.get('import') ?? '');
   const { registry } = await view.read(readRegistered);
@@ -46,8 +50,22 @@ ${isMore && !next && html`<p class="cut">Some dead letters are in none of these 
 ${topicSection(view, checks, subscription)}`;
 }
 
-function card(view: View, group: DeadLetterGroup, { nowMs, startedAtMs: untilMs }: DeadLetterGroups): Html {
-  const { id, count, reason, consumer, subscription, oldestAtMs, latestAtMs, latestOrderMs: untilOrderMs, isImported } = group;
+function card(
+  view: View,
+  group: DeadLetterGroup,
+  { nowMs, startedAtMs: untilMs }: DeadLetterGroups,
+): Html {
+  const {
+    id,
+    count,
+    reason,
+    consumer,
+    subscription,
+    oldestAtMs,
+    latestAtMs,
+    latestOrderMs: untilOrderMs,
+    isImported,
+  } = group;
   const cause = causeOf(group);
   return html`
 <section class="why dead group" id="group-${shortIdOf(group)}">

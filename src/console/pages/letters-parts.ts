@@ -19,34 +19,57 @@ export const letters = (counted: Count): string =>
   counted.isMore ? `${count(counted)} dead letters` : plural(counted.count, 'dead letter');
 
 /** A page's heading, with the way back, and below it the result of the last action. */
-export const heading = (title: Shown, outcome: Outcome | undefined, ...crumbs: readonly Shown[]): Html => html`
+export const heading = (
+  title: Shown,
+  outcome: Outcome | undefined,
+  ...crumbs: readonly Shown[]
+): Html => html`
 ${crumbs.length > 0 && html`<p class="crumbs">${crumbs.map((crumb) => html`${crumb} / `)}</p>`}
 <h1>${title}</h1>
 ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`}`;
 
 export const allGroups = linkTo(path, {}, 'Dead letters');
 
-export const sourceOf = ({ subscription, reason }: Pick<GroupKey, 'subscription' | 'reason'>): Shown =>
-  subscription !== '' ? named(subscription) : reason === 'unknown' ? 'Unknown source' : 'No subscription';
+export const sourceOf = ({
+  subscription,
+  reason,
+}: Pick<GroupKey, 'subscription' | 'reason'>): Shown =>
+  subscription !== ''
+    ? named(subscription)
+    : reason === 'unknown'
+      ? 'Unknown source'
+      : 'No subscription';
 
-export const reasonBadge = (reason: Reason): Html => html`<span class="state dead" title="${reasonSentence(reason)}">${reason}</span>`;
+export const reasonBadge = (reason: Reason): Html =>
+  html`<span class="state dead" title="${reasonSentence(reason)}">${reason}</span>`;
 
 /** The last error; or else the detail, unless that is only for programs. */
 export const causeOf = ({
   reason,
   detail,
   failure,
-}: Pick<DeadLetterRow, 'reason' | 'detail'> & { readonly failure: DeadLetterRow['failure'] | undefined }): Shown =>
-  failure ? failureLine(failure) : detail !== '' && !evidenceOf(reason, detail) && html`<code class="failure">${detail}</code>`;
+}: Pick<DeadLetterRow, 'reason' | 'detail'> & {
+  readonly failure: DeadLetterRow['failure'] | undefined;
+}): Shown =>
+  failure
+    ? failureLine(failure)
+    : detail !== '' && !evidenceOf(reason, detail) && html`<code class="failure">${detail}</code>`;
 
 export const factsOfGroup = (group: GroupKey): readonly (readonly [string, Shown])[] => [
   ['Subscription', sourceOf(group)],
   ['Reason', html`${reasonBadge(group.reason)} ${reasonSentence(group.reason)}`],
-  ['Error', group.errorName + group.errorCode && failureLine({ name: group.errorName, code: group.errorCode, place: '' })],
+  [
+    'Error',
+    group.errorName + group.errorCode &&
+      failureLine({ name: group.errorName, code: group.errorCode, place: '' }),
+  ],
 ];
 
 const risks = new Map<Reason, string>([
-  ['conflict', 'A conflict runs in addition to the message that was handled under its key, with another idempotency key.'],
+  [
+    'conflict',
+    'A conflict runs in addition to the message that was handled under its key, with another idempotency key.',
+  ],
   ['abandoned', 'If the interrupted run had its effect, a retry repeats it.'],
 ]);
 
@@ -66,17 +89,24 @@ export const consequenceOfRetry = (reason: Reason, isImported: boolean): string 
 /** @throws MALFORMED_MESSAGE */
 export function wholeNumberIn(fields: URLSearchParams, name: string): number {
   const text = fields.get(name) ?? '';
-  if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(Number(text))) throw malformed(`${name} must be a whole number`);
+  if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(Number(text)))
+    throw malformed(`${name} must be a whole number`);
   return Number(text);
 }
 
-/** Redis must pass its checks before records are changed in it. The console's own runtime only reads there, and skips them. */
+/**
+ * Redis must pass its checks before records are changed in it. The console's own runtime only reads
+ * there, and skips them.
+ */
 export async function withCheckedRuntime<T>(
   { runtime, environment, settings, database, log }: View,
   work: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> {
   const { keyStore, postgres } = runtime.config;
   if (keyStore === 'database') return work(runtime);
-  const checked = openRuntime(configOf('redrive', { ...environment, ...settings }, { database, postgres }), { log, database });
+  const checked = openRuntime(
+    configOf('redrive', { ...environment, ...settings }, { database, postgres }),
+    { log, database },
+  );
   return work(checked).finally(checked.close);
 }

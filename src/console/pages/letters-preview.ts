@@ -1,4 +1,7 @@
-import { hasDeadLetterStore, readableSubscription } from '../../runtime/admin/dead-letter-topics.ts';
+import {
+  hasDeadLetterStore,
+  readableSubscription,
+} from '../../runtime/admin/dead-letter-topics.ts';
 import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -16,17 +19,30 @@ import { button, distance, keyLink, named, numberColumn, plural, table } from '.
 import type { Action, View } from '../view/view.ts';
 import { reasonBadge, withCheckedRuntime } from './letters-parts.ts';
 
-/** Works on a subscription without importing it: for read-only viewers, and where the keys are in Redis alone. */
+/**
+ * Works on a subscription without importing it: for read-only viewers, and where the keys are in
+ * Redis alone.
+ */
 
 const lettersAtOnce = 50;
 export const previewLabel = `Fetch up to ${lettersAtOnce}`;
-/** The letters of a form are searched for in this many pulls. Pub/Sub may put a nacked letter behind all others. */
+/**
+ * The letters of a form are searched for in this many pulls. Pub/Sub may put a nacked letter behind
+ * all others.
+ */
 const mostPulls = 100;
 /** For how long a subscription may send nothing. A letter that was just nacked may take longer. */
 const [waitMs, waitAgainMs] = [2_000, 10_000];
 
-/** Ends a search after so many pulls, or once all `ids` have come. With `ids` it returns only those, and nacks the others at the end. */
-function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly string[] = []): DeadLetterSubscription {
+/**
+ * Ends a search after so many pulls, or once all `ids` have come. With `ids` it returns only those,
+ * and nacks the others at the end.
+ */
+function searched(
+  letters: DeadLetterSubscription,
+  pulls: number,
+  ids: readonly string[] = [],
+): DeadLetterSubscription {
   const missing = new Set(ids);
   const others: Parameters<DeadLetterSubscription['release']>[0][number][] = [];
   let left = pulls;
@@ -37,7 +53,9 @@ function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly 
         left -= 1;
         const pulled = await letters.pull(most);
         if (ids.length === 0 || pulled.length === 0) return pulled;
-        const { wanted = [], other = [] } = Object.groupBy(pulled, ({ messageId }) => (ids.includes(messageId) ? 'wanted' : 'other'));
+        const { wanted = [], other = [] } = Object.groupBy(pulled, ({ messageId }) =>
+          ids.includes(messageId) ? 'wanted' : 'other',
+        );
         others.push(...other.map(({ ackId, messageId }) => ({ ackId, messageId })));
         for (const { messageId } of wanted) missing.delete(messageId);
         if (wanted.length > 0) return wanted;
@@ -60,14 +78,21 @@ export const fetchLetters: Action = async (view, form) => {
   const setup = await readableSubscription(runtime, subscription);
   const pulled = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
   const rules = { topic: undefined, isLooking: true };
-  const deadLetters = (await hasDeadLetterStore(runtime)) ? withStoredLetters(await letterStorePartsOf(runtime), pulled, rules) : pulled;
+  const deadLetters = (await hasDeadLetterStore(runtime))
+    ? withStoredLetters(await letterStorePartsOf(runtime), pulled, rules)
+    : pulled;
   const found: DeadLetterInfo[] = [];
-  await forEachDeadLetter({ deadLetters, messageIds: new Set(), limit: lettersAtOnce }, async ({ info }) => {
-    found.push(info);
-    return false;
-  });
+  await forEachDeadLetter(
+    { deadLetters, messageIds: new Set(), limit: lettersAtOnce },
+    async ({ info }) => {
+      found.push(info);
+      return false;
+    },
+  );
   const warning = setup && warningOfHiding(setup);
-  const groups = Map.groupBy(found, ({ reason, source, evidence }) => JSON.stringify([reason, source, evidence?.consumer]));
+  const groups = Map.groupBy(found, ({ reason, source, evidence }) =>
+    JSON.stringify([reason, source, evidence?.consumer]),
+  );
   const text = html`
 <h1>${plural(found.length, 'letter')} fetched from ${named(subscription)}</h1>
 <p class="hint">This is one batch, so more may be waiting. Every dead letter was returned to the subscription. Copies of dead letters that were retried or discarded are left out.</p>
@@ -77,7 +102,11 @@ ${[...groups.values()].sort((a, b) => b.length - a.length).map((group) => groupO
 };
 
 /** Letters with one reason, source and consumer, which one decision fits. */
-function groupOf(view: View, subscription: string, letters: readonly DeadLetterInfo[]): Html | undefined {
+function groupOf(
+  view: View,
+  subscription: string,
+  letters: readonly DeadLetterInfo[],
+): Html | undefined {
   const [first] = letters;
   if (!first) return undefined;
   const { reason, source, evidence } = first;
@@ -107,9 +136,14 @@ export const redriveLetters =
   (dryRun: boolean): Action =>
   async (view, form) => {
     const as = form.get('as');
-    if (as !== 'accept-new' && as !== 'keep-old') throw malformed('the form must specify accept-new or keep-old');
+    if (as !== 'accept-new' && as !== 'keep-old')
+      throw malformed('the form must specify accept-new or keep-old');
     const ids = (form.get('ids') ?? '').split(' ').filter((id) => id !== '');
-    const [subscription, topic, consumer] = [subscriptionIn(form), form.get('topic')?.trim() ?? '', form.get('consumer')?.trim() ?? ''];
+    const [subscription, topic, consumer] = [
+      subscriptionIn(form),
+      form.get('topic')?.trim() ?? '',
+      form.get('consumer')?.trim() ?? '',
+    ];
     const about = { subscription, as, letters: ids.length };
     if (ids.length === 0) return { kind: 'refused', text: 'No dead letter is selected.', about };
     await readableSubscription(view.runtime, subscription);
@@ -117,12 +151,23 @@ export const redriveLetters =
     const owner = consumer || settings.CONSUMER;
     const outcomes: (readonly [DeadLetterInfo, string])[] = [];
     // The checks write a probe record, which a dry run must not.
-    const open: typeof withCheckedRuntime = dryRun ? ({ runtime }, work) => work(runtime) : withCheckedRuntime;
+    const open: typeof withCheckedRuntime = dryRun
+      ? ({ runtime }, work) => work(runtime)
+      : withCheckedRuntime;
     const counts = await open(view, (runtime) =>
       runtime.redrive({
-        deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
-        ...{ messageIds: new Set(ids), limit: ids.length, as, topic: topic || undefined, dryRun },
-        ...{ consumer: owner, keyOf: owner ? keyOfSetting(settings.DEDUP_KEY) : undefined },
+        deadLetters: searched(
+          deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }),
+          mostPulls,
+          ids,
+        ),
+        messageIds: new Set(ids),
+        limit: ids.length,
+        as,
+        topic: topic || undefined,
+        dryRun,
+        consumer: owner,
+        keyOf: owner ? keyOfSetting(settings.DEDUP_KEY) : undefined,
         report: (found, outcome) => outcomes.push([found, outcome]),
       }),
     );
@@ -133,11 +178,20 @@ export const redriveLetters =
     };
     const done = counts.accepted + counts.kept + (counts.dropped ?? 0);
     const missing = ids.length - outcomes.length;
-    const rows = outcomes.map(([{ deadLetter, key }, outcome]) => [deadLetter.messageId, key !== '' && keyLink(key), outcome]);
+    const rows = outcomes.map(([{ deadLetter, key }, outcome]) => [
+      deadLetter.messageId,
+      key !== '' && keyLink(key),
+      outcome,
+    ]);
     const text = html`
 <h1>${dryRun ? 'Nothing is changed yet.' : `${plural(done, 'letter')} ${as === 'accept-new' ? 'sent again' : 'dropped'}.`}</h1>
 ${missing > 0 && html`<p>${plural(missing, 'letter')} of ${ids.length} not found: resolved or imported meanwhile, held by another program, or too far back on the subscription. An import finds all of them.</p>`}
 ${dryRun && outcomes.some(([, outcome]) => !outcome.startsWith('left')) && html`<div class="buttons">${button(view, confirmation, 'danger')}</div>`}
 ${rows.length > 0 && table(['Message id', 'Key', 'Outcome'], rows)}`;
-    return { kind: dryRun || done > 0 ? 'done' : 'nothing', isPage: true, text, about: { ...about, ...(!dryRun && { after: counts }) } };
+    return {
+      kind: dryRun || done > 0 ? 'done' : 'nothing',
+      isPage: true,
+      text,
+      about: { ...about, ...(!dryRun && { after: counts }) },
+    };
   };

@@ -10,8 +10,11 @@ import type { Action, View } from '../view/view.ts';
 type RawJson = { rawJSON(source: string): unknown };
 
 /** An account number may have more digits than a JavaScript number. */
-const asWritten = (_: string, value: unknown, { source = '' }: { readonly source?: string } = {}): unknown =>
-  typeof value === 'number' ? (JSON as unknown as RawJson).rawJSON(source) : value;
+const asWritten = (
+  _: string,
+  value: unknown,
+  { source = '' }: { readonly source?: string } = {},
+): unknown => (typeof value === 'number' ? (JSON as unknown as RawJson).rawJSON(source) : value);
 
 /** Bytes as indented JSON, or else as text, or else as hexadecimal. */
 export function readable(data: Uint8Array): string {
@@ -40,7 +43,12 @@ const showBody: Action = async (view, form) => {
       : 'The body is no longer stored.';
     return { kind: 'nothing', text, about };
   }
-  if (body.kind === 'result') return { kind: 'done', text: html`<b>Result</b><pre>${JSON.stringify(body.value, null, 2)}</pre>`, about };
+  if (body.kind === 'result')
+    return {
+      kind: 'done',
+      text: html`<b>Result</b><pre>${JSON.stringify(body.value, null, 2)}</pre>`,
+      about,
+    };
   const attributes = Object.entries(body.attributes ?? {});
   return {
     kind: 'done',
@@ -49,32 +57,58 @@ const showBody: Action = async (view, form) => {
   };
 };
 
-/** Shows the message and stack of an error, where the service stored them. @param of `consumer`, and `key` or `stream` */
-export const errorButton = (view: View, failure: Failure | undefined, of: Fields): Html | undefined =>
-  view.showsPayloads && hasDetails(failure) ? formOf({ action: 'message.error', label: 'Show error', fields: of }, 'quiet') : undefined;
+/**
+ * Shows the message and stack of an error, where the service stored them.
+ * @param of `consumer`, and `key` or `stream`
+ */
+export const errorButton = (
+  view: View,
+  failure: Failure | undefined,
+  of: Fields,
+): Html | undefined =>
+  view.showsPayloads && hasDetails(failure)
+    ? formOf({ action: 'message.error', label: 'Show error', fields: of }, 'quiet')
+    : undefined;
 
-const hasDetails = (failure: Failure | undefined): failure is Failure => Boolean(failure?.message || failure?.stack);
+const hasDetails = (failure: Failure | undefined): failure is Failure =>
+  Boolean(failure?.message || failure?.stack);
 
 const showError: Action = async (view, form) => {
-  const [consumer, key, stream] = ['consumer', 'key', 'stream'].map((name) => form.get(name) ?? undefined);
+  const [consumer, key, stream] = ['consumer', 'key', 'stream'].map(
+    (name) => form.get(name) ?? undefined,
+  );
   const about = { consumer, key, stream };
-  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about };
+  if (!view.showsPayloads)
+    return { kind: 'refused', text: 'This console shows no payloads.', about };
   const found =
     key === undefined
       ? [await view.read(readStream, consumer ?? '', stream ?? '')]
-      : (await view.read(readMessage, key, stream, { consumer })).lives.filter((life) => life.consumer === consumer);
+      : (await view.read(readMessage, key, stream, { consumer })).lives.filter(
+          (life) => life.consumer === consumer,
+        );
   const failure = found.map(({ diagnosis }) => diagnosis.failure).find(hasDetails);
   if (!failure) return { kind: 'nothing', text: 'The error is no longer stored.', about };
   return { kind: 'done', text: failureDetails(view.redactError(failure)), about };
 };
 
 const retryNow: Action = async ({ runtime }, form) => {
-  const [consumer = '', key = '', shown] = ['consumer', 'key', 'attempts'].map((name) => form.get(name) ?? undefined);
-  if (shown !== undefined && !/^\d{1,15}$/.test(shown)) throw malformed(`attempts is "${shown.slice(0, 100)}"; it must be a whole number`);
-  const result = await runtime.retryNow({ consumer, key, ...(shown !== undefined && { attempts: Number(shown) }) });
+  const [consumer = '', key = '', shown] = ['consumer', 'key', 'attempts'].map(
+    (name) => form.get(name) ?? undefined,
+  );
+  if (shown !== undefined && !/^\d{1,15}$/.test(shown))
+    throw malformed(`attempts is "${shown.slice(0, 100)}"; it must be a whole number`);
+  const result = await runtime.retryNow({
+    consumer,
+    key,
+    ...(shown !== undefined && { attempts: Number(shown) }),
+  });
   const about = { consumer, key };
   if (result.outcome === 'requested') return { kind: 'done', text: result.text, about };
-  return { kind: result.reason === 'done' || result.reason === 'running' ? 'nothing' : 'refused', text: result.text, about };
+  return {
+    kind: result.reason === 'done' || result.reason === 'running' ? 'nothing' : 'refused',
+    text: result.text,
+    about,
+  };
 };
 
 export const messageActions = { 'message.retry': retryNow };

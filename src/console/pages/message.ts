@@ -1,15 +1,30 @@
 import type { HistoryEvent } from '../../shared/diagnosis/history.ts';
-import { type MessageHistory, type MessageReport, readMessage } from '../../shared/diagnosis/read-message.ts';
+import {
+  type MessageHistory,
+  type MessageReport,
+  readMessage,
+} from '../../shared/diagnosis/read-message.ts';
 import { readStream, type StreamReport } from '../../shared/diagnosis/read-stream.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
-import { instant, lengthOf, linkTo, lookButton, named, streamLink, topicName } from '../view/parts.ts';
+import {
+  instant,
+  lengthOf,
+  linkTo,
+  lookButton,
+  named,
+  streamLink,
+  topicName,
+} from '../view/parts.ts';
 import type { Page, Section, View } from '../view/view.ts';
 import { errorButton, messageActions, messageLooks } from './message-actions.ts';
 import { deadLetterLink, remedies } from './remedies.ts';
 
-/** What the badges and the worst diagnosis of a stream leave of a page's 300 reads. It includes the registry. */
+/**
+ * What the badges and the worst diagnosis of a stream leave of a page's 300 reads. It includes the
+ * registry.
+ */
 const pageReads = 240;
 const streamReads = 65;
 
@@ -27,10 +42,16 @@ const page: Page = async (view, query) => {
   const answer = await view.read(readMessage, key, stream || undefined, { consumer, reads });
   const { lives, nowMs } = answer;
   // One stream fits into the reads of a page. Any other has its buttons on its own page.
-  const waiting = lives.filter(waitsInStream).find(({ diagnosis }) => diagnosis.level === 'problem') ?? lives.find(waitsInStream);
+  const waiting =
+    lives.filter(waitsInStream).find(({ diagnosis }) => diagnosis.level === 'problem') ??
+    lives.find(waitsInStream);
   const fits = waiting && answer.reads + streamReads <= reads;
-  const inStream = fits ? await view.read(readStream, waiting.consumer ?? '', waiting.place?.stream ?? '') : undefined;
-  const panels = lives.map((life) => panelOf(view, key, life, nowMs, life === waiting ? inStream : undefined));
+  const inStream = fits
+    ? await view.read(readStream, waiting.consumer ?? '', waiting.place?.stream ?? '')
+    : undefined;
+  const panels = lives.map((life) =>
+    panelOf(view, key, life, nowMs, life === waiting ? inStream : undefined),
+  );
   return html`
 <h1>${named(key)}</h1>
 ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('message', { key, stream: stream || undefined }, 'Show all')}</p>`}
@@ -38,8 +59,14 @@ ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
 
-function notChecked({ key, unchecked, hasMoreConsumers }: MessageReport, stream: string | undefined): Html {
-  const links = unchecked.map((consumer, index) => html`${index > 0 && ', '}${linkTo('message', { key, stream, consumer }, consumer)}`);
+function notChecked(
+  { key, unchecked, hasMoreConsumers }: MessageReport,
+  stream: string | undefined,
+): Html {
+  const links = unchecked.map(
+    (consumer, index) =>
+      html`${index > 0 && ', '}${linkTo('message', { key, stream, consumer }, consumer)}`,
+  );
   return html`${links.length > 0 && html`<p class="cut">Not checked, because there are too many consumers for one page: ${links}.</p>`}${hasMoreConsumers && html`<p class="cut">Some consumers that are not registered may be missing. <code>pubsub-toolkit message</code> checks more.</p>`}`;
 }
 
@@ -49,13 +76,24 @@ const notFound = html`
 
 /** It is the next message of its stream, or is parked behind that. */
 const waitsInStream = ({ consumer, place, diagnosis }: MessageHistory): boolean =>
-  consumer !== undefined && place !== undefined && (diagnosis.sequence !== undefined || diagnosis.behind !== undefined);
+  consumer !== undefined &&
+  place !== undefined &&
+  (diagnosis.sequence !== undefined || diagnosis.behind !== undefined);
 
 /** @param stream the stream in which it waits, if that was read */
-function panelOf(view: View, key: string, life: MessageHistory, nowMs: number, stream: StreamReport | undefined): Html {
+function panelOf(
+  view: View,
+  key: string,
+  life: MessageHistory,
+  nowMs: number,
+  stream: StreamReport | undefined,
+): Html {
   const { consumer, place, topic, messageId, delayId, diagnosis, steps, body, result } = life;
   const about = [
-    ['Stream', place && html`${streamLink(place.stream, consumer)}, sequence number ${place.sequence}`],
+    [
+      'Stream',
+      place && html`${streamLink(place.stream, consumer)}, sequence number ${place.sequence}`,
+    ],
     ['Topic', topic && topicName(topic)],
     ['Message id', messageId && named(messageId)],
   ] as const;
@@ -76,12 +114,18 @@ ${diagnosisOf(diagnosis, nowMs, about)}
 </section>`;
 }
 
-function remediesOf(view: View, key: string, life: MessageHistory, stream: StreamReport | undefined) {
+function remediesOf(
+  view: View,
+  key: string,
+  life: MessageHistory,
+  stream: StreamReport | undefined,
+) {
   const { consumer, place, diagnosis } = life;
   if (!waitsInStream(life)) return remedies(view, diagnosis, { consumer, key });
   // The stream was read after the message, and its buttons must act on what this panel says.
   const shown = diagnosis.behind ?? diagnosis;
-  const isSame = stream?.diagnosis.cause === shown.cause && stream.diagnosis.sequence === shown.sequence;
+  const isSame =
+    stream?.diagnosis.cause === shown.cause && stream.diagnosis.sequence === shown.sequence;
   return stream && isSame && !shown.delay
     ? remedies(view, stream.diagnosis, { stream })
     : html`${shown === diagnosis && shown.delay && remedies(view, shown, {})}${linkTo('stream', { stream: place?.stream, consumer }, 'Open the stream')}`;
@@ -89,7 +133,11 @@ function remediesOf(view: View, key: string, life: MessageHistory, stream: Strea
 
 function stepOf({ what, atMs }: HistoryEvent, index: number, steps: readonly HistoryEvent[]): Html {
   const beforeMs = steps[index - 1]?.atMs;
-  const since = atMs !== undefined && beforeMs !== undefined && atMs > beforeMs && html` <small>+${lengthOf(atMs - beforeMs)}</small>`;
+  const since =
+    atMs !== undefined &&
+    beforeMs !== undefined &&
+    atMs > beforeMs &&
+    html` <small>+${lengthOf(atMs - beforeMs)}</small>`;
   return html`<li class="${what}"><b>${stepNames[what]}</b> ${atMs === undefined ? 'time not recorded' : instant(atMs)}${since}</li>`;
 }
 
@@ -107,4 +155,10 @@ const stepNames: Readonly<Record<HistoryEvent['what'], string>> = {
   done: 'done',
 };
 
-export const message: Section = { path: 'message', title: 'Message', page, actions: messageActions, looks: messageLooks };
+export const message: Section = {
+  path: 'message',
+  title: 'Message',
+  page,
+  actions: messageActions,
+  looks: messageLooks,
+};

@@ -4,17 +4,44 @@ import type { EntryRow } from '../../shared/store/inspection.ts';
 import { readOutbox } from '../reads/outbox.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { html, link } from '../view/html.ts';
-import { distance, empty, keyLink, lookButton, numberColumn, pager, type Row, streamLink, table, tabs, topicName } from '../view/parts.ts';
+import {
+  distance,
+  empty,
+  keyLink,
+  lookButton,
+  numberColumn,
+  pager,
+  type Row,
+  streamLink,
+  table,
+  tabs,
+  topicName,
+} from '../view/parts.ts';
 import { diagnosisBadge } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
 import { remedies } from './remedies.ts';
 
 const page: Page = async (view, query) => {
   const isDead = query.get('list') === 'dead';
-  const { rows, next, nowMs } = await view.read(readOutbox, isDead ? 'dead' : 'pending', query.get('after') ?? undefined);
-  const entries = rows.map((entry) => ({ entry, diagnosis: diagnose({ of: 'message', entry, nowMs }) }));
+  const { rows, next, nowMs } = await view.read(
+    readOutbox,
+    isDead ? 'dead' : 'pending',
+    query.get('after') ?? undefined,
+  );
+  const entries = rows.map((entry) => ({
+    entry,
+    diagnosis: diagnose({ of: 'message', entry, nowMs }),
+  }));
   const worst = entries.find(({ diagnosis }) => diagnosis.level === 'problem') ?? entries[0];
-  const head = ['State', 'Key', 'Stream', 'Topic', isDead ? 'Refused' : 'Next attempt', numberColumn('Attempts'), ''];
+  const head = [
+    'State',
+    'Key',
+    'Stream',
+    'Topic',
+    isDead ? 'Refused' : 'Next attempt',
+    numberColumn('Attempts'),
+    '',
+  ];
   const list =
     worst &&
     html`<section class="why ${toneOf(worst.diagnosis)}">

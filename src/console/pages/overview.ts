@@ -16,7 +16,13 @@ import type { Page, Section } from '../view/view.ts';
 import { subscriptionTable } from './subscriptions.ts';
 
 /** One thing that needs attention: its line in the summary, and its panel. */
-type Finding = { readonly id: string; readonly title: string; readonly amount: string; readonly tone?: string; readonly panel: Html };
+type Finding = {
+  readonly id: string;
+  readonly title: string;
+  readonly amount: string;
+  readonly tone?: string;
+  readonly panel: Html;
+};
 type NotChecked = ProblemsReport['notChecked'];
 
 const page: Page = async (view, query) => {
@@ -49,7 +55,9 @@ ${findings.length > 0 && html`<h2>Needs attention</h2>${panels}`}
 };
 
 function summary(findings: readonly Finding[], notChecked: NotChecked): Html {
-  const gaps = notChecked.length > 0 && html`<a href="#not-checked">${plural(notChecked.length, 'check')} could not be made.</a>`;
+  const gaps =
+    notChecked.length > 0 &&
+    html`<a href="#not-checked">${plural(notChecked.length, 'check')} could not be made.</a>`;
   if (findings.length === 0)
     return html`<section class="why ${gaps ? 'wait' : 'good'}" id="summary"><p>No problems found in what was checked. ${gaps}</p></section>`;
   const links = findings.map(
@@ -81,7 +89,13 @@ function groupOf({ cause, problems, isMore }: ProblemGroup, nowMs: number): Find
   const panel = html`${advice.length === 1 && html`<span class="hint">${advice}</span>`}
 ${problemTable(problems, nowMs)}${isMore && html`<p class="cut">This list is cut, so there may be more. ${linkTo(path, query, 'Open the full list')}</p>`}`;
   const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
-  return { id: cause, tone, title: titles[cause], amount: shortCount({ count: problems.length, isMore }), panel };
+  return {
+    id: cause,
+    tone,
+    title: titles[cause],
+    amount: shortCount({ count: problems.length, isMore }),
+    panel,
+  };
 }
 
 function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | undefined {
@@ -89,7 +103,12 @@ function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | 
   if (down.length === 0) return undefined;
   const panel = html`<span class="hint">Their services have stopped or cannot reach the database, so their messages wait in Pub/Sub.</span>
 <ul>${down.map(({ name, consumer, lastSeenAtMs }) => html`<li>${named(name || consumer)}, last seen ${distance(lastSeenAtMs, nowMs)}</li>`)}</ul>`;
-  return { id: 'services', title: 'Subscriptions without a service', amount: String(down.length), panel };
+  return {
+    id: 'services',
+    title: 'Subscriptions without a service',
+    amount: String(down.length),
+    panel,
+  };
 }
 
 function deadLetters(
@@ -99,17 +118,30 @@ function deadLetters(
   const waiting = topics.filter((topic) => topic.kind === 'waiting');
   if (stored.count === 0 && waiting.length === 0) return undefined;
   const onTopics = waiting.map(
-    ({ subscription, atLeast }) => html` Subscription ${named(subscription)} holds at least ${plural(atLeast, 'dead letter')} to import.`,
+    ({ subscription, atLeast }) =>
+      html` Subscription ${named(subscription)} holds at least ${plural(atLeast, 'dead letter')} to import.`,
   );
   const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
 ${linkTo('dead-letters', {}, 'Retry or discard them')}</span>`;
-  const all = { count: waiting.reduce((sum, { atLeast }) => sum + atLeast, stored.count), isMore: stored.isMore || waiting.length > 0 };
+  const all = {
+    count: waiting.reduce((sum, { atLeast }) => sum + atLeast, stored.count),
+    isMore: stored.isMore || waiting.length > 0,
+  };
   return { id: 'dead', title: titles['dead-letter'], amount: shortCount(all), panel };
 }
 
-function gapsOf(registry: Registry, whyUnread: string | undefined, { totals, rows }: Overview, topics: readonly TopicCheck[]): NotChecked {
-  const isUnregistered = registry.subscriptions.length === 0 || rows.some(({ registered }) => !registered);
-  const which = registry.subscriptions.length === 0 ? 'no subscription is registered' : 'some consumers are not registered';
+function gapsOf(
+  registry: Registry,
+  whyUnread: string | undefined,
+  { totals, rows }: Overview,
+  topics: readonly TopicCheck[],
+): NotChecked {
+  const isUnregistered =
+    registry.subscriptions.length === 0 || rows.some(({ registered }) => !registered);
+  const which =
+    registry.subscriptions.length === 0
+      ? 'no subscription is registered'
+      : 'some consumers are not registered';
   return [
     isUnregistered && {
       what: 'whether services are running',
@@ -119,8 +151,17 @@ function gapsOf(registry: Registry, whyUnread: string | undefined, { totals, row
       what: 'some services',
       why: 'their registrations were not read; pubsub-toolkit status reads more',
     },
-    totals.deadLetters === undefined && { what: 'stored dead letters', why: 'their index is missing or still being built' },
-    ...topics.map((topic) => topic.kind === 'not-checked' && { what: `dead letters on ${topic.subscription || 'topics'}`, why: topic.why }),
+    totals.deadLetters === undefined && {
+      what: 'stored dead letters',
+      why: 'their index is missing or still being built',
+    },
+    ...topics.map(
+      (topic) =>
+        topic.kind === 'not-checked' && {
+          what: `dead letters on ${topic.subscription || 'topics'}`,
+          why: topic.why,
+        },
+    ),
   ].filter((gap) => gap !== false);
 }
 

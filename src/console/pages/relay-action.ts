@@ -1,7 +1,10 @@
 import { plural } from '../view/parts.ts';
 import type { Action } from '../view/view.ts';
 
-/** One relay pass of at most 30 seconds. Concurrent relays share the work, so a second click is harmless. */
+/**
+ * One relay pass of at most 30 seconds. Concurrent relays share the work, so a second click is
+ * harmless.
+ */
 const relayOnce: Action = async ({ runtime, environment }) => {
   const pass = await (await runtime.relayOnce(environment))();
   const { published, failed, dead } = pass;
@@ -14,7 +17,11 @@ const relayOnce: Action = async ({ runtime, environment }) => {
     published + failed + dead === 0
       ? 'Nothing was published: no message was due, or another relay is publishing them.'
       : sentences.filter(Boolean).join(' ');
-  return { kind: published + failed + dead === 0 ? 'nothing' : 'done', text, about: { after: pass } };
+  return {
+    kind: published + failed + dead === 0 ? 'nothing' : 'done',
+    text,
+    about: { after: pass },
+  };
 };
 
 export const relayActions = { 'relay.once': relayOnce };

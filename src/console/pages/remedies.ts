@@ -5,17 +5,29 @@ import { type Html, html, link } from '../view/html.ts';
 import { askedButton, button, count, type Deed } from '../view/parts.ts';
 import type { View } from '../view/view.ts';
 
-/** What a diagnosis is about. `stream` is set if it is the diagnosis of that stream, as it was read. */
+/**
+ * What a diagnosis is about. `stream` is set if it is the diagnosis of that stream, as it was read.
+ */
 export type Target = {
   readonly consumer?: string | undefined;
   readonly key?: string | undefined;
   readonly stream?: StreamReport | undefined;
 };
 
-/** A button for each action of a diagnosis, the recommended one first. An action that the console cannot do gets the reason instead. */
-export const remedies = (view: View, diagnosis: Diagnosis, target: Target, kind = 'main'): readonly (Html | undefined)[] => [
+/**
+ * A button for each action of a diagnosis, the recommended one first. An action that the console
+ * cannot do gets the reason instead.
+ */
+export const remedies = (
+  view: View,
+  diagnosis: Diagnosis,
+  target: Target,
+  kind = 'main',
+): readonly (Html | undefined)[] => [
   diagnosis.action && offers[diagnosis.action](view, diagnosis, target, kind),
-  ...diagnosis.otherActions.map((action) => offers[action](view, diagnosis, target, kind === 'main' ? 'beside' : kind)),
+  ...diagnosis.otherActions.map((action) =>
+    offers[action](view, diagnosis, target, kind === 'main' ? 'beside' : kind),
+  ),
 ];
 
 type Offer = (view: View, diagnosis: Diagnosis, target: Target, kind: string) => Html | undefined;
@@ -24,33 +36,70 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
   retry(view, { deadLetter, cause, sequence, attempts }, { consumer, key, stream }, kind) {
     if (deadLetter) return deadLetterLink(deadLetter.id);
     if (stream) {
-      const label = cause === 'attempts-exhausted' ? `Try ${sequence} again` : cause === 'diverted' ? 'Resume the stream' : 'Retry now';
-      return button(view, { action: 'fifo.resume', label, fields: shownFields(stream, sequence) }, kind);
+      const label =
+        cause === 'attempts-exhausted'
+          ? `Try ${sequence} again`
+          : cause === 'diverted'
+            ? 'Resume the stream'
+            : 'Retry now';
+      return button(
+        view,
+        { action: 'fifo.resume', label, fields: shownFields(stream, sequence) },
+        kind,
+      );
     }
-    return button(view, { action: 'message.retry', label: 'Retry now', fields: { consumer, key, attempts } }, kind);
+    return button(
+      view,
+      { action: 'message.retry', label: 'Retry now', fields: { consumer, key, attempts } },
+      kind,
+    );
   },
-  skip: (view, { sequence }, { stream }, kind) => (stream && sequence !== undefined ? skip(view, stream, sequence, kind) : undefined),
+  skip: (view, { sequence }, { stream }, kind) =>
+    stream && sequence !== undefined ? skip(view, stream, sequence, kind) : undefined,
   reset(view, { sequence }, { stream }, kind) {
     if (!stream) return undefined;
-    const deed = { action: 'fifo.reset', label: 'Reset to the new counter', fields: shownFields(stream, sequence) };
+    const deed = {
+      action: 'fifo.reset',
+      label: 'Reset to the new counter',
+      fields: shownFields(stream, sequence),
+    };
     const before = `The old counter is done up to sequence number ${stream.position?.last ?? 0}.`;
-    const after = 'The messages of the new counter run, from 1 on. Parked messages of the old counter become dead letters.';
-    return askedButton(view, { ...deed, id: `reset-${stream.position?.epoch}`, before, after }, kind);
+    const after =
+      'The messages of the new counter run, from 1 on. Parked messages of the old counter become dead letters.';
+    return askedButton(
+      view,
+      { ...deed, id: `reset-${stream.position?.epoch}`, before, after },
+      kind,
+    );
   },
-  relay: (view, _, __, kind) => button(view, { action: 'relay.once', label: 'Publish now', fields: {} }, kind),
-  release: (view, { delay }, _, kind) => delay && confirmButton(view, delayDeed(view, delay, 'Due now', 'now'), kind),
-  repair: (view, { delay }, _, kind) => delay && button(view, delayDeed(view, delay, 'Recreate task', 'same'), kind),
+  relay: (view, _, __, kind) =>
+    button(view, { action: 'relay.once', label: 'Publish now', fields: {} }, kind),
+  release: (view, { delay }, _, kind) =>
+    delay && confirmButton(view, delayDeed(view, delay, 'Due now', 'now'), kind),
+  repair: (view, { delay }, _, kind) =>
+    delay && button(view, delayDeed(view, delay, 'Recreate task', 'same'), kind),
   'resume-queue': (_, __, ___, kind) =>
-    reason(kind, html`The console cannot change a queue. <code>pubsub-toolkit doctor</code> prints the command that does.`),
-  restart: (_, __, ___, kind) => reason(kind, html`No button can run this message again while its process is alive.`),
+    reason(
+      kind,
+      html`The console cannot change a queue. <code>pubsub-toolkit doctor</code> prints the command that does.`,
+    ),
+  restart: (_, __, ___, kind) =>
+    reason(kind, html`No button can run this message again while its process is alive.`),
 };
 
 /** A table row has no room for it. */
-const reason = (kind: string, text: Html): Html | undefined => (kind === 'quiet' ? undefined : html`<span class="hint">${text}</span>`);
+const reason = (kind: string, text: Html): Html | undefined =>
+  kind === 'quiet' ? undefined : html`<span class="hint">${text}</span>`;
 
-export const deadLetterLink = (id: string): Html => html`<a href="${link('dead-letters', { id })}">Open the dead letter</a>`;
+export const deadLetterLink = (id: string): Html =>
+  html`<a href="${link('dead-letters', { id })}">Open the dead letter</a>`;
 
-const delayDeed = (view: View, { id, generation }: NonNullable<Diagnosis['delay']>, label: string, at: string): Deed => ({
+const delayDeed = (
+  view: View,
+  { id, generation }: NonNullable<Diagnosis['delay']>,
+  label: string,
+  at: string,
+): Deed => ({
   action: 'delay.reschedule',
   label,
   fields: { form: view.system.randomId(), id, generation, at },
@@ -63,12 +112,19 @@ function skip(view: View, stream: StreamReport, sequence: number, kind: string):
   const waiting = `${count(behind)} ${behind.count === 1 ? 'message is' : 'messages are'} parked behind it`;
   const before = `The stream waits for sequence number ${sequence}${key === undefined ? '' : ` (key ${key})`}, and ${waiting}.`;
   const after = `${stream.consumer} does not handle it. It becomes a dead letter ${isParked ? 'now' : 'if it still arrives'}, and the stream continues with ${sequence + 1}.`;
-  const deed = { action: 'fifo.skip', label: `Skip ${sequence}`, fields: shownFields(stream, sequence) };
+  const deed = {
+    action: 'fifo.skip',
+    label: `Skip ${sequence}`,
+    fields: shownFields(stream, sequence),
+  };
   return askedButton(view, { ...deed, id: `skip-${sequence}`, before, after }, kind);
 }
 
 /** What `stream-actions.ts` compares with the stored cursor when a button is pressed. */
-export const shownFields = ({ consumer, stream, position }: StreamReport, number?: number): Deed['fields'] => ({
+export const shownFields = (
+  { consumer, stream, position }: StreamReport,
+  number?: number,
+): Deed['fields'] => ({
   consumer,
   stream,
   number,

@@ -20,7 +20,10 @@ export type Shown = {
   readonly number: number;
 };
 
-/** `over`: already done, by a second click or another operator. `moved`: the button would now do something else. `held`: it cannot work while a handler runs. */
+/**
+ * `over`: already done, by a second click or another operator. `moved`: the button would now do
+ * something else. `held`: it cannot work while a handler runs.
+ */
 type Standing = 'as shown' | 'over' | 'moved' | 'held';
 
 type Now = {
@@ -45,19 +48,23 @@ const isPast = ({ cursor: { epoch, last } }: Now, shown: Shown): boolean =>
   epoch > shown.epoch || (epoch === shown.epoch && last >= shown.number);
 const unlessMoved = ({ isSameVersion }: Now): Standing => (isSameVersion ? 'as shown' : 'moved');
 /** The stream is diverted from this sequence number on. */
-const isDivertedAt = ({ cursor: { blocked } }: Now, { number }: Shown) => blocked?.lane !== undefined && blocked.seq === number;
+const isDivertedAt = ({ cursor: { blocked } }: Now, { number }: Shown) =>
+  blocked?.lane !== undefined && blocked.seq === number;
 
 const plans: Readonly<Record<string, Plan>> = {
   'fifo.resume': {
-    standing: (now, shown) => (isDivertedAt(now, shown) || !(now.isRunning || isPast(now, shown)) ? 'as shown' : 'over'),
+    standing: (now, shown) =>
+      isDivertedAt(now, shown) || !(now.isRunning || isPast(now, shown)) ? 'as shown' : 'over',
     run: (commands, { stream }) => commands.resume(stream),
     told: ({ number }) => `Sequence number ${number} will be retried.`,
   },
   'fifo.takeOver': {
-    // A live process also keeps the key and the message, so taking its stream would run nothing and only hide the hung handler.
+    // A live process also keeps the key and the message, so taking its stream would run nothing and
+    // only hide the hung handler.
     standing: (now, shown) => (isPast(now, shown) ? 'over' : now.isRunning ? 'held' : 'as shown'),
     run: (commands, { stream }) => commands.resume(stream),
-    told: ({ number }) => `No process holds the stream any longer. Sequence number ${number} will be retried.`,
+    told: ({ number }) =>
+      `No process holds the stream any longer. Sequence number ${number} will be retried.`,
   },
   'fifo.skip': {
     standing: (now, shown) => (isPast(now, shown) ? 'over' : unlessMoved(now)),
@@ -70,7 +77,8 @@ const plans: Readonly<Record<string, Plan>> = {
     told: () => 'The stream was reset to the publisher’s new counter.',
   },
   'fifo.replay': {
-    standing: ({ cursor: { epoch, round } }, shown) => (epoch !== shown.epoch ? 'moved' : round > shown.round ? 'over' : 'as shown'),
+    standing: ({ cursor: { epoch, round } }, shown) =>
+      epoch !== shown.epoch ? 'moved' : round > shown.round ? 'over' : 'as shown',
     run: (commands, { stream, number }) => commands.replay(stream, number),
     told: ({ number }) =>
       `Messages from sequence number ${number} on run again when they are redelivered. Now seek the subscription to a time before them.`,
@@ -79,7 +87,10 @@ const plans: Readonly<Record<string, Plan>> = {
 
 /** The actions on a stream, by name. */
 export const streamActions: Readonly<Record<string, Action>> = Object.fromEntries(
-  Object.entries(plans).map(([name, plan]): [string, Action] => [name, async (view, form) => change(view, shownIn(form), plan)]),
+  Object.entries(plans).map(([name, plan]): [string, Action] => [
+    name,
+    async (view, form) => change(view, shownIn(form), plan),
+  ]),
 );
 
 /** @throws MALFORMED_MESSAGE for a form that no page has */
@@ -87,11 +98,19 @@ function shownIn(form: URLSearchParams): Shown {
   const text = (name: string) => form.get(name) ?? '';
   const number = (name: string, preset = '') => {
     const given = text(name) || preset;
-    if (!/^\d{1,16}$/.test(given)) throw malformed(`${name} is "${given.slice(0, 100)}"; it must be a whole number`);
+    if (!/^\d{1,16}$/.test(given))
+      throw malformed(`${name} is "${given.slice(0, 100)}"; it must be a whole number`);
     return Number(given);
   };
   const [consumer, stream, version] = [text('consumer'), text('stream'), text('version')];
-  return { consumer, stream, version, number: number('number'), epoch: number('epoch', '0'), round: number('round', '0') };
+  return {
+    consumer,
+    stream,
+    version,
+    number: number('number'),
+    epoch: number('epoch', '0'),
+    round: number('round', '0'),
+  };
 }
 
 /** Another click may hold the stream for a moment. This waits for it, and reports its result. */
@@ -107,21 +126,32 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
     const now = nowOf(current, shown);
     const about = { consumer, stream, number, before: placeOf(now.cursor) };
     const standing = plan.standing(now, shown);
-    if (standing === 'over') return { kind: 'nothing', text: `Nothing was left to do. ${placeText(now)}`, about };
-    if (standing === 'held') return { kind: 'refused', text: `Nothing was changed. ${noTakeOver}`, about };
+    if (standing === 'over')
+      return { kind: 'nothing', text: `Nothing was left to do. ${placeText(now)}`, about };
+    if (standing === 'held')
+      return { kind: 'refused', text: `Nothing was changed. ${noTakeOver}`, about };
     const isLastTry = tries === mostTries;
     if (!now.isOfCommand || isLastTry) {
       const moved = 'the stream has changed since the page was loaded';
-      if (standing === 'moved') return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
+      if (standing === 'moved')
+        return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
       const { outcome, isSent } = await run(view, shown, plan, asLookedAt(store, current));
       if (outcome.kind === 'done') {
         const { status } = outcome;
-        const waiting = status.lowestParked && 'Parked messages run with the next sweep, within a minute.';
-        const next = isSent ? `Sequence number ${status.last + 1} was redelivered to ${consumer}.` : waiting;
-        return { kind: 'done', text: [plan.told(shown), next].filter(Boolean).join(' '), about: { ...about, after: placeOf(status) } };
+        const waiting =
+          status.lowestParked && 'Parked messages run with the next sweep, within a minute.';
+        const next = isSent
+          ? `Sequence number ${status.last + 1} was redelivered to ${consumer}.`
+          : waiting;
+        return {
+          kind: 'done',
+          text: [plan.told(shown), next].filter(Boolean).join(' '),
+          about: { ...about, after: placeOf(status) },
+        };
       }
       const isUnchanged = (await store.get(key))?.version === current?.version;
-      if (isUnchanged || isLastTry) return { kind: 'refused', text: `Nothing was changed: ${outcome.reason}.`, about };
+      if (isUnchanged || isLastTry)
+        return { kind: 'refused', text: `Nothing was changed: ${outcome.reason}.`, about };
     }
     await pause(view.system.clock, pauseMs);
   }
@@ -133,14 +163,21 @@ async function run({ runtime, log }: View, shown: Shown, plan: Plan, store: Fifo
   const commands = await runtime.streamCommands(shown.consumer, {
     store,
     // An action logs one line of its own, and no others.
-    log: { debug() {}, info() {}, warn: (fields, text) => log.warn(fields, text), error: (fields, text) => log.error(fields, text) },
+    log: {
+      debug() {},
+      info() {},
+      warn: (fields, text) => log.warn(fields, text),
+      error: (fields, text) => log.error(fields, text),
+    },
     async bring(message) {
       await runtime.redeliver(message);
       isSent = true;
     },
   });
   const outcome = await plan.run(commands, shown).catch((error: unknown) => {
-    throw error instanceof NoDeadLetterTopic ? invalid('its message is parked, and DEAD_LETTER_TOPIC is not set') : error;
+    throw error instanceof NoDeadLetterTopic
+      ? invalid('its message is parked, and DEAD_LETTER_TOPIC is not set')
+      : error;
   });
   return { outcome, isSent };
 }
@@ -150,7 +187,12 @@ function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown):
   const isHeld = streamLeaseRemainingMs(current) > 0;
   // A sweep holds streams in nobody's name too; only a command leaves `started` at 0.
   const isOfCommand = isHeld && cursor.by === 0 && cursor.started === 0;
-  return { cursor, isSameVersion: (current?.version ?? '') === version, isOfCommand, isRunning: isHeld && !isOfCommand };
+  return {
+    cursor,
+    isSameVersion: (current?.version ?? '') === version,
+    isOfCommand,
+    isRunning: isHeld && !isOfCommand,
+  };
 }
 
 /** For the log. */
@@ -168,8 +210,8 @@ function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
 }
 
 /**
- * A command starts from the cursor that was checked, so its first write fails if anyone has written since. It counts no parked messages: there may be a
- * million.
+ * A command starts from the cursor that was checked, so its first write fails if anyone has written
+ * since. It counts no parked messages: there may be a million.
  */
 function asLookedAt(store: FifoStore, current: Stored<Cursor> | undefined): FifoStore {
   let isFirst = true;

@@ -1,6 +1,10 @@
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { readStream, type SequenceState, type StreamReport } from '../../shared/diagnosis/read-stream.ts';
+import {
+  readStream,
+  type SequenceState,
+  type StreamReport,
+} from '../../shared/diagnosis/read-stream.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { readConsumers } from '../reads/streams.ts';
@@ -36,12 +40,20 @@ const page: Page = async (view, query) => {
   const asked = query.get('consumer') ?? consumers[0] ?? '';
   if (stream === '' || asked === '')
     return html`<h1>Stream</h1>${empty(html`${stream !== '' && 'No subscription is known yet. '}Choose a ${linkTo('streams', {}, 'stream')}.`)}`;
-  const [first, { registry }] = await Promise.all([view.read(readStream, asked, stream), view.read(readRegistered)]);
+  const [first, { registry }] = await Promise.all([
+    view.read(readStream, asked, stream),
+    view.read(readRegistered),
+  ]);
   const candidates = consumers.filter((name) => mayReceive(registry, name, first.numbering?.topic));
-  const consumer = query.has('consumer') || first.diagnosis.cause !== 'unknown' ? asked : (candidates[0] ?? asked);
+  const consumer =
+    query.has('consumer') || first.diagnosis.cause !== 'unknown' ? asked : (candidates[0] ?? asked);
   const answer = consumer === asked ? first : await view.read(readStream, consumer, stream);
   const { diagnosis, key, nowMs } = answer;
-  const tabOf = (name: string) => ({ label: name, href: link('stream', { stream, consumer: name }), isCurrent: name === consumer });
+  const tabOf = (name: string) => ({
+    label: name,
+    href: link('stream', { stream, consumer: name }),
+    isCurrent: name === consumer,
+  });
   return html`
 <h1>${named(stream)}</h1>
 ${tabs('Consumers', [...new Set([consumer, ...candidates])].sort().map(tabOf))}
@@ -56,14 +68,26 @@ ${position(answer)}
 ${replay(view, answer)}`;
 };
 
-/** A consumer is ruled out only if it has registered other topics, and some consumer has registered this one: a delay function republishes to another. */
+/**
+ * A consumer is ruled out only if it has registered other topics, and some consumer has registered
+ * this one: a delay function republishes to another.
+ */
 function mayReceive({ subscriptions }: Registry, consumer: string, topic = ''): boolean {
-  const ofTopic = subscriptions.filter((one) => one.topic !== '' && shortName(one.topic) === shortName(topic));
+  const ofTopic = subscriptions.filter(
+    (one) => one.topic !== '' && shortName(one.topic) === shortName(topic),
+  );
   const own = subscriptions.filter((one) => one.consumer === consumer);
-  return ofTopic.length === 0 || own.length === 0 || own.some((one) => one.topic === '' || ofTopic.includes(one));
+  return (
+    ofTopic.length === 0 ||
+    own.length === 0 ||
+    own.some((one) => one.topic === '' || ofTopic.includes(one))
+  );
 }
 
-function sequence(view: View, { squares, parked, nowMs, diagnosis }: StreamReport): Html | undefined {
+function sequence(
+  view: View,
+  { squares, parked, nowMs, diagnosis }: StreamReport,
+): Html | undefined {
   if (squares.length === 0) return undefined;
   const rows = squares
     .filter((square) => square.state === 'parked')
@@ -86,9 +110,16 @@ function sequence(view: View, { squares, parked, nowMs, diagnosis }: StreamRepor
 ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked</summary>${list}</details>`}`;
 }
 
-/** The next message shows the state of the diagnosis. Of a later one that has not arrived, nothing else is known. */
-function stateOf({ seq, state }: SequenceState, { sequence: next, state: ofNext, cause }: Diagnosis): ShownState {
-  if (seq !== next || cause === 'diverted' || cause === 'new-epoch' || cause === 'parked') return state;
+/**
+ * The next message shows the state of the diagnosis. Of a later one that has not arrived, nothing
+ * else is known.
+ */
+function stateOf(
+  { seq, state }: SequenceState,
+  { sequence: next, state: ofNext, cause }: Diagnosis,
+): ShownState {
+  if (seq !== next || cause === 'diverted' || cause === 'new-epoch' || cause === 'parked')
+    return state;
   if (cause === 'process-died') return 'retrying';
   return ofNext === 'done' || ofNext === 'unknown' ? state : ofNext;
 }
@@ -120,4 +151,10 @@ function replay(view: View, answer: StreamReport): Html | undefined {
   return askedButton(view, { ...deed, id: 'replay', before, after, input }, 'quiet');
 }
 
-export const stream: Section = { path: 'stream', title: 'Stream', page, actions: { ...streamActions, ...relayActions }, under: 'streams' };
+export const stream: Section = {
+  path: 'stream',
+  title: 'Stream',
+  page,
+  actions: { ...streamActions, ...relayActions },
+  under: 'streams',
+};

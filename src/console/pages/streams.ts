@@ -1,5 +1,12 @@
 import type { ParkReason } from '../../shared/fifo/store.ts';
-import { type Progress, readBlocked, readConsumers, readStreams, readWaiting, type StreamRow } from '../reads/streams.ts';
+import {
+  type Progress,
+  readBlocked,
+  readConsumers,
+  readStreams,
+  readWaiting,
+  type StreamRow,
+} from '../reads/streams.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   cutNote,
@@ -21,19 +28,25 @@ import type { Page, Section, View } from '../view/view.ts';
 
 const page: Page = async (view, query) => {
   const [waiting, isBlocked] = [query.get('waiting'), query.get('list') === 'blocked'];
-  // Finding the consumers and diagnosing the blocked streams do not both fit into the reads of a page.
+  // Finding the consumers and diagnosing the blocked streams do not both fit into the reads of a
+  // page.
   const consumers = isBlocked ? [] : (await view.read(readConsumers)).consumers;
   const filters = tabs('Filter', [
     { label: 'All', href: 'streams', isCurrent: waiting === null && !isBlocked },
     { label: 'Blocked', href: link('streams', { list: 'blocked' }), isCurrent: isBlocked },
-    ...consumers.map((name) => ({ label: `Parked at ${name}`, href: link('streams', { waiting: name }), isCurrent: name === waiting })),
+    ...consumers.map((name) => ({
+      label: `Parked at ${name}`,
+      href: link('streams', { waiting: name }),
+      isCurrent: name === waiting,
+    })),
   ]);
   return html`<h1>Streams</h1>${filters}${await (isBlocked ? blocked(view) : waiting === null ? all(view, query, consumers) : parked(view, query))}`;
 };
 
 async function blocked(view: View): Promise<Html> {
   const answer = await view.read(readBlocked);
-  const list = answer.rows.length > 0 ? problemTable(answer.rows, answer.nowMs) : empty('No blocked streams.');
+  const list =
+    answer.rows.length > 0 ? problemTable(answer.rows, answer.nowMs) : empty('No blocked streams.');
   return html`<div id="blocked" data-live>${list}${cutNote(answer, 'These have been blocked longest.')}</div>`;
 }
 
@@ -46,25 +59,53 @@ export const parkReasons: Readonly<Record<ParkReason, string>> = {
 };
 
 const parked: Page = async (view, query) => {
-  const { rows, next, nowMs } = await view.read(readWaiting, query.get('waiting') ?? '', query.get('after') ?? undefined);
+  const { rows, next, nowMs } = await view.read(
+    readWaiting,
+    query.get('waiting') ?? '',
+    query.get('after') ?? undefined,
+  );
   const shown = rows.map(({ stream, consumer, seq, reason, parkedAtMs }) => ({
     id: `stream ${stream}`,
-    cells: [streamLink(stream, consumer), seq, parkReasons[reason] ?? reason, distance(parkedAtMs, nowMs)],
+    cells: [
+      streamLink(stream, consumer),
+      seq,
+      parkReasons[reason] ?? reason,
+      distance(parkedAtMs, nowMs),
+    ],
   }));
-  const list = rows.length > 0 ? table(['Stream', 'First parked sequence', 'Reason', 'Parked'], shown) : empty('No parked messages.');
+  const list =
+    rows.length > 0
+      ? table(['Stream', 'First parked sequence', 'Reason', 'Parked'], shown)
+      : empty('No parked messages.');
   return html`<div id="waiting" data-live>${list}${pager('streams', query, next)}</div>`;
 };
 
-async function all(view: View, query: URLSearchParams, consumers: readonly string[]): Promise<Html> {
+async function all(
+  view: View,
+  query: URLSearchParams,
+  consumers: readonly string[],
+): Promise<Html> {
   const [prefix, consumer] = [query.get('prefix') ?? '', query.get('consumer') ?? ''];
   // Each consumer in the rows costs 50 reads, and finding each costs up to three.
   const of = consumer || (consumers.length > 8 ? 1 : 3);
-  const { rows, next, hasMoreConsumers } = await view.read(readStreams, prefix, query.get('after') ?? undefined, of);
-  const options = consumers.map((name) => html`<option value="${name}"${name === consumer && html` selected`}>${name}</option>`);
+  const { rows, next, hasMoreConsumers } = await view.read(
+    readStreams,
+    prefix,
+    query.get('after') ?? undefined,
+    of,
+  );
+  const options = consumers.map(
+    (name) => html`<option value="${name}"${name === consumer && html` selected`}>${name}</option>`,
+  );
   const list =
     rows.length > 0
       ? table(
-          ['Stream', 'Topic', numberColumn('Last sequence', 'The last sequence number that was assigned'), 'Consumers'],
+          [
+            'Stream',
+            'Topic',
+            numberColumn('Last sequence', 'The last sequence number that was assigned'),
+            'Consumers',
+          ],
           rows.map(rowOf),
         )
       : empty(prefix === '' ? 'No streams yet.' : 'No stream name starts with this prefix.');
@@ -84,16 +125,20 @@ const rowOf = ({ stream, next, progress, topic }: StreamRow): Row => ({
     topic !== undefined && topicName(topic),
     grouped(next - 1),
     progress.map(
-      (of) => html`<span class="progress">${linkTo('stream', { stream, consumer: of.consumer }, of.consumer)} ${backlogOf(of)}</span>`,
+      (of) =>
+        html`<span class="progress">${linkTo('stream', { stream, consumer: of.consumer }, of.consumer)} ${backlogOf(of)}</span>`,
     ),
   ],
 });
 
 function backlogOf(progress: Progress): Html {
   const { last, state, behind } = progress;
-  if (isStopped(progress)) return stateBadge('blocked', { label: state === 'blocked' ? `blocked at ${last + 1}` : state });
+  if (isStopped(progress))
+    return stateBadge('blocked', { label: state === 'blocked' ? `blocked at ${last + 1}` : state });
   if (behind === 0) return stateBadge('done', { label: 'up to date' });
-  return stateBadge('pending', { label: behind === undefined ? 'other epoch' : `backlog ${grouped(behind)}` });
+  return stateBadge('pending', {
+    label: behind === undefined ? 'other epoch' : `backlog ${grouped(behind)}`,
+  });
 }
 
 export const streams: Section = {

@@ -1,14 +1,28 @@
 import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import type { Overview, OverviewRow } from '../../shared/overview/overview.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { countCell, distance, empty, lengthOf, named, numberColumn, pager, type Row, table, topicName } from '../view/parts.ts';
+import {
+  countCell,
+  distance,
+  empty,
+  lengthOf,
+  named,
+  numberColumn,
+  pager,
+  type Row,
+  table,
+  topicName,
+} from '../view/parts.ts';
 import { diagnosisBadge, meanings, stateBadge } from '../view/states.ts';
 
 const columns = [
   'Subscription',
   'State',
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
-  numberColumn('Retrying', 'Failed messages that will be retried, and dead letters whose retry was requested'),
+  numberColumn(
+    'Retrying',
+    'Failed messages that will be retried, and dead letters whose retry was requested',
+  ),
   numberColumn('Parked', meanings.parked),
   numberColumn('Delayed', 'Delayed messages for its topic'),
   numberColumn('Dead letters'),
@@ -17,8 +31,13 @@ const columns = [
 ];
 
 /** The table of the overview. Each count links to its list. */
-export function subscriptionTable({ rows, next, nowMs }: Overview, groups: readonly ProblemGroup[], query: URLSearchParams): Html {
-  if (rows.length === 0) return empty('No subscriptions yet. Check the project and the database in the bar above.');
+export function subscriptionTable(
+  { rows, next, nowMs }: Overview,
+  groups: readonly ProblemGroup[],
+  query: URLSearchParams,
+): Html {
+  if (rows.length === 0)
+    return empty('No subscriptions yet. Check the project and the database in the bar above.');
   return html`${table(
     columns,
     rows.map((row) => rowOf(row, groups, nowMs)),
@@ -28,11 +47,14 @@ export function subscriptionTable({ rows, next, nowMs }: Overview, groups: reado
 
 function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number): Row {
   const { consumer, name, registered, oldestAtMs } = row;
-  const worst = groups.flatMap(({ problems }) => problems).find((problem) => problem.consumer === consumer);
+  const worst = groups
+    .flatMap(({ problems }) => problems)
+    .find((problem) => problem.consumer === consumer);
   const problem =
     (registered?.status === 'down' && stateBadge('blocked', { label: 'no service' })) ||
     (worst && diagnosisBadge(worst.diagnosis)) ||
-    (Boolean(row.deadLetters?.count) && stateBadge('dead', { label: 'dead letters', isProblem: true }));
+    (Boolean(row.deadLetters?.count) &&
+      stateBadge('dead', { label: 'dead letters', isProblem: true }));
   const details = [
     registered?.topic && html`topic ${topicName(registered.topic)}`,
     registered?.delivery,

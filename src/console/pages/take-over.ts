@@ -5,7 +5,9 @@ import { linkTo, named } from '../view/parts.ts';
 import type { Page, Section } from '../view/view.ts';
 import { noTakeOver } from './stream-actions.ts';
 
-/** No page links here. The route stays for bookmarks and runbooks, and says why it has no button. */
+/**
+ * No page links here. The route stays for bookmarks and runbooks, and says why it has no button.
+ */
 const page: Page = async (view, query) => {
   const [consumer, stream] = [query.get('consumer') ?? '', query.get('stream') ?? ''];
   const { diagnosis, nowMs } = await view.read(readStream, consumer, stream);

@@ -6,7 +6,8 @@ import { readTotals } from '../../shared/overview/read.ts';
 import type { Count } from '../../shared/store/inspection.ts';
 
 /** The counts in the menu. */
-export type Badges = ReadResult & Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count };
+export type Badges = ReadResult &
+  Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count };
 
 /** These two have no count query, so their rows are read. */
 const mostListed = 5;
@@ -16,8 +17,15 @@ export async function readBadges(sources: Sources): Promise<Badges> {
   const queries = sources.store.inspect.begin();
   const [totals, blocked] = await Promise.all([readTotals(sources), queries.blocked(mostListed)]);
   const lateMs = queries.nowMs() - graceMs;
-  const [overdue, late] = await Promise.all([queries.countDelays(0, lateMs, countedInOneRead), queries.dueEntries(lateMs, mostListed)]);
+  const [overdue, late] = await Promise.all([
+    queries.countDelays(0, lateMs, countedInOneRead),
+    queries.dueEntries(lateMs, mostListed),
+  ]);
   const { reads, nowMs, lacksIndex } = queries.summary();
-  const summary = { reads: reads + totals.reads, nowMs, lacksIndex: lacksIndex || totals.lacksIndex };
+  const summary = {
+    reads: reads + totals.reads,
+    nowMs,
+    lacksIndex: lacksIndex || totals.lacksIndex,
+  };
   return { ...totals, blocked: countOf(blocked), overdue, unpublished: countOf(late), ...summary };
 }

@@ -5,12 +5,15 @@ import { unpack } from '../../shared/delay/payloads.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 
 /** A stored message, or what its handler returned. */
-export type Body = ({ readonly kind: 'message' } & OutgoingMessage) | { readonly kind: 'result'; readonly value: unknown };
+export type Body =
+  | ({ readonly kind: 'message' } & OutgoingMessage)
+  | { readonly kind: 'result'; readonly value: unknown };
 
 export const letterBodyName = (id: string): string => `ptk-dead-letters/${id}`;
 
 /**
- * The message or result that a row's `body` or `result` names. No other function returns users' data.
+ * The message or result that a row's `body` or `result` names. No other function returns users'
+ * data.
  * @returns `undefined` if it is no longer stored
  * @throws MALFORMED_MESSAGE for a name that no row has; PAYLOAD_MISSING, STORE_UNAVAILABLE
  */
@@ -18,7 +21,9 @@ export async function readBody({ store, redis }: Sources, name: string): Promise
   const queries = store.inspect.begin();
   const recordKey = /^ptk-dedup\/([^/]+)$/s.exec(name)?.[1];
   if (recordKey !== undefined) {
-    const result = ((await queries.result(recordKey)) ?? (await redis?.records.get(recordKey))?.record)?.result;
+    const result = (
+      (await queries.result(recordKey)) ?? (await redis?.records.get(recordKey))?.record
+    )?.result;
     const { isKept, value } = decodeResult(typeof result === 'string' ? result : null);
     return isKept ? { kind: 'result', value } : undefined;
   }
@@ -35,5 +40,10 @@ export async function readBody({ store, redis }: Sources, name: string): Promise
     );
   }
   const found = await queries.message(name);
-  return found && { kind: 'message', ...('message' in found ? found.message : await unpack(store.payloads, found)) };
+  return (
+    found && {
+      kind: 'message',
+      ...('message' in found ? found.message : await unpack(store.payloads, found)),
+    }
+  );
 }

@@ -13,12 +13,25 @@ type Checking = {
 
 /** On Google Cloud a check takes a second, and briefly holds the letters that it sees. */
 const sharedMs = 30_000;
-const checks = new WeakMap<object, { readonly untilMs: number; readonly answer: Promise<readonly TopicCheck[]> }>();
+const checks = new WeakMap<
+  object,
+  { readonly untilMs: number; readonly answer: Promise<readonly TopicCheck[]> }
+>();
 
-/** Whether dead letters wait on a topic and are not imported. All viewers share the answer. It never rejects. */
-export function readTopicChecks({ runtime, emulator, system, place }: Checking, registry?: Registry): Promise<readonly TopicCheck[]> {
+/**
+ * Whether dead letters wait on a topic and are not imported. All viewers share the answer. It never
+ * rejects.
+ */
+export function readTopicChecks(
+  { runtime, emulator, system, place }: Checking,
+  registry?: Registry,
+): Promise<readonly TopicCheck[]> {
   if (emulator)
-    return checkDeadLetterTopics(runtime, (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes), registry);
+    return checkDeadLetterTopics(
+      runtime,
+      (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes),
+      registry,
+    );
   const [known, nowMs] = [checks.get(runtime), system.clock.monotonicMs()];
   if (known && known.untilMs > nowMs) return known.answer;
   const answer = checkDeadLetterTopics(runtime, undefined, registry);
@@ -27,4 +40,5 @@ export function readTopicChecks({ runtime, emulator, system, place }: Checking, 
 }
 
 /** After an import. */
-export const forgetTopicChecks = ({ runtime }: Pick<Checking, 'runtime'>): void => void checks.delete(runtime);
+export const forgetTopicChecks = ({ runtime }: Pick<Checking, 'runtime'>): void =>
+  void checks.delete(runtime);

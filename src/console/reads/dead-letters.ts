@@ -1,4 +1,8 @@
-import { type DeadLetterGroups, maxCountedLetters, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import {
+  type DeadLetterGroups,
+  maxCountedLetters,
+  readDeadLetterGroups,
+} from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow, GroupKey, GroupRange } from '../../shared/dead-letters/inspection.ts';
 import { dedupIdOf } from '../../shared/dead-letters/record.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
@@ -10,12 +14,22 @@ const pageSize = 50;
 /** With the menu's badges a page must stay within 300 reads. */
 const mostGroups = 15;
 
-export const readGroups = (sources: Sources, subscription: string | undefined, after: GroupKey | undefined): Promise<DeadLetterGroups> =>
-  readDeadLetterGroups(sources, { mostGroups, subscription, after });
+export const readGroups = (
+  sources: Sources,
+  subscription: string | undefined,
+  after: GroupKey | undefined,
+): Promise<DeadLetterGroups> => readDeadLetterGroups(sources, { mostGroups, subscription, after });
 
-/** `latest`: only for a group that has letters. `startedAtMs`: the store's clock before anything else was read. */
+/**
+ * `latest`: only for a group that has letters. `startedAtMs`: the store's clock before anything
+ * else was read.
+ */
 export type LetterList = ReadSummary &
-  RowPage<DeadLetterRow> & { readonly total: Count; readonly startedAtMs: number; readonly latest?: DeadLetterRow | undefined };
+  RowPage<DeadLetterRow> & {
+    readonly total: Count;
+    readonly startedAtMs: number;
+    readonly latest?: DeadLetterRow | undefined;
+  };
 
 export async function readLetters(
   { store }: Sources,
@@ -25,7 +39,10 @@ export async function readLetters(
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
   if (!('group' in of)) {
-    const [page, total] = await Promise.all([queries.deadLetters(of, pageSize, after), queries.countDeadLetters(of, maxCountedLetters)]);
+    const [page, total] = await Promise.all([
+      queries.deadLetters(of, pageSize, after),
+      queries.countDeadLetters(of, maxCountedLetters),
+    ]);
     return { ...page, total, startedAtMs, ...queries.summary() };
   }
   const latest = await queries.latestOfDeadLetterGroup(of.group);
@@ -37,31 +54,59 @@ export async function readLetters(
   return { ...page, total, startedAtMs, latest, ...queries.summary() };
 }
 
-/** The message that was handled under the key of a conflict. `body` and `result` are names for `readBody`. */
-export type Handled = { readonly messageId: string; readonly doneAtMs: number; readonly body: string | undefined; readonly result: string };
+/**
+ * The message that was handled under the key of a conflict. `body` and `result` are names for
+ * `readBody`.
+ */
+export type Handled = {
+  readonly messageId: string;
+  readonly doneAtMs: number;
+  readonly body: string | undefined;
+  readonly result: string;
+};
 
 /** `handled`: only for a conflict whose key is still done with the same content. */
-export type LetterAnswer = ReadSummary & { readonly letter: DeadLetterRow | undefined; readonly handled?: Handled | undefined };
+export type LetterAnswer = ReadSummary & {
+  readonly letter: DeadLetterRow | undefined;
+  readonly handled?: Handled | undefined;
+};
 
 export async function readLetter({ store, redis }: Sources, id: string): Promise<LetterAnswer> {
   const queries = store.inspect.begin();
   const letter = await queries.deadLetter(id);
-  if (letter?.reason !== 'conflict' || letter.state !== 'dead' || letter.consumer === '') return { ...queries.summary(), letter };
+  if (letter?.reason !== 'conflict' || letter.state !== 'dead' || letter.consumer === '')
+    return { ...queries.summary(), letter };
   const recordKey = dedupIdOf(letter);
-  const [[stored], entries] = await Promise.all([queries.records([recordKey]), queries.entriesOfKeys([letter.key], 5)]);
+  const [[stored], entries] = await Promise.all([
+    queries.records([recordKey]),
+    queries.entriesOfKeys([letter.key], 5),
+  ]);
   const done = stored ?? (await redis?.records.get(recordKey));
   if (done?.record.state !== 'done') return { ...queries.summary(), letter };
   const { messageId } = done.record;
   const body = entries.find((entry) => entry.messageId === messageId)?.body;
-  return { ...queries.summary(), letter, handled: { messageId, doneAtMs: done.writtenAtMs, body, result: resultName(recordKey) } };
+  return {
+    ...queries.summary(),
+    letter,
+    handled: { messageId, doneAtMs: done.writtenAtMs, body, result: resultName(recordKey) },
+  };
 }
 
-export type BatchCounts = ReadSummary & Readonly<Record<'pending' | 'retrying' | 'done' | 'failed', Count>>;
+export type BatchCounts = ReadSummary &
+  Readonly<Record<'pending' | 'retrying' | 'done' | 'failed', Count>>;
 
-/** In the order in which a letter passes through the states, so that none is missed while it moves on. */
-export async function readBatch({ store }: Sources, range: GroupRange, batch: string): Promise<BatchCounts> {
+/**
+ * In the order in which a letter passes through the states, so that none is missed while it moves
+ * on.
+ */
+export async function readBatch(
+  { store }: Sources,
+  range: GroupRange,
+  batch: string,
+): Promise<BatchCounts> {
   const queries = store.inspect.begin();
-  const inState = (state: DeadLetterQuery['state']) => queries.countDeadLetters({ state, batch }, maxCountedLetters);
+  const inState = (state: DeadLetterQuery['state']) =>
+    queries.countDeadLetters({ state, batch }, maxCountedLetters);
   const pending = await queries.countDeadLetterGroup(range, maxCountedLetters);
   const retrying = await inState('retrying');
   const [done, failed] = await Promise.all([inState('closed'), inState('dead')]);

@@ -3,7 +3,12 @@ import { shortName } from '../../shared/core/names.ts';
 import { histogramTotal, hourOf, mergeHistograms, quantileMs } from '../../shared/delay/status.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { beginReading } from '../../shared/diagnosis/reading.ts';
-import { maxCounted, type Page, type ReadResult, type Sources } from '../../shared/diagnosis/sources.ts';
+import {
+  maxCounted,
+  type Page,
+  type ReadResult,
+  type Sources,
+} from '../../shared/diagnosis/sources.ts';
 import type { Count, DelayRow } from '../../shared/store/inspection.ts';
 
 export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
@@ -11,10 +16,15 @@ export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
 const delaysInPage = 50;
 
 /**
- * 50 delayed messages, by due time. Those of one topic have no further pages, and if `isMore` they need not be its earliest.
+ * 50 delayed messages, by due time. Those of one topic have no further pages, and if `isMore` they
+ * need not be its earliest.
  * @throws MALFORMED_MESSAGE for an `after` that no page returned; STORE_UNAVAILABLE
  */
-export async function readDelayed(sources: Sources, after?: string, topic?: string): Promise<Page<DiagnosedDelay>> {
+export async function readDelayed(
+  sources: Sources,
+  after?: string,
+  topic?: string,
+): Promise<Page<DiagnosedDelay>> {
   const { queries, stateOf, summary } = beginReading(sources);
   const page = topic
     ? { ...(await queries.delaysOfTopic([topic, shortName(topic)], delaysInPage)), next: undefined }
@@ -23,30 +33,59 @@ export async function readDelayed(sources: Sources, after?: string, topic?: stri
     const delay = { ...row, queueState: await stateOf(row.queue) };
     return { ...row, diagnosis: diagnose({ of: 'message', delay, nowMs: queries.nowMs() }) };
   };
-  const rows = await Promise.all(page.rows.toSorted((a, b) => a.dueAtMs - b.dueAtMs).map(diagnosed));
+  const rows = await Promise.all(
+    page.rows.toSorted((a, b) => a.dueAtMs - b.dueAtMs).map(diagnosed),
+  );
   return { ...page, rows, ...summary() };
 }
 
-/** One delayed message, with the state of its queue and its task. @throws MALFORMED_MESSAGE, STORE_UNAVAILABLE */
-export async function readDelay(sources: Sources, id: string): Promise<ReadResult & { readonly found: DiagnosedDelay | undefined }> {
+/**
+ * One delayed message, with the state of its queue and its task.
+ * @throws MALFORMED_MESSAGE, STORE_UNAVAILABLE
+ */
+export async function readDelay(
+  sources: Sources,
+  id: string,
+): Promise<ReadResult & { readonly found: DiagnosedDelay | undefined }> {
   const { queries, withQueue, summary } = beginReading(sources);
   const row = await queries.delayById(id);
-  const found = row && { ...row, diagnosis: diagnose({ of: 'message', delay: await withQueue(row), nowMs: queries.nowMs() }) };
+  const found = row && {
+    ...row,
+    diagnosis: diagnose({ of: 'message', delay: await withQueue(row), nowMs: queries.nowMs() }),
+  };
   return { found, ...summary() };
 }
 
-/** How late delayed messages were published in this hour and the one before. `count` is 0 if there were none. @throws STORE_UNAVAILABLE */
-export async function readLateness({ store }: Sources): Promise<ReadResult & Readonly<Record<'count' | 'p50Ms' | 'p99Ms', number>>> {
+/**
+ * How late delayed messages were published in this hour and the one before. `count` is 0 if there
+ * were none.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readLateness({
+  store,
+}: Sources): Promise<ReadResult & Readonly<Record<'count' | 'p50Ms' | 'p99Ms', number>>> {
   const queries = store.inspect.begin();
-  const all = mergeHistograms(await queries.lateness(hourOf((await queries.fetchNowMs()) - hourMs), 25));
-  return { count: histogramTotal(all), p50Ms: quantileMs(all, 50) ?? 0, p99Ms: quantileMs(all, 99) ?? 0, ...queries.summary() };
+  const all = mergeHistograms(
+    await queries.lateness(hourOf((await queries.fetchNowMs()) - hourMs), 25),
+  );
+  return {
+    count: histogramTotal(all),
+    p50Ms: quantileMs(all, 50) ?? 0,
+    p99Ms: quantileMs(all, 99) ?? 0,
+    ...queries.summary(),
+  };
 }
 
-/** How many messages are due from `fromMs` on and before `untilMs`. The first bar has the overdue messages, the last bar all later ones. */
+/**
+ * How many messages are due from `fromMs` on and before `untilMs`. The first bar has the overdue
+ * messages, the last bar all later ones.
+ */
 export type Bar = Count & { readonly fromMs: number; readonly untilMs: number };
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
-/** Where each bar but the last ends, counted from now: a minute matters today, but not in a year. */
+/**
+ * Where each bar but the last ends, counted from now: a minute matters today, but not in a year.
+ */
 const barEndsMs: readonly number[] = [
   0,
   ...[1, 2, 5, 15, 30].map((minutes) => minutes * minuteMs),
@@ -54,8 +93,14 @@ const barEndsMs: readonly number[] = [
   ...[1, 2, 4, 7, 14, 30, 90, 365].map((days) => days * dayMs),
 ];
 
-/** 20 bars that widen with their distance from now, each one bounded count. @throws STORE_UNAVAILABLE */
-export async function readDueTimes({ store }: Sources, limit = maxCounted): Promise<ReadResult & { readonly bars: readonly Bar[] }> {
+/**
+ * 20 bars that widen with their distance from now, each one bounded count.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readDueTimes(
+  { store }: Sources,
+  limit = maxCounted,
+): Promise<ReadResult & { readonly bars: readonly Bar[] }> {
   const queries = store.inspect.begin();
   const nowMs = await queries.fetchNowMs();
   const ends = [0, ...barEndsMs.map((endMs) => nowMs + endMs), Number.POSITIVE_INFINITY];

@@ -9,10 +9,15 @@ const entriesInPage = 50;
 const aheadMs = 3_600_000;
 
 /**
- * 50 outbox entries: pending entries by their next attempt, dead entries by stream and sequence number.
+ * 50 outbox entries: pending entries by their next attempt, dead entries by stream and sequence
+ * number.
  * @throws MALFORMED_MESSAGE for an `after` that no page returned; STORE_UNAVAILABLE
  */
-export async function readOutbox({ store }: Sources, list: OutboxList = 'pending', after?: string): Promise<Page<EntryRow>> {
+export async function readOutbox(
+  { store }: Sources,
+  list: OutboxList = 'pending',
+  after?: string,
+): Promise<Page<EntryRow>> {
   const queries = store.inspect.begin();
   const page =
     list === 'pending'

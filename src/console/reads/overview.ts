@@ -5,7 +5,10 @@ import type { PageSources } from './registered.ts';
 /** What the problems and the badges leave of a page's 300 reads. It includes the registry. */
 const tableReads = 120;
 
-/** One page of the table of subscriptions. @throws STORE_UNAVAILABLE; MALFORMED_MESSAGE for an `after` that no page returned */
+/**
+ * One page of the table of subscriptions.
+ * @throws STORE_UNAVAILABLE; MALFORMED_MESSAGE for an `after` that no page returned
+ */
 export async function readSubscriptions(sources: PageSources, after?: string): Promise<Overview> {
   const { registry } = sources;
   const overview = await readOverview(sources, { after, registry, reads: tableReads });

@@ -14,19 +14,36 @@ type Registered = { readonly registry: Registry; readonly whyUnread: string | un
 /** Every page pays for these. */
 const mostRegistrations = 50;
 
-/** Services register while the console is open, so the sources are made anew. The pages also work for an account that may not read the registry. */
-export async function readSources(runtime: OpenRuntime): Promise<ReadResult & { readonly sources: PageSources }> {
+/**
+ * Services register while the console is open, so the sources are made anew. The pages also work
+ * for an account that may not read the registry.
+ */
+export async function readSources(
+  runtime: OpenRuntime,
+): Promise<ReadResult & { readonly sources: PageSources }> {
   let whyUnread: string | undefined;
   const registry = await runtime.registry(mostRegistrations).catch((error: unknown) => {
     whyUnread = textOf(error);
     return readRegistry({ services: { list: async () => [] } });
   });
-  const sources = await sourcesOf({ ...runtime, resolvedSettings: async () => resolveSettings(runtime.config, registry) });
-  return { sources: { ...sources, registry, whyUnread }, reads: registry.reads, nowMs: sources.clock.nowMs(), lacksIndex: false };
+  const sources = await sourcesOf({
+    ...runtime,
+    resolvedSettings: async () => resolveSettings(runtime.config, registry),
+  });
+  return {
+    sources: { ...sources, registry, whyUnread },
+    reads: registry.reads,
+    nowMs: sources.clock.nowMs(),
+    lacksIndex: false,
+  };
 }
 
 /** The registry, which is already paid for. */
-export const readRegistered = async ({ registry, whyUnread, clock }: PageSources): Promise<ReadResult & Registered> => ({
+export const readRegistered = async ({
+  registry,
+  whyUnread,
+  clock,
+}: PageSources): Promise<ReadResult & Registered> => ({
   registry,
   whyUnread,
   reads: 0,

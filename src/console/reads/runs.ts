@@ -12,13 +12,18 @@ type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
 export type Retrying = Problem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure'>;
 
 const [mostRetrying, mostRunning] = [40, 20];
-/** No index has the long runs by consumer, because that would slow every message. So this many are searched for those of one. */
+/**
+ * No index has the long runs by consumer, because that would slow every message. So this many are
+ * searched for those of one.
+ */
 const mostSearched = 100;
 
-const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string => recordIdOf(consumerScope(consumer), hash(key), 0);
+const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string =>
+  recordIdOf(consumerScope(consumer), hash(key), 0);
 
 /**
- * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was requested are only counted, in `letters`.
+ * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was
+ * requested are only counted, in `letters`.
  * @throws STORE_UNAVAILABLE
  */
 export async function readRetrying(
@@ -29,8 +34,13 @@ export async function readRetrying(
   const { queries } = reading;
   // Only the list of all consumers has the records of version 0.2.0.
   const all = await queries.retryingRuns(mostRetrying);
-  const listed = consumer !== undefined && all.isMore ? await queries.retryingRunsOf(consumer, mostRetrying) : all;
-  const own = [...listed.rows, ...all.rows].filter((row) => consumer === undefined || row.consumer === consumer);
+  const listed =
+    consumer !== undefined && all.isMore
+      ? await queries.retryingRunsOf(consumer, mostRetrying)
+      : all;
+  const own = [...listed.rows, ...all.rows].filter(
+    (row) => consumer === undefined || row.consumer === consumer,
+  );
   const overdue = await readOverdueRetries(reading, mostRetrying / 2, consumer);
   const distinct = new Map(own.map((row) => [idOf(row), row]));
   for (const row of overdue.rows) distinct.delete(idOf(row));
@@ -40,7 +50,10 @@ export async function readRetrying(
     const problem = problems[index];
     return problem ? [{ ...problem, consumer, key, attempts, failure }] : [];
   });
-  const letters = await queries.countDeadLetters({ state: 'retrying', ...(consumer !== undefined && { consumer }) }, maxCounted);
+  const letters = await queries.countDeadLetters(
+    { state: 'retrying', ...(consumer !== undefined && { consumer }) },
+    maxCounted,
+  );
   return {
     rows: [...overdue.rows, ...rows],
     letters,
@@ -49,25 +62,49 @@ export async function readRetrying(
   };
 }
 
-/** The long runs and the retries that are under way, and those whose process died. @throws STORE_UNAVAILABLE */
-export async function readRunning(sources: Sources, only?: string): Promise<ReadResult & LimitedRows<Problem>> {
+/**
+ * The long runs and the retries that are under way, and those whose process died.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readRunning(
+  sources: Sources,
+  only?: string,
+): Promise<ReadResult & LimitedRows<Problem>> {
   const reading = beginReading(sources);
   const found = await reading.queries.longRuns(only === undefined ? mostRunning : mostSearched);
-  const own = found.rows.map(({ record }) => record).filter(({ consumer }) => only === undefined || consumer === only);
+  const own = found.rows
+    .map(({ record }) => record)
+    .filter(({ consumer }) => only === undefined || consumer === only);
   const [runs, isMore] = [own.slice(0, mostRunning), found.isMore || own.length > mostRunning];
   // A stream has its own limit for a hung handler.
   const problems = await Promise.all(
     runs.map(async ({ consumer, key, stream }) =>
-      stream === undefined ? (await diagnosed(reading, [{ consumer, key, stream }]))[0] : streamProblemOf(reading, { consumer, stream }),
+      stream === undefined
+        ? (await diagnosed(reading, [{ consumer, key, stream }]))[0]
+        : streamProblemOf(reading, { consumer, stream }),
     ),
   );
-  return { rows: problems.filter((problem) => problem !== undefined), isMore, ...reading.summary() };
+  return {
+    rows: problems.filter((problem) => problem !== undefined),
+    isMore,
+    ...reading.summary(),
+  };
 }
 
-async function diagnosed(reading: Reading, runs: readonly Run[]): Promise<readonly (Problem | undefined)[]> {
+async function diagnosed(
+  reading: Reading,
+  runs: readonly Run[],
+): Promise<readonly (Problem | undefined)[]> {
   const records = await reading.records(runs.map(idOf));
   return runs.map(({ consumer, key, stream }, index) => {
     const run = records[index];
-    return run && { consumer, key, ...(stream !== undefined && { stream }), diagnosis: diagnose({ of: 'message', run, nowMs: run.nowMs }) };
+    return (
+      run && {
+        consumer,
+        key,
+        ...(stream !== undefined && { stream }),
+        diagnosis: diagnose({ of: 'message', run, nowMs: run.nowMs }),
+      }
+    );
   });
 }

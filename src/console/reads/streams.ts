@@ -8,14 +8,22 @@ import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
-import type { ConsumerStream, CounterRow, LimitedRows, ParkedRow } from '../../shared/store/inspection.ts';
+import type {
+  ConsumerStream,
+  CounterRow,
+  LimitedRows,
+  ParkedRow,
+} from '../../shared/store/inspection.ts';
 
 /** Where a consumer stands in a stream of a list. */
 export type Progress = {
   readonly consumer: string;
   readonly last: number;
   readonly state: 'idle' | 'held' | 'blocked' | 'diverted';
-  /** Sequence numbers that were assigned and are not done; `undefined` if the consumer's epoch is not the publisher's. */
+  /**
+   * Sequence numbers that were assigned and are not done; `undefined` if the consumer's epoch is
+   * not the publisher's.
+   */
   readonly behind: number | undefined;
 };
 
@@ -35,57 +43,106 @@ const streamsInPage = 50;
  * @param of the consumer to show, or how many of the first ones
  * @throws MALFORMED_MESSAGE for a prefix with a lone surrogate; STORE_UNAVAILABLE
  */
-export async function readStreams({ store }: Sources, prefix = '', after?: string, of: string | number = 3): Promise<StreamsPage> {
+export async function readStreams(
+  { store }: Sources,
+  prefix = '',
+  after?: string,
+  of: string | number = 3,
+): Promise<StreamsPage> {
   const queries = store.inspect.begin();
   const [page, consumers] = await Promise.all([
     queries.counters(prefix, streamsInPage, after),
     typeof of === 'string' ? [of] : queries.cursorConsumers(of + 1),
   ]);
   const shown = typeof of === 'string' ? consumers : consumers.slice(0, of);
-  const cursors = await queries.progress(page.rows.flatMap(({ stream }) => shown.map((consumer) => ({ consumer, stream }))));
+  const cursors = await queries.progress(
+    page.rows.flatMap(({ stream }) => shown.map((consumer) => ({ consumer, stream }))),
+  );
   const rows = page.rows.map((row, index) => ({
     ...row,
-    progress: shown.flatMap((consumer, at) => progressOf(cursors[index * shown.length + at], consumer, row) ?? []),
+    progress: shown.flatMap(
+      (consumer, at) => progressOf(cursors[index * shown.length + at], consumer, row) ?? [],
+    ),
   }));
   return { ...page, rows, hasMoreConsumers: consumers.length > shown.length, ...queries.summary() };
 }
 
-function progressOf(cursor: Stored<Cursor> | undefined, consumer: string, { next, epoch }: CounterRow): Progress | undefined {
+function progressOf(
+  cursor: Stored<Cursor> | undefined,
+  consumer: string,
+  { next, epoch }: CounterRow,
+): Progress | undefined {
   if (!cursor) return undefined;
   const { blocked, last } = cursor.record;
   const moving = streamLeaseRemainingMs(cursor) > 0 ? 'held' : 'idle';
   const state = !blocked ? moving : blocked.lane === undefined ? 'blocked' : 'diverted';
-  return { consumer, last, state, behind: cursor.record.epoch === epoch ? Math.max(next - 1 - last, 0) : undefined };
+  return {
+    consumer,
+    last,
+    state,
+    behind: cursor.record.epoch === epoch ? Math.max(next - 1 - last, 0) : undefined,
+  };
 }
 
 const blockedInPage = 20;
 
-/** The blocked and diverted streams of all consumers, the longest blocked first. @throws STORE_UNAVAILABLE */
+/**
+ * The blocked and diverted streams of all consumers, the longest blocked first.
+ * @throws STORE_UNAVAILABLE
+ */
 export async function readBlocked(sources: Sources): Promise<ReadResult & LimitedRows<Problem>> {
   const reading = beginReading(sources);
   const { rows, isMore } = await reading.queries.blocked(blockedInPage);
   const problems = await Promise.all(rows.map((row) => streamProblemOf(reading, row)));
-  return { rows: problems.filter((problem) => problem !== undefined), isMore, ...reading.summary() };
+  return {
+    rows: problems.filter((problem) => problem !== undefined),
+    isMore,
+    ...reading.summary(),
+  };
 }
 
 /** @returns `undefined` if a later version wrote the cursor */
-export async function streamProblemOf(reading: Reading, { consumer, stream }: ConsumerStream): Promise<Problem | undefined> {
+export async function streamProblemOf(
+  reading: Reading,
+  { consumer, stream }: ConsumerStream,
+): Promise<Problem | undefined> {
   const head = await readHead(reading, { consumer, stream }).catch(unlessUnreadable);
-  return head && { consumer, stream, ...(head.key !== undefined && { key: head.key }), diagnosis: diagnose(head) };
+  return (
+    head && {
+      consumer,
+      stream,
+      ...(head.key !== undefined && { key: head.key }),
+      diagnosis: diagnose(head),
+    }
+  );
 }
 
 const waitingInPage = 25;
 
-/** The lowest parked message in each of 25 streams of a consumer, by stream. @throws STORE_UNAVAILABLE */
-export async function readWaiting({ store }: Sources, consumer: string, after = ''): Promise<Page<ParkedRow>> {
+/**
+ * The lowest parked message in each of 25 streams of a consumer, by stream.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readWaiting(
+  { store }: Sources,
+  consumer: string,
+  after = '',
+): Promise<Page<ParkedRow>> {
   const queries = store.inspect.begin();
   const found = await lowestParked(queries, { consumer, stream: after }, waitingInPage + 1);
   const [rows, isMore] = [found.slice(0, waitingInPage), found.length > waitingInPage];
   return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined, ...queries.summary() };
 }
 
-/** The consumers that the caller knows, then those with a cursor, a parked message or a dedup record; 40 at most. @throws STORE_UNAVAILABLE */
-export async function readConsumers({ store, consumers }: Sources): Promise<ReadResult & { readonly consumers: readonly string[] }> {
+/**
+ * The consumers that the caller knows, then those with a cursor, a parked message or a dedup
+ * record; 40 at most.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readConsumers({
+  store,
+  consumers,
+}: Sources): Promise<ReadResult & { readonly consumers: readonly string[] }> {
   const queries = store.inspect.begin();
   return { consumers: await consumersIn(queries, consumers), ...queries.summary() };
 }

@@ -3,11 +3,15 @@ import { button, type Deed, facts, form } from './parts.ts';
 import type { Outcome, View } from './view.ts';
 
 /**
- * A button for an irreversible action. Its action checks the form as usual and then, if `isAsking`, returns a `question` instead of acting. The question
- * is a page of its own that does not refresh. A form without the field `ask` acts at once.
+ * A button for an irreversible action. Its action checks the form as usual and then, if `isAsking`,
+ * returns a `question` instead of acting. The question is a page of its own that does not refresh.
+ * A form without the field `ask` acts at once.
  */
-export const confirmButton = (view: Pick<View, 'may'>, deed: Deed, kind?: string): Html | undefined =>
-  button(view, { ...deed, fields: { ...deed.fields, ask: 'first' } }, kind);
+export const confirmButton = (
+  view: Pick<View, 'may'>,
+  deed: Deed,
+  kind?: string,
+): Html | undefined => button(view, { ...deed, fields: { ...deed.fields, ask: 'first' } }, kind);
 
 export const isAsking = (posted: URLSearchParams): boolean => posted.has('ask');
 
@@ -21,8 +25,14 @@ export type Question = {
 };
 
 /** Asks for a confirmation, which posts the same fields again. */
-export function question(posted: URLSearchParams, { title, about, consequence, label }: Question): Outcome {
+export function question(
+  posted: URLSearchParams,
+  { title, about, consequence, label }: Question,
+): Outcome {
   const { action = '', ask: _, ...fields } = Object.fromEntries(posted);
   const confirm = form({ action, label: `Confirm: ${label}`, fields }, 'danger');
-  return { kind: 'question', text: html`<h1>${title}</h1>${facts(about)}<p>${consequence}</p>${confirm}` };
+  return {
+    kind: 'question',
+    text: html`<h1>${title}</h1>${facts(about)}<p>${consequence}</p>${confirm}`,
+  };
 }

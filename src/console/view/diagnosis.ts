@@ -6,7 +6,13 @@ import { diagnosisBadge } from './states.ts';
 
 /** The class of a `.why` panel. */
 export const toneOf = ({ level, state, cause }: Diagnosis): 'bad' | 'wait' | 'good' | 'plain' =>
-  level === 'ok' ? (cause === 'done' ? 'good' : 'plain') : level === 'problem' && state !== 'retrying' ? 'bad' : 'wait';
+  level === 'ok'
+    ? cause === 'done'
+      ? 'good'
+      : 'plain'
+    : level === 'problem' && state !== 'retrying'
+      ? 'bad'
+      : 'wait';
 
 const dueLabels: Partial<Record<Cause, string>> = {
   'handler-failed': 'Next attempt',
@@ -17,10 +23,15 @@ const dueLabels: Partial<Record<Cause, string>> = {
 };
 
 /**
- * The contents of a `.why` panel: summary and advice as the diagnosis has them, then its error and its times.
+ * The contents of a `.why` panel: summary and advice as the diagnosis has them, then its error and
+ * its times.
  * @param nowMs by the store's clock
  */
-export function diagnosisOf(diagnosis: Diagnosis, nowMs: number, more: readonly (readonly [string, Shown])[] = []): Html {
+export function diagnosisOf(
+  diagnosis: Diagnosis,
+  nowMs: number,
+  more: readonly (readonly [string, Shown])[] = [],
+): Html {
   const { summary, advice, cause, failure, behind, sinceMs, dueAtMs, notChecked = [] } = diagnosis;
   const rows = [
     ['Last error', failure && failureLine(failure)],

@@ -1,11 +1,21 @@
 import { type Failure, failureLine as lineOf, withoutDetails } from '../../shared/core/errors.ts';
 import { type Html, html } from './html.ts';
 
-/** Class, code, the codes of the causes, and the place. Never the message or the stack, which may hold user data. */
-export const failureLine = (failure: Failure): Html => html`<code class="failure">${lineOf(withoutDetails(failure))}</code>`;
+/**
+ * Class, code, the codes of the causes, and the place. Never the message or the stack, which may
+ * hold user data.
+ */
+export const failureLine = (failure: Failure): Html =>
+  html`<code class="failure">${lineOf(withoutDetails(failure))}</code>`;
 
-export type ErrorDetails = { readonly message?: string | undefined; readonly stack?: string | undefined };
+export type ErrorDetails = {
+  readonly message?: string | undefined;
+  readonly stack?: string | undefined;
+};
 
-/** They count as a payload: only a look returns this, only if `view.showsPayloads`, and after `view.redactError`. */
+/**
+ * They count as a payload: only a look returns this, only if `view.showsPayloads`, and after
+ * `view.redactError`.
+ */
 export const failureDetails = ({ message, stack }: ErrorDetails): Html =>
   html`${message && html`<b>Error message</b><pre>${message}</pre>`}${stack && html`<b>Stack trace</b><pre>${stack}</pre>`}`;

@@ -1,7 +1,12 @@
-/** What a template takes: a text is escaped, markup stays as it is, and nothing stands for `undefined`, `null` and `false`. */
+/**
+ * What a template takes: a text is escaped, markup stays as it is, and nothing stands for
+ * `undefined`, `null` and `false`.
+ */
 export type Shown = Html | string | number | undefined | null | false | readonly Shown[];
 
-/** Markup that `html` made. Nothing else makes one, so no text of a user is ever taken for markup. */
+/**
+ * Markup that `html` made. Nothing else makes one, so no text of a user is ever taken for markup.
+ */
 export class Html {
   readonly #markup: string;
   private constructor(markup: string) {
@@ -13,14 +18,21 @@ export class Html {
   static of(strings: TemplateStringsArray, values: readonly Shown[]): Html {
     const parts = values.map((value, index) => {
       // Without quotes a space in the value would begin another attribute.
-      if (strings[index]?.endsWith('=')) throw new Error(`the value behind ${strings[index].slice(-20)} needs quotes`);
+      if (strings[index]?.endsWith('='))
+        throw new Error(`the value behind ${strings[index].slice(-20)} needs quotes`);
       return markupOf(value) + (strings[index + 1] ?? '');
     });
     return new Html((strings[0] ?? '') + parts.join(''));
   }
 }
 
-const entities: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
+const entities: Readonly<Record<string, string>> = {
+  '&': '&amp;',
+  '<': '&lt;',
+  '>': '&gt;',
+  '"': '&quot;',
+  "'": '&#39;',
+};
 
 function markupOf(value: Shown): string {
   if (value === undefined || value === null || value === false) return '';
@@ -34,11 +46,20 @@ function markupOf(value: Shown): string {
  *
  * `` html`<a href="${link('stream', { stream })}">${stream}</a>` ``
  */
-export const html = (strings: TemplateStringsArray, ...values: readonly Shown[]): Html => Html.of(strings, values);
+export const html = (strings: TemplateStringsArray, ...values: readonly Shown[]): Html =>
+  Html.of(strings, values);
 
-/** The address of a page, from any other page: relative, as a proxy may put anything in front. What is `undefined` is left out. */
-export function link(path: string, query: Readonly<Record<string, string | number | undefined>> = {}): string {
-  const given = Object.entries(query).flatMap(([name, value]) => (value === undefined || value === '' ? [] : [[name, String(value)]]));
+/**
+ * The address of a page, from any other page: relative, as a proxy may put anything in front. What
+ * is `undefined` is left out.
+ */
+export function link(
+  path: string,
+  query: Readonly<Record<string, string | number | undefined>> = {},
+): string {
+  const given = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined || value === '' ? [] : [[name, String(value)]],
+  );
   const search = new URLSearchParams(Object.fromEntries(given)).toString();
   return `${path === '' ? './' : path}${search && '?'}${search}`;
 }

@@ -3,7 +3,9 @@ import { type Fields, hiddenFields } from './fields.ts';
 import { type Html, html, link, type Shown } from './html.ts';
 import type { View } from './view.ts';
 
-/** Parts that several pages share. See also `states.ts`, `failure.ts`, `confirm.ts` and `fields.ts`. */
+/**
+ * Parts that several pages share. See also `states.ts`, `failure.ts`, `confirm.ts` and `fields.ts`.
+ */
 
 /** A record that was edited by hand must not fail its page. */
 const unknownTime = html`unknown`;
@@ -34,7 +36,10 @@ export function lengthOf(ms: number): string {
   return `${Math.floor(whole / unitMs)} ${unit}`;
 }
 
-/** How long ago, or in how long; the instant itself is in its title. `nowMs` is when the answer was read, by the store's clock. */
+/**
+ * How long ago, or in how long; the instant itself is in its title. `nowMs` is when the answer was
+ * read, by the store's clock.
+ */
 export function distance(atMs: number, nowMs: number): Html {
   const iso = new Date(atMs).toJSON();
   if (!iso) return unknownTime;
@@ -54,7 +59,8 @@ export const linkTo = (path: string, query: Parameters<typeof link>[1], text: Sh
 export const streamLink = (stream: string, consumer?: string): Html =>
   linkTo('stream', { stream, consumer }, html`<bdi class="id">${stream}</bdi>`);
 
-export const keyLink = (key: string): Html => linkTo('message', { key }, html`<bdi class="id">${key}</bdi>`);
+export const keyLink = (key: string): Html =>
+  linkTo('message', { key }, html`<bdi class="id">${key}</bdi>`);
 
 export type Deed = {
   readonly action: string;
@@ -64,7 +70,9 @@ export type Deed = {
   readonly fields: Fields;
 };
 
-/** A button, if the viewer may use it. The form posts to its own page, so the viewer stays there. */
+/**
+ * A button, if the viewer may use it. The form posts to its own page, so the viewer stays there.
+ */
 export const button = (view: Pick<View, 'may'>, deed: Deed, kind = 'main'): Html | undefined =>
   view.may(deed.action) ? form(deed, kind) : undefined;
 
@@ -74,7 +82,10 @@ export function form({ action, label, fields }: Deed, kind: string, input?: Html
 }
 
 export type AskedDeed = Deed & {
-  /** Unique on its page, and names the subject: an open question survives a refresh, and must not turn into another. */
+  /**
+   * Unique on its page, and names the subject: an open question survives a refresh, and must not
+   * turn into another.
+   */
   readonly id: string;
   readonly before: Shown;
   readonly after: Shown;
@@ -82,8 +93,15 @@ export type AskedDeed = Deed & {
   readonly input?: Html;
 };
 
-/** An irreversible action that asks in place, with the state before and after. In a table row use `confirmButton`. */
-export function askedButton(view: Pick<View, 'may'>, { id, before, after, input, ...deed }: AskedDeed, kind = 'main'): Html | undefined {
+/**
+ * An irreversible action that asks in place, with the state before and after. In a table row use
+ * `confirmButton`.
+ */
+export function askedButton(
+  view: Pick<View, 'may'>,
+  { id, before, after, input, ...deed }: AskedDeed,
+  kind = 'main',
+): Html | undefined {
   if (!view.may(deed.action)) return undefined;
   return html`
 <details class="ask" id="${id}"><summary class="${kind}">${deed.label} …</summary>
@@ -96,31 +114,51 @@ ${form(deed, 'danger', input)}
 }
 
 /** Shows a payload on request, also to read-only viewers. */
-export const lookButton = (view: Pick<View, 'showsPayloads'>, body: string | undefined, label = 'Show body'): Html | undefined =>
-  body !== undefined && view.showsPayloads ? form({ action: 'message.body', label, fields: { body } }, 'quiet') : undefined;
+export const lookButton = (
+  view: Pick<View, 'showsPayloads'>,
+  body: string | undefined,
+  label = 'Show body',
+): Html | undefined =>
+  body !== undefined && view.showsPayloads
+    ? form({ action: 'message.body', label, fields: { body } }, 'quiet')
+    : undefined;
 
 export const facts = (rows: readonly (readonly [string, Shown])[]): Html =>
   html`<dl>${rows.map(([name, value]) => value !== undefined && value !== '' && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 
 /** A column of numbers is right-aligned. `hint` explains the heading. */
-export type Column = string | { readonly title: string; readonly isNumber?: boolean; readonly hint?: string };
+export type Column =
+  | string
+  | { readonly title: string; readonly isNumber?: boolean; readonly hint?: string };
 
-/** `id` is unique on its page: a refresh keeps the row, and the focus in it, when other rows come and go. */
-export type Row = readonly Shown[] | { readonly id: string; readonly isProblem?: boolean; readonly cells: readonly Shown[] };
+/**
+ * `id` is unique on its page: a refresh keeps the row, and the focus in it, when other rows come
+ * and go.
+ */
+export type Row =
+  | readonly Shown[]
+  | { readonly id: string; readonly isProblem?: boolean; readonly cells: readonly Shown[] };
 
-export const numberColumn = (title: string, hint?: string): Column => ({ title, isNumber: true, ...(hint && { hint }) });
+export const numberColumn = (title: string, hint?: string): Column => ({
+  title,
+  isNumber: true,
+  ...(hint && { hint }),
+});
 
 export function table(head: readonly Column[], rows: readonly Row[], kind?: 'problems'): Html {
   const columns = head.map((column) => (typeof column === 'string' ? { title: column } : column));
   const aligned = (index: number) => columns[index]?.isNumber && html` class="number"`;
   const cellsOf = (cells: readonly Shown[]) =>
-    cells.map((cell, index) => html`<td data-head="${columns[index]?.title}"${aligned(index)}>${cell}</td>`);
+    cells.map(
+      (cell, index) => html`<td data-head="${columns[index]?.title}"${aligned(index)}>${cell}</td>`,
+    );
   const rowOf = (row: Row) =>
     'cells' in row
       ? html`<tr id="${row.id}"${row.isProblem && html` class="problem"`}>${cellsOf(row.cells)}</tr>`
       : html`<tr>${cellsOf(row)}</tr>`;
   const headings = columns.map(
-    ({ title, hint }, index) => html`<th scope="col"${aligned(index)}${hint && html` title="${hint}"`}>${title}</th>`,
+    ({ title, hint }, index) =>
+      html`<th scope="col"${aligned(index)}${hint && html` title="${hint}"`}>${title}</th>`,
   );
   return html`<div class="table${kind && ` ${kind}`}"><table><thead><tr>${headings}</tr></thead>
 <tbody>${rows.map(rowOf)}</tbody></table></div>`;
@@ -134,18 +172,28 @@ export type Tab = { readonly label: Shown; readonly href: string; readonly isCur
 export const tabs = (label: string, all: readonly Tab[]): Html =>
   html`<nav class="tabs" aria-label="${label}">${all.map((tab) => html`<a href="${tab.href}"${tab.isCurrent && html` aria-current="true"`}>${tab.label}</a>`)}</nav>`;
 
-/** Below a list that has more rows than it shows, and no next page. `rest` says where the others are. */
+/**
+ * Below a list that has more rows than it shows, and no next page. `rest` says where the others
+ * are.
+ */
 export const cutNote = ({ rows, isMore }: LimitedRows<unknown>, rest?: Shown): Html | undefined =>
-  isMore ? html`<p class="cut">Showing the first ${grouped(rows.length)}; there are more. ${rest}</p>` : undefined;
+  isMore
+    ? html`<p class="cut">Showing the first ${grouped(rows.length)}; there are more. ${rest}</p>`
+    : undefined;
 
 /** Below a list that has a next page. */
-export const pager = (path: string, query: URLSearchParams, next: string | undefined): Html | undefined =>
+export const pager = (
+  path: string,
+  query: URLSearchParams,
+  next: string | undefined,
+): Html | undefined =>
   next === undefined
     ? undefined
     : html`<p class="pager">There are more. ${linkTo(path, { ...Object.fromEntries(query), after: next }, 'Next page')}</p>`;
 
 /** `10,000+` where a count stopped at its limit. */
-export const shortCount = ({ count: counted, isMore }: Count): string => `${grouped(counted)}${isMore ? '+' : ''}`;
+export const shortCount = ({ count: counted, isMore }: Count): string =>
+  `${grouped(counted)}${isMore ? '+' : ''}`;
 
 /**
  * A count in a table. Only one above zero has a tone and links to its list.
@@ -158,12 +206,20 @@ export function countCell(
   if (!counted) return html`<span class="count zero" title="Not checked">?</span>`;
   if (counted.count === 0 && !counted.isMore) return html`<span class="count zero">0</span>`;
   const text = shortCount(counted);
-  return href === undefined ? html`<span class="count ${tone}">${text}</span>` : html`<a class="count ${tone}" href="${href}">${text}</a>`;
+  return href === undefined
+    ? html`<span class="count ${tone}">${text}</span>`
+    : html`<a class="count ${tone}" href="${href}">${text}</a>`;
 }
 
-export const count = ({ count: counted, isMore }: { readonly count: number; readonly isMore: boolean }): string =>
-  isMore ? `more than ${grouped(counted)}` : grouped(counted);
+export const count = ({
+  count: counted,
+  isMore,
+}: {
+  readonly count: number;
+  readonly isMore: boolean;
+}): string => (isMore ? `more than ${grouped(counted)}` : grouped(counted));
 
 export const grouped = (number: number): string => number.toLocaleString('en');
 
-export const plural = (number: number, one: string, many = `${one}s`): string => `${grouped(number)} ${number === 1 ? one : many}`;
+export const plural = (number: number, one: string, many = `${one}s`): string =>
+  `${grouped(number)} ${number === 1 ? one : many}`;

@@ -2,16 +2,38 @@ import type { Problem } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { failureLine } from './failure.ts';
 import { type Html, html } from './html.ts';
-import { distance, keyLink, linkTo, named, type Row, streamLink, table, topicName } from './parts.ts';
+import {
+  distance,
+  keyLink,
+  linkTo,
+  named,
+  type Row,
+  streamLink,
+  table,
+  topicName,
+} from './parts.ts';
 import { diagnosisBadge } from './states.ts';
 
-/** Streams, messages or queues with their diagnoses. Each links to the page that has its buttons. */
+/**
+ * Streams, messages or queues with their diagnoses. Each links to the page that has its buttons.
+ */
 export function problemTable(problems: readonly Problem[], nowMs: number): Html {
-  const where = problems.some(({ consumer }) => consumer !== undefined) ? 'Consumer' : problems[0]?.topic === undefined ? '' : 'Topic';
+  const where = problems.some(({ consumer }) => consumer !== undefined)
+    ? 'Consumer'
+    : problems[0]?.topic === undefined
+      ? ''
+      : 'Topic';
   const kinds = [
-    ...new Set(problems.map(({ stream, key }) => (stream !== undefined ? 'stream' : key !== undefined ? 'message' : 'queue'))),
+    ...new Set(
+      problems.map(({ stream, key }) =>
+        stream !== undefined ? 'stream' : key !== undefined ? 'message' : 'queue',
+      ),
+    ),
   ];
-  const subject = kinds.length > 1 ? 'Stream or message' : (kinds[0] ?? '').replace(/^./, (first) => first.toUpperCase());
+  const subject =
+    kinds.length > 1
+      ? 'Stream or message'
+      : (kinds[0] ?? '').replace(/^./, (first) => first.toUpperCase());
   const rows = problems.map((problem) => rowOf(problem, nowMs));
   return table(['State', subject, where, 'Diagnosis', 'Since'], rows, 'problems');
 }
@@ -20,7 +42,11 @@ function rowOf({ consumer, stream, key, topic, queue, diagnosis }: Problem, nowM
   const { summary, failure, sinceMs } = diagnosis;
   const cells = [
     diagnosisBadge(diagnosis),
-    stream !== undefined ? streamLink(stream, consumer) : key !== undefined ? keyLink(key) : linkTo('delayed', {}, shortName(queue ?? '')),
+    stream !== undefined
+      ? streamLink(stream, consumer)
+      : key !== undefined
+        ? keyLink(key)
+        : linkTo('delayed', {}, shortName(queue ?? '')),
     consumer !== undefined ? named(consumer) : topic !== undefined && topicName(topic),
     html`${summary}${failure && html`<br>${failureLine(failure)}`}`,
     sinceMs !== undefined && distance(sinceMs, nowMs),

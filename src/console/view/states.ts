@@ -19,8 +19,14 @@ export const meanings: Readonly<Record<ShownState, string>> = {
   unknown: 'nothing is stored',
 };
 
-/** A state as a word, a symbol and a colour. A problem is filled, and has a warning symbol unless it is retried by itself. */
-export const stateBadge = (state: ShownState, { label, isProblem }: { readonly label?: string; readonly isProblem?: boolean } = {}): Html =>
+/**
+ * A state as a word, a symbol and a colour. A problem is filled, and has a warning symbol unless it
+ * is retried by itself.
+ */
+export const stateBadge = (
+  state: ShownState,
+  { label, isProblem }: { readonly label?: string; readonly isProblem?: boolean } = {},
+): Html =>
   html`<span class="state ${state}${isProblem && (state === 'retrying' ? ' urgent' : ' bad')}" title="${label === undefined && meanings[state]}">${label ?? (state === 'dead' ? 'dead letter' : state)}</span>`;
 
 /** Where the cause says more than the state. */
@@ -39,7 +45,11 @@ const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   diverted: 'diverted',
 };
 
-export function diagnosisBadge({ state, cause, level }: Pick<Diagnosis, 'state' | 'cause' | 'level'>): Html {
+export function diagnosisBadge({
+  state,
+  cause,
+  level,
+}: Pick<Diagnosis, 'state' | 'cause' | 'level'>): Html {
   const label = causeLabels[cause];
   const shown = cause === 'skipped' || cause === 'cancelled' ? 'skipped' : state;
   return stateBadge(shown, { ...(label && { label }), isProblem: level === 'problem' });

@@ -48,14 +48,20 @@ export type Connection = {
 export type View = Connection & {
   /** Where the console is mounted, with a slash at its end. */
   readonly mount: string;
-  /** What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. Its reads are added to the page's. */
+  /**
+   * What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. Its reads
+   * are added to the page's.
+   */
   read<Given extends readonly unknown[], A extends ReadResult>(
     of: (sources: PageSources, ...given: Given) => Promise<A>,
     ...given: Given
   ): Promise<A>;
   /** Whether a page may offer to show payloads. */
   readonly showsPayloads: boolean;
-  /** A stored message or result. Only a look asks for it. @throws Error where payloads are never shown */
+  /**
+   * A stored message or result. Only a look asks for it.
+   * @throws Error where payloads are never shown
+   */
   readBody(body: string): Promise<Body | undefined>;
   /** The message and stack of an error after the option `redact`, which gets them as a result. */
   redactError(failure: ErrorDetails): ErrorDetails;
@@ -73,11 +79,14 @@ export type Cost = {
 /** It gets the outcome of an action only if its section has `showsOutcome`. */
 export type Page = (view: View, query: URLSearchParams, outcome?: Outcome) => Promise<Html>;
 
-/** What an action did. It is shown above the page that the form was on, and logged with who did it. */
+/**
+ * What an action did. It is shown above the page that the form was on, and logged with who did it.
+ */
 export type Outcome = {
   /**
-   * `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and `text` says why. `question`: it waits for a
-   * confirmation (see `confirm.ts`), which is shown in place of the page and not logged.
+   * `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and
+   * `text` says why. `question`: it waits for a confirmation (see `confirm.ts`), which is shown in
+   * place of the page and not logged.
    */
   readonly kind: 'done' | 'nothing' | 'refused' | 'question';
   readonly text: string | Html;
@@ -89,7 +98,9 @@ export type Outcome = {
   readonly about?: Readonly<Record<string, unknown>>;
 };
 
-/** Called with the fields of a form. It asks itself whether what the form's page showed still holds. */
+/**
+ * Called with the fields of a form. It asks itself whether what the form's page showed still holds.
+ */
 export type Action = (view: View, form: URLSearchParams) => Promise<Outcome>;
 
 /** A page with what can be done on it. `sections.ts` lists them all. */
@@ -106,7 +117,10 @@ export type Section = {
   };
   /** The page shows the outcome of an action itself, below its heading. */
   readonly showsOutcome?: true;
-  /** By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the address that it is on. */
+  /**
+   * By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the
+   * address that it is on.
+   */
   readonly actions?: Readonly<Record<string, Action>>;
   /** Those that change nothing and show what is hidden before a click. Who may read may do them. */
   readonly looks?: Readonly<Record<string, Action>>;

@@ -5,9 +5,15 @@ import type { Time } from './time.ts';
 export type Access = { readonly email: string; readonly scope: string };
 
 export type AccessTokens = {
-  /** An OAuth access token for `Authorization: Bearer`, valid for an hour. It is opaque to everything but this emulator. */
+  /**
+   * An OAuth access token for `Authorization: Bearer`, valid for an hour. It is opaque to
+   * everything but this emulator.
+   */
   accessToken(access: Access): string;
-  /** The token's account and scopes; undefined if another emulator issued the token, or it was altered or has expired. */
+  /**
+   * The token's account and scopes; undefined if another emulator issued the token, or it was
+   * altered or has expired.
+   */
   accessOf(token: string): Access | undefined;
 };
 
@@ -18,7 +24,10 @@ const validMs = 3_600_000;
 const prefix = 'ya29.';
 const macBytes = 32;
 
-/** A token carries its claims and their HMAC under this emulator's key, so no token has to be stored. */
+/**
+ * A token carries its claims and their HMAC under this emulator's key, so no token has to be
+ * stored.
+ */
 export function createAccessTokens(time: Time): AccessTokens {
   const key = generateKeySync('hmac', { length: 8 * macBytes });
   const macOf = (content: Buffer) => createHmac('sha256', key).update(content).digest();

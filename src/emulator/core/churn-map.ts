@@ -9,9 +9,10 @@ export type ChurnMap<Key, Value> = {
 };
 
 /**
- * V8 keeps rehashing a busy `Map`, and each obsolete table references its entries and the next table. Once an obsolete table reaches the
- * old generation, deleted values survive every minor collection, and their payloads pile up in the C heap, which does not shrink.
- * Here values sit in cells that `delete` empties, so an obsolete table retains no value.
+ * V8 keeps rehashing a busy `Map`, and each obsolete table references its entries and the next
+ * table. Once an obsolete table reaches the old generation, deleted values survive every minor
+ * collection, and their payloads pile up in the C heap, which does not shrink. Here values sit in
+ * cells that `delete` empties, so an obsolete table retains no value.
  */
 export function churnMap<Key, Value>(): ChurnMap<Key, Value> {
   const cells = new Map<Key, { value: Value | undefined }>();

@@ -3,7 +3,11 @@ import protobuf from 'protobufjs';
 import { RpcError } from './grpc.ts';
 
 /** google.rpc.ErrorInfo: the cause of an error, for programs. */
-export type ErrorInfo = { readonly reason: string; readonly domain: string; readonly metadata: Readonly<Record<string, string>> };
+export type ErrorInfo = {
+  readonly reason: string;
+  readonly domain: string;
+  readonly metadata: Readonly<Record<string, string>>;
+};
 
 /** The error model that Google's clients read from a trailer (`docs/internals/facts.md` 0.5). */
 const errorModel = `syntax = "proto3";
@@ -21,8 +25,10 @@ function typeOf(name: string): protobuf.Type {
   return model.lookupType(name);
 }
 
-const encoded = (name: string, value: object) => typeOf(name).encode(typeOf(name).fromObject(value)).finish();
-const decoded = (name: string, bytes: Uint8Array) => typeOf(name).toObject(typeOf(name).decode(bytes));
+const encoded = (name: string, value: object) =>
+  typeOf(name).encode(typeOf(name).fromObject(value)).finish();
+const decoded = (name: string, bytes: Uint8Array) =>
+  typeOf(name).toObject(typeOf(name).decode(bytes));
 
 export function errorWithInfo(code: grpc.status, message: string, info: ErrorInfo): RpcError {
   const details = [{ typeUrl, value: encoded('ErrorInfo', info) }];

@@ -2,13 +2,18 @@ import { methodRules } from './methods.ts';
 
 /** The faults that can be injected. */
 export const faultKinds = {
-  duplicate: 'a published message is delivered twice, with different ack ids; not under exactly-once delivery',
-  reorder: 'a published message is delayed by 10% to 100% of `delayMs`, so that later messages overtake it; not within an ordering key',
-  delay: 'a published message is delayed by `delayMs`; later messages with the same ordering key wait for it',
-  'drop-ack': 'an ack returns OK but is not applied, so the message is redelivered after its deadline',
+  duplicate:
+    'a published message is delivered twice, with different ack ids; not under exactly-once delivery',
+  reorder:
+    'a published message is delayed by 10% to 100% of `delayMs`, so that later messages overtake it; not within an ordering key',
+  delay:
+    'a published message is delayed by `delayMs`; later messages with the same ordering key wait for it',
+  'drop-ack':
+    'an ack returns OK but is not applied, so the message is redelivered after its deadline',
   'refuse-ack':
     'the lease expires just before the ack arrives, so the message is redelivered; the ack is rejected under exactly-once delivery and ignored otherwise',
-  'redeliver-after-ack': 'an ack is applied, and the message is delivered once more; not under exactly-once delivery',
+  'redeliver-after-ack':
+    'an ack is applied, and the message is delivered once more; not under exactly-once delivery',
   'empty-pull': 'a Pull returns immediately without messages, even if some are waiting',
   'lost-push-answer': 'a push is delivered but its response is lost, which counts as a nack',
   'double-dispatch': 'a task is dispatched twice concurrently',
@@ -24,9 +29,15 @@ export type FaultKind = keyof typeof faultKinds;
 /** Which fault to inject, where, with what probability, and how often. */
 export type FaultRule = {
   readonly kind: FaultKind;
-  /** Limits the rule to one call, such as `Publisher.Publish` or `Firestore.Commit`, which includes `BatchWrite`; all calls when absent. */
+  /**
+   * Limits the rule to one call, such as `Publisher.Publish` or `Firestore.Commit`, which includes
+   * `BatchWrite`; all calls when absent.
+   */
   readonly rpc?: string;
-  /** Limits the rule to resources (topic, subscription, database, queue) whose name contains this string. */
+  /**
+   * Limits the rule to resources (topic, subscription, database, queue) whose name contains this
+   * string.
+   */
   readonly resource?: string;
   /** From 0 to 1; 1 when absent. */
   readonly probability?: number;
@@ -44,13 +55,19 @@ export type Fault = { readonly kind: FaultKind; readonly delayMs: number };
 /** The faults of a running emulator. */
 export type Faults = {
   readonly seed: number;
-  /** Fires the first rule of that kind that matches the site and passes its probability check, and counts the fault. */
+  /**
+   * Fires the first rule of that kind that matches the site and passes its probability check, and
+   * counts the fault.
+   */
   roll(kind: FaultKind, site: FaultSite): Fault | undefined;
   /** Adds a rule in front of the others; returns a function that removes the rule. */
   add(rule: FaultRule): () => void;
   /** Replaces every rule; the counts stay. */
   replace(rules: readonly FaultRule[]): void;
-  /** The rules that can still fire, in the order in which they are tried; `times` is the remaining count. */
+  /**
+   * The rules that can still fire, in the order in which they are tried; `times` is the remaining
+   * count.
+   */
   rules(): readonly FaultRule[];
   /** Restores the initial rules and counts, so the same calls meet the same faults again. */
   reset(): void;
@@ -58,25 +75,39 @@ export type Faults = {
   counts(): Record<FaultKind, number>;
 };
 
-const callKinds: readonly FaultKind[] = ['fail-before', 'answer-lost', 'slow-call', 'close-stream', 'abort-transaction'];
+const callKinds: readonly FaultKind[] = [
+  'fail-before',
+  'answer-lost',
+  'slow-call',
+  'close-stream',
+  'abort-transaction',
+];
 /** The kinds that happen to some calls only. */
 const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
   'abort-transaction': ['Firestore.Commit'],
   'close-stream': [
     'Subscriber.StreamingPull',
-    ...['Listen', 'Write', 'BatchGetDocuments', 'RunQuery', 'RunAggregationQuery'].map((method) => `Firestore.${method}`),
+    ...['Listen', 'Write', 'BatchGetDocuments', 'RunQuery', 'RunAggregationQuery'].map(
+      (method) => `Firestore.${method}`,
+    ),
   ],
 };
-/** The toolkit sends a lone write in a Commit and concurrent ones in a BatchWrite, and a rule for its writes must meet both. */
+/**
+ * The toolkit sends a lone write in a Commit and concurrent ones in a BatchWrite, and a rule for
+ * its writes must meet both.
+ */
 const isAimedAt = ({ rpc }: FaultRule, called: string | undefined): boolean =>
-  rpc === undefined || rpc === called || (rpc === 'Firestore.Commit' && called === 'Firestore.BatchWrite');
+  rpc === undefined ||
+  rpc === called ||
+  (rpc === 'Firestore.Commit' && called === 'Firestore.BatchWrite');
 const delayKinds: readonly FaultKind[] = ['reorder', 'delay', 'slow-call'];
 const ruleFields = ['kind', 'rpc', 'resource', 'probability', 'times', 'delayMs'];
 
 /**
  * Validates rules at run time, since they may come from a file or over HTTP.
  *
- * @throws Error for a rule that names something unknown or would do nothing, with its place in the plan
+ * @throws Error for a rule that names something unknown or would do nothing, with its place in the
+ * plan
  */
 export function checkRules(given: unknown): readonly FaultRule[] {
   if (!Array.isArray(given)) throw new Error('the fault rules must be an array');
@@ -93,49 +124,77 @@ function problemIn(rule: unknown): string | undefined {
   if (typeof kind !== 'string' || !Object.hasOwn(faultKinds, kind))
     return `unknown kind ${JSON.stringify(kind)}; expected one of ${Object.keys(faultKinds).join(', ')}`;
   const unknown = Object.keys(rule).find((field) => !ruleFields.includes(field));
-  if (unknown !== undefined) return `unknown field "${unknown}"; expected one of ${ruleFields.join(', ')}`;
+  if (unknown !== undefined)
+    return `unknown field "${unknown}"; expected one of ${ruleFields.join(', ')}`;
   const wrongCall = rpc === undefined ? undefined : problemInCall(kind as FaultKind, rpc);
   if (wrongCall) return wrongCall;
   if (resource !== undefined && typeof resource !== 'string') return 'resource must be a string';
-  const quoted = Object.entries({ probability, times, delayMs }).find(([, value]) => typeof value === 'string');
-  if (quoted) return `${quoted[0]} is the string ${JSON.stringify(quoted[1])}; it must be a number, without quotes`;
-  if (probability !== undefined && !(typeof probability === 'number' && probability >= 0 && probability <= 1))
+  const quoted = Object.entries({ probability, times, delayMs }).find(
+    ([, value]) => typeof value === 'string',
+  );
+  if (quoted)
+    return `${quoted[0]} is the string ${JSON.stringify(quoted[1])}; it must be a number, without quotes`;
+  if (
+    probability !== undefined &&
+    !(typeof probability === 'number' && probability >= 0 && probability <= 1)
+  )
     return `probability is ${JSON.stringify(probability)}; it must be from 0 to 1`;
   if (times !== undefined && !(Number.isSafeInteger(times) && Number(times) > 0))
     return `times is ${JSON.stringify(times)}; it must be a whole number above 0`;
   const delays = delayKinds.includes(kind as FaultKind);
-  if (delays && !(typeof delayMs === 'number' && delayMs > 0)) return `"${kind}" needs delayMs above 0`;
+  if (delays && !(typeof delayMs === 'number' && delayMs > 0))
+    return `"${kind}" needs delayMs above 0`;
   return !delays && delayMs !== undefined ? `"${kind}" does not take delayMs` : undefined;
 }
 
 function problemInCall(kind: FaultKind, rpc: unknown): string | undefined {
   const given = `rpc is ${JSON.stringify(rpc)}`;
   const [, service] =
-    /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|CloudTasks)\.\w+$/.exec(typeof rpc === 'string' ? rpc : '') ?? [];
+    /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|CloudTasks)\.\w+$/.exec(
+      typeof rpc === 'string' ? rpc : '',
+    ) ?? [];
   if (service === undefined) return `${given}; it must be of the form Publisher.Publish`;
-  if (!callKinds.includes(kind)) return `"${kind}" happens to messages, not to calls; leave rpc out`;
-  const calls = callsOfKind[kind] ?? Object.keys(methodRules).filter((name) => name.startsWith(`${service}.`));
-  return calls.includes(String(rpc)) ? undefined : `${given}, so "${kind}" would never fire; it must be one of ${calls.join(', ')}`;
+  if (!callKinds.includes(kind))
+    return `"${kind}" happens to messages, not to calls; leave rpc out`;
+  const calls =
+    callsOfKind[kind] ?? Object.keys(methodRules).filter((name) => name.startsWith(`${service}.`));
+  return calls.includes(String(rpc))
+    ? undefined
+    : `${given}, so "${kind}" would never fire; it must be one of ${calls.join(', ')}`;
 }
 
-type ActiveRule = { readonly rule: FaultRule; readonly id: number; left: number; readonly rolls: Map<string, number> };
+type ActiveRule = {
+  readonly rule: FaultRule;
+  readonly id: number;
+  left: number;
+  readonly rolls: Map<string, number>;
+};
 
 /** Creates a fault injector from a plan. The same seed gives the same faults. */
 export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
   let ids = 0;
   let rules: ActiveRule[] = [];
   let counts = zeroCounts();
-  const activate = (rule: FaultRule): ActiveRule => ({ rule, id: ids++, left: rule.times ?? Number.POSITIVE_INFINITY, rolls: new Map() });
+  const activate = (rule: FaultRule): ActiveRule => ({
+    rule,
+    id: ids++,
+    left: rule.times ?? Number.POSITIVE_INFINITY,
+    rolls: new Map(),
+  });
   const replace = (next: readonly FaultRule[]) => {
     const checked = checkRules(next);
     ids = 0;
     rules = checked.map(activate);
   };
   /**
-   * Each rule has its own random sequence at each site, independent of calls elsewhere and of their order. The same seed
-   * therefore gives the same faults even when calls race.
+   * Each rule has its own random sequence at each site, independent of calls elsewhere and of their
+   * order. The same seed therefore gives the same faults even when calls race.
    */
-  const randomFor = ({ id, rolls }: ActiveRule, kind: FaultKind, { rpc = '', resource }: FaultSite) => {
+  const randomFor = (
+    { id, rolls }: ActiveRule,
+    kind: FaultKind,
+    { rpc = '', resource }: FaultSite,
+  ) => {
     const place = `${kind} ${rpc} ${resource}`;
     const roll = (rolls.get(place) ?? 0) + 1;
     rolls.set(place, roll);
@@ -168,7 +227,10 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
       };
     },
     replace,
-    rules: () => rules.filter(({ left }) => left > 0).map(({ rule, left }) => (rule.times === undefined ? rule : { ...rule, times: left })),
+    rules: () =>
+      rules
+        .filter(({ left }) => left > 0)
+        .map(({ rule, left }) => (rule.times === undefined ? rule : { ...rule, times: left })),
     reset() {
       replace(plan.rules);
       counts = zeroCounts();
@@ -177,16 +239,21 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
   };
 }
 
-const zeroCounts = () => Object.fromEntries(Object.keys(faultKinds).map((kind) => [kind, 0])) as Record<FaultKind, number>;
+const zeroCounts = () =>
+  Object.fromEntries(Object.keys(faultKinds).map((kind) => [kind, 0])) as Record<FaultKind, number>;
 
 /** FNV-1a. */
 export function hashOf(text: string): number {
   let hash = 0x811c9dc5;
-  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
+  for (let index = 0; index < text.length; index++)
+    hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   return hash >>> 0;
 }
 
-/** A seeded generator of numbers from 0 to 1 (Mulberry32). The same seed gives the same sequence on every platform. */
+/**
+ * A seeded generator of numbers from 0 to 1 (Mulberry32). The same seed gives the same sequence on
+ * every platform.
+ */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

@@ -9,12 +9,16 @@ import type { Time } from './time.ts';
 
 export const { status } = grpc;
 
-/** A status other than OK. Anything else that a handler throws is a defect of the emulator and answers INTERNAL. */
+/**
+ * A status other than OK. Anything else that a handler throws is a defect of the emulator and
+ * answers INTERNAL.
+ */
 export class RpcError extends Error {
   readonly code: grpc.status;
   readonly metadata: grpc.Metadata | undefined;
   constructor(code: grpc.status, message: string, metadata?: grpc.Metadata) {
-    // No stack trace: nobody reads it, and under contention capturing stacks would cost more than the commits.
+    // No stack trace: nobody reads it, and under contention capturing stacks would cost more than
+    // the commits.
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;
     super(message);
@@ -27,9 +31,11 @@ export class RpcError extends Error {
 export const invalidArgument = (message: string) => new RpcError(status.INVALID_ARGUMENT, message);
 export const notFound = (message: string) => new RpcError(status.NOT_FOUND, message);
 export const alreadyExists = (message: string) => new RpcError(status.ALREADY_EXISTS, message);
-export const failedPrecondition = (message: string) => new RpcError(status.FAILED_PRECONDITION, message);
+export const failedPrecondition = (message: string) =>
+  new RpcError(status.FAILED_PRECONDITION, message);
 export const aborted = (message: string) => new RpcError(status.ABORTED, message);
-export const unimplemented = (what: string) => new RpcError(status.UNIMPLEMENTED, `the embedded emulator does not support ${what}`);
+export const unimplemented = (what: string) =>
+  new RpcError(status.UNIMPLEMENTED, `the embedded emulator does not support ${what}`);
 
 export type UnaryHandler<Request, Response> = (
   request: Request,
@@ -39,11 +45,24 @@ export type UnaryHandler<Request, Response> = (
 /** The name of the resource that a request is about, which fault rules match against. */
 function resourceOf(request: unknown): string {
   const named = request as Record<string, unknown>;
-  for (const field of ['topic', 'subscription', 'snapshot', 'queue', 'task', 'database', 'parent', 'name', 'resource']) {
+  for (const field of [
+    'topic',
+    'subscription',
+    'snapshot',
+    'queue',
+    'task',
+    'database',
+    'parent',
+    'name',
+    'resource',
+  ]) {
     const value = named[field];
     if (typeof value === 'string' && value !== '') return value;
     // Create and update requests embed the resource itself.
-    const name = typeof value === 'object' && value !== null ? (value as { readonly name?: unknown }).name : undefined;
+    const name =
+      typeof value === 'object' && value !== null
+        ? (value as { readonly name?: unknown }).name
+        : undefined;
     if (typeof name === 'string' && name !== '') return name;
   }
   return '';
@@ -53,7 +72,8 @@ function resourceOf(request: unknown): string {
 export type CallParts = { readonly faults: Faults; readonly time: Time; readonly journal: Journal };
 
 /**
- * Runs a unary call from any transport: injects faults before and after the handler, and waits until its changes are on disk.
+ * Runs a unary call from any transport: injects faults before and after the handler, and waits
+ * until its changes are on disk.
  *
  * @throws RpcError if the call is rejected or a fault fires
  */
@@ -96,7 +116,8 @@ type CallSite = { readonly rpc: string; readonly resource: string };
  */
 export function beforeCall(site: CallSite, { faults, time }: CallParts): Promise<void> | undefined {
   const fail = () => {
-    if (faults.roll('fail-before', site)) throw new RpcError(status.UNAVAILABLE, `fault: ${site.rpc} was not applied`);
+    if (faults.roll('fail-before', site))
+      throw new RpcError(status.UNAVAILABLE, `fault: ${site.rpc} was not applied`);
   };
   const slow = faults.roll('slow-call', site);
   if (slow) return new Promise<void>((resolve) => time.after(slow.delayMs, resolve)).then(fail);
@@ -105,9 +126,13 @@ export function beforeCall(site: CallSite, { faults, time }: CallParts): Promise
 }
 
 /** @throws RpcError if a fault drops the response, or the call's changes cannot be saved */
-export function afterCall(site: CallSite, { faults, journal }: CallParts): Promise<void> | undefined {
+export function afterCall(
+  site: CallSite,
+  { faults, journal }: CallParts,
+): Promise<void> | undefined {
   const lose = () => {
-    if (faults.roll('answer-lost', site)) throw new RpcError(status.UNAVAILABLE, `fault: the answer of ${site.rpc} was lost`);
+    if (faults.roll('answer-lost', site))
+      throw new RpcError(status.UNAVAILABLE, `fault: the answer of ${site.rpc} was lost`);
   };
   const saved = journal.saved();
   if (saved !== undefined) return saved.then(lose, throwSaveFailure);
@@ -116,13 +141,20 @@ export function afterCall(site: CallSite, { faults, journal }: CallParts): Promi
 }
 
 function throwSaveFailure(error: unknown): never {
-  throw new RpcError(status.UNAVAILABLE, `the data folder cannot be written: ${error instanceof Error ? error.message : String(error)}`);
+  throw new RpcError(
+    status.UNAVAILABLE,
+    `the data folder cannot be written: ${error instanceof Error ? error.message : String(error)}`,
+  );
 }
 
 /** Converts anything that a handler threw to a gRPC status. */
 export function wireError(rpc: string, error: unknown): Partial<grpc.StatusObject> {
   if (error instanceof RpcError) {
-    return { code: error.code, details: truncate(error.message), ...(error.metadata && { metadata: error.metadata }) };
+    return {
+      code: error.code,
+      details: truncate(error.message),
+      ...(error.metadata && { metadata: error.metadata }),
+    };
   }
   console.error(`emulator defect in ${rpc}:`, error);
   const what = error instanceof Error ? error.message : String(error);
@@ -131,7 +163,10 @@ export function wireError(rpc: string, error: unknown): Partial<grpc.StatusObjec
 
 const maxDetailsLength = 800;
 
-/** Error messages may quote the request. A trailer of several KiB would close the connection, and a lone surrogate would crash the process. */
+/**
+ * Error messages may quote the request. A trailer of several KiB would close the connection, and a
+ * lone surrogate would crash the process.
+ */
 function truncate(text: string): string {
   if (text.length <= maxDetailsLength) return text.toWellFormed();
   const half = maxDetailsLength / 2;
@@ -151,10 +186,18 @@ export type ProtoMethod = grpc.MethodDefinition<object, object> & {
 };
 
 /** A method's name in the form `Publisher.Publish`. */
-export const rpcNameOf = ({ path }: { readonly path: string }): string => path.slice(path.lastIndexOf('.') + 1).replace('/', '.');
+export const rpcNameOf = ({ path }: { readonly path: string }): string =>
+  path.slice(path.lastIndexOf('.') + 1).replace('/', '.');
 
-/** Registers a service; a method of the proto without a handler answers UNIMPLEMENTED and names itself. */
-export function addService(server: Registry, definition: grpc.ServiceDefinition, handlers: Record<string, unknown>): void {
+/**
+ * Registers a service; a method of the proto without a handler answers UNIMPLEMENTED and names
+ * itself.
+ */
+export function addService(
+  server: Registry,
+  definition: grpc.ServiceDefinition,
+  handlers: Record<string, unknown>,
+): void {
   const implementation: Record<string, unknown> = {};
   for (const [name, method] of Object.entries(definition)) {
     const rpc = rpcNameOf(method);
@@ -162,7 +205,8 @@ export function addService(server: Registry, definition: grpc.ServiceDefinition,
     implementation[name] =
       handlers[name] ??
       (method.responseStream
-        ? (call: grpc.ServerWritableStream<unknown, unknown>) => call.emit('error', wireError(rpc, missing))
+        ? (call: grpc.ServerWritableStream<unknown, unknown>) =>
+            call.emit('error', wireError(rpc, missing))
         : (_call: unknown, answer: grpc.sendUnaryData<unknown>) => answer(wireError(rpc, missing)));
   }
   server.addService(definition, implementation as grpc.UntypedServiceImplementation);
@@ -179,7 +223,10 @@ const protoFiles = {
 };
 type ProtoPackage = keyof typeof protoFiles;
 
-/** Cached, so that gRPC, REST and all emulators in a process share the protos and the code that protobufjs generates. */
+/**
+ * Cached, so that gRPC, REST and all emulators in a process share the protos and the code that
+ * protobufjs generates.
+ */
 const loaded = new Map<ProtoPackage, Protos>();
 let packed: Readonly<Record<string, string>> | undefined;
 
@@ -201,7 +248,8 @@ function protoPathOf(packageName: ProtoPackage): string | undefined {
 /** Loads the toolkit's own copy of the protos if one of Google's packages is missing. */
 export async function prepareProtos(): Promise<void> {
   const isMissing = (name: ProtoPackage) => !loaded.has(name) && protoPathOf(name) === undefined;
-  if ((Object.keys(protoFiles) as ProtoPackage[]).some(isMissing)) packed ??= (await import('./packed-protos.ts')).packedProtos;
+  if ((Object.keys(protoFiles) as ProtoPackage[]).some(isMissing))
+    packed ??= (await import('./packed-protos.ts')).packedProtos;
 }
 
 /** The protos that a Google package ships. */
@@ -210,23 +258,33 @@ export function readProtos(packageName: ProtoPackage): Protos {
   if (known) return known;
   const path = protoPathOf(packageName);
   const json = path === undefined ? packed?.[packageName] : readFileSync(path, 'utf8');
-  if (json === undefined) throw new Error(`${packageName} is not installed, or holds no build/protos/${protoFiles[packageName]}`);
+  if (json === undefined)
+    throw new Error(
+      `${packageName} is not installed, or holds no build/protos/${protoFiles[packageName]}`,
+    );
   const protos = protobuf.Root.fromJSON(JSON.parse(json));
   loaded.set(packageName, protos);
   return protos;
 }
 
-/** int64 as a string, enums by name, every field present, and for each oneof the name of the field that is set. */
+/**
+ * int64 as a string, enums by name, every field present, and for each oneof the name of the field
+ * that is set.
+ */
 const plain = { longs: String, enums: String, defaults: true, oneofs: true } as const;
 
-/** Builds a grpc-js service definition directly; a loader that also builds reflection descriptors takes twice as long. */
+/**
+ * Builds a grpc-js service definition directly; a loader that also builds reflection descriptors
+ * takes twice as long.
+ */
 export function serviceOf(protos: Protos, name: string): grpc.ServiceDefinition {
   const service = protos.lookupService(name);
   return Object.fromEntries(
     service.methodsArray.map((method) => {
       method.resolve();
       const { resolvedRequestType: request, resolvedResponseType: response } = method;
-      if (!request || !response) throw new Error(`the protos do not know the types of ${name}.${method.name}`);
+      if (!request || !response)
+        throw new Error(`the protos do not know the types of ${name}.${method.name}`);
       const definition = {
         proto: method,
         requestType: request,
@@ -258,15 +316,17 @@ const codecOf = (side: 'request' | 'response', type: protobuf.Type) => {
       try {
         return type.toObject(type.decode(bytes), plain);
       } catch (error) {
-        return malformed(`the request is not a valid ${type.name}: ${error instanceof Error ? error.message : String(error)}`);
+        return malformed(
+          `the request is not a valid ${type.name}: ${error instanceof Error ? error.message : String(error)}`,
+        );
       }
     },
   };
 };
 
 /**
- * A placeholder for a request that cannot be decoded: reading any field throws INVALID_ARGUMENT. Throwing during decoding would
- * overtake the responses to earlier requests on the same stream.
+ * A placeholder for a request that cannot be decoded: reading any field throws INVALID_ARGUMENT.
+ * Throwing during decoding would overtake the responses to earlier requests on the same stream.
  */
 const malformed = (reason: string): object =>
   new Proxy(
@@ -279,15 +339,17 @@ const malformed = (reason: string): object =>
   );
 
 /**
- * Whether a plain object needs `fromObject` before encoding. Only enum names need the conversion, which takes half of the encoding
- * time. An enum whose only value is 0, such as NULL_VALUE, encodes correctly without it.
+ * Whether a plain object needs `fromObject` before encoding. Only enum names need the conversion,
+ * which takes half of the encoding time. An enum whose only value is 0, such as NULL_VALUE, encodes
+ * correctly without it.
  */
 function containsEnum(type: protobuf.Type, seen = new Set<protobuf.Type>()): boolean {
   if (seen.has(type)) return false;
   seen.add(type);
   return type.fieldsArray.some((field) => {
     const { resolvedType } = field.resolve();
-    if (resolvedType instanceof protobuf.Enum) return Object.values(resolvedType.values).some((value) => value !== 0);
+    if (resolvedType instanceof protobuf.Enum)
+      return Object.values(resolvedType.values).some((value) => value !== 0);
     return resolvedType !== null && containsEnum(resolvedType, seen);
   });
 }

@@ -16,11 +16,17 @@ type Policy = {
 /** The Cloud Tasks protos include google.iam.v1; the Pub/Sub protos do not. */
 export const tasksAndIamProtos = (): Protos => readProtos('@google-cloud/tasks');
 
-/** The IAM policies of one service, by the names of their resources. Only a strict emulator enforces them. */
+/**
+ * The IAM policies of one service, by the names of their resources. Only a strict emulator enforces
+ * them.
+ */
 export type Policies = {
   get(resource: string): Policy;
   set(resource: string, policy: Policy): void;
-  /** Called when a resource is deleted, so that a new resource of the same name starts without a policy. */
+  /**
+   * Called when a resource is deleted, so that a new resource of the same name starts without a
+   * policy.
+   */
   drop(resource: string): void;
 };
 
@@ -50,7 +56,10 @@ type ResourceRequest = { readonly resource: string };
  */
 export function iamMethods(policies: Policies, find: (resource: string) => unknown) {
   return {
-    GetIamPolicy({ resource, options }: ResourceRequest & { options: { requestedPolicyVersion: number } | null }) {
+    GetIamPolicy({
+      resource,
+      options,
+    }: ResourceRequest & { options: { requestedPolicyVersion: number } | null }) {
       find(resource);
       checkVersion(options?.requestedPolicyVersion ?? 0);
       return policies.get(resource);
@@ -59,38 +68,58 @@ export function iamMethods(policies: Policies, find: (resource: string) => unkno
       resource,
       policy,
       updateMask,
-    }: ResourceRequest & { policy: Policy | null; updateMask: { paths: readonly string[] } | null }) {
+    }: ResourceRequest & {
+      policy: Policy | null;
+      updateMask: { paths: readonly string[] } | null;
+    }) {
       find(resource);
       if (!policy) throw invalidArgument('policy is missing');
-      const next = updatedPolicy(policies.get(resource), policy, updateMask?.paths.length ? updateMask.paths : ['bindings']);
+      const next = updatedPolicy(
+        policies.get(resource),
+        policy,
+        updateMask?.paths.length ? updateMask.paths : ['bindings'],
+      );
       policies.set(resource, next);
       return next;
     },
-    TestIamPermissions({ resource, permissions }: ResourceRequest & { permissions: readonly string[] }) {
+    TestIamPermissions({
+      resource,
+      permissions,
+    }: ResourceRequest & { permissions: readonly string[] }) {
       const wrong = permissions.find((permission) => !/^\w+\.\w+\.\w+$/.test(permission));
-      if (wrong !== undefined) throw invalidArgument(`"${wrong}" is not a permission of the form service.resource.verb`);
+      if (wrong !== undefined)
+        throw invalidArgument(`"${wrong}" is not a permission of the form service.resource.verb`);
       // Stands in for the same method of IAM's own API. Every service account exists.
       if (/^projects\/[^/]+\/serviceAccounts\/[^/]+$/.test(resource)) return { permissions };
       try {
         find(resource);
         return { permissions };
       } catch (error) {
-        if (error instanceof RpcError && error.code === status.NOT_FOUND) return { permissions: [] };
+        if (error instanceof RpcError && error.code === status.NOT_FOUND)
+          return { permissions: [] };
         throw error;
       }
     },
   };
 }
 
-/** The etag is a change counter. A policy without an etag overwrites the current policy unconditionally. */
+/**
+ * The etag is a change counter. A policy without an etag overwrites the current policy
+ * unconditionally.
+ */
 function updatedPolicy(current: Policy, requested: Policy, paths: readonly string[]): Policy {
-  const unknown = paths.find((path) => !['bindings', 'etag', 'version', 'audit_configs'].includes(path));
-  if (unknown !== undefined) throw invalidArgument(`update_mask names "${unknown}", which is not a field of a policy`);
+  const unknown = paths.find(
+    (path) => !['bindings', 'etag', 'version', 'audit_configs'].includes(path),
+  );
+  if (unknown !== undefined)
+    throw invalidArgument(`update_mask names "${unknown}", which is not a field of a policy`);
   checkVersion(requested.version);
   for (const binding of requested.bindings) checkBinding(binding, requested.version);
   if (requested.etag.length > 0 && !current.etag.equals(requested.etag))
     throw aborted('the policy has changed since its etag was read; read it again');
-  const bindings = (paths.includes('bindings') ? requested : current).bindings.filter(({ members }) => members.length > 0);
+  const bindings = (paths.includes('bindings') ? requested : current).bindings.filter(
+    ({ members }) => members.length > 0,
+  );
   return {
     version: bindings.some(({ condition }) => condition) ? 3 : 1,
     bindings,
@@ -100,7 +129,8 @@ function updatedPolicy(current: Policy, requested: Policy, paths: readonly strin
 }
 
 function checkVersion(version: number): void {
-  if (![0, 1, 3].includes(version)) throw invalidArgument(`the policy version is ${version}; it must be 0, 1 or 3`);
+  if (![0, 1, 3].includes(version))
+    throw invalidArgument(`the policy version is ${version}; it must be 0, 1 or 3`);
 }
 
 const roleForm = /^((projects|organizations)\/[^/]+\/)?roles\/[\w.-]+$/;
@@ -110,6 +140,10 @@ const memberForm =
 function checkBinding({ role, members, condition }: Binding, version: number): void {
   if (!roleForm.test(role)) throw invalidArgument(`"${role}" is not a role of the form roles/NAME`);
   const wrong = members.find((member) => !memberForm.test(member));
-  if (wrong !== undefined) throw invalidArgument(`the member "${wrong}" does not begin with its kind, such as user: or serviceAccount:`);
-  if (condition && version !== 3) throw invalidArgument(`the policy version is ${version}; a condition needs 3`);
+  if (wrong !== undefined)
+    throw invalidArgument(
+      `the member "${wrong}" does not begin with its kind, such as user: or serviceAccount:`,
+    );
+  if (condition && version !== 3)
+    throw invalidArgument(`the policy version is ${version}; a condition needs 3`);
 }

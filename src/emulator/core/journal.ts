@@ -4,13 +4,16 @@ import { DatabaseSync } from 'node:sqlite';
 import { deserialize, serialize } from 'node:v8';
 
 /**
- * Persistent state. A service records each change as it happens and loads everything at startup. A call is answered only after
- * its changes are on disk.
+ * Persistent state. A service records each change as it happens and loads everything at startup. A
+ * call is answered only after its changes are on disk.
  */
 export type Journal = {
   /** All records of a kind, ordered by key. */
   load<Value>(kind: string): Iterable<readonly [key: string, value: Value]>;
-  /** The value is serialized at the next write, before `saved()` resolves, so an object that changes until then is written once. */
+  /**
+   * The value is serialized at the next write, before `saved()` resolves, so an object that changes
+   * until then is written once.
+   */
   put(kind: string, key: string, value: unknown): void;
   delete(kind: string, key: string): void;
   /** Resolves once every change recorded so far is on disk; undefined if none is pending. */
@@ -19,19 +22,28 @@ export type Journal = {
 };
 
 /** Persists nothing. */
-export const noJournal: Journal = { load: () => [], put: () => {}, delete: () => {}, saved: () => undefined, close: () => {} };
+export const noJournal: Journal = {
+  load: () => [],
+  put: () => {},
+  delete: () => {},
+  saved: () => undefined,
+  close: () => {},
+};
 
 const formatVersion = 2;
 
 /**
- * A folder with one SQLite file. The changes of one event loop turn share a transaction, so that concurrent calls share the cost.
+ * A folder with one SQLite file. The changes of one event loop turn share a transaction, so that
+ * concurrent calls share the cost.
  *
  * @throws Error if the folder cannot be written, is in use, or holds another format
  */
 export function sqliteJournal(folder: string): Journal {
   const database = open(folder);
   const statements = {
-    put: database.prepare('INSERT INTO records (kind, key, value) VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET value = excluded.value'),
+    put: database.prepare(
+      'INSERT INTO records (kind, key, value) VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET value = excluded.value',
+    ),
     delete: database.prepare('DELETE FROM records WHERE kind = ? AND key = ?'),
   };
   /** By kind, then by key; undefined deletes. */
@@ -41,7 +53,8 @@ export function sqliteJournal(folder: string): Journal {
   const record = (kind: string, key: string, value: unknown) => {
     const changes = pending.get(kind) ?? new Map<string, unknown>();
     pending.set(kind, changes.set(key, value));
-    // Changes that no call waits for, such as a finished task, are written too. Callers of `saved()` get any failure.
+    // Changes that no call waits for, such as a finished task, are written too. Callers of
+    // `saved()` get any failure.
     save().catch(() => {});
   };
   const write = () => {
@@ -57,7 +70,8 @@ export function sqliteJournal(folder: string): Journal {
       database.exec('COMMIT');
       pending = new Map();
     } catch (error) {
-      // The changes stay pending for the next attempt: no call succeeds until its changes are on disk.
+      // The changes stay pending for the next attempt: no call succeeds until its changes are on
+      // disk.
       if (database.isTransaction) database.exec('ROLLBACK');
       throw error;
     }
@@ -74,8 +88,11 @@ export function sqliteJournal(folder: string): Journal {
   return {
     *load<Value>(kind: string) {
       // A new statement each time, because loads of different kinds may be nested.
-      for (const { key, value } of database.prepare('SELECT key, value FROM records WHERE kind = ? ORDER BY key').iterate(kind))
-        if (typeof key === 'string' && value instanceof Uint8Array) yield [key, deserialize(value) as Value] as const;
+      for (const { key, value } of database
+        .prepare('SELECT key, value FROM records WHERE kind = ? ORDER BY key')
+        .iterate(kind))
+        if (typeof key === 'string' && value instanceof Uint8Array)
+          yield [key, deserialize(value) as Value] as const;
     },
     put: record,
     delete: (kind, key) => record(kind, key, undefined),
@@ -97,18 +114,23 @@ function open(folder: string): DatabaseSync {
     mkdirSync(folder, { recursive: true });
     database = new DatabaseSync(join(folder, 'emulator.sqlite'));
     // Killing the process loses nothing: committed data has already reached the operating system.
-    database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;');
+    database.exec(
+      'PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;',
+    );
     database.exec(
       'BEGIN IMMEDIATE; CREATE TABLE IF NOT EXISTS records (kind TEXT, key TEXT, value BLOB, PRIMARY KEY (kind, key)) WITHOUT ROWID',
     );
     const version = Number(database.prepare('PRAGMA user_version').get()?.user_version);
-    if (version !== 0 && version !== formatVersion) throw refused(`holds format ${version}; this version reads ${formatVersion}`);
+    if (version !== 0 && version !== formatVersion)
+      throw refused(`holds format ${version}; this version reads ${formatVersion}`);
     database.exec(`PRAGMA user_version = ${formatVersion}; COMMIT`);
     return database;
   } catch (error) {
     database?.close();
     const reason = error instanceof Error ? error.message : String(error);
     if (/locked|busy/.test(reason)) throw refused('is in use by another emulator');
-    throw reason.includes(folder) && reason.includes('holds format') ? error : refused(`cannot be written: ${reason}`);
+    throw reason.includes(folder) && reason.includes('holds format')
+      ? error
+      : refused(`cannot be written: ${reason}`);
   }
 }

@@ -8,7 +8,10 @@ type Token = { readonly serviceAccountEmail: string } | null;
 type Pushing = { readonly pushConfig: { readonly oidcToken?: Token } | null };
 type Topic = { readonly name: string; readonly schemaSettings: { readonly schema: string } | null };
 type Masked = { readonly updateMask: { readonly paths: readonly string[] } | null };
-type Task = { readonly httpRequest?: { readonly oidcToken?: Token; readonly oauthToken?: Token }; readonly appEngineHttpRequest?: object };
+type Task = {
+  readonly httpRequest?: { readonly oidcToken?: Token; readonly oauthToken?: Token };
+  readonly appEngineHttpRequest?: object;
+};
 type Write = {
   readonly operation?: string;
   readonly currentDocument: { readonly conditionType?: string; readonly exists?: boolean } | null;
@@ -21,9 +24,12 @@ const projectOf = firstSegments(2);
 const databaseOf = firstSegments(4);
 const queueOf = firstSegments(6);
 
-const need = (resource: string, ...permissions: string[]): Need[] => permissions.map((permission) => ({ permission, resource }));
+const need = (resource: string, ...permissions: string[]): Need[] =>
+  permissions.map((permission) => ({ permission, resource }));
 
-/** The permissions on the resource that a field names. Of an embedded resource, its `name` counts. */
+/**
+ * The permissions on the resource that a field names. Of an embedded resource, its `name` counts.
+ */
 const on =
   (field: string, scope: (name: string) => string, ...permissions: string[]) =>
   (request: object): Need[] => {
@@ -32,17 +38,26 @@ const on =
   };
 const itself = (name: string) => name;
 
-/** An account belongs to the project that its address names, or else to the project of the request. */
+/**
+ * An account belongs to the project that its address names, or else to the project of the request.
+ */
 function actAs(token: Token | undefined, within: string): Need[] {
   const email = token?.serviceAccountEmail;
   if (!email) return [];
-  const [, named, ofAppEngine] = /@([^.]+)\.iam\.gserviceaccount\.com$|^([^@]+)@appspot\.gserviceaccount\.com$/.exec(email) ?? [];
+  const [, named, ofAppEngine] =
+    /@([^.]+)\.iam\.gserviceaccount\.com$|^([^@]+)@appspot\.gserviceaccount\.com$/.exec(email) ??
+    [];
   const project = named ?? ofAppEngine;
-  return need(`${project ? `projects/${project}` : projectOf(within)}/serviceAccounts/${email}`, 'iam.serviceAccounts.actAs');
+  return need(
+    `${project ? `projects/${project}` : projectOf(within)}/serviceAccounts/${email}`,
+    'iam.serviceAccounts.actAs',
+  );
 }
 
-const attachSchema = (topic: Topic | null) => (topic?.schemaSettings ? need(topic.schemaSettings.schema, 'pubsub.schemas.attach') : []);
-const changes = ({ updateMask }: Masked, field: string) => updateMask?.paths.some((path) => path.split('.')[0] === field);
+const attachSchema = (topic: Topic | null) =>
+  topic?.schemaSettings ? need(topic.schemaSettings.schema, 'pubsub.schemas.attach') : [];
+const changes = ({ updateMask }: Masked, field: string) =>
+  updateMask?.paths.some((path) => path.split('.')[0] === field);
 const consume = on('subscription', itself, 'pubsub.subscriptions.consume');
 const pubsubPolicy =
   (verb: string) =>
@@ -55,21 +70,39 @@ function verbsOf({ operation, currentDocument }: Write): string[] {
   if (operation === 'delete') return ['delete'];
   if (operation === 'verify') return ['get'];
   if (!currentDocument?.conditionType) return ['create', 'update'];
-  return currentDocument.conditionType === 'exists' && !currentDocument.exists ? ['create'] : ['update'];
+  return currentDocument.conditionType === 'exists' && !currentDocument.exists
+    ? ['create']
+    : ['update'];
 }
 
 const writing = ({ database, writes }: { database: string; writes: readonly Write[] }) =>
-  need(database, ...(writes.length === 0 ? ['datastore.databases.get'] : entities(...new Set(writes.flatMap(verbsOf)))));
+  need(
+    database,
+    ...(writes.length === 0
+      ? ['datastore.databases.get']
+      : entities(...new Set(writes.flatMap(verbsOf)))),
+  );
 const querying = on('parent', databaseOf, ...entities('get', 'list'));
 
 const viewing = (field: string, permission: string) => (request: { responseView: string }) =>
-  on(field, queueOf, permission, ...(request.responseView === 'FULL' ? ['cloudtasks.tasks.fullView'] : []))(request);
+  on(
+    field,
+    queueOf,
+    permission,
+    ...(request.responseView === 'FULL' ? ['cloudtasks.tasks.fullView'] : []),
+  )(request);
 
 const none = () => [];
 
-/** The permissions of each method, by `Service.Method`. Firestore's are needed on the database, those of tasks on the queue. */
+/**
+ * The permissions of each method, by `Service.Method`. Firestore's are needed on the database,
+ * those of tasks on the queue.
+ */
 export const methodRules: Readonly<Record<string, Rule>> = {
-  'Publisher.CreateTopic': (topic: Topic) => [...need(projectOf(topic.name), 'pubsub.topics.create'), ...attachSchema(topic)],
+  'Publisher.CreateTopic': (topic: Topic) => [
+    ...need(projectOf(topic.name), 'pubsub.topics.create'),
+    ...attachSchema(topic),
+  ],
   'Publisher.UpdateTopic': (request: { topic: Topic | null } & Masked) => [
     ...on('topic', itself, 'pubsub.topics.update')(request),
     ...(changes(request, 'schema_settings') ? attachSchema(request.topic) : []),
@@ -83,19 +116,30 @@ export const methodRules: Readonly<Record<string, Rule>> = {
   'Publisher.DetachSubscription': ({ subscription }: { subscription: string }, { topicOf }) =>
     need(topicOf(subscription) ?? projectOf(subscription), 'pubsub.topics.detachSubscription'),
 
-  'Subscriber.CreateSubscription': ({ name, topic, pushConfig }: { name: string; topic: string } & Pushing) => [
+  'Subscriber.CreateSubscription': ({
+    name,
+    topic,
+    pushConfig,
+  }: { name: string; topic: string } & Pushing) => [
     ...need(projectOf(name), 'pubsub.subscriptions.create'),
     ...need(topic, 'pubsub.topics.attachSubscription'),
     ...actAs(pushConfig?.oidcToken, name),
   ],
   'Subscriber.GetSubscription': on('subscription', itself, 'pubsub.subscriptions.get'),
-  'Subscriber.UpdateSubscription': (request: { subscription: ({ name: string } & Pushing) | null } & Masked) => [
+  'Subscriber.UpdateSubscription': (
+    request: { subscription: ({ name: string } & Pushing) | null } & Masked,
+  ) => [
     ...on('subscription', itself, 'pubsub.subscriptions.update')(request),
-    ...(changes(request, 'push_config') ? actAs(request.subscription?.pushConfig?.oidcToken, request.subscription?.name ?? '') : []),
+    ...(changes(request, 'push_config')
+      ? actAs(request.subscription?.pushConfig?.oidcToken, request.subscription?.name ?? '')
+      : []),
   ],
   'Subscriber.ListSubscriptions': on('project', itself, 'pubsub.subscriptions.list'),
   'Subscriber.DeleteSubscription': on('subscription', itself, 'pubsub.subscriptions.delete'),
-  'Subscriber.ModifyPushConfig': ({ subscription, pushConfig }: { subscription: string } & Pushing) => [
+  'Subscriber.ModifyPushConfig': ({
+    subscription,
+    pushConfig,
+  }: { subscription: string } & Pushing) => [
     ...need(subscription, 'pubsub.subscriptions.update'),
     ...actAs(pushConfig?.oidcToken, subscription),
   ],
@@ -109,7 +153,10 @@ export const methodRules: Readonly<Record<string, Rule>> = {
   ],
   'Subscriber.GetSnapshot': on('snapshot', itself, 'pubsub.snapshots.get'),
   'Subscriber.ListSnapshots': on('project', itself, 'pubsub.snapshots.list'),
-  'Subscriber.CreateSnapshot': (request: object) => [...on('name', projectOf, 'pubsub.snapshots.create')(request), ...consume(request)],
+  'Subscriber.CreateSnapshot': (request: object) => [
+    ...on('name', projectOf, 'pubsub.snapshots.create')(request),
+    ...consume(request),
+  ],
   'Subscriber.UpdateSnapshot': on('snapshot', itself, 'pubsub.snapshots.update'),
   'Subscriber.DeleteSnapshot': on('snapshot', itself, 'pubsub.snapshots.delete'),
 
@@ -135,8 +182,16 @@ export const methodRules: Readonly<Record<string, Rule>> = {
   'Firestore.RunAggregationQuery': querying,
   'Firestore.PartitionQuery': querying,
   'Firestore.ListCollectionIds': on('parent', databaseOf, ...entities('list')),
-  'Firestore.Listen': ({ database, addTarget }: { database: string; addTarget?: { query?: object } }) =>
-    addTarget ? need(database, ...(addTarget.query ? entities('get', 'list') : entities('get'))) : [],
+  'Firestore.Listen': ({
+    database,
+    addTarget,
+  }: {
+    database: string;
+    addTarget?: { query?: object };
+  }) =>
+    addTarget
+      ? need(database, ...(addTarget.query ? entities('get', 'list') : entities('get')))
+      : [],
   'Firestore.CreateDocument': on('parent', databaseOf, ...entities('create')),
   'Firestore.UpdateDocument': on('document', databaseOf, ...entities('update')),
   'Firestore.DeleteDocument': on('name', databaseOf, ...entities('delete')),
@@ -167,12 +222,18 @@ export const methodRules: Readonly<Record<string, Rule>> = {
   'CloudTasks.TestIamPermissions': none,
   'CloudTasks.ListTasks': viewing('parent', 'cloudtasks.tasks.list'),
   'CloudTasks.GetTask': viewing('name', 'cloudtasks.tasks.get'),
-  'CloudTasks.CreateTask': (request: { parent: string; task: Task | null; responseView: string }) => {
+  'CloudTasks.CreateTask': (request: {
+    parent: string;
+    task: Task | null;
+    responseView: string;
+  }) => {
     const { httpRequest, appEngineHttpRequest } = request.task ?? {};
     return [
       ...viewing('parent', 'cloudtasks.tasks.create')(request),
       ...actAs(httpRequest?.oidcToken ?? httpRequest?.oauthToken, request.parent),
-      ...(appEngineHttpRequest ? need(projectOf(request.parent), 'appengine.applications.get') : []),
+      ...(appEngineHttpRequest
+        ? need(projectOf(request.parent), 'appengine.applications.get')
+        : []),
     ];
   },
   'CloudTasks.DeleteTask': on('name', queueOf, 'cloudtasks.tasks.delete'),

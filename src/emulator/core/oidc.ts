@@ -18,13 +18,20 @@ export type Identity = AccessTokens & {
   jwks(): Promise<{ readonly keys: readonly object[] }>;
 };
 
-type SigningKey = { readonly kid: string; readonly privateKey: KeyObject; readonly publicKey: KeyObject };
+type SigningKey = {
+  readonly kid: string;
+  readonly privateKey: KeyObject;
+  readonly publicKey: KeyObject;
+};
 
 const validSeconds = 3_600;
 const generate = promisify(generateKeyPair);
 const signed = promisify(sign);
 
-/** The OIDC signing key is generated on first use: that takes about 100 ms, and most emulators never need the key. */
+/**
+ * The OIDC signing key is generated on first use: that takes about 100 ms, and most emulators never
+ * need the key.
+ */
 export function createIdentity(time: Time): Identity {
   let keyPromise: Promise<SigningKey> | undefined;
   const signingKey = () => {
@@ -37,7 +44,14 @@ export function createIdentity(time: Time): Identity {
       const { kid, privateKey } = await signingKey();
       const iat = Math.floor(time.nowMs() / 1_000);
       const id = accountId(email);
-      const claims = { iss: 'https://accounts.google.com', aud: audience, azp: id, sub: id, email, email_verified: true };
+      const claims = {
+        iss: 'https://accounts.google.com',
+        aud: audience,
+        azp: id,
+        sub: id,
+        email,
+        email_verified: true,
+      };
       const unsigned = [
         { alg: 'RS256', typ: 'JWT', kid },
         { ...claims, iat, exp: iat + validSeconds },

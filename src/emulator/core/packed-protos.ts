@@ -1,13 +1,19 @@
 import { readFileSync } from 'node:fs';
 
-/** The protos of Google's packages, which the build writes into this module. Only a bundled program loads it: it has no such packages. */
+/**
+ * The protos of Google's packages, which the build writes into this module. Only a bundled program
+ * loads it: it has no such packages.
+ */
 export const packedProtos: Readonly<Record<string, string>> = {
   '@google-cloud/firestore': readFileSync(
     new URL('../../../node_modules/@google-cloud/firestore/build/protos/v1.json', import.meta.url),
     'utf8',
   ),
   '@google-cloud/firestore#admin': readFileSync(
-    new URL('../../../node_modules/@google-cloud/firestore/build/protos/admin_v1.json', import.meta.url),
+    new URL(
+      '../../../node_modules/@google-cloud/firestore/build/protos/admin_v1.json',
+      import.meta.url,
+    ),
     'utf8',
   ),
   '@google-cloud/pubsub': readFileSync(

@@ -4,7 +4,11 @@ const serviceNames = ['pubsub', 'firestore', 'tasks'] as const;
 type ServiceName = (typeof serviceNames)[number];
 
 /** Port 0 or none takes any free port. */
-export type Ports = { readonly pubsub?: number; readonly firestore?: number; readonly tasks?: number };
+export type Ports = {
+  readonly pubsub?: number;
+  readonly firestore?: number;
+  readonly tasks?: number;
+};
 export type Addresses = Readonly<Record<ServiceName, string>>;
 
 export const hostVariables = {
@@ -14,19 +18,25 @@ export const hostVariables = {
 } as const;
 
 export const variablesOf = (addresses: Addresses): Readonly<Record<string, string>> => ({
-  ...Object.fromEntries(serviceNames.map((service) => [hostVariables[service], addresses[service]])),
+  ...Object.fromEntries(
+    serviceNames.map((service) => [hostVariables[service], addresses[service]]),
+  ),
   METADATA_SERVER_DETECTION: 'none',
 });
 
 /** The emulator's ports: one for each service, for the owner and for each account. */
-export function createPortSets(listen: (service: ServiceName, port: number, account: string) => Promise<ListeningServer>) {
+export function createPortSets(
+  listen: (service: ServiceName, port: number, account: string) => Promise<ListeningServer>,
+) {
   const sets: Promise<ReadonlyMap<ServiceName, ListeningServer>>[] = [];
   let isClosed = false;
-  const closeAll = (servers: ReadonlyMap<ServiceName, ListeningServer>) => Promise.all([...servers.values()].map(({ close }) => close()));
+  const closeAll = (servers: ReadonlyMap<ServiceName, ListeningServer>) =>
+    Promise.all([...servers.values()].map(({ close }) => close()));
   const listenAll = async (account: string, ports: Ports) => {
     const servers = new Map<ServiceName, ListeningServer>();
     try {
-      for (const service of serviceNames) servers.set(service, await listen(service, ports[service] ?? 0, account));
+      for (const service of serviceNames)
+        servers.set(service, await listen(service, ports[service] ?? 0, account));
       return servers;
     } catch (error) {
       await closeAll(servers);
@@ -39,7 +49,9 @@ export function createPortSets(listen: (service: ServiceName, port: number, acco
       if (isClosed) throw new Error('the emulator is closed');
       const opening = listenAll(account, ports);
       sets.push(opening);
-      return Object.fromEntries([...(await opening)].map(([service, { address }]) => [service, address])) as Addresses;
+      return Object.fromEntries(
+        [...(await opening)].map(([service, { address }]) => [service, address]),
+      ) as Addresses;
     },
     async close(): Promise<void> {
       isClosed = true;

@@ -1,6 +1,7 @@
 /**
- * Parses protobuf's JSON mapping as strictly as Google's services do, for REST requests and for messages on a topic with a schema.
- * Each function throws INVALID_ARGUMENT, naming the field but never its value.
+ * Parses protobuf's JSON mapping as strictly as Google's services do, for REST requests and for
+ * messages on a topic with a schema. Each function throws INVALID_ARGUMENT, naming the field but
+ * never its value.
  */
 
 import protobuf, { type Field, type Type } from 'protobufjs';
@@ -11,9 +12,13 @@ export type Fields = Record<string, unknown>;
 /** The same limit as in protobuf's own parsers. */
 const maxDepth = 100;
 
-/** Returns a message that `type.encode` accepts. `path` locates the message in the body, and is empty for the body itself. */
+/**
+ * Returns a message that `type.encode` accepts. `path` locates the message in the body, and is
+ * empty for the body itself.
+ */
 export function messageIn(type: Type, path: string, json: unknown, depth = 0): Fields {
-  if (depth > maxDepth) throw invalidArgument(`the body is nested deeper than ${maxDepth} messages`);
+  if (depth > maxDepth)
+    throw invalidArgument(`the body is nested deeper than ${maxDepth} messages`);
   if (type.fullName.startsWith('.google.protobuf.')) {
     const known = wellKnownIn(type, path, json, depth);
     if (known) return known;
@@ -26,12 +31,21 @@ function fieldsIn(type: Type, path: string, json: unknown, depth: number): Field
   for (const [name, value] of Object.entries(objectIn(path || 'the body', json))) {
     const field = fieldOf(type, name, path || 'the body');
     const at = path ? `${path}.${field.name}` : field.name;
-    if (value === null && !/^\.google\.protobuf\.(Null)?Value$/.test(field.resolvedType?.fullName ?? '')) continue;
-    const conflicting = (field.partOf?.oneof ?? [field.name]).find((other) => Object.hasOwn(message, other));
-    if (conflicting) throw invalidArgument(`${at} is set beside ${conflicting}; only one of them may be`);
+    if (
+      value === null &&
+      !/^\.google\.protobuf\.(Null)?Value$/.test(field.resolvedType?.fullName ?? '')
+    )
+      continue;
+    const conflicting = (field.partOf?.oneof ?? [field.name]).find((other) =>
+      Object.hasOwn(message, other),
+    );
+    if (conflicting)
+      throw invalidArgument(`${at} is set beside ${conflicting}; only one of them may be`);
     message[field.name] = fieldIn(field, at, value, depth);
   }
-  const missing = type.fieldsArray.find(({ name, required }) => required && !Object.hasOwn(message, name));
+  const missing = type.fieldsArray.find(
+    ({ name, required }) => required && !Object.hasOwn(message, name),
+  );
   if (missing) throw invalidArgument(`the required field ${path}.${missing.name} is missing`);
   return message;
 }
@@ -42,8 +56,13 @@ const jsonName = ({ name, options }: Field): string =>
 /** Finds a field by its JSON name or its proto name. */
 export function fieldOf(type: Type, name: string, where: string): Field {
   const spelled = [name, protobuf.util.camelCase(name)];
-  const field = type.fieldsArray.find((one) => spelled.includes(one.name) || jsonName(one) === name);
-  if (!field) throw invalidArgument(`${where} has the unknown field "${name}"; expected one of ${Object.keys(type.fields).join(', ')}`);
+  const field = type.fieldsArray.find(
+    (one) => spelled.includes(one.name) || jsonName(one) === name,
+  );
+  if (!field)
+    throw invalidArgument(
+      `${where} has the unknown field "${name}"; expected one of ${Object.keys(type.fields).join(', ')}`,
+    );
   return field.resolve();
 }
 
@@ -60,18 +79,30 @@ function fieldIn(field: Field, path: string, json: unknown, depth: number): unkn
   return json.map((one, index) => valueIn(field, `${path}[${index}]`, one, depth));
 }
 
-/** Parses one value of a field. Numbers and booleans may be strings, as they are in a query string. */
-export function valueIn({ type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>, path: string, json: unknown, depth = 0): unknown {
+/**
+ * Parses one value of a field. Numbers and booleans may be strings, as they are in a query string.
+ */
+export function valueIn(
+  { type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>,
+  path: string,
+  json: unknown,
+  depth = 0,
+): unknown {
   if (resolvedType instanceof protobuf.Type) return messageIn(resolvedType, path, json, depth + 1);
   if (resolvedType?.name === 'NullValue' && json === null) return 0;
   if (type === 'string') return stringIn(path, json);
   if (type === 'bytes') return bytesIn(path, json);
   const text = typeof json === 'object' ? '' : String(json);
   if (resolvedType) return enumIn(resolvedType, path, text);
-  if (type === 'bool') return matched(path, text.toLowerCase(), /^(true|false)$/, 'true or false')[0] === 'true';
+  if (type === 'bool')
+    return matched(path, text.toLowerCase(), /^(true|false)$/, 'true or false')[0] === 'true';
   if (type !== 'double' && type !== 'float') return integerIn(type, path, json);
   const number =
-    typeof json === 'number' ? json : Number(matched(path, text, /^(NaN|-?Infinity|-?\d+(\.\d+)?([eE][+-]?\d+)?)$/, 'a number')[0]);
+    typeof json === 'number'
+      ? json
+      : Number(
+          matched(path, text, /^(NaN|-?Infinity|-?\d+(\.\d+)?([eE][+-]?\d+)?)$/, 'a number')[0],
+        );
   if (type === 'float' && Number.isFinite(number) && !Number.isFinite(Math.fround(number)))
     throw invalidArgument(`${path} is too large for a float`);
   return number;
@@ -88,7 +119,10 @@ function integerIn(type: string, path: string, json: unknown): number | string {
   const bits = type.endsWith('64') ? 64n : 32n;
   const least = /^(uint|fixed)/.test(type) ? 0n : -(2n ** (bits - 1n));
   const most = least + 2n ** bits - 1n;
-  const value = typeof json !== 'object' && /^-?\d{1,20}$/.test(String(json)) ? BigInt(String(json)) : undefined;
+  const value =
+    typeof json !== 'object' && /^-?\d{1,20}$/.test(String(json))
+      ? BigInt(String(json))
+      : undefined;
   if (value === undefined || value < least || value > most)
     throw invalidArgument(`${path} must be a whole number from ${least} to ${most}`);
   return bits === 64n ? String(value) : Number(value);
@@ -111,7 +145,10 @@ function wellKnownIn(type: Type, path: string, json: unknown, depth: number): Fi
     }
     case 'FieldMask': {
       // Clients also send a mask in its message form.
-      const paths = typeof json === 'string' ? json.split(',').filter(Boolean) : (fieldsIn(type, path, json, depth).paths ?? []);
+      const paths =
+        typeof json === 'string'
+          ? json.split(',').filter(Boolean)
+          : (fieldsIn(type, path, json, depth).paths ?? []);
       return { paths: (paths as string[]).map(protoPath) };
     }
     case 'Struct':
@@ -119,20 +156,36 @@ function wellKnownIn(type: Type, path: string, json: unknown, depth: number): Fi
     case 'ListValue':
       return as('values');
     case 'Value':
-      return as(json === null ? 'nullValue' : Array.isArray(json) ? 'listValue' : (valueKinds[typeof json] ?? 'numberValue'));
+      return as(
+        json === null
+          ? 'nullValue'
+          : Array.isArray(json)
+            ? 'listValue'
+            : (valueKinds[typeof json] ?? 'numberValue'),
+      );
     default:
       // A wrapper type, such as the limit of a query.
       return type.name.endsWith('Value') && typeof json !== 'object' ? as('value') : undefined;
   }
 }
 
-const valueKinds: Readonly<Record<string, string>> = { string: 'stringValue', boolean: 'boolValue', object: 'structValue' };
+const valueKinds: Readonly<Record<string, string>> = {
+  string: 'stringValue',
+  boolean: 'boolValue',
+  object: 'structValue',
+};
 const nanosOf = (fraction = ''): number => Number(fraction.padEnd(9, '0'));
-const protoPath = (path: string): string => path.trim().replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+const protoPath = (path: string): string =>
+  path.trim().replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 
 function instantIn(path: string, text: string): Fields {
   const form = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/;
-  const [, local = '', fraction, zone] = matched(path, text.toUpperCase(), form, 'an instant such as 2026-01-31T12:00:00Z');
+  const [, local = '', fraction, zone] = matched(
+    path,
+    text.toUpperCase(),
+    form,
+    'an instant such as 2026-01-31T12:00:00Z',
+  );
   const atMs = Date.parse(`${local}${zone}`);
   // `Date` would roll 30 February over into March.
   if (Number.isNaN(atMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
@@ -147,14 +200,19 @@ function matched(path: string, text: string, form: RegExp, wanted: string): RegE
 }
 
 function objectIn(path: string, json: unknown): Fields {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw invalidArgument(`${path} is not a JSON object`);
+  if (typeof json !== 'object' || json === null || Array.isArray(json))
+    throw invalidArgument(`${path} is not a JSON object`);
   return json as Fields;
 }
 
 /** Rejects lone surrogates, which encoding would replace with another character. */
 function stringIn(path: string, json: unknown): string {
-  if (typeof json !== 'string') throw invalidArgument(`${path} holds ${json === null ? 'null' : `a ${typeof json}`}; it must be a string`);
-  if (!json.isWellFormed()) throw invalidArgument(`${path} holds a string that is not valid Unicode`);
+  if (typeof json !== 'string')
+    throw invalidArgument(
+      `${path} holds ${json === null ? 'null' : `a ${typeof json}`}; it must be a string`,
+    );
+  if (!json.isWellFormed())
+    throw invalidArgument(`${path} holds a string that is not valid Unicode`);
   return json;
 }
 
@@ -166,8 +224,13 @@ function bytesIn(path: string, json: unknown): Buffer {
   return Buffer.from(text, 'base64');
 }
 
-/** Like `JSON.parse`, but an integer that a double would round becomes a bigint. @throws SyntaxError */
+/**
+ * Like `JSON.parse`, but an integer that a double would round becomes a bigint.
+ * @throws SyntaxError
+ */
 export const parseExactly = (text: string): unknown =>
   JSON.parse(text, (_, value: unknown, { source = '' }: { readonly source?: string } = {}) =>
-    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source) ? BigInt(source) : value,
+    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source)
+      ? BigInt(source)
+      : value,
   );

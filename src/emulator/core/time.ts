@@ -6,11 +6,14 @@ import { timerHeap } from './timer-heap.ts';
 /**
  * The one clock of an emulator: all three services use it for the current time and for timers.
  *
- * `track` registers work that a timer started, such as an HTTP dispatch. A manual advance waits for tracked work before it
- * continues, so that timers set by the response still run at their due time.
+ * `track` registers work that a timer started, such as an HTTP dispatch. A manual advance waits for
+ * tracked work before it continues, so that timers set by the response still run at their due time.
  */
 export type Time = Clock & {
-  /** Runs once when `nowMs() >= dueAtMs`; an instant in the past runs as soon as possible. Returns a function that cancels the timer. */
+  /**
+   * Runs once when `nowMs() >= dueAtMs`; an instant in the past runs as soon as possible. Returns a
+   * function that cancels the timer.
+   */
   at(dueAtMs: number, run: () => void): () => void;
   track<T>(work: Promise<T>): Promise<T>;
   /** Resolves when nothing is due now: every due timer has run, and tracked work has ended. */
@@ -20,10 +23,14 @@ export type Time = Clock & {
 };
 
 export type ManualTime = Time & {
-  /** Moves time forward, running the timers on the way in order, each at its due time. It waits for the handlers of `connect` that they start. */
+  /**
+   * Moves time forward, running the timers on the way in order, each at its due time. It waits for
+   * the handlers of `connect` that they start.
+   */
   advance(ms: number): Promise<void>;
   /**
-   * Makes each advance wait for work outside the emulator: at its start, after the timers of each instant, and at its end.
+   * Makes each advance wait for work outside the emulator: at its start, after the timers of each
+   * instant, and at its end.
    * @param begin called once for each advance
    * @returns a function that removes the wait
    */
@@ -34,7 +41,9 @@ type AdvanceStep = 'start' | 'timers' | 'end';
 
 export const isManual = (time: Time): time is ManualTime => 'advance' in time;
 
-/** Node fires a timer of more than 2^31-1 ms at once, so a longer wait is split into several timers. */
+/**
+ * Node fires a timer of more than 2^31-1 ms at once, so a longer wait is split into several timers.
+ */
 const maxTimerMs = 2 ** 31 - 1;
 
 function trackedWork() {
@@ -63,7 +72,10 @@ export function afterTurns(count: number, run: () => void): void {
   else nextTurn(afterTurns, count - 1, run);
 }
 
-/** The system clock. All timers share one Node timer, because thousands of leases start and end each second and few expire. */
+/**
+ * The system clock. All timers share one Node timer, because thousands of leases start and end each
+ * second and few expire.
+ */
 export function realTime(): Time {
   const timers = timerHeap<() => void>();
   const { inFlight, track } = trackedWork();
@@ -79,7 +91,10 @@ export function realTime(): Time {
     if (dueAtMs === undefined) return disarm();
     if (armed && armed.dueAtMs <= dueAtMs) return;
     disarm();
-    armed = { dueAtMs, timer: setTimeout(fire, Math.min(Math.max(dueAtMs - nowMs(), 0), maxTimerMs)) };
+    armed = {
+      dueAtMs,
+      timer: setTimeout(fire, Math.min(Math.max(dueAtMs - nowMs(), 0), maxTimerMs)),
+    };
   };
   const fire = () => {
     armed = undefined;
@@ -114,12 +129,16 @@ export function realTime(): Time {
   };
 }
 
-/** A process that is never idle stops waiting after this many times the idle time that was asked for. */
+/**
+ * A process that is never idle stops waiting after this many times the idle time that was asked
+ * for.
+ */
 const busyFactor = 40;
 
 /**
- * Runs once the event loop has been idle for `idleMs` in total, and returns a cancel function. Time spent computing or waiting for a
- * core does not count, so a busy machine does not cut short a wait for work in this process.
+ * Runs once the event loop has been idle for `idleMs` in total, and returns a cancel function. Time
+ * spent computing or waiting for a core does not count, so a busy machine does not cut short a wait
+ * for work in this process.
  */
 function afterIdle(idleMs: number, run: () => void): () => void {
   const start = loop.eventLoopUtilization();
@@ -132,10 +151,16 @@ function afterIdle(idleMs: number, run: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
-/** How long, in real ms of idling, an advance waits for tracked work that does not end; such work may itself wait for time. */
+/**
+ * How long, in real ms of idling, an advance waits for tracked work that does not end; such work
+ * may itself wait for time.
+ */
 const maxIdleWaitMs = 250;
 
-/** A clock that moves only when a test advances it: `await time.advance(60_000)`. By default it starts on 1 January 2026, UTC. */
+/**
+ * A clock that moves only when a test advances it: `await time.advance(60_000)`. By default it
+ * starts on 1 January 2026, UTC.
+ */
 export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
   let nowMs = startAtMs;
   const timers = timerHeap<() => void>();
@@ -163,7 +188,11 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
       for (const wait of waits) await wait(step);
     };
     const runTimers = async () => {
-      for (let atMs = timers.nextAtMs(); atMs !== undefined && atMs <= untilMs; atMs = timers.nextAtMs()) {
+      for (
+        let atMs = timers.nextAtMs();
+        atMs !== undefined && atMs <= untilMs;
+        atMs = timers.nextAtMs()
+      ) {
         nowMs = Math.max(nowMs, atMs);
         await runDue();
         await waitForOutside('timers');

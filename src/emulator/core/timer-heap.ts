@@ -1,7 +1,10 @@
 /** Timers ordered by due time, and by insertion within the same due time. */
 export type TimerHeap<Value> = {
   add(dueAtMs: number, value: Value): Timer<Value>;
-  /** Releases the timer's value for garbage collection. Does nothing for a timer that was already taken. */
+  /**
+   * Releases the timer's value for garbage collection. Does nothing for a timer that was already
+   * taken.
+   */
   cancel(timer: Timer<Value>): void;
   /** The earliest due time. */
   nextAtMs(): number | undefined;
@@ -10,12 +13,19 @@ export type TimerHeap<Value> = {
   clear(): void;
 };
 
-export type Timer<Value> = { readonly dueAtMs: number; readonly serial: number; value: Value | undefined };
+export type Timer<Value> = {
+  readonly dueAtMs: number;
+  readonly serial: number;
+  value: Value | undefined;
+};
 
 const isBefore = (left: Timer<unknown>, right: Timer<unknown>) =>
   left.dueAtMs < right.dueAtMs || (left.dueAtMs === right.dueAtMs && left.serial < right.serial);
 
-/** Most leases end by an ack long before they are due, so cancelled timers are removed once they fill more than half of the heap. */
+/**
+ * Most leases end by an ack long before they are due, so cancelled timers are removed once they
+ * fill more than half of the heap.
+ */
 const minCancelledToSweep = 1_000;
 
 export function timerHeap<Value>(): TimerHeap<Value> {

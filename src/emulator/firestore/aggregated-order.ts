@@ -6,26 +6,40 @@ import { conditionsOf } from './query-limits.ts';
 import type { StructuredQuery } from './structured-query.ts';
 
 /**
- * The query as an aggregation runs it. A sum or an average is read from an index that holds its field, behind the query's own orders and in the
- * direction of the last one. So limit and offset count in that order, and only documents that have the field.
+ * The query as an aggregation runs it. A sum or an average is read from an index that holds its
+ * field, behind the query's own orders and in the direction of the last one. So limit and offset
+ * count in that order, and only documents that have the field.
  *
  * @throws INVALID_ARGUMENT where such a field would have to follow the document name
  */
-export function inAggregatedOrder(parent: string, query: StructuredQuery, aggregations: readonly Aggregation[]): StructuredQuery {
+export function inAggregatedOrder(
+  parent: string,
+  query: StructuredQuery,
+  aggregations: readonly Aggregation[],
+): StructuredQuery {
   const fields = new Set(aggregatedFields(aggregations).map(canonicalPath));
   if (fields.size === 0) return query;
   const { orders } = planQuery(parent, query);
-  const added = [...fields].filter((field) => !orders.some(({ fieldPath }) => fieldPath === field)).sort(comparePaths);
+  const added = [...fields]
+    .filter((field) => !orders.some(({ fieldPath }) => fieldPath === field))
+    .sort(comparePaths);
   if (added.length === 0) return query;
   if (usesName(query)) {
     const remedy = `order the query by ${added.join(' and ')} first, or leave ${nameField} out of its filters, orders and cursors`;
-    throw invalidArgument(`This query requires an index that has fields [${added.join(', ')}] after ${nameField}; ${remedy}`);
+    throw invalidArgument(
+      `This query requires an index that has fields [${added.join(', ')}] after ${nameField}; ${remedy}`,
+    );
   }
   const descending = orders.at(-1)?.descending;
   const all = [...orders.slice(0, -1), ...added.map((fieldPath) => ({ fieldPath, descending }))];
-  const orderBy = all.map((order) => ({ field: { fieldPath: order.fieldPath }, direction: order.descending ? 'DESCENDING' : 'ASCENDING' }));
+  const orderBy = all.map((order) => ({
+    field: { fieldPath: order.fieldPath },
+    direction: order.descending ? 'DESCENDING' : 'ASCENDING',
+  }));
   return { ...query, orderBy };
 }
 
 const usesName = ({ where, orderBy }: StructuredQuery): boolean =>
-  [...(where ? conditionsOf(where) : []), ...orderBy.map(({ field }) => field)].some((part) => part?.fieldPath === nameField);
+  [...(where ? conditionsOf(where) : []), ...orderBy.map(({ field }) => field)].some(
+    (part) => part?.fieldPath === nameField,
+  );

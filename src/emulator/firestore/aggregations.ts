@@ -7,24 +7,37 @@ import { doubleOf, integerOf, isNumber, nullOf, numberOf, type Value } from './v
 
 /** A `StructuredAggregationQuery.Aggregation` as it arrives. */
 export type Aggregation = { readonly alias: string } & (
-  | { readonly operator: 'count'; readonly count: { readonly upTo: { readonly value: string } | null } }
+  | {
+      readonly operator: 'count';
+      readonly count: { readonly upTo: { readonly value: string } | null };
+    }
   | { readonly operator: 'sum'; readonly sum: { readonly field: FieldReference | null } }
   | { readonly operator: 'avg'; readonly avg: { readonly field: FieldReference | null } }
 );
 
 const mostAggregations = 5;
 
-/** One value for each aggregation, under its alias. @param rows of the query as `inAggregatedOrder` gives it */
-export function aggregated(rows: readonly Row[], aggregations: readonly Aggregation[]): Record<string, Value> {
-  if (aggregations.length === 0) throw invalidArgument(`Aggregations can not be empty; a query needs 1 to ${mostAggregations}`);
+/**
+ * One value for each aggregation, under its alias.
+ * @param rows of the query as `inAggregatedOrder` gives it
+ */
+export function aggregated(
+  rows: readonly Row[],
+  aggregations: readonly Aggregation[],
+): Record<string, Value> {
+  if (aggregations.length === 0)
+    throw invalidArgument(`Aggregations can not be empty; a query needs 1 to ${mostAggregations}`);
   if (aggregations.length > mostAggregations)
-    throw invalidArgument(`the query has ${aggregations.length} aggregations; it needs 1 to ${mostAggregations}`);
+    throw invalidArgument(
+      `the query has ${aggregations.length} aggregations; it needs 1 to ${mostAggregations}`,
+    );
   const results: Record<string, Value> = {};
   let unnamed = 0;
   for (const aggregation of aggregations) {
     const alias = aggregation.alias || `field_${++unnamed}`;
     checkFieldName(alias);
-    if (Object.hasOwn(results, alias)) throw invalidArgument(`Aggregation aliases contain duplicate alias: ${alias}`);
+    if (Object.hasOwn(results, alias))
+      throw invalidArgument(`Aggregation aliases contain duplicate alias: ${alias}`);
     results[alias] = aggregate(rows, aggregation);
   }
   return results;
@@ -41,7 +54,11 @@ function aggregate(rows: readonly Row[], aggregation: Aggregation): Value {
       return sumOf(numbers(rows, fieldOf(aggregation.sum.field)));
     case 'avg': {
       const values = numbers(rows, fieldOf(aggregation.avg.field));
-      return values.length === 0 ? nullOf() : doubleOf(values.reduce((total, value) => total + Number(numberOf(value)), 0) / values.length);
+      return values.length === 0
+        ? nullOf()
+        : doubleOf(
+            values.reduce((total, value) => total + Number(numberOf(value)), 0) / values.length,
+          );
     }
     default:
       throw invalidArgument('an aggregation holds no operator');
@@ -51,20 +68,28 @@ function aggregate(rows: readonly Row[], aggregation: Aggregation): Value {
 /** The fields that an index has to hold besides those of the query. */
 export function aggregatedFields(aggregations: readonly Aggregation[]): string[] {
   return aggregations.flatMap((aggregation) => {
-    const field = aggregation.operator === 'sum' ? aggregation.sum.field : aggregation.operator === 'avg' ? aggregation.avg.field : null;
+    const field =
+      aggregation.operator === 'sum'
+        ? aggregation.sum.field
+        : aggregation.operator === 'avg'
+          ? aggregation.avg.field
+          : null;
     return field?.fieldPath ?? [];
   });
 }
 
 function fieldOf(field: FieldReference | null): Operand {
   if (!field) throw invalidArgument('an aggregation needs a field');
-  if (field.fieldPath === nameField) throw invalidArgument(`${nameField} has no sum and no average`);
+  if (field.fieldPath === nameField)
+    throw invalidArgument(`${nameField} has no sum and no average`);
   return operandOf(field.fieldPath);
 }
 
 /** What is no number does not count. */
 function numbers(rows: readonly Row[], operand: Operand): Value[] {
-  return rows.map(({ document }) => operand(document)).filter((value) => value !== undefined && isNumber(value)) as Value[];
+  return rows
+    .map(({ document }) => operand(document))
+    .filter((value) => value !== undefined && isNumber(value)) as Value[];
 }
 
 /** An integer while only integers are added and they fit; a double otherwise. */

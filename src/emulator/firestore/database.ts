@@ -15,7 +15,9 @@ export type TransactionOptions =
   | { readonly mode?: 'readWrite' }
   | { readonly mode: 'readOnly'; readonly readOnly: { readonly readTime: Timestamp | null } };
 
-/** Which version of the data a read wants to see; the fields of the wire, empty bytes being absent. */
+/**
+ * Which version of the data a read wants to see; the fields of the wire, empty bytes being absent.
+ */
 export type Consistency = {
   readonly transaction?: Buffer;
   readonly newTransaction?: TransactionOptions | null;
@@ -57,7 +59,9 @@ export type DatabaseParts = {
   readonly journal: DatabaseJournal;
   /** What was there when the process before ended. */
   readonly kept?: KeptDatabase | undefined;
-  /** How long a commit without a transaction waits for transactions that have read what it writes. */
+  /**
+   * How long a commit without a transaction waits for transactions that have read what it writes.
+   */
   readonly lockTimeoutMs: number;
   /** Whether this commit of a transaction is to be refused on purpose. */
   readonly abortsNext: () => boolean;
@@ -66,16 +70,27 @@ export type DatabaseParts = {
 
 const noneBegun = Buffer.alloc(0);
 
-const contention = (): RpcError => aborted('Too much contention on these documents. Please try again.');
+const contention = (): RpcError =>
+  aborted('Too much contention on these documents. Please try again.');
 
 /**
  * One database with its transactions.
  *
- * A transaction reads the present and remembers what it read. Whoever commits first wins: the commit ends every other transaction that
- * has read what it changes, so a live one has only read what still holds, and its commit is as if all of it happened at that instant.
- * Only a commit without a transaction waits, for those that had read before it came; it holds nothing meanwhile, so nothing deadlocks.
+ * A transaction reads the present and remembers what it read. Whoever commits first wins: the
+ * commit ends every other transaction that has read what it changes, so a live one has only read
+ * what still holds, and its commit is as if all of it happened at that instant. Only a commit
+ * without a transaction waits, for those that had read before it came; it holds nothing meanwhile,
+ * so nothing deadlocks.
  */
-export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abortsNext, countCommit }: DatabaseParts): Database {
+export function createDatabase({
+  name,
+  time,
+  journal,
+  kept,
+  lockTimeoutMs,
+  abortsNext,
+  countCommit,
+}: DatabaseParts): Database {
   /** The latest instant that a commit or a read has named: no later commit may bear it. */
   let namedAtMicros = kept?.committedAtMicros ?? 0;
   const documents = createDocuments(kept?.documents);
@@ -98,7 +113,12 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
   };
   const plan = (writes: readonly Write[]) => {
     try {
-      return planCommit(name, writes, documents.get, Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros + 1));
+      return planCommit(
+        name,
+        writes,
+        documents.get,
+        Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros + 1),
+      );
     } catch (error) {
       countCommit?.(writes, 'refused');
       throw error;
@@ -126,9 +146,13 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
   /** How to turn away each commit that waits. */
   const waiting = new Set<(error: RpcError) => void>();
   const whenEnded = async (holders: ReadonlySet<Transaction>): Promise<void> => {
-    const ends = [...holders].map((holder) => new Promise<void>((resolve) => holder.whenEnded.add(resolve)));
+    const ends = [...holders].map(
+      (holder) => new Promise<void>((resolve) => holder.whenEnded.add(resolve)),
+    );
     const { promise: turnedAway, reject } = Promise.withResolvers<never>();
-    const cancelTimeout = time.after(lockTimeoutMs, () => reject(aborted('Transaction lock timeout.')));
+    const cancelTimeout = time.after(lockTimeoutMs, () =>
+      reject(aborted('Transaction lock timeout.')),
+    );
     waiting.add(reject);
     try {
       await Promise.race([Promise.all(ends), turnedAway]);
@@ -138,10 +162,15 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     }
   };
 
-  const commitAlone = <Answer>(writes: readonly Write[], applied: (plan: CommitPlan) => Answer): Answer | Promise<Answer> => {
+  const commitAlone = <Answer>(
+    writes: readonly Write[],
+    applied: (plan: CommitPlan) => Answer,
+  ): Answer | Promise<Answer> => {
     const planned = plan(writes);
     const holders = locks.holdersOf(planned.changes.values());
-    return holders.size === 0 ? applied(planned) : whenEnded(holders).then(() => applied(plan(writes)));
+    return holders.size === 0
+      ? applied(planned)
+      : whenEnded(holders).then(() => applied(plan(writes)));
   };
 
   const commitTransaction = (writes: readonly Write[], id: string): CommitResponse => {
@@ -150,7 +179,8 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     const transaction = transactions.live(id);
     try {
       if (abortsNext()) throw contention();
-      if (transaction.snapshotAtMicros !== undefined && writes.length > 0) throw invalidArgument('a read-only transaction cannot write');
+      if (transaction.snapshotAtMicros !== undefined && writes.length > 0)
+        throw invalidArgument('a read-only transaction cannot write');
       const planned = plan(writes);
       // Its own locks go first: a transaction does not stand in its own way.
       locks.release(transaction);
@@ -163,7 +193,8 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     }
   };
 
-  const snapshotMicros = (readTime: Timestamp) => readableMicros(readTime, presentMicros(), past.knownSinceMicros());
+  const snapshotMicros = (readTime: Timestamp) =>
+    readableMicros(readTime, presentMicros(), past.knownSinceMicros());
   const begin = (options: TransactionOptions | null | undefined): Transaction => {
     if (options?.mode !== 'readOnly') return transactions.begin();
     const { readTime } = options.readOnly;
@@ -186,7 +217,8 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     ...snapshotAt(atMicros, documents, past),
   });
   const transactionReader = (transaction: Transaction): Reader => {
-    if (transaction.snapshotAtMicros !== undefined) return snapshotReader(transaction.snapshotAtMicros);
+    if (transaction.snapshotAtMicros !== undefined)
+      return snapshotReader(transaction.snapshotAtMicros);
     return {
       ...presentReader(),
       get(document) {
@@ -203,7 +235,8 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
 
   const close = () => {
     transactions.close();
-    for (const turnAway of waiting) turnAway(new RpcError(status.UNAVAILABLE, `the database ${name} was closed`));
+    for (const turnAway of waiting)
+      turnAway(new RpcError(status.UNAVAILABLE, `the database ${name} was closed`));
   };
 
   return {
@@ -218,7 +251,9 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     },
     begin: (options) => Buffer.from(begin(options).id),
     commit: (writes, transaction) =>
-      transaction.length > 0 ? commitTransaction(writes, transaction.toString()) : commitAlone(writes, apply),
+      transaction.length > 0
+        ? commitTransaction(writes, transaction.toString())
+        : commitAlone(writes, apply),
     commitOne: (write) =>
       commitAlone([write], (planned) => {
         apply(planned);

@@ -25,11 +25,26 @@ export type DatabasesParts = {
   readonly countCommit: CountCommit;
 };
 
-export function createDatabases({ time, faults, journal, lockTimeoutMs, countCommit }: DatabasesParts): Databases {
+export function createDatabases({
+  time,
+  faults,
+  journal,
+  lockTimeoutMs,
+  countCommit,
+}: DatabasesParts): Databases {
   const databases = new Map<string, Database>();
   const open = (name: string, kept?: KeptDatabase): Database => {
-    const abortsNext = () => faults.roll('abort-transaction', { rpc: 'Firestore.Commit', resource: name }) !== undefined;
-    const database = createDatabase({ name, time, journal: databaseJournal(journal, name), kept, lockTimeoutMs, abortsNext, countCommit });
+    const abortsNext = () =>
+      faults.roll('abort-transaction', { rpc: 'Firestore.Commit', resource: name }) !== undefined;
+    const database = createDatabase({
+      name,
+      time,
+      journal: databaseJournal(journal, name),
+      kept,
+      lockTimeoutMs,
+      abortsNext,
+      countCommit,
+    });
     databases.set(name, database);
     return database;
   };

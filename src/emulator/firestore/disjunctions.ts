@@ -2,8 +2,14 @@ import { invalidArgument } from '../core/grpc.ts';
 import { canonicalPath, nameField } from './paths.ts';
 import type { Filter } from './structured-query.ts';
 
-/** Fields that one way to satisfy a filter compares with a value, or looks for one in. What bounds a range is in the orders. */
-export type Disjunction = { readonly equal: ReadonlySet<string>; readonly contains: ReadonlySet<string> };
+/**
+ * Fields that one way to satisfy a filter compares with a value, or looks for one in. What bounds a
+ * range is in the orders.
+ */
+export type Disjunction = {
+  readonly equal: ReadonlySet<string>;
+  readonly contains: ReadonlySet<string>;
+};
 
 const nothing: Disjunction = { equal: new Set(), contains: new Set() };
 const limit = 30;
@@ -13,7 +19,9 @@ export function disjunctionsOf(filter: Filter | null): readonly Disjunction[] {
   switch (filter?.filterType) {
     case 'compositeFilter': {
       const parts = filter.compositeFilter.filters.map(disjunctionsOf);
-      return filter.compositeFilter.op === 'OR' ? checkDisjunctions(parts.flat()) : parts.reduce(product, [nothing]);
+      return filter.compositeFilter.op === 'OR'
+        ? checkDisjunctions(parts.flat())
+        : parts.reduce(product, [nothing]);
     }
     case 'fieldFilter':
       return [ofField(filter.fieldFilter.op, filter.fieldFilter.field?.fieldPath)];
@@ -30,10 +38,16 @@ export const memberships = new Set(['ARRAY_CONTAINS', 'ARRAY_CONTAINS_ANY']);
 function ofField(op: string, spelled = nameField): Disjunction {
   const fieldPath = canonicalPath(spelled);
   if (fieldPath === nameField) return nothing;
-  return { equal: new Set(equalities.has(op) ? [fieldPath] : []), contains: new Set(memberships.has(op) ? [fieldPath] : []) };
+  return {
+    equal: new Set(equalities.has(op) ? [fieldPath] : []),
+    contains: new Set(memberships.has(op) ? [fieldPath] : []),
+  };
 }
 
-function product(lefts: readonly Disjunction[], rights: readonly Disjunction[]): readonly Disjunction[] {
+function product(
+  lefts: readonly Disjunction[],
+  rights: readonly Disjunction[],
+): readonly Disjunction[] {
   const both = (left: Disjunction, right: Disjunction) => ({
     equal: new Set([...left.equal, ...right.equal]),
     contains: new Set([...left.contains, ...right.contains]),
@@ -42,6 +56,9 @@ function product(lefts: readonly Disjunction[], rights: readonly Disjunction[]):
 }
 
 export function checkDisjunctions<One>(disjunctions: readonly One[]): readonly One[] {
-  if (disjunctions.length > limit) throw invalidArgument(`the filter has ${disjunctions.length} disjunctions; the limit is ${limit}`);
+  if (disjunctions.length > limit)
+    throw invalidArgument(
+      `the filter has ${disjunctions.length} disjunctions; the limit is ${limit}`,
+    );
   return disjunctions;
 }

@@ -11,7 +11,10 @@ export type Change = {
   readonly after: StoredDocument | undefined;
 };
 
-export function inScope({ parent, collectionId, allDescendants }: Scope, collection: string): boolean {
+export function inScope(
+  { parent, collectionId, allDescendants }: Scope,
+  collection: string,
+): boolean {
   if (collectionId !== '' && !allDescendants) return collection === `${parent}/${collectionId}`;
   if (collectionId !== '' && idOf(collection) !== collectionId) return false;
   return allDescendants ? collection.startsWith(`${parent}/`) : parentOf(collection) === parent;
@@ -33,7 +36,9 @@ export type Documents = {
   get(name: string): StoredDocument | undefined;
   /** All of a scope, or among them at least those that fulfil the equalities. */
   scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
-  /** Those that may be rows of a query, in its order; `undefined` where `scan` finds them sooner. */
+  /**
+   * Those that may be rows of a query, in its order; `undefined` where `scan` finds them sooner.
+   */
   inOrder(plan: QueryPlan): Iterable<StoredDocument> | undefined;
   apply(changes: Iterable<Change>): void;
   /** Whole names of the collections that hold a document, at any depth below a path. */
@@ -51,7 +56,9 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
       const only = collections.get(`${scope.parent}/${scope.collectionId}`);
       return only ? [only] : [];
     }
-    return [...collections].filter(([path]) => inScope(scope, path)).map(([, collection]) => collection);
+    return [...collections]
+      .filter(([path]) => inScope(scope, path))
+      .map(([, collection]) => collection);
   };
   const applyOne = ({ name, before, after }: Change) => {
     if (before === after) return;
@@ -65,21 +72,30 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
     if (collection.documents.size === 0) collections.delete(path);
   };
 
-  for (const document of kept) applyOne({ name: document.name, before: undefined, after: document });
+  for (const document of kept)
+    applyOne({ name: document.name, before: undefined, after: document });
   return {
     get: (name) => collections.get(parentOf(name))?.documents.get(name),
     *scan(scope, equalities = []) {
-      for (const { documents, index } of inCollections(scope)) yield* (index.candidates(equalities) ?? documents).values();
+      for (const { documents, index } of inCollections(scope))
+        yield* (index.candidates(equalities) ?? documents).values();
     },
     inOrder(plan) {
       const [collection, ...others] = inCollections(plan.scope);
       const count = plan.offset + plan.limit;
-      if (!collection || others.length > 0 || collection.documents.size < Math.max(count, leastSorted)) return undefined;
+      if (
+        !collection ||
+        others.length > 0 ||
+        collection.documents.size < Math.max(count, leastSorted)
+      )
+        return undefined;
       const { documents, index, orders } = collection;
       // Of few documents that fit, hardly one stands at the beginning.
       const fitting = index.candidates(plan.equalities)?.size ?? documents.size;
       if (fitting * fitting < count * documents.size) return undefined;
-      const name = JSON.stringify(plan.orders.map(({ fieldPath, descending }) => [fieldPath, descending]));
+      const name = JSON.stringify(
+        plan.orders.map(({ fieldPath, descending }) => [fieldPath, descending]),
+      );
       const order = orders.get(name) ?? createOrderIndex(plan, documents.values());
       orders.set(name, order);
       const [oldest = ''] = orders.keys();
@@ -89,7 +105,8 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
     apply(changes) {
       for (const change of changes) applyOne(change);
     },
-    collectionsBelow: (path) => [...collections.keys()].filter((name) => name.startsWith(`${path}/`)),
+    collectionsBelow: (path) =>
+      [...collections.keys()].filter((name) => name.startsWith(`${path}/`)),
     *all() {
       for (const { documents } of collections.values()) yield* documents.values();
     },

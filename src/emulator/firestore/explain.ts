@@ -13,7 +13,9 @@ export type Cost = {
 
 /** A `PlanSummary` on its way. */
 export function planSummaryOf(indexes: readonly CompositeIndex[]) {
-  const scopes = new Map(indexes.map(({ queryScope, fields }) => [propertiesOf(fields), queryScope]));
+  const scopes = new Map(
+    indexes.map(({ queryScope, fields }) => [propertiesOf(fields), queryScope]),
+  );
   return {
     indexesUsed: [...scopes].map(([properties, scope]) =>
       structOf([
@@ -25,7 +27,10 @@ export function planSummaryOf(indexes: readonly CompositeIndex[]) {
 }
 
 /** An `ExecutionStats` on its way. */
-export function executionStatsOf({ results, documents, indexEntries, reads }: Cost, tookMs: number) {
+export function executionStatsOf(
+  { results, documents, indexEntries, reads }: Cost,
+  tookMs: number,
+) {
   return {
     resultsReturned: results,
     readOperations: reads,
@@ -42,7 +47,10 @@ export function executionStatsOf({ results, documents, indexEntries, reads }: Co
 function propertiesOf(fields: readonly IndexField[]): string {
   const last = fields.at(-1);
   const name: IndexField = { fieldPath: nameField, order: last?.order ?? 'ASCENDING' };
-  const all = last?.fieldPath === nameField ? fields : fields.toSpliced(last?.vectorConfig ? -1 : fields.length, 0, name);
+  const all =
+    last?.fieldPath === nameField
+      ? fields
+      : fields.toSpliced(last?.vectorConfig ? -1 : fields.length, 0, name);
   return `(${all.map((field) => `${field.fieldPath} ${modeOf(field)}`).join(', ')})`;
 }
 
@@ -52,5 +60,7 @@ function modeOf({ order, arrayConfig, vectorConfig }: IndexField): string {
 }
 
 function structOf(entries: readonly (readonly [name: string, text: string])[]) {
-  return { fields: Object.fromEntries(entries.map(([name, stringValue]) => [name, { stringValue }])) };
+  return {
+    fields: Object.fromEntries(entries.map(([name, stringValue]) => [name, { stringValue }])),
+  };
 }

@@ -16,7 +16,10 @@ export function fieldAt(fields: Fields, path: FieldPath): Value | undefined {
   return value;
 }
 
-/** The fields with one value put at a path, or taken away; what stands in the way of a path is replaced by a map. */
+/**
+ * The fields with one value put at a path, or taken away; what stands in the way of a path is
+ * replaced by a map.
+ */
 export function withField(fields: Fields, path: FieldPath, value: Value | undefined): Fields {
   const [name = '', ...rest] = path;
   if (rest.length === 0) {
@@ -25,7 +28,8 @@ export function withField(fields: Fields, path: FieldPath, value: Value | undefi
     return kept;
   }
   const child = own(fields, name);
-  if (child?.valueType === 'mapValue') return { ...fields, [name]: mapOf(withField(child.mapValue.fields, rest, value)) };
+  if (child?.valueType === 'mapValue')
+    return { ...fields, [name]: mapOf(withField(child.mapValue.fields, rest, value)) };
   return value ? { ...fields, [name]: mapOf(withField({}, rest, value)) } : fields;
 }
 

@@ -3,7 +3,15 @@ import { fieldAt } from './fields.ts';
 import { canonicalPath, nameField, parseFieldPath, parseQueriedPath } from './paths.ts';
 import type { FieldReference, Filter } from './structured-query.ts';
 import type { TextEquality } from './text-index.ts';
-import { compareValues, equalValues, isNaNValue, referenceOf, type StoredDocument, typeOrder, type Value } from './values.ts';
+import {
+  compareValues,
+  equalValues,
+  isNaNValue,
+  referenceOf,
+  type StoredDocument,
+  typeOrder,
+  type Value,
+} from './values.ts';
 
 export type Predicate = (document: StoredDocument) => boolean;
 
@@ -28,13 +36,21 @@ export type CompiledFilter = {
 };
 
 /** The value is the least that fits, the greatest, or both. */
-export type Bound = { readonly fieldPath: string; readonly value: Value; readonly isLeast: boolean; readonly isGreatest: boolean };
+export type Bound = {
+  readonly fieldPath: string;
+  readonly value: Value;
+  readonly isLeast: boolean;
+  readonly isGreatest: boolean;
+};
 
 export function compileFilter(filter: Filter | null): CompiledFilter {
   if (!filter) return { test: () => true, inequalities: [], equalities: [], bounds: [] };
   switch (filter.filterType) {
     case 'compositeFilter':
-      return compileComposite(filter.compositeFilter.op, filter.compositeFilter.filters.map(compileFilter));
+      return compileComposite(
+        filter.compositeFilter.op,
+        filter.compositeFilter.filters.map(compileFilter),
+      );
     case 'unaryFilter':
       return compileUnary(filter.unaryFilter);
     case 'fieldFilter':
@@ -49,8 +65,20 @@ function compileComposite(op: string, parts: readonly CompiledFilter[]): Compile
   const inequalities = parts.flatMap((part) => part.inequalities);
   const equalities = parts.flatMap((part) => part.equalities);
   const bounds = parts.flatMap((part) => part.bounds);
-  if (op === 'AND') return { inequalities, equalities, bounds, test: (document) => parts.every(({ test }) => test(document)) };
-  if (op === 'OR') return { inequalities, equalities: [], bounds: [], test: (document) => parts.some(({ test }) => test(document)) };
+  if (op === 'AND')
+    return {
+      inequalities,
+      equalities,
+      bounds,
+      test: (document) => parts.every(({ test }) => test(document)),
+    };
+  if (op === 'OR')
+    return {
+      inequalities,
+      equalities: [],
+      bounds: [],
+      test: (document) => parts.some(({ test }) => test(document)),
+    };
   throw invalidArgument(`composite operator ${op} is not known`);
 }
 
@@ -64,16 +92,30 @@ const unaryOperators = {
 } as const;
 
 function compileUnary({ field, op }: { field: FieldReference | null; op: string }): CompiledFilter {
-  const operator = Object.hasOwn(unaryOperators, op) ? unaryOperators[op as keyof typeof unaryOperators] : undefined;
+  const operator = Object.hasOwn(unaryOperators, op)
+    ? unaryOperators[op as keyof typeof unaryOperators]
+    : undefined;
   if (!operator) throw invalidArgument(`unary operator ${op} is not known`);
   return compileField({ field, ...operator });
 }
 
-const inequalityOperators = new Set(['LESS_THAN', 'LESS_THAN_OR_EQUAL', 'GREATER_THAN', 'GREATER_THAN_OR_EQUAL', 'NOT_EQUAL', 'NOT_IN']);
+const inequalityOperators = new Set([
+  'LESS_THAN',
+  'LESS_THAN_OR_EQUAL',
+  'GREATER_THAN',
+  'GREATER_THAN_OR_EQUAL',
+  'NOT_EQUAL',
+  'NOT_IN',
+]);
 
-function compileField(filter: { field: FieldReference | null; op: string; value: Value | null }): CompiledFilter {
+function compileField(filter: {
+  field: FieldReference | null;
+  op: string;
+  value: Value | null;
+}): CompiledFilter {
   const { field, op, value } = filter;
-  if (!field || !value?.valueType) throw invalidArgument('a field filter needs a field and a value');
+  if (!field || !value?.valueType)
+    throw invalidArgument('a field filter needs a field and a value');
   const fieldPath = canonicalPath(field.fieldPath);
   if (fieldPath === nameField) checkNames(op, value);
   const accepts = comparison(op, value);
@@ -105,11 +147,15 @@ function textEquality(fieldPath: string, value: Value): TextEquality[] {
 function checkNames(op: string, value: Value): void {
   const names = op === 'IN' || op === 'NOT_IN' ? choicesOf(op, value) : [value];
   for (const name of names) {
-    if (name.valueType !== 'referenceValue') throw invalidArgument(`a filter on ${nameField} needs a document reference`);
+    if (name.valueType !== 'referenceValue')
+      throw invalidArgument(`a filter on ${nameField} needs a document reference`);
   }
 }
 
-/** Only values of the same type lie in a range, and NaN in none; `!=` and `not-in` find every other type, but never null. */
+/**
+ * Only values of the same type lie in a range, and NaN in none; `!=` and `not-in` find every other
+ * type, but never null.
+ */
 function comparison(op: string, wanted: Value): (held: Value) => boolean {
   const order = isFindable(wanted) ? typeOrder(wanted) : undefined;
   const inRange = (fits: (compared: number) => boolean) => (held: Value) =>
@@ -138,7 +184,10 @@ function comparison(op: string, wanted: Value): (held: Value) => boolean {
   }
 }
 
-function membership(op: 'IN' | 'NOT_IN' | 'ARRAY_CONTAINS_ANY', choices: readonly Value[]): (held: Value) => boolean {
+function membership(
+  op: 'IN' | 'NOT_IN' | 'ARRAY_CONTAINS_ANY',
+  choices: readonly Value[],
+): (held: Value) => boolean {
   const chosen = (held: Value) => choices.some((choice) => equalValues(held, choice));
   const found = (held: Value) => isFindable(held) && chosen(held);
   if (op === 'IN') return found;
@@ -147,7 +196,9 @@ function membership(op: 'IN' | 'NOT_IN' | 'ARRAY_CONTAINS_ANY', choices: readonl
   return (held) => !neverMatches && held.valueType !== 'nullValue' && !chosen(held);
 }
 
-/** Null and NaN are found by equality alone: not among choices or items, and they bound no range. */
+/**
+ * Null and NaN are found by equality alone: not among choices or items, and they bound no range.
+ */
 const isFindable = (value: Value) => value.valueType !== 'nullValue' && !isNaNValue(value);
 
 function choicesOf(op: string, value: Value): readonly Value[] {

@@ -6,7 +6,11 @@ export type IndexField = {
   readonly arrayConfig?: 'CONTAINS';
   readonly vectorConfig?: { readonly dimension: number; readonly flat?: object };
 };
-export type CompositeIndex = { readonly collectionGroup: string; readonly queryScope: QueryScope; readonly fields: readonly IndexField[] };
+export type CompositeIndex = {
+  readonly collectionGroup: string;
+  readonly queryScope: QueryScope;
+  readonly fields: readonly IndexField[];
+};
 
 /** What a field of a collection group has in place of the automatic indexes. */
 export type FieldOverride = {
@@ -15,14 +19,20 @@ export type FieldOverride = {
   readonly fieldPath: string;
   /** Documents go once this timestamp has passed, when they are swept. */
   readonly ttl?: boolean;
-  readonly indexes?: readonly (Omit<IndexField, 'fieldPath'> & { readonly queryScope?: QueryScope })[];
+  readonly indexes?: readonly (Omit<IndexField, 'fieldPath'> & {
+    readonly queryScope?: QueryScope;
+  })[];
 };
 
 /** The content of a `firestore.indexes.json`. */
-export type IndexDefinitions = { readonly indexes?: readonly CompositeIndex[]; readonly fieldOverrides?: readonly FieldOverride[] };
+export type IndexDefinitions = {
+  readonly indexes?: readonly CompositeIndex[];
+  readonly fieldOverrides?: readonly FieldOverride[];
+};
 
 /**
- * The definitions as Firestore has them today; those of its first API are taken too, as `firebase deploy` does.
+ * The definitions as Firestore has them today; those of its first API are taken too, as
+ * `firebase deploy` does.
  *
  * @throws Error that names the entry which is wrong
  */
@@ -32,15 +42,28 @@ export function checkIndexes(given: unknown): IndexDefinitions {
   for (const [index, entry] of indexes.entries()) {
     const fields = isObject(entry) && Array.isArray(entry.fields) ? entry.fields : [];
     const isRight =
-      isObject(entry) && isText(entry.collectionGroup) && isScope(entry.queryScope) && fields.length > 0 && fields.every(isField);
+      isObject(entry) &&
+      isText(entry.collectionGroup) &&
+      isScope(entry.queryScope) &&
+      fields.length > 0 &&
+      fields.every(isField);
     if (!isRight)
-      throw new Error(`indexes[${index}] needs collectionGroup, queryScope and fields, each with fieldPath and order or arrayConfig`);
+      throw new Error(
+        `indexes[${index}] needs collectionGroup, queryScope and fields, each with fieldPath and order or arrayConfig`,
+      );
   }
   for (const [index, entry] of entriesOf(given, 'fieldOverrides').entries()) {
     const modes = isObject(entry) ? (entry.indexes ?? []) : undefined;
     const isRight =
-      isObject(entry) && isText(entry.collectionGroup) && isText(entry.fieldPath) && Array.isArray(modes) && modes.every(isMode);
-    if (!isRight) throw new Error(`fieldOverrides[${index}] needs collectionGroup, fieldPath and indexes, each with order or arrayConfig`);
+      isObject(entry) &&
+      isText(entry.collectionGroup) &&
+      isText(entry.fieldPath) &&
+      Array.isArray(modes) &&
+      modes.every(isMode);
+    if (!isRight)
+      throw new Error(
+        `fieldOverrides[${index}] needs collectionGroup, fieldPath and indexes, each with order or arrayConfig`,
+      );
   }
   return given.indexes === undefined ? given : { ...given, indexes: indexes as CompositeIndex[] };
 }
@@ -53,17 +76,32 @@ function entriesOf(given: Record<string, unknown>, list: string): readonly unkno
 
 function indexOfToday(entry: unknown): unknown {
   if (!isObject(entry)) return entry;
-  const { collectionId, collectionGroup = collectionId, queryScope = 'COLLECTION', fields, ...rest } = entry;
-  return { ...rest, collectionGroup, queryScope, fields: Array.isArray(fields) ? fields.map(fieldOfToday) : fields };
+  const {
+    collectionId,
+    collectionGroup = collectionId,
+    queryScope = 'COLLECTION',
+    fields,
+    ...rest
+  } = entry;
+  return {
+    ...rest,
+    collectionGroup,
+    queryScope,
+    fields: Array.isArray(fields) ? fields.map(fieldOfToday) : fields,
+  };
 }
 
 function fieldOfToday(field: unknown): unknown {
   if (!isObject(field) || field.mode === undefined) return field;
   const { mode, ...rest } = field;
-  return { ...(mode === 'ARRAY_CONTAINS' ? { arrayConfig: 'CONTAINS' } : { order: mode }), ...rest };
+  return {
+    ...(mode === 'ARRAY_CONTAINS' ? { arrayConfig: 'CONTAINS' } : { order: mode }),
+    ...rest,
+  };
 }
 
-const isObject = (given: unknown): given is Record<string, unknown> => typeof given === 'object' && given !== null && !Array.isArray(given);
+const isObject = (given: unknown): given is Record<string, unknown> =>
+  typeof given === 'object' && given !== null && !Array.isArray(given);
 const isText = (given: unknown) => typeof given === 'string' && given !== '';
 const isScope = (given: unknown) => given === 'COLLECTION' || given === 'COLLECTION_GROUP';
 const isField = (given: unknown) => isObject(given) && isText(given.fieldPath) && isMode(given);
@@ -71,5 +109,10 @@ const isField = (given: unknown) => isObject(given) && isText(given.fieldPath) &
 function isMode(given: unknown): boolean {
   if (!isObject(given)) return false;
   const { order, arrayConfig, vectorConfig } = given;
-  return order === 'ASCENDING' || order === 'DESCENDING' || arrayConfig === 'CONTAINS' || isObject(vectorConfig);
+  return (
+    order === 'ASCENDING' ||
+    order === 'DESCENDING' ||
+    arrayConfig === 'CONTAINS' ||
+    isObject(vectorConfig)
+  );
 }

@@ -1,6 +1,11 @@
 import { failedPrecondition } from '../core/grpc.ts';
 import { type Disjunction, disjunctionsOf } from './disjunctions.ts';
-import type { CompositeIndex, IndexDefinitions, IndexField, QueryScope } from './index-definitions.ts';
+import type {
+  CompositeIndex,
+  IndexDefinitions,
+  IndexField,
+  QueryScope,
+} from './index-definitions.ts';
 import { nameField } from './paths.ts';
 import { planQuery } from './query.ts';
 import type { QueryPlan } from './query-plan.ts';
@@ -10,27 +15,42 @@ import type { StructuredQuery } from './structured-query.ts';
 /** Plans a query, and in strict mode refuses one that production would have no index for. */
 export type Planner = (parent: string, query: StructuredQuery) => QueryPlan;
 
-/** @param indexesOf what there is besides the automatic indexes; without them every query is served */
+/**
+ * @param indexesOf what there is besides the automatic indexes; without them every query is served
+ */
 export function createPlanner(indexesOf: IndexesOf): Planner {
   return (parent, query) => {
     const plan = planQuery(parent, query);
-    const definitions = plan.scope.collectionId === '' ? undefined : indexesOf(plan.scope.collectionId);
-    if (definitions) for (const disjunction of disjunctionsOf(query.where)) requireIndex(definitions, needOf(plan, disjunction));
+    const definitions =
+      plan.scope.collectionId === '' ? undefined : indexesOf(plan.scope.collectionId);
+    if (definitions)
+      for (const disjunction of disjunctionsOf(query.where))
+        requireIndex(definitions, needOf(plan, disjunction));
     return plan;
   };
 }
 
-/** The indexes that fit a query exactly. Where nothing is sorted, those of single fields are merged. */
+/**
+ * The indexes that fit a query exactly. Where nothing is sorted, those of single fields are merged.
+ */
 export function indexesFor(plan: QueryPlan, query: StructuredQuery): CompositeIndex[] {
   return disjunctionsOf(query.where).flatMap((disjunction) => {
     const { compared, sorted, ...within } = needOf(plan, disjunction);
     if (sorted.length > 0) return [{ ...within, fields: [...compared, ...sorted] }];
-    const name: IndexField = { fieldPath: nameField, order: plan.orders.at(-1)?.descending ? 'DESCENDING' : 'ASCENDING' };
-    return compared.length === 0 ? [{ ...within, fields: [name] }] : compared.map((field) => ({ ...within, fields: [field, name] }));
+    const name: IndexField = {
+      fieldPath: nameField,
+      order: plan.orders.at(-1)?.descending ? 'DESCENDING' : 'ASCENDING',
+    };
+    return compared.length === 0
+      ? [{ ...within, fields: [name] }]
+      : compared.map((field) => ({ ...within, fields: [field, name] }));
   });
 }
 
-/** Fields that are compared with a value, in any order, and after them those that are sorted by, in this one. */
+/**
+ * Fields that are compared with a value, in any order, and after them those that are sorted by, in
+ * this one.
+ */
 type Need = {
   readonly collectionGroup: string;
   readonly queryScope: QueryScope;
@@ -41,7 +61,10 @@ type Need = {
 function needOf({ scope, orders, vector }: QueryPlan, { equal, contains }: Disjunction): Need {
   const sorted: IndexField[] = orders
     .filter(({ fieldPath }) => !equal.has(fieldPath))
-    .map(({ fieldPath, descending }) => ({ fieldPath, order: descending ? 'DESCENDING' : 'ASCENDING' }));
+    .map(({ fieldPath, descending }) => ({
+      fieldPath,
+      order: descending ? 'DESCENDING' : 'ASCENDING',
+    }));
   return {
     collectionGroup: scope.collectionId,
     queryScope: scope.allDescendants ? 'COLLECTION_GROUP' : 'COLLECTION',
@@ -51,20 +74,28 @@ function needOf({ scope, orders, vector }: QueryPlan, { equal, contains }: Disju
     ],
     sorted: [
       ...withoutName(sorted),
-      ...(vector ? [{ fieldPath: vector.fieldPath, vectorConfig: { dimension: vector.dimension, flat: {} } }] : []),
+      ...(vector
+        ? [{ fieldPath: vector.fieldPath, vectorConfig: { dimension: vector.dimension, flat: {} } }]
+        : []),
     ],
   };
 }
 
-/** Every index ends with the name anyhow, in the direction of the field before it; one of vectors has it in front of them. */
+/**
+ * Every index ends with the name anyhow, in the direction of the field before it; one of vectors
+ * has it in front of them.
+ */
 function withoutName(fields: readonly IndexField[]): readonly IndexField[] {
   const [before, last] = [fields.at(-2), fields.at(-1)];
   if (last?.vectorConfig) return [...withoutName(fields.slice(0, -1)), last];
-  return last?.fieldPath === nameField && (before?.order ?? last.order) === last.order ? fields.slice(0, -1) : fields;
+  return last?.fieldPath === nameField && (before?.order ?? last.order) === last.order
+    ? fields.slice(0, -1)
+    : fields;
 }
 
 /**
- * An index serves what it compares in front of exactly the sorted fields. Several are merged: together they have to compare every field.
+ * An index serves what it compares in front of exactly the sorted fields. Several are merged:
+ * together they have to compare every field.
  *
  * @see the firestore documentation, "Taking advantage of index merging"
  */
@@ -77,24 +108,42 @@ function requireIndex(definitions: IndexDefinitions, need: Need): void {
   const uncovered = compared.filter((field) => !served.some((fields) => fields.includes(field)));
   const isSorted = sorted.length === 0 || served.length > 0;
   if (uncovered.length === 0 && isSorted) return;
-  throw failedPrecondition(`The query requires an index. firestore.indexes.json needs ${missing(need, uncovered)}`);
+  throw failedPrecondition(
+    `The query requires an index. firestore.indexes.json needs ${missing(need, uncovered)}`,
+  );
 }
 
 /** The automatic and overridden indexes of the fields concerned, and the composite ones. */
-function candidates({ indexes = [], fieldOverrides = [] }: IndexDefinitions, need: Need): (readonly IndexField[])[] {
+function candidates(
+  { indexes = [], fieldOverrides = [] }: IndexDefinitions,
+  need: Need,
+): (readonly IndexField[])[] {
   const composite = indexes.filter(
-    ({ collectionGroup, queryScope }) => collectionGroup === need.collectionGroup && queryScope === need.queryScope,
+    ({ collectionGroup, queryScope }) =>
+      collectionGroup === need.collectionGroup && queryScope === need.queryScope,
   );
-  const overrides = fieldOverrides.filter(({ collectionGroup }) => collectionGroup === need.collectionGroup);
+  const overrides = fieldOverrides.filter(
+    ({ collectionGroup }) => collectionGroup === need.collectionGroup,
+  );
   const single = [...need.compared, ...need.sorted].flatMap(({ fieldPath }) => {
-    const override = [...ancestors(fieldPath), '*'].map((path) => overrides.find((entry) => entry.fieldPath === path)).find(Boolean);
-    const modes = override?.indexes?.filter(({ queryScope = 'COLLECTION' }) => queryScope === need.queryScope);
-    return (modes ?? (need.queryScope === 'COLLECTION' ? automatic : [])).map((mode) => [{ ...mode, fieldPath }]);
+    const override = [...ancestors(fieldPath), '*']
+      .map((path) => overrides.find((entry) => entry.fieldPath === path))
+      .find(Boolean);
+    const modes = override?.indexes?.filter(
+      ({ queryScope = 'COLLECTION' }) => queryScope === need.queryScope,
+    );
+    return (modes ?? (need.queryScope === 'COLLECTION' ? automatic : [])).map((mode) => [
+      { ...mode, fieldPath },
+    ]);
   });
   return [...composite.map(({ fields }) => withoutName(fields)), ...single];
 }
 
-const automatic = [{ order: 'ASCENDING' }, { order: 'DESCENDING' }, { arrayConfig: 'CONTAINS' }] as const;
+const automatic = [
+  { order: 'ASCENDING' },
+  { order: 'DESCENDING' },
+  { arrayConfig: 'CONTAINS' },
+] as const;
 
 /** The path and the maps around it, whose override it inherits. */
 function ancestors(fieldPath: string): string[] {
@@ -103,16 +152,22 @@ function ancestors(fieldPath: string): string[] {
 }
 
 /** The compared fields that an index serves; undefined where it is of no use. */
-function servedBy(fields: readonly IndexField[], { compared, sorted }: Need): IndexField[] | undefined {
+function servedBy(
+  fields: readonly IndexField[],
+  { compared, sorted }: Need,
+): IndexField[] | undefined {
   const front = fields.slice(0, Math.max(fields.length - sorted.length, 0));
   const end = fields.slice(front.length);
-  if (end.length !== sorted.length || !end.every((field, index) => isSame(field, sorted[index]))) return undefined;
+  if (end.length !== sorted.length || !end.every((field, index) => isSame(field, sorted[index])))
+    return undefined;
   const found = front.map((field) => compared.find((wanted) => serves(field, wanted)));
   return found.every((field) => field !== undefined) ? found : undefined;
 }
 
 const isSame = (field: IndexField, wanted: IndexField | undefined) =>
-  field.fieldPath === wanted?.fieldPath && field.order === wanted.order && dimensionOf(field) === dimensionOf(wanted);
+  field.fieldPath === wanted?.fieldPath &&
+  field.order === wanted.order &&
+  dimensionOf(field) === dimensionOf(wanted);
 const dimensionOf = ({ vectorConfig }: IndexField) => Number(vectorConfig?.dimension ?? 0);
 
 /** For equality the direction is all the same. */
@@ -121,7 +176,10 @@ function serves(field: IndexField, wanted: IndexField): boolean {
   return wanted.arrayConfig ? field.arrayConfig === wanted.arrayConfig : field.order !== undefined;
 }
 
-function missing({ collectionGroup, queryScope, compared, sorted }: Need, uncovered: readonly IndexField[]): string {
+function missing(
+  { collectionGroup, queryScope, compared, sorted }: Need,
+  uncovered: readonly IndexField[],
+): string {
   const fields = [...compared, ...sorted];
   const [first] = sorted.length === 0 ? uncovered : fields;
   if (first && !first.vectorConfig && (fields.length === 1 || sorted.length === 0)) {

@@ -5,10 +5,17 @@ import { databaseOf } from './paths.ts';
 import type { StoredDocument } from './values.ts';
 import type { WriteResult } from './writes.ts';
 
-export type CommitResponse = { readonly writeResults: readonly WriteResult[]; readonly commitTime: Timestamp };
+export type CommitResponse = {
+  readonly writeResults: readonly WriteResult[];
+  readonly commitTime: Timestamp;
+};
 
 /** What the commit of a transaction answers when it is repeated, and until when it is. */
-export type KeptOutcome = { readonly id: string; readonly response: CommitResponse; readonly forgetAtMs: number };
+export type KeptOutcome = {
+  readonly id: string;
+  readonly response: CommitResponse;
+  readonly forgetAtMs: number;
+};
 
 /** One database as it was when the process before ended. */
 export type KeptDatabase = {
@@ -29,7 +36,11 @@ export type DatabaseJournal = {
   erase(documents: Iterable<StoredDocument>): void;
 };
 
-const kinds = { databases: 'firestore databases', documents: 'firestore documents', outcomes: 'firestore outcomes' } as const;
+const kinds = {
+  databases: 'firestore databases',
+  documents: 'firestore documents',
+  outcomes: 'firestore outcomes',
+} as const;
 
 type OutcomeRecord = KeptOutcome & { readonly database: string };
 
@@ -42,7 +53,8 @@ export function databaseJournal(journal: Journal, database: string): DatabaseJou
         else if (before) journal.delete(kinds.documents, name);
       }
     },
-    remember: (outcome) => journal.put(kinds.outcomes, outcome.id, { ...outcome, database } satisfies OutcomeRecord),
+    remember: (outcome) =>
+      journal.put(kinds.outcomes, outcome.id, { ...outcome, database } satisfies OutcomeRecord),
     forget: (transactionId) => journal.delete(kinds.outcomes, transactionId),
     erase(documents) {
       journal.delete(kinds.databases, database);
@@ -52,8 +64,13 @@ export function databaseJournal(journal: Journal, database: string): DatabaseJou
 }
 
 export function keptDatabases(journal: Journal): KeptDatabase[] {
-  const documents = Map.groupBy(valuesOf<StoredDocument>(journal, kinds.documents), ({ name }) => databaseOf(name));
-  const outcomes = Map.groupBy(valuesOf<OutcomeRecord>(journal, kinds.outcomes), ({ database }) => database);
+  const documents = Map.groupBy(valuesOf<StoredDocument>(journal, kinds.documents), ({ name }) =>
+    databaseOf(name),
+  );
+  const outcomes = Map.groupBy(
+    valuesOf<OutcomeRecord>(journal, kinds.outcomes),
+    ({ database }) => database,
+  );
   return [...journal.load<number>(kinds.databases)].map(([name, committedAtMicros]) => ({
     name,
     committedAtMicros,

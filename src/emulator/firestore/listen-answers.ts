@@ -16,18 +16,38 @@ export function targetAnswer(targetChangeType: TargetChangeType, targetId: numbe
 }
 
 /** About one target as of an instant; a client that has got this far can resume from here. */
-export function targetAnswerAt(targetChangeType: TargetChangeType, targetId: number, readTime: Timestamp): ListenAnswer {
-  return { targetChange: { targetChangeType, targetIds: [targetId], readTime, resumeToken: tokenOf(readTime) } };
+export function targetAnswerAt(
+  targetChangeType: TargetChangeType,
+  targetId: number,
+  readTime: Timestamp,
+): ListenAnswer {
+  return {
+    targetChange: {
+      targetChangeType,
+      targetIds: [targetId],
+      readTime,
+      resumeToken: tokenOf(readTime),
+    },
+  };
 }
 
 /** All targets are as of this instant: only now the client shows what came before. */
 export function snapshotAnswer(readTime: Timestamp): ListenAnswer {
-  return { targetChange: { targetChangeType: 'NO_CHANGE', targetIds: [], readTime, resumeToken: tokenOf(readTime) } };
+  return {
+    targetChange: {
+      targetChangeType: 'NO_CHANGE',
+      targetIds: [],
+      readTime,
+      resumeToken: tokenOf(readTime),
+    },
+  };
 }
 
 /** The target is not listened to, and why. */
 export function refusal(targetId: number, { code, message }: RpcError): ListenAnswer {
-  return { targetChange: { targetChangeType: 'REMOVE', targetIds: [targetId], cause: { code, message } } };
+  return {
+    targetChange: { targetChangeType: 'REMOVE', targetIds: [targetId], cause: { code, message } },
+  };
 }
 
 export type Shown = {
@@ -38,9 +58,14 @@ export type Shown = {
 };
 
 /** What left a view is deleted, or only no longer part of it. */
-export function changeAnswers({ shown, gone }: ViewChange, { targetId, select, exists, readTime }: Shown): ListenAnswer[] {
+export function changeAnswers(
+  { shown, gone }: ViewChange,
+  { targetId, select, exists, readTime }: Shown,
+): ListenAnswer[] {
   const answer = answering(select);
-  const changed = (document: StoredDocument) => ({ documentChange: { document: answer(document), targetIds: [targetId] } });
+  const changed = (document: StoredDocument) => ({
+    documentChange: { document: answer(document), targetIds: [targetId] },
+  });
   const left = (name: string) => {
     const leaving = { document: name, readTime, removedTargetIds: [targetId] };
     return exists(name) ? { documentRemove: leaving } : { documentDelete: leaving };

@@ -1,11 +1,26 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../core/grpc.ts';
+import {
+  afterCall,
+  beforeCall,
+  type CallParts,
+  invalidArgument,
+  RpcError,
+  status,
+  wireError,
+} from '../core/grpc.ts';
 import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
 import type { Change } from './documents.ts';
 import type { Planner } from './indexes.ts';
 import { timestampOf } from './instants.ts';
-import { changeAnswers, type ListenAnswer, refusal, snapshotAnswer, targetAnswer, targetAnswerAt } from './listen-answers.ts';
+import {
+  changeAnswers,
+  type ListenAnswer,
+  refusal,
+  snapshotAnswer,
+  targetAnswer,
+  targetAnswerAt,
+} from './listen-answers.ts';
 import { checkDatabase, checkDocument, checkParent, type FieldPath } from './paths.ts';
 import type { StructuredQuery } from './structured-query.ts';
 import { type CountReads, collectionIdOf } from './usage.ts';
@@ -14,7 +29,10 @@ import { documentsView, queryView, type View } from './view.ts';
 type AddTarget = {
   readonly targetId: number;
   readonly targetType?: 'query' | 'documents';
-  readonly query: { readonly parent: string; readonly structuredQuery: StructuredQuery | null } | null;
+  readonly query: {
+    readonly parent: string;
+    readonly structuredQuery: StructuredQuery | null;
+  } | null;
   readonly documents: { readonly documents: readonly string[] } | null;
   /** Set where the client goes on from what it has. */
   readonly resumeType?: 'resumeToken' | 'readTime';
@@ -53,7 +71,10 @@ export type ListenParts = {
 };
 
 const rpc = 'Firestore.Listen';
-/** In real time: Google's client reconnects after 120 s of silence, and its query would be counted again. */
+/**
+ * In real time: Google's client reconnects after 120 s of silence, and its query would be counted
+ * again.
+ */
 const heartbeatMs = 45_000;
 
 export function createListens(parts: ListenParts): Listens {
@@ -65,7 +86,8 @@ export function createListens(parts: ListenParts): Listens {
     },
     targets: () => [...streams].flatMap((stream) => stream.targets()),
     end() {
-      for (const { fail } of [...streams]) fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
+      for (const { fail } of [...streams])
+        fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
     },
   };
 }
@@ -75,10 +97,14 @@ type ListenStream = { targets(): string[]; fail(error: unknown): void };
 /**
  * The first snapshot of each target, then what each commit changes of it, all targets at once.
  *
- * No version of the past is kept for a client that comes back: it is told to reset, gets everything again, and finds out by itself what
- * has changed meanwhile.
+ * No version of the past is kept for a client that comes back: it is told to reset, gets everything
+ * again, and finds out by itself what has changed meanwhile.
  */
-function openStream(call: ListenCall, { databases, calls, planned, counted }: ListenParts, whenEnded: () => void): ListenStream {
+function openStream(
+  call: ListenCall,
+  { databases, calls, planned, counted }: ListenParts,
+  whenEnded: () => void,
+): ListenStream {
   const targets = new Map<number, Target>();
   let site = { rpc, resource: '' };
   let database: Database | undefined;
@@ -107,7 +133,8 @@ function openStream(call: ListenCall, { databases, calls, planned, counted }: Li
     await afterCall(site, calls);
     for (const answer of batch) {
       if (!isOpen) return;
-      if (calls.faults.roll('close-stream', site)) throw new RpcError(status.UNAVAILABLE, `fault: ${rpc} was closed`);
+      if (calls.faults.roll('close-stream', site))
+        throw new RpcError(status.UNAVAILABLE, `fault: ${rpc} was closed`);
       call.write(answer);
     }
   };
@@ -115,7 +142,11 @@ function openStream(call: ListenCall, { databases, calls, planned, counted }: Li
     answers = answers.then(() => deliver(batch)).catch(fail);
   };
 
-  const onCommit = ({ documents }: Database, changes: readonly Change[], commitAtMicros: number) => {
+  const onCommit = (
+    { documents }: Database,
+    changes: readonly Change[],
+    commitAtMicros: number,
+  ) => {
     const readTime = timestampOf(commitAtMicros);
     const exists = (name: string) => documents.get(name) !== undefined;
     const changed = [...targets].flatMap(([targetId, { collectionId, view, select }]) => {
@@ -127,21 +158,24 @@ function openStream(call: ListenCall, { databases, calls, planned, counted }: Li
   };
   const opened = async (name: string): Promise<Database> => {
     if (database) {
-      if (name !== site.resource) throw invalidArgument(`database is "${name}"; this stream listens to "${site.resource}"`);
+      if (name !== site.resource)
+        throw invalidArgument(`database is "${name}"; this stream listens to "${site.resource}"`);
       return database;
     }
     site = { rpc, resource: checkDatabase(name) };
     await beforeCall(site, calls);
     const found = databases.named(name);
     database = found;
-    if (isOpen) unwatch = found.watch((changes, commitAtMicros) => onCommit(found, changes, commitAtMicros));
+    if (isOpen)
+      unwatch = found.watch((changes, commitAtMicros) => onCommit(found, changes, commitAtMicros));
     return found;
   };
   const add = (within: Database, asked: AddTarget) => {
     const targetId = asked.targetId || unusedId(targets);
     try {
       if (targetId < 0) throw invalidArgument(`target_id is ${targetId}; it must not be negative`);
-      if (targets.has(targetId)) throw invalidArgument(`target_id ${targetId} is in use on this stream`);
+      if (targets.has(targetId))
+        throw invalidArgument(`target_id ${targetId} is in use on this stream`);
       const target = targetOf(asked, site.resource, within, planned);
       const { readTime } = within.read({});
       const first = target.view.first();
@@ -149,7 +183,8 @@ function openStream(call: ListenCall, { databases, calls, planned, counted }: Li
       const shown = { targetId, select: target.select, exists: () => false, readTime };
       send([
         targetAnswer('ADD', targetId),
-        // A resumed target gets everything again, and never a difference: that is right whatever the client missed, and needs no history.
+        // A resumed target gets everything again, and never a difference: that is right whatever
+        // the client missed, and needs no history.
         ...(asked.resumeType ? [targetAnswerAt('RESET', targetId, readTime)] : []),
         ...changeAnswers(first, shown),
         targetAnswerAt('CURRENT', targetId, readTime),
@@ -166,7 +201,13 @@ function openStream(call: ListenCall, { databases, calls, planned, counted }: Li
   };
   const remove = (targetId: number) => {
     if (targets.delete(targetId)) send([targetAnswer('REMOVE', targetId)]);
-    else send([refusal(targetId, invalidArgument(`remove_target is ${targetId}; this stream has no such target`))]);
+    else
+      send([
+        refusal(
+          targetId,
+          invalidArgument(`remove_target is ${targetId}; this stream has no such target`),
+        ),
+      ]);
   };
   const take = async ({ database: name, targetChange, addTarget, removeTarget }: ListenRequest) => {
     if (!isOpen) return;
@@ -210,12 +251,24 @@ function targetOf(
     for (const name of documents.documents) checkDocument(database, name);
     // Clients name one document in a target.
     const collectionId = collectionIdOf(documents.documents[0] ?? '');
-    return { about: documents.documents.join(', '), collectionId, view: documentsView(documents.documents, stored), select: undefined };
+    return {
+      about: documents.documents.join(', '),
+      collectionId,
+      view: documentsView(documents.documents, stored),
+      select: undefined,
+    };
   }
-  if (targetType !== 'query' || !query?.structuredQuery) throw invalidArgument('a target needs documents or a structured query');
-  if (query.structuredQuery.findNearest) throw invalidArgument('a query with find_nearest cannot be listened to');
+  if (targetType !== 'query' || !query?.structuredQuery)
+    throw invalidArgument('a target needs documents or a structured query');
+  if (query.structuredQuery.findNearest)
+    throw invalidArgument('a query with find_nearest cannot be listened to');
   checkParent(database, query.parent);
   const plan = planned(query.parent, query.structuredQuery);
   const about = `${query.parent}/${plan.scope.allDescendants ? '**/' : ''}${plan.scope.collectionId}`;
-  return { about, collectionId: plan.scope.collectionId, view: queryView(plan, stored), select: plan.select };
+  return {
+    about,
+    collectionId: plan.scope.collectionId,
+    view: queryView(plan, stored),
+    select: plan.select,
+  };
 }

@@ -18,15 +18,23 @@ export type ListDocumentsRequest = {
 
 export type Page<Item> = { readonly items: readonly Item[]; readonly nextPageToken: string };
 
-/** The documents of a collection by name; with `showMissing` also the names that only lie above other documents. */
-export function listDocuments(reader: Reader, request: ListDocumentsRequest): Page<StoredDocument | string> {
+/**
+ * The documents of a collection by name; with `showMissing` also the names that only lie above
+ * other documents.
+ */
+export function listDocuments(
+  reader: Reader,
+  request: ListDocumentsRequest,
+): Page<StoredDocument | string> {
   if (request.orderBy !== '') throw unimplemented('order_by of ListDocuments');
   const { rows } = reader.query(planQuery(request.parent, everythingIn(request.collectionId)));
   const found: (StoredDocument | string)[] = rows.map(({ document }) => document);
   if (request.showMissing) {
     const present = new Set(rows.map(({ document }) => document.name));
     const collection = `${request.parent}/${request.collectionId}`;
-    const above = idsBelow(collection, reader.collectionsBelow(collection)).map((id) => `${collection}/${id}`);
+    const above = idsBelow(collection, reader.collectionsBelow(collection)).map(
+      (id) => `${collection}/${id}`,
+    );
     for (const name of above) if (!present.has(name)) found.push(name);
     found.sort((left, right) => compareNames(nameOf(left), nameOf(right)));
   }
@@ -34,8 +42,15 @@ export function listDocuments(reader: Reader, request: ListDocumentsRequest): Pa
 }
 
 /** The collections right below a parent, those included that hold only documents of documents. */
-export function listCollectionIds(reader: Reader, request: { parent: string; pageSize: number; pageToken: string }): Page<string> {
-  return pageOf(idsBelow(request.parent, reader.collectionsBelow(request.parent)).sort(compareNames), (id) => id, request);
+export function listCollectionIds(
+  reader: Reader,
+  request: { parent: string; pageSize: number; pageToken: string },
+): Page<string> {
+  return pageOf(
+    idsBelow(request.parent, reader.collectionsBelow(request.parent)).sort(compareNames),
+    (id) => id,
+    request,
+  );
 }
 
 export type PartitionRequest = {
@@ -47,15 +62,26 @@ export type PartitionRequest = {
   readonly pageToken: string;
 };
 
-/** Names of documents that cut a collection group into parts of about the same size; up to `partition_count` cuts. */
-export function partitionPoints(reader: Reader, { parent, structuredQuery, partitionCount, ...paging }: PartitionRequest): Page<string> {
+/**
+ * Names of documents that cut a collection group into parts of about the same size; up to
+ * `partition_count` cuts.
+ */
+export function partitionPoints(
+  reader: Reader,
+  { parent, structuredQuery, partitionCount, ...paging }: PartitionRequest,
+): Page<string> {
   const cuts = Number(partitionCount);
   if (cuts <= 0) throw invalidArgument(`partition_count is ${partitionCount}; it must be above 0`);
   if (!structuredQuery || !isWholeGroup(structuredQuery))
-    throw invalidArgument(`PartitionQuery needs a structured query of a collection group by ${nameField} and nothing else`);
+    throw invalidArgument(
+      `PartitionQuery needs a structured query of a collection group by ${nameField} and nothing else`,
+    );
   const { rows } = reader.query(planQuery(parent, structuredQuery));
   const parts = Math.min(cuts + 1, rows.length);
-  const points = Array.from({ length: Math.max(parts - 1, 0) }, (_, cut) => rows[Math.floor(((cut + 1) * rows.length) / parts)]);
+  const points = Array.from(
+    { length: Math.max(parts - 1, 0) },
+    (_, cut) => rows[Math.floor(((cut + 1) * rows.length) / parts)],
+  );
   return pageOf(
     points.flatMap((row) => row?.document.name ?? []),
     (name) => name,
@@ -63,9 +89,29 @@ export function partitionPoints(reader: Reader, { parent, structuredQuery, parti
   );
 }
 
-function isWholeGroup({ from, where, orderBy, startAt, endAt, offset, limit, findNearest }: StructuredQuery): boolean {
-  const byName = orderBy.every(({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING');
-  return from[0]?.allDescendants === true && byName && !where && !startAt && !endAt && offset === 0 && !limit && !findNearest;
+function isWholeGroup({
+  from,
+  where,
+  orderBy,
+  startAt,
+  endAt,
+  offset,
+  limit,
+  findNearest,
+}: StructuredQuery): boolean {
+  const byName = orderBy.every(
+    ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',
+  );
+  return (
+    from[0]?.allDescendants === true &&
+    byName &&
+    !where &&
+    !startAt &&
+    !endAt &&
+    offset === 0 &&
+    !limit &&
+    !findNearest
+  );
 }
 
 export function nameOf(listed: StoredDocument | string): string {
@@ -76,10 +122,22 @@ export function nameOf(listed: StoredDocument | string): string {
 export function everythingIn(collectionId: string): StructuredQuery {
   const from = [{ collectionId, allDescendants: false }];
   const orderBy = [{ field: { fieldPath: nameField }, direction: 'ASCENDING' }];
-  return { from, select: null, where: null, orderBy, startAt: null, endAt: null, offset: 0, limit: null, findNearest: null };
+  return {
+    from,
+    select: null,
+    where: null,
+    orderBy,
+    startAt: null,
+    endAt: null,
+    offset: 0,
+    limit: null,
+    findNearest: null,
+  };
 }
 
-/** A token is the key of the last item before it, so that a page stays right when items come and go. */
+/**
+ * A token is the key of the last item before it, so that a page stays right when items come and go.
+ */
 function pageOf<Item>(
   items: readonly Item[],
   keyOf: (item: Item) => string,
@@ -87,9 +145,13 @@ function pageOf<Item>(
 ): Page<Item> {
   if (pageSize < 0) throw invalidArgument(`page_size is ${pageSize}; it must not be negative`);
   const after = Buffer.from(pageToken, 'base64url').toString();
-  const rest = pageToken === '' ? items : items.filter((item) => compareNames(keyOf(item), after) > 0);
+  const rest =
+    pageToken === '' ? items : items.filter((item) => compareNames(keyOf(item), after) > 0);
   const page = pageSize === 0 ? rest : rest.slice(0, pageSize);
   const last = page.at(-1);
-  const nextPageToken = last !== undefined && page.length < rest.length ? Buffer.from(keyOf(last)).toString('base64url') : '';
+  const nextPageToken =
+    last !== undefined && page.length < rest.length
+      ? Buffer.from(keyOf(last)).toString('base64url')
+      : '';
   return { items: page, nextPageToken };
 }

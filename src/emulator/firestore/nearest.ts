@@ -12,26 +12,50 @@ type Measure = { readonly sign: 1 | -1; between(left: Vector, right: Vector): nu
 
 const mostNeighbours = 1_000;
 
-const dot = (left: Vector, right: Vector) => left.reduce((sum, item, index) => sum + item * (right[index] ?? 0), 0);
+const dot = (left: Vector, right: Vector) =>
+  left.reduce((sum, item, index) => sum + item * (right[index] ?? 0), 0);
 const lengthOf = (vector: Vector) => Math.sqrt(dot(vector, vector));
 const measures = new Map<string, Measure>([
-  ['EUCLIDEAN', { sign: 1, between: (left, right) => lengthOf(left.map((item, index) => item - (right[index] ?? 0))) }],
-  ['COSINE', { sign: 1, between: (left, right) => 1 - dot(left, right) / (lengthOf(left) * lengthOf(right)) }],
+  [
+    'EUCLIDEAN',
+    {
+      sign: 1,
+      between: (left, right) => lengthOf(left.map((item, index) => item - (right[index] ?? 0))),
+    },
+  ],
+  [
+    'COSINE',
+    {
+      sign: 1,
+      between: (left, right) => 1 - dot(left, right) / (lengthOf(left) * lengthOf(right)),
+    },
+  ],
   ['DOT_PRODUCT', { sign: -1, between: dot }],
 ]);
 
-/** The rows of a plan that have a vector of the wanted dimension, the nearest first; the order of the plan decides between equals. */
+/**
+ * The rows of a plan that have a vector of the wanted dimension, the nearest first; the order of
+ * the plan decides between equals.
+ */
 export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindNearest): QueryPlan {
   if (query.limit || query.offset > 0 || query.startAt || query.endAt)
-    throw invalidArgument('a query with find_nearest may have no limit, offset or cursor of its own');
+    throw invalidArgument(
+      'a query with find_nearest may have no limit, offset or cursor of its own',
+    );
   const { fieldPath, wanted, measure, limit } = checked(search);
   const { distanceResultField, distanceThreshold } = search;
   const operand = operandOf(fieldPath);
-  const isNearEnough = (distance: number) => !distanceThreshold || distance * measure.sign <= distanceThreshold.value * measure.sign;
+  const isNearEnough = (distance: number) =>
+    !distanceThreshold || distance * measure.sign <= distanceThreshold.value * measure.sign;
   // A vector of length 0 has no angle: its cosine distance is NaN, and it comes last.
-  const farness = ({ distance = Number.NaN }: Row) => (Number.isNaN(distance) ? Number.POSITIVE_INFINITY : distance * measure.sign);
-  const hasVector = (value: Value | undefined) => value && vectorItems(value)?.length === wanted.length;
-  const searched: QueryPlan = { ...plan, rowOf: (document) => (hasVector(operand(document)) ? plan.rowOf(document) : undefined) };
+  const farness = ({ distance = Number.NaN }: Row) =>
+    Number.isNaN(distance) ? Number.POSITIVE_INFINITY : distance * measure.sign;
+  const hasVector = (value: Value | undefined) =>
+    value && vectorItems(value)?.length === wanted.length;
+  const searched: QueryPlan = {
+    ...plan,
+    rowOf: (document) => (hasVector(operand(document)) ? plan.rowOf(document) : undefined),
+  };
   return {
     ...plan,
     vector: { fieldPath, dimension: wanted.length, searched },
@@ -42,22 +66,36 @@ export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindN
       if (!row || !held) return undefined;
       const distance = measure.between(held, wanted);
       if (!isNearEnough(distance)) return undefined;
-      const fields = distanceResultField === '' ? document.fields : { ...document.fields, [distanceResultField]: doubleOf(distance) };
+      const fields =
+        distanceResultField === ''
+          ? document.fields
+          : { ...document.fields, [distanceResultField]: doubleOf(distance) };
       return { document: { ...document, fields }, keys: row.keys, distance };
     },
     compare: (left, right) => farness(left) - farness(right) || plan.compare(left, right),
   };
 }
 
-function checked({ vectorField, queryVector, distanceMeasure, distanceResultField, limit: given }: FindNearest) {
+function checked({
+  vectorField,
+  queryVector,
+  distanceMeasure,
+  distanceResultField,
+  limit: given,
+}: FindNearest) {
   if (!vectorField) throw invalidArgument('find_nearest needs a vector_field');
   const wanted = queryVector && vectorOf(storableValue(queryVector));
   if (!wanted) throw invalidArgument('find_nearest needs a vector as query_vector');
   const measure = measures.get(distanceMeasure);
-  if (!measure) throw invalidArgument(`distance_measure is ${distanceMeasure}; it must be one of ${[...measures.keys()].join(', ')}`);
+  if (!measure)
+    throw invalidArgument(
+      `distance_measure is ${distanceMeasure}; it must be one of ${[...measures.keys()].join(', ')}`,
+    );
   const limit = given?.value ?? 0;
   if (limit < 1 || limit > mostNeighbours)
-    throw invalidArgument(`the limit of find_nearest is ${limit}; it must be 1 to ${mostNeighbours}`);
+    throw invalidArgument(
+      `the limit of find_nearest is ${limit}; it must be 1 to ${mostNeighbours}`,
+    );
   if (distanceResultField !== '') checkFieldName(distanceResultField);
   return { fieldPath: vectorField.fieldPath, wanted, measure, limit };
 }

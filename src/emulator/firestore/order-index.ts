@@ -2,24 +2,38 @@ import { firstIndex } from '../core/paging.ts';
 import type { QueryPlan, Row } from './query-plan.ts';
 import type { StoredDocument } from './values.ts';
 
-/** The documents of a collection in the order of a query, so that its first rows are found without sorting all. */
+/**
+ * The documents of a collection in the order of a query, so that its first rows are found without
+ * sorting all.
+ */
 export type OrderIndex = {
   replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
-  /** From the first one on that does not come before the result of the query, to the last one that may be in it. */
+  /**
+   * From the first one on that does not come before the result of the query, to the last one that
+   * may be in it.
+   */
   within(position: QueryPlan['position']): Iterable<StoredDocument>;
 };
 
 /** Rows stand in blocks, so that a new one moves few others. */
 const blockRows = 512;
 
-export function createOrderIndex({ sortable, compare }: QueryPlan, documents: Iterable<StoredDocument>): OrderIndex {
+export function createOrderIndex(
+  { sortable, compare }: QueryPlan,
+  documents: Iterable<StoredDocument>,
+): OrderIndex {
   const rows = Array.from(documents, sortable).filter((row) => row !== undefined);
   const sorted = rows.sort(compare);
   const blocks: Row[][] = [];
-  for (let at = 0; at < sorted.length; at += blockRows) blocks.push(sorted.slice(at, at + blockRows));
+  for (let at = 0; at < sorted.length; at += blockRows)
+    blocks.push(sorted.slice(at, at + blockRows));
 
   /** The block that has a row, or would have it. */
-  const blockOf = (row: Row) => Math.max(firstIndex(blocks, ([first]) => first !== undefined && compare(first, row) > 0) - 1, 0);
+  const blockOf = (row: Row) =>
+    Math.max(
+      firstIndex(blocks, ([first]) => first !== undefined && compare(first, row) > 0) - 1,
+      0,
+    );
   const add = (row: Row) => {
     const at = blockOf(row);
     const block = blocks[at] ?? [];

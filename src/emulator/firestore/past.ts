@@ -8,22 +8,33 @@ export const reachMicros = 3_600_000_000;
 export const mostVersions = 10_000;
 export const mostMebibytes = 8;
 
-/** The versions that commits have replaced or deleted. A commit only appends to them: all searching is left to who reads the past. */
+/**
+ * The versions that commits have replaced or deleted. A commit only appends to them: all searching
+ * is left to who reads the past.
+ */
 export type Past = {
   note(changes: Iterable<Change>, commitAtMicros: number): void;
   /** From this instant on every version is known. */
   knownSinceMicros(): number;
-  /** The versions that held at an instant and hold no longer, by name. The instant is a known one, or is being held. */
+  /**
+   * The versions that held at an instant and hold no longer, by name. The instant is a known one,
+   * or is being held.
+   */
   replacedSince(atMicros: number): ReadonlyMap<string, StoredDocument>;
   /** Keeps what held at an instant, beyond the limits, until the holder is released. */
   hold(holder: string, atMicros: number): void;
   release(holder: string): void;
 };
 
-type Version = { readonly document: StoredDocument; readonly untilMicros: number; readonly bytes: number };
+type Version = {
+  readonly document: StoredDocument;
+  readonly untilMicros: number;
+  readonly bytes: number;
+};
 type Hold = { readonly atMicros: number; readonly versions: Version[] };
 
-const heldAt = ({ document, untilMicros }: Version, atMicros: number) => document.updatedAtMicros <= atMicros && atMicros < untilMicros;
+const heldAt = ({ document, untilMicros }: Version, atMicros: number) =>
+  document.updatedAtMicros <= atMicros && atMicros < untilMicros;
 
 export function createPast(sinceMicros: number): Past {
   /** Oldest first, from `first` on: the places before it are empty. */
@@ -65,11 +76,15 @@ export function createPast(sinceMicros: number): Past {
     },
     knownSinceMicros: () => knownSinceMicros,
     replacedSince(atMicros) {
-      const later = versions.slice(versions.findLastIndex((version) => !version || version.untilMicros <= atMicros) + 1);
-      const handed = atMicros < knownSinceMicros ? [...holds.values()].flatMap((hold) => hold.versions) : [];
+      const later = versions.slice(
+        versions.findLastIndex((version) => !version || version.untilMicros <= atMicros) + 1,
+      );
+      const handed =
+        atMicros < knownSinceMicros ? [...holds.values()].flatMap((hold) => hold.versions) : [];
       const found = new Map<string, StoredDocument>();
       for (const version of [...handed, ...later])
-        if (version && heldAt(version, atMicros)) found.set(version.document.name, version.document);
+        if (version && heldAt(version, atMicros))
+          found.set(version.document.name, version.document);
       return found;
     },
     hold(holder, atMicros) {

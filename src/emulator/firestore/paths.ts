@@ -14,14 +14,18 @@ const reservedPattern = /^__.*__$/s;
 const nameLimitBytes = 1_500;
 
 export function checkDatabase(name: string): string {
-  if (!databasePattern.test(name)) throw invalidArgument(`"${name}" is not a database: projects/{project}/databases/{database}`);
+  if (!databasePattern.test(name))
+    throw invalidArgument(`"${name}" is not a database: projects/{project}/databases/{database}`);
   return name;
 }
 
 /** The database of a document or of the parent of a collection. */
 export function databaseOf(resource: string): string {
   const database = parentPattern.exec(resource)?.[1];
-  if (!database) throw invalidArgument(`"${resource}" is not below projects/{project}/databases/{database}/documents`);
+  if (!database)
+    throw invalidArgument(
+      `"${resource}" is not below projects/{project}/databases/{database}/documents`,
+    );
   return database;
 }
 
@@ -32,9 +36,11 @@ export function rootOf(database: string): string {
 /** Refuses a name that is not one of a document in this database. */
 export function checkDocument(database: string, name: string, checkEach = checkId): void {
   const root = `${rootOf(database)}/`;
-  if (!name.startsWith(root)) throw invalidArgument(`document name "${name}" is not below "${root}"`);
+  if (!name.startsWith(root))
+    throw invalidArgument(`document name "${name}" is not below "${root}"`);
   const segments = name.slice(root.length).split('/');
-  if (segments.length % 2 === 1) throw invalidArgument(`document name "${name}" lacks a document id`);
+  if (segments.length % 2 === 1)
+    throw invalidArgument(`document name "${name}" lacks a document id`);
   segments.forEach((segment, index) => {
     const isNumeric = index % 2 === 1 && segment[0] === '_' && numericIdOf(segment) !== undefined;
     if (!isNumeric) checkEach(segment, name);
@@ -63,7 +69,8 @@ function checkSpelling(id: string, within: string): void {
 }
 
 export function checkFieldName(name: string): void {
-  if (name === '' || reservedPattern.test(name)) throw invalidArgument(`field name "${name}" is empty or reserved`);
+  if (name === '' || reservedPattern.test(name))
+    throw invalidArgument(`field name "${name}" is empty or reserved`);
   checkBytes('a field name', name);
 }
 
@@ -72,7 +79,9 @@ function checkBytes(what: string, text: string): void {
   if (text.length <= nameLimitBytes / 3) return;
   const bytes = Buffer.byteLength(text);
   if (bytes > nameLimitBytes)
-    throw invalidArgument(`${what} takes ${bytes} bytes, above the ${nameLimitBytes} allowed: "${text.slice(0, 100)}…"`);
+    throw invalidArgument(
+      `${what} takes ${bytes} bytes, above the ${nameLimitBytes} allowed: "${text.slice(0, 100)}…"`,
+    );
 }
 
 /** The name without its last segment: the collection of a document, the parent of a collection. */
@@ -109,7 +118,9 @@ export function parseStoredPath(text: string): FieldPath {
   return path;
 }
 
-/** A path that a query may look at: that of a stored field, or the `__type__` that marks a vector. */
+/**
+ * A path that a query may look at: that of a stored field, or the `__type__` that marks a vector.
+ */
 export function parseQueriedPath(text: string): FieldPath {
   const path = parseFieldPath(text);
   for (const segment of path) if (segment !== '__type__') checkFieldName(segment);
@@ -119,7 +130,8 @@ export function parseQueriedPath(text: string): FieldPath {
 /** One spelling for each path: with backticks only where a segment needs them. */
 export function canonicalPath(text: string): string {
   if (!text.includes('`')) return text;
-  const spelled = (segment: string) => (/^[A-Za-z_]\w*$/.test(segment) ? segment : `\`${segment.replace(/[`\\]/g, '\\$&')}\``);
+  const spelled = (segment: string) =>
+    /^[A-Za-z_]\w*$/.test(segment) ? segment : `\`${segment.replace(/[`\\]/g, '\\$&')}\``;
   return parseFieldPath(text).map(spelled).join('.');
 }
 

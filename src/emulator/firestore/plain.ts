@@ -1,6 +1,9 @@
 import { type Fields, numberOf, type Value, vectorItems } from './values.ts';
 
-/** A value as a test wants to compare it: whole numbers beyond what a double holds are bigints, references are document names. */
+/**
+ * A value as a test wants to compare it: whole numbers beyond what a double holds are bigints,
+ * references are document names.
+ */
 export type PlainValue =
   | null
   | boolean
@@ -15,7 +18,9 @@ export type PlainValue =
 export type PlainFields = { readonly [name: string]: PlainValue };
 
 export function plainFields(fields: Fields): PlainFields {
-  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, plainValue(value)]));
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [name, plainValue(value)]),
+  );
 }
 
 function plainValue(value: Value): PlainValue {
@@ -31,7 +36,9 @@ function plainValue(value: Value): PlainValue {
     case 'doubleValue':
       return value.doubleValue;
     case 'timestampValue':
-      return new Date(Number(value.timestampValue.seconds) * 1_000 + value.timestampValue.nanos / 1_000_000);
+      return new Date(
+        Number(value.timestampValue.seconds) * 1_000 + value.timestampValue.nanos / 1_000_000,
+      );
     case 'stringValue':
       return value.stringValue;
     case 'bytesValue':

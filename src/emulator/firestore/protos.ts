@@ -1,7 +1,10 @@
 import protobuf from 'protobufjs';
 import { type Protos, readProtos } from '../core/grpc.ts';
 
-/** The protos of the server's client, and `Write.verify`, which they lack: Firebase's SDKs send it for what a transaction has only read. */
+/**
+ * The protos of the server's client, and `Write.verify`, which they lack: Firebase's SDKs send it
+ * for what a transaction has only read.
+ */
 export function firestoreProtos(): Protos {
   const protos = readProtos('@google-cloud/firestore');
   const write = protos.lookupType('google.firestore.v1.Write');

@@ -8,7 +8,11 @@ import type { Filter, StructuredQuery } from './structured-query.ts';
 import { arrayOf, equalValues, type Value } from './values.ts';
 
 /** A filter on one field, with each value that it compares with. */
-type Condition = { readonly fieldPath: string; readonly op: string; readonly values: readonly Value[] };
+type Condition = {
+  readonly fieldPath: string;
+  readonly op: string;
+  readonly values: readonly Value[];
+};
 
 const mostInequalityFields = 10;
 const mostParts = 100;
@@ -20,11 +24,18 @@ const choices = new Set(['IN', 'ARRAY_CONTAINS_ANY']);
  *
  * @param inequalities the fields that its filter bounds
  */
-export function checkLimits(parent: string, query: StructuredQuery, inequalities: readonly string[]): void {
+export function checkLimits(
+  parent: string,
+  query: StructuredQuery,
+  inequalities: readonly string[],
+): void {
   const database = databaseOf(parent);
   const conditions = query.where ? conditionsOf(query.where) : [];
   const parts = conditions.length + query.orderBy.length + (parent === rootOf(database) ? 0 : 1);
-  if (parts > mostParts) throw invalidArgument(`filters, orders and parent document of the query are ${parts}; the limit is ${mostParts}`);
+  if (parts > mostParts)
+    throw invalidArgument(
+      `filters, orders and parent document of the query are ${parts}; the limit is ${mostParts}`,
+    );
   for (const condition of conditions) checkValues(condition, database);
   if (query.where) checkCombination(query.where, conditions);
   checkInequalities(new Set(inequalities), conditions);
@@ -34,38 +45,61 @@ export function checkLimits(parent: string, query: StructuredQuery, inequalities
 }
 
 export function conditionsOf(filter: Filter): Condition[] {
-  if (filter.filterType === 'compositeFilter') return filter.compositeFilter.filters.flatMap(conditionsOf);
-  const { field, op, value } = filter.filterType === 'fieldFilter' ? filter.fieldFilter : { ...filter.unaryFilter, value: null };
+  if (filter.filterType === 'compositeFilter')
+    return filter.compositeFilter.filters.flatMap(conditionsOf);
+  const { field, op, value } =
+    filter.filterType === 'fieldFilter'
+      ? filter.fieldFilter
+      : { ...filter.unaryFilter, value: null };
   const fieldPath = canonicalPath(field?.fieldPath ?? '');
   if (!value) return [{ fieldPath, op, values: [] }];
   return [{ fieldPath, op, values: choices.has(op) || op === 'NOT_IN' ? itemsOf(value) : [value] }];
 }
 
 function checkValues({ fieldPath, op, values }: Condition, database: string): void {
-  if (fieldPath === nameField && memberships.has(op)) throw invalidArgument(`${op} cannot look into ${nameField}, which is not an array`);
+  if (fieldPath === nameField && memberships.has(op))
+    throw invalidArgument(`${op} cannot look into ${nameField}, which is not an array`);
   for (const value of values) {
     checkComparable(value);
     if (fieldPath !== nameField) {
       const bytes = valueBytes(value);
       if (bytes > indexedLimitBytes)
-        throw invalidArgument(`the filter on ${fieldPath} has a value of ${bytes} bytes; the limit is ${indexedLimitBytes}`);
-    } else if (value.valueType === 'referenceValue' && databaseOf(value.referenceValue) !== database) {
-      throw invalidArgument(`the filter on ${nameField} names "${value.referenceValue}", which is not in ${database}`);
+        throw invalidArgument(
+          `the filter on ${fieldPath} has a value of ${bytes} bytes; the limit is ${indexedLimitBytes}`,
+        );
+    } else if (
+      value.valueType === 'referenceValue' &&
+      databaseOf(value.referenceValue) !== database
+    ) {
+      throw invalidArgument(
+        `the filter on ${nameField} names "${value.referenceValue}", which is not in ${database}`,
+      );
     }
   }
 }
 
 function checkCombination(filter: Filter, conditions: readonly Condition[]): void {
   const negated = conditions.filter(({ op }) => negations.has(op)).map(({ op }) => op);
-  if (negated.length > 1) throw invalidArgument(`the query has ${negated.join(' and ')}; it may have one filter that negates`);
+  if (negated.length > 1)
+    throw invalidArgument(
+      `the query has ${negated.join(' and ')}; it may have one filter that negates`,
+    );
   const branchings = conditions.filter(({ op }) => choices.has(op)).length + orsIn(filter);
-  if (negated[0] === 'NOT_IN' && branchings > 0) throw invalidArgument('a query with NOT_IN may have no IN, ARRAY_CONTAINS_ANY or OR');
+  if (negated[0] === 'NOT_IN' && branchings > 0)
+    throw invalidArgument('a query with NOT_IN may have no IN, ARRAY_CONTAINS_ANY or OR');
   // Most queries have too little to break what follows, and are not multiplied out.
-  if (branchings < 2 && orsIn(filter) === 0 && conditions.filter(({ op }) => memberships.has(op)).length < 2) return;
+  if (
+    branchings < 2 &&
+    orsIn(filter) === 0 &&
+    conditions.filter(({ op }) => memberships.has(op)).length < 2
+  )
+    return;
   for (const alternative of alternativesOf(filter)) {
     const [first, ...others] = alternative.filter(({ op }) => memberships.has(op));
     if (first && others.some((other) => !isSame(first, other)))
-      throw invalidArgument('a disjunction of the query has more than one ARRAY_CONTAINS or ARRAY_CONTAINS_ANY');
+      throw invalidArgument(
+        'a disjunction of the query has more than one ARRAY_CONTAINS or ARRAY_CONTAINS_ANY',
+      );
   }
 }
 
@@ -77,17 +111,25 @@ function orsIn(filter: Filter): number {
 
 type Alternative = readonly Condition[];
 
-/** The filter multiplied out: a choice stands in as many alternatives as it has different values. */
+/**
+ * The filter multiplied out: a choice stands in as many alternatives as it has different values.
+ */
 function alternativesOf(filter: Filter): readonly Alternative[] {
   if (filter.filterType !== 'compositeFilter')
-    return conditionsOf(filter).flatMap((one) => (choices.has(one.op) ? distinct(one.values).map(() => [one]) : [[one]]));
+    return conditionsOf(filter).flatMap((one) =>
+      choices.has(one.op) ? distinct(one.values).map(() => [one]) : [[one]],
+    );
   const parts = filter.compositeFilter.filters.map(alternativesOf);
   if (filter.compositeFilter.op === 'OR') return checkDisjunctions(parts.flat());
-  return parts.reduce((lefts, rights) => checkDisjunctions(lefts.flatMap((left) => rights.map((right) => [...left, ...right]))));
+  return parts.reduce((lefts, rights) =>
+    checkDisjunctions(lefts.flatMap((left) => rights.map((right) => [...left, ...right]))),
+  );
 }
 
 function distinct(values: readonly Value[]): Value[] {
-  return values.filter((value, index) => values.findIndex((other) => equalValues(other, value)) === index);
+  return values.filter(
+    (value, index) => values.findIndex((other) => equalValues(other, value)) === index,
+  );
 }
 
 const isSame = (left: Condition, right: Condition) =>
@@ -95,9 +137,17 @@ const isSame = (left: Condition, right: Condition) =>
 
 function checkInequalities(fields: ReadonlySet<string>, conditions: readonly Condition[]): void {
   if (fields.size > mostInequalityFields)
-    throw invalidArgument(`the query has inequalities on ${fields.size} fields; the limit is ${mostInequalityFields}`);
-  if (fields.size > 0 && !fields.has(nameField) && conditions.some(({ fieldPath }) => fieldPath === nameField))
-    throw invalidArgument(`an equality on ${nameField} does not go with inequalities on other fields alone`);
+    throw invalidArgument(
+      `the query has inequalities on ${fields.size} fields; the limit is ${mostInequalityFields}`,
+    );
+  if (
+    fields.size > 0 &&
+    !fields.has(nameField) &&
+    conditions.some(({ fieldPath }) => fieldPath === nameField)
+  )
+    throw invalidArgument(
+      `an equality on ${nameField} does not go with inequalities on other fields alone`,
+    );
 }
 
 function checkOrders({ orderBy }: StructuredQuery, inequalities: readonly string[]): void {
@@ -105,15 +155,20 @@ function checkOrders({ orderBy }: StructuredQuery, inequalities: readonly string
   const twice = paths.find((path, index) => paths.indexOf(path) < index);
   if (twice) throw invalidArgument(`the query is ordered by ${twice} twice`);
   if (!paths.includes(nameField)) return;
-  const behind = paths[paths.indexOf(nameField) + 1] ?? inequalities.find((path) => !paths.includes(path));
-  if (behind) throw invalidArgument(`the order by ${nameField} must be the last: the query has to be ordered by ${behind} before it`);
+  const behind =
+    paths[paths.indexOf(nameField) + 1] ?? inequalities.find((path) => !paths.includes(path));
+  if (behind)
+    throw invalidArgument(
+      `the order by ${nameField} must be the last: the query has to be ordered by ${behind} before it`,
+    );
 }
 
 /** Only the orders that are given count, not those that follow from the query. */
 function checkCursors({ orderBy, startAt, endAt }: StructuredQuery): void {
   for (const cursor of [startAt, endAt])
     for (const [index, value] of cursor?.values.entries() ?? []) {
-      if (index >= orderBy.length) throw invalidArgument('a cursor holds more values than the query has orders');
+      if (index >= orderBy.length)
+        throw invalidArgument('a cursor holds more values than the query has orders');
       if (!value.valueType) throw invalidArgument('a cursor holds an empty value');
       checkComparable(value);
       if (orderBy[index]?.field?.fieldPath === nameField && value.valueType !== 'referenceValue')
@@ -123,7 +178,11 @@ function checkCursors({ orderBy, startAt, endAt }: StructuredQuery): void {
 
 /** No index of a field spans collections of different ids. */
 function checkByNameAlone({ orderBy }: StructuredQuery, conditions: readonly Condition[]): void {
-  const isByName = orderBy.every(({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING');
+  const isByName = orderBy.every(
+    ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',
+  );
   if (!isByName || conditions.some(({ fieldPath }) => fieldPath !== nameField))
-    throw invalidArgument(`a query without a collection id may only filter by ${nameField}, and order by it ascending`);
+    throw invalidArgument(
+      `a query without a collection id may only filter by ${nameField}, and order by it ascending`,
+    );
 }

@@ -11,21 +11,39 @@ import { streaming } from './streaming.ts';
 import type { StructuredQuery } from './structured-query.ts';
 import type { CountReads } from './usage.ts';
 
-type QueryRequest = Consistency & { readonly parent: string; readonly explainOptions: { readonly analyze: boolean } | null };
+type QueryRequest = Consistency & {
+  readonly parent: string;
+  readonly explainOptions: { readonly analyze: boolean } | null;
+};
 type AggregationRequest = QueryRequest & {
-  readonly structuredAggregationQuery: { structuredQuery: StructuredQuery | null; aggregations: Aggregation[] } | null;
+  readonly structuredAggregationQuery: {
+    structuredQuery: StructuredQuery | null;
+    aggregations: Aggregation[];
+  } | null;
 };
 
 type Executed = { readonly answers: readonly object[]; readonly cost: Cost };
 
 /** An aggregation reads no document: so many entries of the index count as one. */
 const indexEntriesOfRead = 1_000;
-/** A search for the nearest looks at every vector that passes its filter: so many count as one document. */
+/**
+ * A search for the nearest looks at every vector that passes its filter: so many count as one
+ * document.
+ */
 const vectorsOfRead = 100;
 
 /** @param counted told how many documents each call reads, as production bills them */
-export function queryMethods(databases: Databases, parts: CallParts, planned: Planner, counted: CountReads) {
-  const answersTo = (request: QueryRequest, given: StructuredQuery, aggregations?: readonly Aggregation[]): readonly object[] => {
+export function queryMethods(
+  databases: Databases,
+  parts: CallParts,
+  planned: Planner,
+  counted: CountReads,
+) {
+  const answersTo = (
+    request: QueryRequest,
+    given: StructuredQuery,
+    aggregations?: readonly Aggregation[],
+  ): readonly object[] => {
     const queried = databases.above(request.parent);
     // Refused before the read begins a transaction that nobody would end.
     if (aggregations) aggregated([], aggregations);
@@ -33,20 +51,31 @@ export function queryMethods(databases: Databases, parts: CallParts, planned: Pl
     const plan = planned(request.parent, query);
     const reader = queried.read(request);
     const execute = () => {
-      const executed = aggregations ? aggregationOf(reader, plan, aggregations) : documentsOf(reader, plan);
+      const executed = aggregations
+        ? aggregationOf(reader, plan, aggregations)
+        : documentsOf(reader, plan);
       counted(plan.scope.collectionId, executed.cost.reads);
       return executed;
     };
     const { explainOptions } = request;
     if (explainOptions && !explainOptions.analyze) counted(plan.scope.collectionId, 1);
     const answers = explainOptions
-      ? explained(planSummaryOf(indexesFor(plan, query)), explainOptions.analyze ? execute : undefined)
+      ? explained(
+          planSummaryOf(indexesFor(plan, query)),
+          explainOptions.analyze ? execute : undefined,
+        )
       : execute().answers;
     return reader.begun.length > 0 ? [{ transaction: reader.begun }, ...answers] : answers;
   };
 
-  /** The metrics go with the last answer. A plan alone has no read time: a client would take that for an empty result. */
-  const explained = (planSummary: object, execute: (() => Executed) | undefined): readonly object[] => {
+  /**
+   * The metrics go with the last answer. A plan alone has no read time: a client would take that
+   * for an empty result.
+   */
+  const explained = (
+    planSummary: object,
+    execute: (() => Executed) | undefined,
+  ): readonly object[] => {
     if (!execute) return [{ explainMetrics: { planSummary } }];
     const startedAtMs = parts.time.monotonicMs();
     const { answers, cost } = execute();
@@ -55,16 +84,25 @@ export function queryMethods(databases: Databases, parts: CallParts, planned: Pl
   };
 
   return {
-    RunQuery: streaming('Firestore.RunQuery', parts, (request: QueryRequest & { structuredQuery: StructuredQuery | null }) => {
-      if (!request.structuredQuery) throw invalidArgument('RunQuery needs a structured query');
-      return answersTo(request, request.structuredQuery);
-    }),
+    RunQuery: streaming(
+      'Firestore.RunQuery',
+      parts,
+      (request: QueryRequest & { structuredQuery: StructuredQuery | null }) => {
+        if (!request.structuredQuery) throw invalidArgument('RunQuery needs a structured query');
+        return answersTo(request, request.structuredQuery);
+      },
+    ),
 
-    RunAggregationQuery: streaming('Firestore.RunAggregationQuery', parts, (request: AggregationRequest) => {
-      const asked = request.structuredAggregationQuery;
-      if (!asked?.structuredQuery) throw invalidArgument('RunAggregationQuery needs a structured query');
-      return answersTo(request, asked.structuredQuery, asked.aggregations);
-    }),
+    RunAggregationQuery: streaming(
+      'Firestore.RunAggregationQuery',
+      parts,
+      (request: AggregationRequest) => {
+        const asked = request.structuredAggregationQuery;
+        if (!asked?.structuredQuery)
+          throw invalidArgument('RunAggregationQuery needs a structured query');
+        return answersTo(request, asked.structuredQuery, asked.aggregations);
+      },
+    ),
   };
 }
 
@@ -77,13 +115,25 @@ function documentsOf({ query, readTime }: Reader, plan: QueryPlan): Executed {
   const documents = rows.length + skipped;
   const vectors = plan.vector ? query(plan.vector.searched).rows.length : 0;
   const reads = Math.max(documents + Math.ceil(vectors / vectorsOfRead), 1);
-  return { answers, cost: { results: rows.length, documents, indexEntries: Math.max(documents, vectors), reads } };
+  return {
+    answers,
+    cost: { results: rows.length, documents, indexEntries: Math.max(documents, vectors), reads },
+  };
 }
 
-function aggregationOf({ query, readTime }: Reader, plan: QueryPlan, aggregations: readonly Aggregation[]): Executed {
+function aggregationOf(
+  { query, readTime }: Reader,
+  plan: QueryPlan,
+  aggregations: readonly Aggregation[],
+): Executed {
   const { rows } = query(plan);
   return {
     answers: [{ result: { aggregateFields: aggregated(rows, aggregations) }, readTime }],
-    cost: { results: 1, documents: 0, indexEntries: rows.length, reads: Math.max(Math.ceil(rows.length / indexEntriesOfRead), 1) },
+    cost: {
+      results: 1,
+      documents: 0,
+      indexEntries: rows.length,
+      reads: Math.max(Math.ceil(rows.length / indexEntriesOfRead), 1),
+    },
   };
 }

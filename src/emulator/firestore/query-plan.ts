@@ -3,30 +3,57 @@ import type { FieldPath } from './paths.ts';
 import type { TextEquality } from './text-index.ts';
 import type { StoredDocument, Value } from './values.ts';
 
-/** What a query searches: one collection of the parent, or all descendant collections with that id. An empty id matches any collection. */
-export type Scope = { readonly parent: string; readonly collectionId: string; readonly allDescendants: boolean };
+/**
+ * What a query searches: one collection of the parent, or all descendant collections with that id.
+ * An empty id matches any collection.
+ */
+export type Scope = {
+  readonly parent: string;
+  readonly collectionId: string;
+  readonly allDescendants: boolean;
+};
 
-export type Order = { readonly fieldPath: string; readonly operand: Operand; readonly descending: boolean };
+export type Order = {
+  readonly fieldPath: string;
+  readonly operand: Operand;
+  readonly descending: boolean;
+};
 
 /** A document with its sort keys. */
-export type Row = { readonly document: StoredDocument; readonly keys: readonly Value[]; readonly distance?: number };
+export type Row = {
+  readonly document: StoredDocument;
+  readonly keys: readonly Value[];
+  readonly distance?: number;
+};
 
 export type QueryPlan = {
   readonly scope: Scope;
   readonly equalities: readonly TextEquality[];
   /** The explicit orders, then the implicit ones; the last is by document name. */
   readonly orders: readonly Order[];
-  /** The document with its sort keys, whether or not it matches the query; undefined if it lacks a sort field. */
+  /**
+   * The document with its sort keys, whether or not it matches the query; undefined if it lacks a
+   * sort field.
+   */
   sortable(document: StoredDocument): Row | undefined;
-  /** The document as a row of the result, before offset and limit; undefined if it does not match. */
+  /**
+   * The document as a row of the result, before offset and limit; undefined if it does not match.
+   */
   rowOf(document: StoredDocument): Row | undefined;
   compare(left: Row, right: Row): number;
-  /** Where a document sorts relative to the query's range; only documents `within` the range can be rows. */
+  /**
+   * Where a document sorts relative to the query's range; only documents `within` the range can be
+   * rows.
+   */
   position(document: StoredDocument): 'before' | 'within' | 'behind';
   readonly offset: number;
   readonly limit: number;
   /** The fields to return; all fields when absent. */
   readonly select: readonly FieldPath[] | undefined;
   /** Set for a nearest-neighbour query; `searched` selects the candidates. */
-  readonly vector?: { readonly fieldPath: string; readonly dimension: number; readonly searched: QueryPlan };
+  readonly vector?: {
+    readonly fieldPath: string;
+    readonly dimension: number;
+    readonly searched: QueryPlan;
+  };
 };

@@ -4,15 +4,30 @@ import { type Documents, inScope } from './documents.ts';
 import { type Bound, compileFilter, operandOf, type Predicate } from './filters.ts';
 import { indexed } from './indexed.ts';
 import { nearestOf } from './nearest.ts';
-import { canonicalPath, checkId, comparePaths, type FieldPath, nameField, parentOf, parseFieldPath } from './paths.ts';
+import {
+  canonicalPath,
+  checkId,
+  comparePaths,
+  type FieldPath,
+  nameField,
+  parentOf,
+  parseFieldPath,
+} from './paths.ts';
 import { checkLimits } from './query-limits.ts';
 import type { Order, QueryPlan, Row, Scope } from './query-plan.ts';
 import type { Cursor, FieldReference, StructuredQuery } from './structured-query.ts';
 import { compareNames } from './text-order.ts';
 import { compareValues, type StoredDocument, type Value } from './values.ts';
 
-/** A query's rows, and the last document it had to look at: what is sorted after it cannot change the result. */
-export type QueryResult = { readonly rows: readonly Row[]; readonly skipped: number; readonly last: Row | undefined };
+/**
+ * A query's rows, and the last document it had to look at: what is sorted after it cannot change
+ * the result.
+ */
+export type QueryResult = {
+  readonly rows: readonly Row[];
+  readonly skipped: number;
+  readonly last: Row | undefined;
+};
 
 /** @throws RpcError for a query that is malformed or beyond the limits */
 export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
@@ -20,7 +35,8 @@ export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
   const { test, inequalities, equalities, bounds } = compileFilter(query.where);
   const orders = ordersOf(query.orderBy, inequalities);
   const limit = query.limit?.value ?? Number.POSITIVE_INFINITY;
-  if (query.offset < 0 || limit < 0) throw invalidArgument(`offset is ${query.offset} and limit ${limit}; neither may be negative`);
+  if (query.offset < 0 || limit < 0)
+    throw invalidArgument(`offset is ${query.offset} and limit ${limit}; neither may be negative`);
   checkLimits(parent, query, inequalities);
   const toCursors = positionIn(orders, [], query);
   const sortable = (document: StoredDocument): Row | undefined => {
@@ -32,7 +48,8 @@ export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
     equalities,
     orders,
     sortable,
-    rowOf: (document) => (test(document) && toCursors(document) === 'within' ? sortable(document) : undefined),
+    rowOf: (document) =>
+      test(document) && toCursors(document) === 'within' ? sortable(document) : undefined,
     compare: (left, right) => compareRows(orders, left, right),
     position: positionIn(orders, bounds, query),
     offset: query.offset,
@@ -44,7 +61,9 @@ export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
 
 export function runQuery(plan: QueryPlan, documents: Documents): QueryResult {
   const sorted = plan.vector ? undefined : documents.inOrder(plan);
-  return sorted ? resultOf(plan, rowsInOrder(plan, sorted)) : queryAmong(plan, documents.scan(plan.scope, plan.equalities));
+  return sorted
+    ? resultOf(plan, rowsInOrder(plan, sorted))
+    : queryAmong(plan, documents.scan(plan.scope, plan.equalities));
 }
 
 /** The same among documents in any order. */
@@ -54,7 +73,11 @@ export function queryAmong(plan: QueryPlan, candidates: Iterable<StoredDocument>
 
 function resultOf({ offset, limit }: QueryPlan, rows: readonly Row[]): QueryResult {
   const isFull = rows.length === offset + limit;
-  return { rows: rows.slice(offset), skipped: Math.min(offset, rows.length), last: isFull ? rows.at(-1) : undefined };
+  return {
+    rows: rows.slice(offset),
+    skipped: Math.min(offset, rows.length),
+    last: isFull ? rows.at(-1) : undefined,
+  };
 }
 
 /** Whether a document takes part in the result of a query, given the last row it looked at. */
@@ -93,12 +116,16 @@ function firstRows(plan: QueryPlan, candidates: Iterable<StoredDocument>, count:
 
 function scopeOf(parent: string, from: StructuredQuery['from']): Scope {
   const [selector, ...others] = from;
-  if (!selector || others.length > 0) throw invalidArgument('a query needs exactly one collection selector');
+  if (!selector || others.length > 0)
+    throw invalidArgument('a query needs exactly one collection selector');
   if (selector.collectionId !== '') checkId(selector.collectionId, parent);
   return { parent, ...selector };
 }
 
-/** What the caller asked for, then the fields of inequalities, then the name, in the direction of the last order given. */
+/**
+ * What the caller asked for, then the fields of inequalities, then the name, in the direction of
+ * the last order given.
+ */
 function ordersOf(orderBy: StructuredQuery['orderBy'], inequalities: readonly string[]): Order[] {
   const orders = orderBy.map(({ field, direction }) => {
     if (!field) throw invalidArgument('an order needs a field');
@@ -106,9 +133,11 @@ function ordersOf(orderBy: StructuredQuery['orderBy'], inequalities: readonly st
   });
   const descending = orders.at(-1)?.descending ?? false;
   for (const fieldPath of [...new Set(inequalities)].sort(comparePaths)) {
-    if (fieldPath !== nameField && !orders.some((order) => order.fieldPath === fieldPath)) orders.push(orderOf(fieldPath, descending));
+    if (fieldPath !== nameField && !orders.some((order) => order.fieldPath === fieldPath))
+      orders.push(orderOf(fieldPath, descending));
   }
-  if (!orders.some((order) => order.fieldPath === nameField)) orders.push(orderOf(nameField, descending));
+  if (!orders.some((order) => order.fieldPath === nameField))
+    orders.push(orderOf(nameField, descending));
   return orders;
 }
 
@@ -132,14 +161,24 @@ function compareRows(orders: readonly Order[], left: Row, right: Row): number {
   for (const [index, { descending }] of orders.entries()) {
     const leftKey = left.keys[index];
     const rightKey = right.keys[index];
-    const byOrder = leftKey && rightKey ? compareValues(leftKey, rightKey) : compareNames(left.document.name, right.document.name);
+    const byOrder =
+      leftKey && rightKey
+        ? compareValues(leftKey, rightKey)
+        : compareNames(left.document.name, right.document.name);
     if (byOrder !== 0) return descending ? -byOrder : byOrder;
   }
   return 0;
 }
 
-/** A cursor stands just before or just after the rows that begin with its values; the bounds of the first field hold too. */
-function positionIn(orders: readonly Order[], bounds: readonly Bound[], { startAt, endAt }: StructuredQuery): QueryPlan['position'] {
+/**
+ * A cursor stands just before or just after the rows that begin with its values; the bounds of the
+ * first field hold too.
+ */
+function positionIn(
+  orders: readonly Order[],
+  bounds: readonly Bound[],
+  { startAt, endAt }: StructuredQuery,
+): QueryPlan['position'] {
   const toCursor = (document: StoredDocument, { values }: Cursor) => {
     for (const [index, value] of values.entries()) {
       const order = orders[index];
@@ -166,5 +205,7 @@ function positionIn(orders: readonly Order[], bounds: readonly Bound[], { startA
 }
 
 function selected(fields: readonly FieldReference[]): FieldPath[] {
-  return fields.filter(({ fieldPath }) => fieldPath !== nameField).map(({ fieldPath }) => parseFieldPath(fieldPath));
+  return fields
+    .filter(({ fieldPath }) => fieldPath !== nameField)
+    .map(({ fieldPath }) => parseFieldPath(fieldPath));
 }

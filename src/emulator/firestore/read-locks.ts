@@ -3,8 +3,9 @@ import type { Change } from './documents.ts';
 import type { Predicate } from './filters.ts';
 
 /**
- * Who has read what. Locks are shared: they stop nobody from reading, they only tell whose reads a change would make untrue.
- * A query locks its result: every document that takes part in it, or would.
+ * Who has read what. Locks are shared: they stop nobody from reading, they only tell whose reads a
+ * change would make untrue. A query locks its result: every document that takes part in it, or
+ * would.
  */
 export type ReadLocks<Holder> = {
   lockDocument(holder: Holder, name: string): void;
@@ -47,7 +48,8 @@ export function createReadLocks<Holder>(): ReadLocks<Holder> {
       if (names.size() === 0 && results.size === 0) return found;
       for (const change of changes) {
         for (const holder of byName.get(change.name) ?? []) found.add(holder);
-        for (const [holder, held] of results) if (held.some((takesPart) => touches(takesPart, change))) found.add(holder);
+        for (const [holder, held] of results)
+          if (held.some((takesPart) => touches(takesPart, change))) found.add(holder);
       }
       return found;
     },

@@ -17,14 +17,20 @@ import { createWriteStreams } from './write-stream.ts';
 export type FirestoreEmulator = Inspection & {
   register(server: Registry): void;
   /**
-   * Document reads since the start, counted as production bills them. A missing document or an empty result counts as one read,
-   * and an aggregation as one read per 1,000 index entries.
+   * Document reads since the start, counted as production bills them. A missing document or an
+   * empty result counts as one read, and an aggregation as one read per 1,000 index entries.
    */
   documentReads(): number;
-  /** Reads, writes and deletes since the start, by collection id. Listings of collections and partitions are counted under the empty id. */
+  /**
+   * Reads, writes and deletes since the start, by collection id. Listings of collections and
+   * partitions are counted under the empty id.
+   */
   usage(): Readonly<Record<string, DocumentUsage>>;
   close(): void;
-  /** Deletes all documents and transactions, including persisted data, in one database or in all. Open streams end. */
+  /**
+   * Deletes all documents and transactions, including persisted data, in one database or in all.
+   * Open streams end.
+   */
   reset(database?: string): void;
   /**
    * Replaces the index definitions of all databases at run time, as a deployment does.
@@ -34,26 +40,40 @@ export type FirestoreEmulator = Inspection & {
   setIndexes(indexes: unknown): void;
   /** The documents or collection of each open listener. */
   openListens(): readonly string[];
-  /** Ends every open stream with UNAVAILABLE, as the service occasionally does. Clients then reconnect. */
+  /**
+   * Ends every open stream with UNAVAILABLE, as the service occasionally does. Clients then
+   * reconnect.
+   */
   endStreams(): void;
   /**
-   * Deletes expired documents in all databases, and returns how many it deleted. Until then, expired documents can still be read and queried.
-   * The default policies are those in `indexes`.
+   * Deletes expired documents in all databases, and returns how many it deleted. Until then,
+   * expired documents can still be read and queried. The default policies are those in `indexes`.
    */
   sweep(policies?: readonly TtlPolicy[]): Promise<number>;
 };
 
 export type FirestoreOptions = CallParts & {
-  /** How long a non-transactional write waits for transactions that have read its documents. Default: 20,000 ms. */
+  /**
+   * How long a non-transactional write waits for transactions that have read its documents.
+   * Default: 20,000 ms.
+   */
   readonly lockTimeoutMs?: number;
-  /** The content of a `firestore.indexes.json`, validated at startup. If it is set, a query that lacks an index is rejected, as in production. */
+  /**
+   * The content of a `firestore.indexes.json`, validated at startup. If it is set, a query that
+   * lacks an index is rejected, as in production.
+   */
   readonly indexes?: unknown;
   /** Enforces the toolkit's indexes if `indexes` is not set. */
   readonly strict?: boolean;
 };
 
 /** @throws Error that names the entry of `indexes` which is wrong */
-export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, strict, ...parts }: FirestoreOptions): FirestoreEmulator {
+export function createFirestoreEmulator({
+  lockTimeoutMs = 20_000,
+  indexes,
+  strict,
+  ...parts
+}: FirestoreOptions): FirestoreEmulator {
   const { countReads: counted, countCommit, usage } = createUsage();
   const databases = createDatabases({ ...parts, lockTimeoutMs, countCommit });
   let definitions = indexes === undefined ? undefined : checkIndexes(indexes);
@@ -68,7 +88,8 @@ export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, stric
   };
   const inspection = createInspection(databases);
   const overrides = () =>
-    definitions?.fieldOverrides ?? Object.keys(inspection.storedBytes()).flatMap((id) => indexesOf(id)?.fieldOverrides ?? []);
+    definitions?.fieldOverrides ??
+    Object.keys(inspection.storedBytes()).flatMap((id) => indexesOf(id)?.fieldOverrides ?? []);
   const policiesOfIndexes = () =>
     overrides()
       .filter(({ ttl }) => ttl)
@@ -104,7 +125,8 @@ export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, stric
     async sweep(policies = policiesOfIndexes()) {
       let swept = 0;
       for (const [name, database] of databases.known())
-        for (const policy of policies) swept += await sweepExpired(name, database, policy, parts.time.nowMs());
+        for (const policy of policies)
+          swept += await sweepExpired(name, database, policy, parts.time.nowMs());
       await parts.journal.saved();
       return swept;
     },

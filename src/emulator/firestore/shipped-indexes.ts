@@ -4,14 +4,22 @@ import { checkIndexes, type IndexDefinitions } from './index-definitions.ts';
 /** The definitions that hold for a collection id; `undefined` while the emulator enforces none. */
 export type IndexesOf = (collectionId: string) => IndexDefinitions | undefined;
 
-/** The toolkit's own indexes and TTL policies, for its collections under any prefix. Other collections have the automatic indexes. */
+/**
+ * The toolkit's own indexes and TTL policies, for its collections under any prefix. Other
+ * collections have the automatic indexes.
+ */
 export function shippedIndexes(): IndexesOf {
-  const text = readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8');
+  const text = readFileSync(
+    new URL('../../../terraform/firestore.indexes.json', import.meta.url),
+    'utf8',
+  );
   const { indexes = [], fieldOverrides = [] } = checkIndexes(JSON.parse(text));
   return (collectionId) => {
     // The admin API lists all collections under this id.
     if (collectionId === '-') return { indexes, fieldOverrides };
-    const renamed = <Entry extends { readonly collectionGroup: string }>(entries: readonly Entry[]) =>
+    const renamed = <Entry extends { readonly collectionGroup: string }>(
+      entries: readonly Entry[],
+    ) =>
       entries
         .filter(({ collectionGroup }) => collectionId.endsWith(collectionGroup))
         .map((entry) => ({ ...entry, collectionGroup: collectionId }));

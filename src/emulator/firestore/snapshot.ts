@@ -18,8 +18,10 @@ export type Snapshot = {
 export function snapshotAt(atMicros: number, documents: Documents, past: Past): Snapshot {
   const replaced = past.replacedSince(atMicros);
   function* scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument> {
-    for (const document of documents.scan(scope, equalities)) if (document.updatedAtMicros <= atMicros) yield document;
-    for (const document of replaced.values()) if (inScope(scope, parentOf(document.name))) yield document;
+    for (const document of documents.scan(scope, equalities))
+      if (document.updatedAtMicros <= atMicros) yield document;
+    for (const document of replaced.values())
+      if (inScope(scope, parentOf(document.name))) yield document;
   }
   return {
     get(name) {
@@ -28,17 +30,29 @@ export function snapshotAt(atMicros: number, documents: Documents, past: Past): 
     },
     query: (plan) => queryAmong(plan, scan(plan.scope, plan.equalities)),
     collectionsBelow: (parent) => [
-      ...new Set(Array.from(scan({ parent, collectionId: '', allDescendants: true }), ({ name }) => parentOf(name))),
+      ...new Set(
+        Array.from(scan({ parent, collectionId: '', allDescendants: true }), ({ name }) =>
+          parentOf(name),
+        ),
+      ),
     ],
   };
 }
 
-/** @throws RpcError for an instant that production does not read at, or of which not every version is known */
-export function readableMicros(readTime: Timestamp, nowMicros: number, knownSinceMicros: number): number {
+/**
+ * @throws RpcError for an instant that production does not read at, or of which not every version
+ * is known
+ */
+export function readableMicros(
+  readTime: Timestamp,
+  nowMicros: number,
+  knownSinceMicros: number,
+): number {
   const atMicros = microsOf(readTime);
   if (readTime.nanos % 1_000 !== 0) throw invalidArgument('read_time is finer than microseconds');
   if (atMicros > nowMicros) throw invalidArgument('read_time lies in the future');
-  if (atMicros < nowMicros - reachMicros) throw failedPrecondition('read_time is too old: it lies more than an hour back');
+  if (atMicros < nowMicros - reachMicros)
+    throw failedPrecondition('read_time is too old: it lies more than an hour back');
   if (atMicros >= knownSinceMicros) return atMicros;
   const since = new Date(Math.ceil(knownSinceMicros / 1_000)).toISOString();
   throw failedPrecondition(

@@ -1,6 +1,13 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { checkFieldName, checkReference, type FieldPath } from './paths.ts';
-import { arrayOf, type Fields, mapOf, timestampValueOf, type Value, vectorItems } from './values.ts';
+import {
+  arrayOf,
+  type Fields,
+  mapOf,
+  timestampValueOf,
+  type Value,
+  vectorItems,
+} from './values.ts';
 
 export const documentLimitBytes = 1_048_576;
 export const requestLimitBytes = 10_485_760;
@@ -26,13 +33,25 @@ export function storableValue(value: Value, depth = 0): Value {
     case 'arrayValue':
       return arrayOf(value.arrayValue.values.map((item) => storableItem(item, depth + 1)));
     case 'mapValue':
-      if (depth >= depthLimit) throw invalidArgument(`maps and arrays are nested more than ${depthLimit} deep`);
-      return vectorItems(value) ? checkVector(value) : mapOf(storableFields(value.mapValue.fields, depth + 1));
+      if (depth >= depthLimit)
+        throw invalidArgument(`maps and arrays are nested more than ${depthLimit} deep`);
+      return vectorItems(value)
+        ? checkVector(value)
+        : mapOf(storableFields(value.mapValue.fields, depth + 1));
     case 'timestampValue': {
       const { seconds, nanos } = value.timestampValue;
-      if (Number(seconds) < leastSeconds || Number(seconds) > mostSeconds || nanos < 0 || nanos > 999_999_999)
-        throw invalidArgument(`a timestamp of ${seconds} seconds and ${nanos} nanos is outside the years 1 to 9999`);
-      return nanos % 1_000 === 0 ? value : timestampValueOf({ seconds, nanos: nanos - (nanos % 1_000) });
+      if (
+        Number(seconds) < leastSeconds ||
+        Number(seconds) > mostSeconds ||
+        nanos < 0 ||
+        nanos > 999_999_999
+      )
+        throw invalidArgument(
+          `a timestamp of ${seconds} seconds and ${nanos} nanos is outside the years 1 to 9999`,
+        );
+      return nanos % 1_000 === 0
+        ? value
+        : timestampValueOf({ seconds, nanos: nanos - (nanos % 1_000) });
     }
     case 'stringValue':
       return checkLength(value, Buffer.byteLength(value.stringValue));
@@ -49,14 +68,21 @@ export function storableValue(value: Value, depth = 0): Value {
     case 'geoPointValue': {
       const { latitude, longitude } = value.geoPointValue;
       if (Math.abs(latitude) <= 90 && Math.abs(longitude) <= 180) return value;
-      throw invalidArgument(`a geo point has latitude ${latitude} and longitude ${longitude}; they must be within ±90 and ±180`);
+      throw invalidArgument(
+        `a geo point has latitude ${latitude} and longitude ${longitude}; they must be within ±90 and ±180`,
+      );
     }
     default:
-      throw invalidArgument(`a value of type ${(value as { valueType?: string }).valueType ?? 'none'} cannot be stored`);
+      throw invalidArgument(
+        `a value of type ${(value as { valueType?: string }).valueType ?? 'none'} cannot be stored`,
+      );
   }
 }
 
-/** Refuses what a query cannot compare with: what cannot be stored, except that its arrays may hold arrays and vectors. */
+/**
+ * Refuses what a query cannot compare with: what cannot be stored, except that its arrays may hold
+ * arrays and vectors.
+ */
 export function checkComparable(value: Value): void {
   if (value.valueType === 'arrayValue') {
     for (const item of value.arrayValue.values) checkComparable(item);
@@ -71,20 +97,25 @@ export function checkComparable(value: Value): void {
 function checkVector(value: Value & { valueType: 'mapValue' }): Value {
   const items = vectorItems(value) ?? [];
   if (items.length < 1 || items.length > mostDimensions)
-    throw invalidArgument(`a vector has ${items.length} dimensions; it needs 1 to ${mostDimensions}`);
+    throw invalidArgument(
+      `a vector has ${items.length} dimensions; it needs 1 to ${mostDimensions}`,
+    );
   if (items.some((item) => item.valueType !== 'doubleValue' || Number.isNaN(item.doubleValue)))
     throw invalidArgument('a vector may hold only doubles, and no NaN');
-  if (Object.keys(value.mapValue.fields).length > 2) throw invalidArgument('a vector may have no fields besides __type__ and value');
+  if (Object.keys(value.mapValue.fields).length > 2)
+    throw invalidArgument('a vector may have no fields besides __type__ and value');
   return value;
 }
 
 function checkLength(value: Value, bytes: number): Value {
-  if (bytes > valueLimitBytes) throw invalidArgument(`a value of ${bytes} bytes is longer than ${valueLimitBytes} bytes`);
+  if (bytes > valueLimitBytes)
+    throw invalidArgument(`a value of ${bytes} bytes is longer than ${valueLimitBytes} bytes`);
   return value;
 }
 
 export function storableItem(item: Value, depth = 0): Value {
-  if (depth > depthLimit) throw invalidArgument(`maps and arrays are nested more than ${depthLimit} deep`);
+  if (depth > depthLimit)
+    throw invalidArgument(`maps and arrays are nested more than ${depthLimit} deep`);
   if (item.valueType === 'arrayValue') throw invalidArgument('an array cannot hold an array');
   if (vectorItems(item)) throw invalidArgument('an array cannot hold a vector');
   return storableValue(item, depth);
@@ -97,7 +128,8 @@ export function documentBytes(name: string, fields: Fields): number {
 
 export function fieldsBytes(fields: Fields): number {
   let bytes = 0;
-  for (const name of Object.keys(fields)) bytes += textBytes(name) + valueBytes(fields[name] as Value);
+  for (const name of Object.keys(fields))
+    bytes += textBytes(name) + valueBytes(fields[name] as Value);
   return bytes;
 }
 
@@ -140,6 +172,7 @@ export function checkDisjoint(paths: readonly FieldPath[]): void {
   const keys = paths.map((path) => path.map((segment) => `${segment}\u0000`).join('')).sort();
   for (const [index, key] of keys.entries()) {
     const before = keys[index - 1];
-    if (before !== undefined && key.startsWith(before)) throw invalidArgument(`field paths conflict: "${key.replaceAll('\u0000', '.')}"`);
+    if (before !== undefined && key.startsWith(before))
+      throw invalidArgument(`field paths conflict: "${key.replaceAll('\u0000', '.')}"`);
   }
 }

@@ -4,12 +4,22 @@ export type FieldReference = { readonly fieldPath: string };
 
 /** A `StructuredQuery.Filter` in its wire format. */
 export type Filter =
-  | { readonly filterType: 'compositeFilter'; readonly compositeFilter: { readonly op: string; readonly filters: readonly Filter[] } }
+  | {
+      readonly filterType: 'compositeFilter';
+      readonly compositeFilter: { readonly op: string; readonly filters: readonly Filter[] };
+    }
   | {
       readonly filterType: 'fieldFilter';
-      readonly fieldFilter: { readonly field: FieldReference | null; readonly op: string; readonly value: Value | null };
+      readonly fieldFilter: {
+        readonly field: FieldReference | null;
+        readonly op: string;
+        readonly value: Value | null;
+      };
     }
-  | { readonly filterType: 'unaryFilter'; readonly unaryFilter: { readonly field: FieldReference | null; readonly op: string } };
+  | {
+      readonly filterType: 'unaryFilter';
+      readonly unaryFilter: { readonly field: FieldReference | null; readonly op: string };
+    };
 
 /** A `StructuredQuery.FindNearest` in its wire format. */
 export type FindNearest = {
@@ -28,7 +38,10 @@ export type StructuredQuery = {
   readonly select: { readonly fields: readonly FieldReference[] } | null;
   readonly from: readonly { readonly collectionId: string; readonly allDescendants: boolean }[];
   readonly where: Filter | null;
-  readonly orderBy: readonly { readonly field: FieldReference | null; readonly direction: string }[];
+  readonly orderBy: readonly {
+    readonly field: FieldReference | null;
+    readonly direction: string;
+  }[];
   readonly startAt: Cursor | null;
   readonly endAt: Cursor | null;
   readonly offset: number;

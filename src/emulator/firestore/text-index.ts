@@ -3,9 +3,15 @@ import type { StoredDocument } from './values.ts';
 /** A field that must hold this text. */
 export type TextEquality = { readonly field: string; readonly text: string };
 
-/** The documents of a collection by the texts that their fields hold; of each field from the first query on that asks for it. */
+/**
+ * The documents of a collection by the texts that their fields hold; of each field from the first
+ * query on that asks for it.
+ */
 export type TextIndex = {
-  /** Few documents, among them all that fulfil the equalities; `undefined` where all have to be looked at. */
+  /**
+   * Few documents, among them all that fulfil the equalities; `undefined` where all have to be
+   * looked at.
+   */
   candidates(equalities: readonly TextEquality[]): ReadonlyMap<string, StoredDocument> | undefined;
   replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
 };
@@ -17,14 +23,22 @@ export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>):
   const fields = new Map<string, Map<string, Map<string, StoredDocument>>>();
   const none: ReadonlyMap<string, StoredDocument> = new Map();
 
-  const put = (texts: Map<string, Map<string, StoredDocument>>, field: string, document: StoredDocument) => {
+  const put = (
+    texts: Map<string, Map<string, StoredDocument>>,
+    field: string,
+    document: StoredDocument,
+  ) => {
     const text = textAt(document, field);
     if (text === undefined) return;
     const holders = texts.get(text) ?? new Map<string, StoredDocument>();
     texts.set(text, holders);
     holders.set(document.name, document);
   };
-  const take = (texts: Map<string, Map<string, StoredDocument>>, field: string, document: StoredDocument) => {
+  const take = (
+    texts: Map<string, Map<string, StoredDocument>>,
+    field: string,
+    document: StoredDocument,
+  ) => {
     const text = textAt(document, field);
     const holders = text === undefined ? undefined : texts.get(text);
     if (text === undefined || !holders) return;

@@ -1,6 +1,8 @@
 import { numericIdOf } from './numeric-ids.ts';
 
-/** Order of the UTF-8 bytes: as the code units, except that surrogates come after everything else. */
+/**
+ * Order of the UTF-8 bytes: as the code units, except that surrogates come after everything else.
+ */
 function rank(codeUnit: number): number {
   if (codeUnit < 0xd800) return codeUnit;
   return codeUnit < 0xe000 ? codeUnit + 0x2000 : codeUnit - 0x800;
@@ -10,7 +12,10 @@ export function compareText(left: string, right: string): number {
   return left === right ? 0 : compareAt(sharedLength(left, right), rank, left, right);
 }
 
-/** Names compare segment by segment, so a segment's end comes before any character. Numeric ids come first, by their numbers. */
+/**
+ * Names compare segment by segment, so a segment's end comes before any character. Numeric ids come
+ * first, by their numbers.
+ */
 export function compareNames(left: string, right: string): number {
   if (left === right) return 0;
   const shared = sharedLength(left, right);
@@ -27,7 +32,9 @@ const underscore = '_'.charCodeAt(0);
 const nameRank = (codeUnit: number) => (codeUnit === slash ? -1 : rank(codeUnit));
 
 function numericIdAt(name: string, start: number): bigint | undefined {
-  return name.charCodeAt(start) === underscore ? numericIdOf(name.slice(start).split('/', 1)[0] ?? '') : undefined;
+  return name.charCodeAt(start) === underscore
+    ? numericIdOf(name.slice(start).split('/', 1)[0] ?? '')
+    : undefined;
 }
 
 function sharedLength(left: string, right: string): number {
@@ -37,7 +44,12 @@ function sharedLength(left: string, right: string): number {
   return index;
 }
 
-function compareAt(index: number, order: (codeUnit: number) => number, left: string, right: string): number {
+function compareAt(
+  index: number,
+  order: (codeUnit: number) => number,
+  left: string,
+  right: string,
+): number {
   if (index === left.length || index === right.length) return left.length - right.length;
   return order(left.charCodeAt(index)) - order(right.charCodeAt(index));
 }

@@ -24,12 +24,17 @@ const idleMs = 60_000;
 const totalMs = 270_000;
 /** A client tries a commit again, with the same id, for up to ten minutes. */
 const rememberedMs = 600_000;
-/** Nor do that many others commit between its two tries, and a busy hour must not fill the memory. */
+/**
+ * Nor do that many others commit between its two tries, and a busy hour must not fill the memory.
+ */
 const mostRemembered = 20_000;
 
 export type Transactions = {
   begin(snapshotAtMicros?: number): Transaction;
-  /** @throws RpcError the outcome of a transaction that was refused; INVALID_ARGUMENT for one that is over or unknown */
+  /**
+   * @throws RpcError the outcome of a transaction that was refused; INVALID_ARGUMENT for one that
+   * is over or unknown
+   */
   live(id: string): Transaction;
   outcomeOf(id: string): Outcome | undefined;
   /** Releases what the transaction holds; one without an outcome is as if it had never been. */
@@ -49,18 +54,28 @@ export type TransactionsParts = {
   readonly whenEnded: (transaction: Transaction) => void;
 };
 
-export function createTransactions({ time, journal, kept, whenEnded }: TransactionsParts): Transactions {
+export function createTransactions({
+  time,
+  journal,
+  kept,
+  whenEnded,
+}: TransactionsParts): Transactions {
   // Ids of an emulator that ran before on the same port must not meet ours.
   const prefix = randomUUID();
   let serial = 0;
   const live = churnMap<string, { readonly transaction: Transaction; cancelExpiry: () => void }>();
   const outcomes = new Map<string, { readonly outcome: Outcome; readonly forgetAtMs: number }>();
-  for (const { id, response, forgetAtMs } of kept) outcomes.set(id, { outcome: { kind: 'committed', response }, forgetAtMs });
-  /** The ids of the outcomes, oldest first. A map finds its first entry only behind all that were deleted. */
+  for (const { id, response, forgetAtMs } of kept)
+    outcomes.set(id, { outcome: { kind: 'committed', response }, forgetAtMs });
+  /**
+   * The ids of the outcomes, oldest first. A map finds its first entry only behind all that were
+   * deleted.
+   */
   const byAge = readyQueue<string>();
   for (const { id } of kept) byAge.push(id);
 
-  const expiresAtMs = ({ startedAtMs, usedAtMs }: Transaction) => Math.min(usedAtMs + idleMs, startedAtMs + totalMs);
+  const expiresAtMs = ({ startedAtMs, usedAtMs }: Transaction) =>
+    Math.min(usedAtMs + idleMs, startedAtMs + totalMs);
   const end = (transaction: Transaction, outcome?: Outcome) => {
     const entry = live.get(transaction.id);
     if (!entry) return;
@@ -80,8 +95,10 @@ export function createTransactions({ time, journal, kept, whenEnded }: Transacti
     const forgetAtMs = nowMs + rememberedMs;
     outcomes.set(id, { outcome, forgetAtMs });
     byAge.push(id);
-    // One that was refused changed nothing: after a restart its id is unknown, which sends the client to a new run all the same.
-    if (outcome.kind === 'committed') journal.remember({ id, response: outcome.response, forgetAtMs });
+    // One that was refused changed nothing: after a restart its id is unknown, which sends the
+    // client to a new run all the same.
+    if (outcome.kind === 'committed')
+      journal.remember({ id, response: outcome.response, forgetAtMs });
   };
   const forget = (id: string) => {
     outcomes.delete(id);

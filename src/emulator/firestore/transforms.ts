@@ -2,7 +2,17 @@ import { invalidArgument } from '../core/grpc.ts';
 import { timestampOf } from './instants.ts';
 import { storableItem } from './storable.ts';
 import type { Value } from './values.ts';
-import { arrayOf, compareValues, doubleOf, equalValues, integerOf, isNaNValue, isNumber, nullOf, timestampValueOf } from './values.ts';
+import {
+  arrayOf,
+  compareValues,
+  doubleOf,
+  equalValues,
+  integerOf,
+  isNaNValue,
+  isNumber,
+  nullOf,
+  timestampValueOf,
+} from './values.ts';
 
 type Items = { readonly values: readonly Value[] };
 
@@ -19,10 +29,15 @@ export type FieldTransform = { readonly fieldPath: string } & (
 /** `value` is stored, `result` is told to the caller (null where an array changed). */
 export type Transformed = { readonly value: Value; readonly result: Value };
 
-export function transformed(current: Value | undefined, transform: FieldTransform, commitAtMicros: number): Transformed {
+export function transformed(
+  current: Value | undefined,
+  transform: FieldTransform,
+  commitAtMicros: number,
+): Transformed {
   switch (transform.transformType) {
     case 'setToServerValue': {
-      if (transform.setToServerValue !== 'REQUEST_TIME') throw invalidArgument(`server value ${transform.setToServerValue} is not known`);
+      if (transform.setToServerValue !== 'REQUEST_TIME')
+        throw invalidArgument(`server value ${transform.setToServerValue} is not known`);
       // Whole milliseconds, as the proto promises, though commit times have microseconds.
       return same(timestampValueOf(timestampOf(Math.floor(commitAtMicros / 1_000) * 1_000)));
     }
@@ -41,7 +56,9 @@ export function transformed(current: Value | undefined, transform: FieldTransfor
     }
     case 'removeAllFromArray': {
       const gone = transform.removeAllFromArray.values;
-      const items = itemsOf(current).filter((held) => !gone.some((item) => equalValues(held, item)));
+      const items = itemsOf(current).filter(
+        (held) => !gone.some((item) => equalValues(held, item)),
+      );
       return { value: arrayOf(items), result: nullOf() };
     }
     default:
@@ -81,5 +98,9 @@ function extreme(current: Value | undefined, operand: Value, sign: 1 | -1): Valu
 }
 
 function asDouble(value: Value): number {
-  return value.valueType === 'integerValue' ? Number(value.integerValue) : value.valueType === 'doubleValue' ? value.doubleValue : 0;
+  return value.valueType === 'integerValue'
+    ? Number(value.integerValue)
+    : value.valueType === 'doubleValue'
+      ? value.doubleValue
+      : 0;
 }

@@ -8,7 +8,10 @@ export type DocumentUsage = {
   readonly writes: number;
   /** The delete of a missing document counts too. */
   readonly deletes: number;
-  /** Writes and deletes in rejected commits, for example after a failed precondition. The other counts exclude them. */
+  /**
+   * Writes and deletes in rejected commits, for example after a failed precondition. The other
+   * counts exclude them.
+   */
   readonly refused: number;
 };
 
@@ -22,7 +25,8 @@ export function createUsage() {
   const add = (collectionId: string, kind: keyof DocumentUsage, documents: number) => {
     const group = groups.get(collectionId);
     if (group) group[kind] += documents;
-    else groups.set(collectionId, { reads: 0, writes: 0, deletes: 0, refused: 0, [kind]: documents });
+    else
+      groups.set(collectionId, { reads: 0, writes: 0, deletes: 0, refused: 0, [kind]: documents });
   };
   const countReads: CountReads = (collectionId, documents) => add(collectionId, 'reads', documents);
   const countCommit: CountCommit = (writes, outcome) => {
@@ -32,6 +36,7 @@ export function createUsage() {
       add(collectionIdOf(targetOf(write)), outcome === 'refused' ? 'refused' : kind, 1);
     }
   };
-  const usage = (): Record<string, DocumentUsage> => Object.fromEntries([...groups].map(([id, group]) => [id, { ...group }]));
+  const usage = (): Record<string, DocumentUsage> =>
+    Object.fromEntries([...groups].map(([id, group]) => [id, { ...group }]));
   return { countReads, countCommit, usage };
 }

@@ -11,7 +11,9 @@ export type StoredDocument = {
   readonly updatedAtMicros: number;
 };
 
-/** A `google.firestore.v1.Value` as it arrives and as it is stored; nothing changes one in place. */
+/**
+ * A `google.firestore.v1.Value` as it arrives and as it is stored; nothing changes one in place.
+ */
 export type Value =
   | { readonly valueType: 'nullValue'; readonly nullValue: 'NULL_VALUE' }
   | { readonly valueType: 'booleanValue'; readonly booleanValue: boolean }
@@ -21,16 +23,34 @@ export type Value =
   | { readonly valueType: 'stringValue'; readonly stringValue: string }
   | { readonly valueType: 'bytesValue'; readonly bytesValue: Buffer }
   | { readonly valueType: 'referenceValue'; readonly referenceValue: string }
-  | { readonly valueType: 'geoPointValue'; readonly geoPointValue: { readonly latitude: number; readonly longitude: number } }
+  | {
+      readonly valueType: 'geoPointValue';
+      readonly geoPointValue: { readonly latitude: number; readonly longitude: number };
+    }
   | { readonly valueType: 'arrayValue'; readonly arrayValue: { readonly values: readonly Value[] } }
   | { readonly valueType: 'mapValue'; readonly mapValue: { readonly fields: Fields } };
 
 export const nullOf = (): Value => ({ valueType: 'nullValue', nullValue: 'NULL_VALUE' });
-export const integerOf = (value: bigint | number): Value => ({ valueType: 'integerValue', integerValue: String(value) });
-export const doubleOf = (value: number): Value => ({ valueType: 'doubleValue', doubleValue: value });
-export const timestampValueOf = (value: Timestamp): Value => ({ valueType: 'timestampValue', timestampValue: value });
-export const referenceOf = (name: string): Value => ({ valueType: 'referenceValue', referenceValue: name });
-export const arrayOf = (values: readonly Value[]): Value => ({ valueType: 'arrayValue', arrayValue: { values } });
+export const integerOf = (value: bigint | number): Value => ({
+  valueType: 'integerValue',
+  integerValue: String(value),
+});
+export const doubleOf = (value: number): Value => ({
+  valueType: 'doubleValue',
+  doubleValue: value,
+});
+export const timestampValueOf = (value: Timestamp): Value => ({
+  valueType: 'timestampValue',
+  timestampValue: value,
+});
+export const referenceOf = (name: string): Value => ({
+  valueType: 'referenceValue',
+  referenceValue: name,
+});
+export const arrayOf = (values: readonly Value[]): Value => ({
+  valueType: 'arrayValue',
+  arrayValue: { values },
+});
 export const mapOf = (fields: Fields): Value => ({ valueType: 'mapValue', mapValue: { fields } });
 
 const typeOrders = {
@@ -76,7 +96,10 @@ export function numberOf(value: Value): number | bigint {
   return value.integerValue.length < 16 ? Number(value.integerValue) : BigInt(value.integerValue);
 }
 
-/** Firestore's order over all values; 0 means equal for filters and array transforms (3 and 3.0, NaN and NaN). */
+/**
+ * Firestore's order over all values; 0 means equal for filters and array transforms (3 and 3.0, NaN
+ * and NaN).
+ */
 export function compareValues(left: Value, right: Value): number {
   const byType = typeOrder(left) - typeOrder(right);
   if (byType !== 0) return byType;
@@ -84,18 +107,28 @@ export function compareValues(left: Value, right: Value): number {
     case 'nullValue':
       return 0;
     case 'booleanValue':
-      return right.valueType === left.valueType ? Number(left.booleanValue) - Number(right.booleanValue) : 0;
+      return right.valueType === left.valueType
+        ? Number(left.booleanValue) - Number(right.booleanValue)
+        : 0;
     case 'integerValue':
     case 'doubleValue':
       return compareNumbers(numberOf(left), numberOf(right));
     case 'timestampValue':
-      return right.valueType === left.valueType ? compareTimestamps(left.timestampValue, right.timestampValue) : 0;
+      return right.valueType === left.valueType
+        ? compareTimestamps(left.timestampValue, right.timestampValue)
+        : 0;
     case 'stringValue':
-      return right.valueType === left.valueType ? compareText(left.stringValue, right.stringValue) : 0;
+      return right.valueType === left.valueType
+        ? compareText(left.stringValue, right.stringValue)
+        : 0;
     case 'bytesValue':
-      return right.valueType === left.valueType ? Buffer.compare(left.bytesValue, right.bytesValue) : 0;
+      return right.valueType === left.valueType
+        ? Buffer.compare(left.bytesValue, right.bytesValue)
+        : 0;
     case 'referenceValue':
-      return right.valueType === left.valueType ? compareNames(left.referenceValue, right.referenceValue) : 0;
+      return right.valueType === left.valueType
+        ? compareNames(left.referenceValue, right.referenceValue)
+        : 0;
     case 'geoPointValue':
       if (right.valueType !== left.valueType) return 0;
       return (
@@ -103,7 +136,9 @@ export function compareValues(left: Value, right: Value): number {
         compareNumbers(left.geoPointValue.longitude, right.geoPointValue.longitude)
       );
     case 'arrayValue':
-      return right.valueType === left.valueType ? compareArrays(left.arrayValue.values, right.arrayValue.values) : 0;
+      return right.valueType === left.valueType
+        ? compareArrays(left.arrayValue.values, right.arrayValue.values)
+        : 0;
     case 'mapValue':
       return right.valueType === left.valueType ? compareMaps(left, right) : 0;
   }
@@ -134,10 +169,14 @@ function compareArrays(left: readonly Value[], right: readonly Value[]): number 
   return left.length - right.length;
 }
 
-function compareMaps(left: Value & { valueType: 'mapValue' }, right: Value & { valueType: 'mapValue' }): number {
+function compareMaps(
+  left: Value & { valueType: 'mapValue' },
+  right: Value & { valueType: 'mapValue' },
+): number {
   const leftItems = vectorItems(left);
   const rightItems = vectorItems(right);
-  if (leftItems && rightItems) return leftItems.length - rightItems.length || compareArrays(leftItems, rightItems);
+  if (leftItems && rightItems)
+    return leftItems.length - rightItems.length || compareArrays(leftItems, rightItems);
   const rightEntries = sortedEntries(right.mapValue.fields);
   const leftEntries = sortedEntries(left.mapValue.fields);
   for (const [index, [name, value]] of leftEntries.entries()) {

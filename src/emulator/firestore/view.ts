@@ -12,7 +12,10 @@ export type View = {
   after(changes: readonly Change[]): ViewChange;
 };
 
-export type ViewChange = { readonly shown: readonly StoredDocument[]; readonly gone: readonly string[] };
+export type ViewChange = {
+  readonly shown: readonly StoredDocument[];
+  readonly gone: readonly string[];
+};
 
 const nothing: ViewChange = { shown: [], gone: [] };
 
@@ -20,20 +23,30 @@ export function documentsView(names: readonly string[], documents: Documents): V
   const watched = new Set(names);
   return {
     first: () => partedBy([...watched].map((name) => [name, documents.get(name)])),
-    after: (changes) => partedBy(changes.filter(({ name }) => watched.has(name)).map(({ name, after }) => [name, after])),
+    after: (changes) =>
+      partedBy(
+        changes.filter(({ name }) => watched.has(name)).map(({ name, after }) => [name, after]),
+      ),
   };
 }
 
-function partedBy(found: readonly (readonly [name: string, document: StoredDocument | undefined])[]): ViewChange {
+function partedBy(
+  found: readonly (readonly [name: string, document: StoredDocument | undefined])[],
+): ViewChange {
   return {
     shown: found.flatMap(([, document]) => document ?? []),
     gone: found.flatMap(([name, document]) => (document ? [] : name)),
   };
 }
 
-/** Without a limit each document stands for itself; with one, a document that leaves lets another one in. */
+/**
+ * Without a limit each document stands for itself; with one, a document that leaves lets another
+ * one in.
+ */
 export function queryView(plan: QueryPlan, documents: Documents): View {
-  return Number.isFinite(plan.limit) || plan.offset > 0 ? windowView(plan, documents) : openView(plan, documents);
+  return Number.isFinite(plan.limit) || plan.offset > 0
+    ? windowView(plan, documents)
+    : openView(plan, documents);
 }
 
 function openView(plan: QueryPlan, documents: Documents): View {
@@ -48,7 +61,9 @@ function openView(plan: QueryPlan, documents: Documents): View {
     after(changes) {
       const shown = changes.flatMap(({ after }) => (after && matches(after) ? after : []));
       const stay = new Set(shown.map(({ name }) => name));
-      const gone = changes.flatMap(({ name }) => (!stay.has(name) && held.delete(name) ? name : []));
+      const gone = changes.flatMap(({ name }) =>
+        !stay.has(name) && held.delete(name) ? name : [],
+      );
       for (const name of stay) held.add(name);
       return { shown, gone };
     },

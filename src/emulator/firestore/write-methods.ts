@@ -24,69 +24,126 @@ type UpdateRequest = {
 
 export function writeMethods(databases: Databases, parts: CallParts) {
   /** One write, and the document as it is then. */
-  const writeOne = async (write: { name: string; fields: Fields } & Pick<Write, 'updateMask' | 'currentDocument'>, mask: Mask | null) => {
+  const writeOne = async (
+    write: { name: string; fields: Fields } & Pick<Write, 'updateMask' | 'currentDocument'>,
+    mask: Mask | null,
+  ) => {
     const { name, fields, updateMask, currentDocument } = write;
     const database = databaseOf(name);
     checkDocument(database, name);
     const answer = masked(mask);
     const { commitOne } = databases.named(database);
-    const document = await commitOne({ operation: 'update', update: { name, fields }, updateMask, updateTransforms: [], currentDocument });
+    const document = await commitOne({
+      operation: 'update',
+      update: { name, fields },
+      updateMask,
+      updateTransforms: [],
+      currentDocument,
+    });
     return document ? answer(document) : {};
   };
 
   return {
-    Commit: unary('Firestore.Commit', parts, (request: { database: string; writes: Write[]; transaction: Buffer }) =>
-      databases.named(request.database).commit(request.writes, request.transaction),
+    Commit: unary(
+      'Firestore.Commit',
+      parts,
+      (request: { database: string; writes: Write[]; transaction: Buffer }) =>
+        databases.named(request.database).commit(request.writes, request.transaction),
     ),
 
-    BatchWrite: unary('Firestore.BatchWrite', parts, async (request: { database: string; writes: Write[] }) => {
-      const database = databases.named(request.database);
-      const names = request.writes.map(targetOf);
-      const again = new Set(names).size < names.length && names.find((name, index) => names.indexOf(name) < index);
-      if (again) throw invalidArgument(`a document may be written only once in a BatchWrite: ${again}`);
-      const answers = await Promise.all(request.writes.map((write) => writeAlone(database, write)));
-      return { writeResults: answers.map(({ result }) => result), status: answers.map(({ code, message }) => ({ code, message })) };
-    }),
+    BatchWrite: unary(
+      'Firestore.BatchWrite',
+      parts,
+      async (request: { database: string; writes: Write[] }) => {
+        const database = databases.named(request.database);
+        const names = request.writes.map(targetOf);
+        const again =
+          new Set(names).size < names.length &&
+          names.find((name, index) => names.indexOf(name) < index);
+        if (again)
+          throw invalidArgument(`a document may be written only once in a BatchWrite: ${again}`);
+        const answers = await Promise.all(
+          request.writes.map((write) => writeAlone(database, write)),
+        );
+        return {
+          writeResults: answers.map(({ result }) => result),
+          status: answers.map(({ code, message }) => ({ code, message })),
+        };
+      },
+    ),
 
-    CreateDocument: unary('Firestore.CreateDocument', parts, ({ parent, collectionId, documentId, document, mask }: CreateRequest) => {
-      databases.above(parent);
-      checkId(collectionId, parent);
-      if (document?.name) throw invalidArgument(`document.name is "${document.name}"; a new document is named by its document_id`);
-      const name = `${parent}/${collectionId}/${documentId || randomBytes(15).toString('base64url')}`;
-      const currentDocument = { conditionType: 'exists', exists: false } as const;
-      return writeOne({ name, fields: document?.fields ?? {}, updateMask: null, currentDocument }, mask);
-    }),
+    CreateDocument: unary(
+      'Firestore.CreateDocument',
+      parts,
+      ({ parent, collectionId, documentId, document, mask }: CreateRequest) => {
+        databases.above(parent);
+        checkId(collectionId, parent);
+        if (document?.name)
+          throw invalidArgument(
+            `document.name is "${document.name}"; a new document is named by its document_id`,
+          );
+        const name = `${parent}/${collectionId}/${documentId || randomBytes(15).toString('base64url')}`;
+        const currentDocument = { conditionType: 'exists', exists: false } as const;
+        return writeOne(
+          { name, fields: document?.fields ?? {}, updateMask: null, currentDocument },
+          mask,
+        );
+      },
+    ),
 
-    UpdateDocument: unary('Firestore.UpdateDocument', parts, ({ document, updateMask, mask, currentDocument }: UpdateRequest) => {
-      if (!document) throw invalidArgument('document is missing');
-      return writeOne({ ...document, updateMask, currentDocument }, mask);
-    }),
+    UpdateDocument: unary(
+      'Firestore.UpdateDocument',
+      parts,
+      ({ document, updateMask, mask, currentDocument }: UpdateRequest) => {
+        if (!document) throw invalidArgument('document is missing');
+        return writeOne({ ...document, updateMask, currentDocument }, mask);
+      },
+    ),
 
     DeleteDocument: unary(
       'Firestore.DeleteDocument',
       parts,
       async ({ name, currentDocument }: { name: string; currentDocument: Precondition | null }) => {
-        const write: Write = { operation: 'delete', delete: name, updateMask: null, updateTransforms: [], currentDocument };
+        const write: Write = {
+          operation: 'delete',
+          delete: name,
+          updateMask: null,
+          updateTransforms: [],
+          currentDocument,
+        };
         await databases.named(databaseOf(name)).commit([write], noTransaction);
         return {};
       },
     ),
 
-    BeginTransaction: unary('Firestore.BeginTransaction', parts, (request: { database: string; options: TransactionOptions | null }) => ({
-      transaction: databases.named(request.database).begin(request.options),
-    })),
+    BeginTransaction: unary(
+      'Firestore.BeginTransaction',
+      parts,
+      (request: { database: string; options: TransactionOptions | null }) => ({
+        transaction: databases.named(request.database).begin(request.options),
+      }),
+    ),
 
-    Rollback: unary('Firestore.Rollback', parts, (request: { database: string; transaction: Buffer }) => {
-      if (request.transaction.length === 0) throw invalidArgument('a rollback needs a transaction');
-      databases.named(request.database).rollback(request.transaction);
-      return {};
-    }),
+    Rollback: unary(
+      'Firestore.Rollback',
+      parts,
+      (request: { database: string; transaction: Buffer }) => {
+        if (request.transaction.length === 0)
+          throw invalidArgument('a rollback needs a transaction');
+        databases.named(request.database).rollback(request.transaction);
+        return {};
+      },
+    ),
   };
 }
 
 const noTransaction = Buffer.alloc(0);
 
-type WrittenAlone = { readonly result: Partial<WriteResult>; readonly code: number; readonly message: string };
+type WrittenAlone = {
+  readonly result: Partial<WriteResult>;
+  readonly code: number;
+  readonly message: string;
+};
 
 async function writeAlone(database: Database, write: Write): Promise<WrittenAlone> {
   try {

@@ -1,10 +1,22 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { type CallParts, invalidArgument, RpcError, runCall, status, unimplemented, wireError } from '../core/grpc.ts';
+import {
+  type CallParts,
+  invalidArgument,
+  RpcError,
+  runCall,
+  status,
+  unimplemented,
+  wireError,
+} from '../core/grpc.ts';
 import type { Databases } from './databases.ts';
 import { checkDatabase } from './paths.ts';
 import type { Write } from './writes.ts';
 
-type WriteRequest = { readonly database: string; readonly streamId: string; readonly writes: readonly Write[] };
+type WriteRequest = {
+  readonly database: string;
+  readonly streamId: string;
+  readonly writes: readonly Write[];
+};
 type WriteCall = ServerDuplexStream<WriteRequest, object>;
 type Fail = (error: unknown) => void;
 
@@ -18,9 +30,11 @@ const rpc = 'Firestore.Write';
 const noTransaction = Buffer.alloc(0);
 
 /**
- * The way that Firebase's SDKs write: a first request names the database, each further one is a commit.
+ * The way that Firebase's SDKs write: a first request names the database, each further one is a
+ * commit.
  *
- * Clients send ahead and match answers by their order, so one commit follows the other, and none follows one that is refused.
+ * Clients send ahead and match answers by their order, so one commit follows the other, and none
+ * follows one that is refused.
  */
 export function createWriteStreams(databases: Databases, parts: CallParts): WriteStreams {
   /** The open ones with their databases; empty before the first request. */
@@ -36,14 +50,18 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
     const answerTo = ({ writes }: WriteRequest, database: string) => {
       if (position === 0) return { streamId: String(serial++) };
       // A slow call may outlast its stream.
-      return writes.length > 0 && streams.has(fail) ? databases.named(database).commit(writes, noTransaction) : {};
+      return writes.length > 0 && streams.has(fail)
+        ? databases.named(database).commit(writes, noTransaction)
+        : {};
     };
     const take = async (request: WriteRequest) => {
       const known = streams.get(fail);
       if (known === undefined) return;
       const database = known === '' ? checkFirst(request) : checkFurther(request, known);
       streams.set(fail, database);
-      const answer = await runCall<object>(rpc, parts, { database }, () => answerTo(request, database));
+      const answer = await runCall<object>(rpc, parts, { database }, () =>
+        answerTo(request, database),
+      );
       if (!streams.has(fail)) return;
       if (parts.faults.roll('close-stream', { rpc, resource: database }))
         throw new RpcError(status.UNAVAILABLE, `fault: ${rpc} was closed`);
@@ -67,19 +85,22 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
     open,
     end(only) {
       for (const [fail, database] of streams)
-        if (only === undefined || only === database) fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
+        if (only === undefined || only === database)
+          fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
     },
   };
 }
 
 function checkFirst({ database, streamId, writes }: WriteRequest): string {
   checkDatabase(database);
-  if (writes.length > 0) throw invalidArgument('the first request of a write stream may hold no writes');
+  if (writes.length > 0)
+    throw invalidArgument('the first request of a write stream may hold no writes');
   if (streamId !== '') throw unimplemented('resuming a write stream by its stream_id');
   return database;
 }
 
 function checkFurther({ database }: WriteRequest, known: string): string {
-  if (database !== '' && database !== known) throw invalidArgument(`database is "${database}"; this stream writes to "${known}"`);
+  if (database !== '' && database !== known)
+    throw invalidArgument(`database is "${database}"; this stream writes to "${known}"`);
   return known;
 }

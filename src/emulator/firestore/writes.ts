@@ -4,7 +4,14 @@ import type { Change } from './documents.ts';
 import { fieldAt, withField } from './fields.ts';
 import { microsOf, type Timestamp, timestampOf } from './instants.ts';
 import { checkDocument, type FieldPath, parseStoredPath } from './paths.ts';
-import { checkDisjoint, documentBytes, documentLimitBytes, fieldsBytes, requestLimitBytes, storableFields } from './storable.ts';
+import {
+  checkDisjoint,
+  documentBytes,
+  documentLimitBytes,
+  fieldsBytes,
+  requestLimitBytes,
+  storableFields,
+} from './storable.ts';
 import { type FieldTransform, transformed } from './transforms.ts';
 import type { Fields, StoredDocument, Value } from './values.ts';
 
@@ -22,14 +29,20 @@ export type Write = {
   readonly delete?: string;
   /** The name of a document that has to meet the precondition, and is left as it is. */
   readonly verify?: string;
-  readonly transform?: { readonly document: string; readonly fieldTransforms: readonly FieldTransform[] } | null;
+  readonly transform?: {
+    readonly document: string;
+    readonly fieldTransforms: readonly FieldTransform[];
+  } | null;
   /** Present and empty touches no field; absent replaces the document. */
   readonly updateMask: Mask | null;
   readonly updateTransforms: readonly FieldTransform[];
   readonly currentDocument: Precondition | null;
 };
 
-export type WriteResult = { readonly updateTime: Timestamp | null; readonly transformResults: readonly Value[] };
+export type WriteResult = {
+  readonly updateTime: Timestamp | null;
+  readonly transformResults: readonly Value[];
+};
 
 export type CommitPlan = {
   readonly writes: readonly Write[];
@@ -61,10 +74,14 @@ export function planCommit(
     checkDocument(database, name);
     payloadBytes += fieldsBytes(write.update?.fields ?? {});
     if (payloadBytes > requestLimitBytes)
-      throw invalidArgument(`the writes take ${payloadBytes} bytes or more; at most ${requestLimitBytes} are allowed`);
+      throw invalidArgument(
+        `the writes take ${payloadBytes} bytes or more; at most ${requestLimitBytes} are allowed`,
+      );
     const transformCount = (transformCounts.get(name) ?? 0) + transformsOf(write).length;
     if (transformCount > transformLimit) {
-      throw invalidArgument(`the writes of ${name} hold ${transformCount} field transforms; at most ${transformLimit} are allowed`);
+      throw invalidArgument(
+        `the writes of ${name} hold ${transformCount} field transforms; at most ${transformLimit} are allowed`,
+      );
     }
     transformCounts.set(name, transformCount);
     const earlier = changes.get(name);
@@ -74,7 +91,8 @@ export function planCommit(
       results.push(verified(current));
       continue;
     }
-    const { after, result } = write.operation === 'delete' ? deleted : written(name, write, current, commitAtMicros);
+    const { after, result } =
+      write.operation === 'delete' ? deleted : written(name, write, current, commitAtMicros);
     changes.set(name, { name, before: earlier ? earlier.before : current, after });
     results.push(result);
   }
@@ -97,7 +115,11 @@ export function targetOf(write: Write): string {
   }
 }
 
-function transformsOf({ operation, transform, updateTransforms }: Write): readonly FieldTransform[] {
+function transformsOf({
+  operation,
+  transform,
+  updateTransforms,
+}: Write): readonly FieldTransform[] {
   return (operation === 'transform' ? transform?.fieldTransforms : undefined) ?? updateTransforms;
 }
 
@@ -106,15 +128,29 @@ type Written = { readonly after: StoredDocument | undefined; readonly result: Wr
 const deleted: Written = { after: undefined, result: { updateTime: null, transformResults: [] } };
 
 function verified(current: StoredDocument | undefined): WriteResult {
-  return { updateTime: current ? timestampOf(current.updatedAtMicros) : null, transformResults: [] };
+  return {
+    updateTime: current ? timestampOf(current.updatedAtMicros) : null,
+    transformResults: [],
+  };
 }
 
-function written(name: string, write: Write, current: StoredDocument | undefined, commitAtMicros: number): Written {
+function written(
+  name: string,
+  write: Write,
+  current: StoredDocument | undefined,
+  commitAtMicros: number,
+): Written {
   const before = current?.fields ?? {};
-  const updated = write.operation === 'transform' ? before : merged(before, storableFields(write.update?.fields ?? {}), write.updateMask);
+  const updated =
+    write.operation === 'transform'
+      ? before
+      : merged(before, storableFields(write.update?.fields ?? {}), write.updateMask);
   const { fields, transformResults } = withTransforms(updated, transformsOf(write), commitAtMicros);
   if (current && isDeepStrictEqual(fields, current.fields)) {
-    return { after: current, result: { updateTime: timestampOf(current.updatedAtMicros), transformResults } };
+    return {
+      after: current,
+      result: { updateTime: timestampOf(current.updatedAtMicros), transformResults },
+    };
   }
   const bytes = documentBytes(name, fields);
   if (bytes > documentLimitBytes) {
@@ -122,7 +158,12 @@ function written(name: string, write: Write, current: StoredDocument | undefined
       `Document '${name}' cannot be written because its size (${bytes} bytes) exceeds the maximum allowed size of ${documentLimitBytes} bytes.`,
     );
   }
-  const after = { name, fields, createdAtMicros: current?.createdAtMicros ?? commitAtMicros, updatedAtMicros: commitAtMicros };
+  const after = {
+    name,
+    fields,
+    createdAtMicros: current?.createdAtMicros ?? commitAtMicros,
+    updatedAtMicros: commitAtMicros,
+  };
   return { after, result: { updateTime: timestampOf(commitAtMicros), transformResults } };
 }
 
@@ -131,10 +172,17 @@ function merged(before: Fields, update: Fields, mask: Mask | null): Fields {
   if (!mask) return update;
   const paths = mask.fieldPaths.map(parseStoredPath);
   checkDisjoint(paths);
-  return paths.reduce((fields: Fields, path) => withField(fields, path, fieldAt(update, path)), before);
+  return paths.reduce(
+    (fields: Fields, path) => withField(fields, path, fieldAt(update, path)),
+    before,
+  );
 }
 
-function withTransforms(before: Fields, transforms: readonly FieldTransform[], commitAtMicros: number) {
+function withTransforms(
+  before: Fields,
+  transforms: readonly FieldTransform[],
+  commitAtMicros: number,
+) {
   let fields = before;
   const transformResults: Value[] = [];
   for (const transform of transforms) {
@@ -146,7 +194,11 @@ function withTransforms(before: Fields, transforms: readonly FieldTransform[], c
   return { fields, transformResults };
 }
 
-function checkPrecondition(name: string, condition: Precondition | null, current: StoredDocument | undefined): void {
+function checkPrecondition(
+  name: string,
+  condition: Precondition | null,
+  current: StoredDocument | undefined,
+): void {
   switch (condition?.conditionType) {
     case 'exists':
       if (condition.exists && !current) throw notFound(`No document to update: ${name}`);
@@ -160,12 +212,26 @@ function checkPrecondition(name: string, condition: Precondition | null, current
   }
 }
 
-/** A version that the document has had before is a lost race; one that it cannot have had is the caller's mistake. */
-function checkVersion(name: string, updateTime: Timestamp, current: StoredDocument | undefined): void {
-  if (updateTime.nanos % 1_000 !== 0) throw invalidArgument(`the update_time for ${name} cannot have more than microseconds precision`);
+/**
+ * A version that the document has had before is a lost race; one that it cannot have had is the
+ * caller's mistake.
+ */
+function checkVersion(
+  name: string,
+  updateTime: Timestamp,
+  current: StoredDocument | undefined,
+): void {
+  if (updateTime.nanos % 1_000 !== 0)
+    throw invalidArgument(
+      `the update_time for ${name} cannot have more than microseconds precision`,
+    );
   const [base, stored] = [microsOf(updateTime), current?.updatedAtMicros ?? 0];
   if (current && base === stored) return;
   if (current && base > stored)
-    throw invalidArgument(`Invalid base version, it is greater than the stored version: ${base} for ${name}, which has ${stored}`);
-  throw failedPrecondition(`the stored version (${stored}) does not match the required base version (${base}) of ${name}`);
+    throw invalidArgument(
+      `Invalid base version, it is greater than the stored version: ${base} for ${name}, which has ${stored}`,
+    );
+  throw failedPrecondition(
+    `the stored version (${stored}) does not match the required base version (${base}) of ${name}`,
+  );
 }

@@ -10,7 +10,11 @@ import { refusalOf } from './refusal.ts';
 export const owner = 'owner';
 
 /** A permission that a call of an account needed. `account` is an email address, or `owner`. */
-export type PermissionUse = { readonly account: string; readonly permission: string; readonly resource: string };
+export type PermissionUse = {
+  readonly account: string;
+  readonly permission: string;
+  readonly resource: string;
+};
 
 /** Knows the grants, decides on calls, and remembers what they needed. */
 export type Authority = Lookups & {
@@ -29,13 +33,17 @@ export type Authority = Lookups & {
   denied(): PermissionUse[];
 };
 
-export type AuthorityParts = Lookups & { readonly identity: Identity; bindingsOf(resource: string): readonly Binding[] };
+export type AuthorityParts = Lookups & {
+  readonly identity: Identity;
+  bindingsOf(resource: string): readonly Binding[];
+};
 
 export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityParts): Authority {
   const grants = new Map<string, readonly Grant[]>();
   const [used, denied] = [createUses(), createUses()];
   const has = (account: string, need: Need) =>
-    account === owner || isAllowed(account, grants.get(account) ?? [], bindingsOf(need.resource), need);
+    account === owner ||
+    isAllowed(account, grants.get(account) ?? [], bindingsOf(need.resource), need);
   return {
     topicOf,
     grant: (email, given) => void grants.set(email, given),
@@ -45,9 +53,13 @@ export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityPart
       if (token === undefined || ofPort !== owner) return ofPort;
       const access = identity.accessOf(token);
       if (access) return access.email;
-      throw new RpcError(status.UNAUTHENTICATED, 'the access token has expired, or is not of this emulator');
+      throw new RpcError(
+        status.UNAUTHENTICATED,
+        'the access token has expired, or is not of this emulator',
+      );
     },
-    held: (account, resource, permissions) => permissions.filter((permission) => has(account, { permission, resource })),
+    held: (account, resource, permissions) =>
+      permissions.filter((permission) => has(account, { permission, resource })),
     demand(account, rpc, needs) {
       const missing = needs.filter((need) => !has(account, need));
       denied.add(account, missing);
@@ -63,8 +75,10 @@ function createUses() {
   const uses = new Map<string, PermissionUse>();
   return {
     add(account: string, needs: readonly Need[]) {
-      for (const need of needs) uses.set(`${account} ${need.permission} ${need.resource}`, { account, ...need });
+      for (const need of needs)
+        uses.set(`${account} ${need.permission} ${need.resource}`, { account, ...need });
     },
-    list: () => [...uses].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, use]) => ({ ...use })),
+    list: () =>
+      [...uses].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, use]) => ({ ...use })),
   };
 }

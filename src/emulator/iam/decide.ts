@@ -4,12 +4,23 @@ import type { Grant } from './grants.ts';
 import { rolePermissions } from './roles.ts';
 
 /** Whether an account's grants, or the bindings of the resource's policy, give it a permission. */
-export function isAllowed(email: string, grants: readonly Grant[], bindings: readonly Binding[], { permission, resource }: Need): boolean {
-  const gives = ({ role, permissions }: Grant) => permissions?.includes(permission) ?? rolePermissions.get(role)?.has(permission);
+export function isAllowed(
+  email: string,
+  grants: readonly Grant[],
+  bindings: readonly Binding[],
+  { permission, resource }: Need,
+): boolean {
+  const gives = ({ role, permissions }: Grant) =>
+    permissions?.includes(permission) ?? rolePermissions.get(role)?.has(permission);
   if (grants.some((grant) => gives(grant) && covers(grant.on, resource))) return true;
   const names = [`serviceAccount:${email}`, `user:${email}`, 'allUsers', 'allAuthenticatedUsers'];
   // Conditions are not evaluated. Taking one as met would pass a call that Google Cloud may refuse.
-  return bindings.some((binding) => !binding.condition && gives(binding) && binding.members.some((member) => names.includes(member)));
+  return bindings.some(
+    (binding) =>
+      !binding.condition &&
+      gives(binding) &&
+      binding.members.some((member) => names.includes(member)),
+  );
 }
 
 function covers(on: string | undefined, resource: string): boolean {
@@ -19,4 +30,5 @@ function covers(on: string | undefined, resource: string): boolean {
   return account !== undefined && account === serviceAccountIn(resource);
 }
 
-const serviceAccountIn = (name: string) => /^projects\/[^/]+\/serviceAccounts\/(.+)$/.exec(name)?.[1];
+const serviceAccountIn = (name: string) =>
+  /^projects\/[^/]+\/serviceAccounts\/(.+)$/.exec(name)?.[1];

@@ -1,15 +1,29 @@
 import type { EventEmitter } from 'node:events';
 import type { StatusObject, UntypedServiceImplementation } from '@grpc/grpc-js';
-import { type ProtoMethod, type Registry, RpcError, rpcNameOf, unimplemented, wireError } from '../core/grpc.ts';
+import {
+  type ProtoMethod,
+  type Registry,
+  RpcError,
+  rpcNameOf,
+  unimplemented,
+  wireError,
+} from '../core/grpc.ts';
 import { methodRules } from '../core/methods.ts';
 import { type Authority, owner } from './authority.ts';
 
 type Register = (server: Registry) => void;
-type Call = EventEmitter & { readonly request: object; readonly authorization?: string | undefined; write(response: object): void };
+type Call = EventEmitter & {
+  readonly request: object;
+  readonly authorization?: string | undefined;
+  write(response: object): void;
+};
 type Answer = (error: Partial<StatusObject> | null, response?: object) => void;
 type Handler = (call: Call, answer: Answer) => void;
 
-/** The same services with IAM in front of each method, for the ports of one account. gRPC and REST both register through it. */
+/**
+ * The same services with IAM in front of each method, for the ports of one account. gRPC and REST
+ * both register through it.
+ */
 export function guarded(register: Register, authority: Authority, account: string): Register {
   return (server) =>
     register({
@@ -23,7 +37,12 @@ export function guarded(register: Register, authority: Authority, account: strin
     });
 }
 
-function guard(method: ProtoMethod, handle: Handler, authority: Authority, ofPort: string): Handler {
+function guard(
+  method: ProtoMethod,
+  handle: Handler,
+  authority: Authority,
+  ofPort: string,
+): Handler {
   const rpc = rpcNameOf(method);
   const rule = methodRules[rpc];
   const check = (caller: string, request: object) => {
@@ -34,7 +53,10 @@ function guard(method: ProtoMethod, handle: Handler, authority: Authority, ofPor
     if (!rpc.endsWith('.TestIamPermissions')) return answer;
     return (error, response) => {
       if (error) return answer(error);
-      const { resource, permissions } = { ...request, ...response } as { resource: string; permissions: string[] };
+      const { resource, permissions } = { ...request, ...response } as {
+        resource: string;
+        permissions: string[];
+      };
       answer(null, { permissions: authority.held(caller, resource, permissions) });
     };
   };
@@ -51,9 +73,16 @@ function guard(method: ProtoMethod, handle: Handler, authority: Authority, ofPor
   };
 }
 
-type StreamRequest = { readonly subscription?: string; readonly database?: string; readonly addTarget?: { readonly targetId: number } };
+type StreamRequest = {
+  readonly subscription?: string;
+  readonly database?: string;
+  readonly addTarget?: { readonly targetId: number };
+};
 
-/** The handler never sees a refused request. Throwing ends the call; Listen only removes the target, which its clients report at once. */
+/**
+ * The handler never sees a refused request. Throwing ends the call; Listen only removes the target,
+ * which its clients report at once.
+ */
 function checkEach(call: Call, check: (request: object) => void): void {
   let named: object | undefined;
   const passes = (request: StreamRequest) => {
@@ -65,10 +94,17 @@ function checkEach(call: Call, check: (request: object) => void): void {
     } catch (error) {
       if (!(request.addTarget && error instanceof RpcError)) throw error;
       const cause = { code: error.code, message: error.message };
-      call.write({ targetChange: { targetChangeType: 'REMOVE', targetIds: [request.addTarget.targetId], cause } });
+      call.write({
+        targetChange: {
+          targetChangeType: 'REMOVE',
+          targetIds: [request.addTarget.targetId],
+          cause,
+        },
+      });
       return false;
     }
   };
   const emit = call.emit.bind(call);
-  call.emit = (event, ...values) => (event !== 'data' || passes(values[0] as StreamRequest)) && emit(event, ...values);
+  call.emit = (event, ...values) =>
+    (event !== 'data' || passes(values[0] as StreamRequest)) && emit(event, ...values);
 }

@@ -7,15 +7,21 @@ const longestName = 400;
 
 /** PERMISSION_DENIED in the words of the service, followed by what Google's words leave out. */
 export function refusalOf(rpc: string, account: string, need: Need): RpcError {
-  const [permission = '', resource = ''] = [need.permission, need.resource].map((text) => text.slice(0, longestName).toWellFormed());
+  const [permission = '', resource = ''] = [need.permission, need.resource].map((text) =>
+    text.slice(0, longestName).toWellFormed(),
+  );
   const words = rpc.startsWith('CloudTasks.')
     ? `The principal (user or service account) lacks IAM permission "${permission}" for the resource "${resource}" (or the resource may not exist).`
     : rpc.startsWith('Firestore')
       ? 'Missing or insufficient permissions.'
       : 'User not authorized to perform this action.';
-  return errorWithInfo(status.PERMISSION_DENIED, `${words} [strict emulator: ${account} lacks ${permission} on ${resource}]`, {
-    reason: 'IAM_PERMISSION_DENIED',
-    domain: 'iam.googleapis.com',
-    metadata: { permission, resource },
-  });
+  return errorWithInfo(
+    status.PERMISSION_DENIED,
+    `${words} [strict emulator: ${account} lacks ${permission} on ${resource}]`,
+    {
+      reason: 'IAM_PERMISSION_DENIED',
+      domain: 'iam.googleapis.com',
+      metadata: { permission, resource },
+    },
+  );
 }

@@ -1,4 +1,5 @@
-const of = (kind: string, verbs: string): string[] => verbs.split(' ').map((verb) => `${kind}.${verb}`);
+const of = (kind: string, verbs: string): string[] =>
+  verbs.split(' ').map((verb) => `${kind}.${verb}`);
 
 const readProject = ['resourcemanager.projects.get'];
 const readApp = ['appengine.applications.get'];
@@ -28,41 +29,84 @@ const datastoreReads = [
   ...readProject,
 ];
 const datastoreViewer = [...datastoreReads, 'datastore.databases.list', 'datastore.indexes.get'];
-const datastoreUser = [...datastoreReads, ...of('datastore.entities', 'allocateIds create update delete')];
-const indexAdmin = [...of('datastore.indexes', 'get list create update delete'), ...readApp, ...readProject];
+const datastoreUser = [
+  ...datastoreReads,
+  ...of('datastore.entities', 'allocateIds create update delete'),
+];
+const indexAdmin = [
+  ...of('datastore.indexes', 'get list create update delete'),
+  ...readApp,
+  ...readProject,
+];
 
-const tasksViewer = [...of('cloudtasks.queues', 'get list'), ...of('cloudtasks.tasks', 'get list fullView'), ...readProject];
+const tasksViewer = [
+  ...of('cloudtasks.queues', 'get list'),
+  ...of('cloudtasks.tasks', 'get list fullView'),
+  ...readProject,
+];
 const queueChanges = of('cloudtasks.queues', 'create update delete pause resume purge');
 const queuePolicies = of('cloudtasks.queues', 'getIamPolicy setIamPolicy');
-const tasksEditor = [...tasksViewer, ...queueChanges, ...of('cloudtasks.tasks', 'create delete run')];
+const tasksEditor = [
+  ...tasksViewer,
+  ...queueChanges,
+  ...of('cloudtasks.tasks', 'create delete run'),
+];
 
-const editor = [...pubsubEditor, ...datastoreViewer, ...datastoreUser, ...indexAdmin, ...tasksEditor, ...actAs];
+const editor = [
+  ...pubsubEditor,
+  ...datastoreViewer,
+  ...datastoreUser,
+  ...indexAdmin,
+  ...tasksEditor,
+  ...actAs,
+];
 
 const predefined = {
   viewer: [...pubsubViewer, ...datastoreViewer, ...tasksViewer],
   editor,
-  owner: [...editor, ...pubsubPolicies, ...queuePolicies, ...of('datastore.databases', 'create update delete')],
+  owner: [
+    ...editor,
+    ...pubsubPolicies,
+    ...queuePolicies,
+    ...of('datastore.databases', 'create update delete'),
+  ],
   'pubsub.publisher': ['pubsub.topics.publish'],
-  'pubsub.subscriber': ['pubsub.subscriptions.consume', 'pubsub.topics.attachSubscription', 'pubsub.snapshots.seek'],
+  'pubsub.subscriber': [
+    'pubsub.subscriptions.consume',
+    'pubsub.topics.attachSubscription',
+    'pubsub.snapshots.seek',
+  ],
   'pubsub.viewer': pubsubViewer,
   'pubsub.editor': pubsubEditor,
   'pubsub.admin': [...pubsubEditor, ...pubsubPolicies],
   'datastore.viewer': datastoreViewer,
   'datastore.user': datastoreUser,
   'datastore.indexAdmin': indexAdmin,
-  'datastore.owner': [...datastoreUser, ...indexAdmin, ...of('datastore.databases', 'list create update delete')],
+  'datastore.owner': [
+    ...datastoreUser,
+    ...indexAdmin,
+    ...of('datastore.databases', 'list create update delete'),
+  ],
   'cloudtasks.enqueuer': [...of('cloudtasks.tasks', 'create fullView'), ...readProject],
   'cloudtasks.taskDeleter': ['cloudtasks.tasks.delete', ...readProject],
   'cloudtasks.taskRunner': [...of('cloudtasks.tasks', 'run fullView'), ...readProject],
   'cloudtasks.viewer': tasksViewer,
-  'cloudtasks.queueAdmin': [...of('cloudtasks.queues', 'get list'), ...queueChanges, ...queuePolicies, ...readProject],
+  'cloudtasks.queueAdmin': [
+    ...of('cloudtasks.queues', 'get list'),
+    ...queueChanges,
+    ...queuePolicies,
+    ...readProject,
+  ],
   'cloudtasks.admin': [...tasksEditor, ...queuePolicies],
   'iam.serviceAccountUser': [...actAs, ...readProject],
   'appengine.appViewer': [...readApp, ...readProject],
   'appengine.appAdmin': [...readApp, ...readProject],
 };
 
-/** Google's predefined roles, cut down to the permissions that bear on the emulator's three services. */
+/**
+ * Google's predefined roles, cut down to the permissions that bear on the emulator's three
+ * services.
+ */
 export const rolePermissions: ReadonlyMap<string, ReadonlySet<string>> = new Map(
   Object.entries(predefined).map(([name, permissions]) => [`roles/${name}`, new Set(permissions)]),
 );

@@ -19,7 +19,10 @@ export type BacklogMessage = {
   readonly lease: { readonly ackId: string; readonly untilMs: number } | undefined;
 };
 
-/** What a subscription has to deliver now, and what it has delivered. Messages in a back-off are in neither. */
+/**
+ * What a subscription has to deliver now, and what it has delivered. Messages in a back-off are in
+ * neither.
+ */
 export type Flow = {
   readonly hasReady: boolean;
   /** How many deliveries a connected consumer has not answered yet. */
@@ -33,11 +36,14 @@ export type Backlog = Consumers & {
   add(message: PubsubMessage): void;
   /** False for a stale or unknown id, which changes nothing. */
   acknowledge(ackId: string): boolean;
-  /** 0 gives the message back; anything else moves the deadline. False for a stale or unknown id, which changes nothing. */
+  /**
+   * 0 gives the message back; anything else moves the deadline. False for a stale or unknown id,
+   * which changes nothing.
+   */
   modifyDeadline(ackId: string, ms: number): boolean;
   /**
-   * Of what it holds and of `more` exactly those that `isWanted` are without an ack from now on, and available: no delivery of before
-   * counts any more.
+   * Of what it holds and of `more` exactly those that `isWanted` are without an ack from now on,
+   * and available: no delivery of before counts any more.
    */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
   unacked(): readonly PubsubMessage[];
@@ -45,7 +51,10 @@ export type Backlog = Consumers & {
   messages(part?: Part<string>): readonly BacklogMessage[];
   size(): number;
   flow(): Flow;
-  /** Ends the back-offs and delays of its messages, and the leases that nobody will answer. @returns whether there was any */
+  /**
+   * Ends the back-offs and delays of its messages, and the leases that nobody will answer.
+   * @returns whether there was any
+   */
   expedite(): boolean;
   /** The settings changed. */
   follow(): void;
@@ -74,7 +83,10 @@ export function createBacklog(parts: BacklogParts): Backlog {
   const { time, faults, journal, history, nextAckId, settings, retentionMs, forwardDead } = parts;
   const { name, enableMessageOrdering } = settings();
   const site = { resource: name };
-  /** Under exactly-once delivery a client whose ack lost its answer sends it again, and must not hear that it failed. */
+  /**
+   * Under exactly-once delivery a client whose ack lost its answer sends it again, and must not
+   * hear that it failed.
+   */
   const acked = recentAckIds();
 
   const hit = (kind: FaultKind, { messageId }: PubsubMessage): Fault | undefined => {
@@ -97,8 +109,11 @@ export function createBacklog(parts: BacklogParts): Backlog {
   };
   const finish = (item: Item) => {
     items.acked(item);
-    // An acked message never comes again under exactly-once delivery, so nothing takes it along there.
-    const over = settings().enableExactlyOnceDelivery ? [item, ...queue.dropped(item)] : queue.acked(item);
+    // An acked message never comes again under exactly-once delivery, so nothing takes it along
+    // there.
+    const over = settings().enableExactlyOnceDelivery
+      ? [item, ...queue.dropped(item)]
+      : queue.acked(item);
     for (const one of over) items.release(one);
   };
   const expire = (item: Item) => {
@@ -112,7 +127,8 @@ export function createBacklog(parts: BacklogParts): Backlog {
     leases.end(lease);
     items.failed(item);
     const { deadLetterPolicy, retryPolicy } = settings();
-    const isDead = deadLetterPolicy !== null && item.failures >= deadLetterPolicy.maxDeliveryAttempts;
+    const isDead =
+      deadLetterPolicy !== null && item.failures >= deadLetterPolicy.maxDeliveryAttempts;
     if (isDead && forwardDead(item)) {
       history.note('dead', messageId, name);
       remove(item);
@@ -140,17 +156,25 @@ export function createBacklog(parts: BacklogParts): Backlog {
     const { ackId } = leases.start(nextAckId(), item, consumer);
     item.deliveries += 1;
     history.note('delivered', item.message.messageId, name);
-    return { ackId, message: item.message, deliveryAttempt: settings().deadLetterPolicy ? item.failures + 1 : 0, bytes: item.bytes };
+    return {
+      ackId,
+      message: item.message,
+      deliveryAttempt: settings().deadLetterPolicy ? item.failures + 1 : 0,
+      bytes: item.bytes,
+    };
   };
 
-  const consumers = createConsumers((consumer) => takeFor(consumer).map((item) => lend(item, consumer)));
+  const consumers = createConsumers((consumer) =>
+    takeFor(consumer).map((item) => lend(item, consumer)),
+  );
   const leases = createLeases(time, (lease) => fail(lease, 'expired'));
   const queue = createQueue({ time, isOrdered: enableMessageOrdering, wake: consumers.wake });
   const retainsAcked = () => settings().retainAckedMessages;
   const items = createItems({ time, journal, name, retentionMs, retainsAcked, expire });
   for (const item of items.unacked()) queue.push(item);
 
-  const isAbandoned = ({ consumer, isAckDropped }: Lease) => isAckDropped || !consumers.isAttached(consumer);
+  const isAbandoned = ({ consumer, isAckDropped }: Lease) =>
+    isAckDropped || !consumers.isAttached(consumer);
   const clear = () => {
     for (const lease of leases.all()) leases.end(lease);
     queue.clear();
@@ -183,7 +207,11 @@ export function createBacklog(parts: BacklogParts): Backlog {
       const { enableExactlyOnceDelivery } = settings();
       leases.end(lease);
       if (enableExactlyOnceDelivery) acked.add(ackId);
-      if (!enableExactlyOnceDelivery && !item.replayed && hit('redeliver-after-ack', item.message)) {
+      if (
+        !enableExactlyOnceDelivery &&
+        !item.replayed &&
+        hit('redeliver-after-ack', item.message)
+      ) {
         item.replayed = true;
         putBack(item, 0);
       } else finish(item);
@@ -205,19 +233,30 @@ export function createBacklog(parts: BacklogParts): Backlog {
           .filter((item) => !item.acked || isRetained)
           .map((item) => [item.message.messageId, item]),
       );
-      const messages = new Map([...more, ...[...held.values()].map(({ message }) => message)].map((one) => [one.messageId, one]));
+      const messages = new Map(
+        [...more, ...[...held.values()].map(({ message }) => message)].map((one) => [
+          one.messageId,
+          one,
+        ]),
+      );
       clear();
       for (const message of [...messages.values()].sort(byPublishing)) {
         const before = held.get(message.messageId);
-        if (isWanted(message)) queue.push(items.add(message, { failures: before?.acked ? 0 : (before?.failures ?? 0) }));
+        if (isWanted(message))
+          queue.push(items.add(message, { failures: before?.acked ? 0 : (before?.failures ?? 0) }));
         else if (isRetained && before) items.add(message, { acked: true });
       }
       consumers.wake();
     },
     unacked: () => items.unacked().map(({ message }) => message),
     messages({ after = '0', limit = Number.POSITIVE_INFINITY } = {}) {
-      const rest = items.unacked().filter(({ message }) => Number(message.messageId) > Number(after));
-      const end = rest.findIndex(({ message }, index) => index >= limit && message.messageId !== rest[index - 1]?.message.messageId);
+      const rest = items
+        .unacked()
+        .filter(({ message }) => Number(message.messageId) > Number(after));
+      const end = rest.findIndex(
+        ({ message }, index) =>
+          index >= limit && message.messageId !== rest[index - 1]?.message.messageId,
+      );
       return rest.slice(0, end < 0 ? rest.length : end).map(({ message, deliveries, lease }) => ({
         message,
         deliveryAttempts: deliveries,
@@ -227,7 +266,10 @@ export function createBacklog(parts: BacklogParts): Backlog {
     size: items.size,
     flow() {
       const open = leases.all().filter((lease) => !isAbandoned(lease));
-      const newestId = open.reduce((newest, { item }) => Math.max(newest, Number(item.message.messageId)), 0);
+      const newestId = open.reduce(
+        (newest, { item }) => Math.max(newest, Number(item.message.messageId)),
+        0,
+      );
       return { hasReady: queue.hasReady(), unanswered: open.length, newestId };
     },
     expedite() {

@@ -27,7 +27,9 @@ export type Consumers = {
   wake(): void;
 };
 
-/** Shares out what `take` leases to a consumer, one after the other, until nobody takes any more. */
+/**
+ * Shares out what `take` leases to a consumer, one after the other, until nobody takes any more.
+ */
 export function createConsumers(take: (consumer: Consumer) => readonly Delivery[]): Consumers {
   let consumers: readonly Consumer[] = [];
   let waking = false;
@@ -42,7 +44,8 @@ export function createConsumers(take: (consumer: Consumer) => readonly Delivery[
         progress = true;
         consumer.deliver(deliveries);
       }
-      // The first in turn is not always the same one. A pass that found nothing is no turn, or every second consumer would lose its own.
+      // The first in turn is not always the same one. A pass that found nothing is no turn, or
+      // every second consumer would lose its own.
       const [first, ...rest] = consumers;
       if (first && progress) consumers = [...rest, first];
     }

@@ -13,14 +13,19 @@ const longestBytes = 256;
 export function parseFilter(text: string): Filter {
   if (text === '') return () => true;
   const bytes = Buffer.byteLength(text);
-  if (bytes > longestBytes) throw invalidArgument(`the filter takes ${bytes} bytes; at most ${longestBytes} are allowed`);
+  if (bytes > longestBytes)
+    throw invalidArgument(`the filter takes ${bytes} bytes; at most ${longestBytes} are allowed`);
   const tokens = tokensOf(text);
   const filter = expression(tokens);
   if (tokens.next().kind !== 'end') throw tokens.unexpected('AND, OR or the end');
   return filter;
 }
 
-type Token = { readonly kind: 'word' | 'text' | 'sign' | 'end'; readonly value: string; readonly at: number };
+type Token = {
+  readonly kind: 'word' | 'text' | 'sign' | 'end';
+  readonly value: string;
+  readonly at: number;
+};
 type Tokens = {
   next(): Token;
   /** Takes the next one if it is this word or sign. */
@@ -31,12 +36,16 @@ type Tokens = {
 };
 
 function tokensOf(text: string): Tokens {
-  const pattern = /\s*(?:(?<text>"(?:[^"\\]|\\.)*")|(?<word>\w[\w-]*)|(?<sign>!=|[:=.,()-])|(?<end>$))/y;
+  const pattern =
+    /\s*(?:(?<text>"(?:[^"\\]|\\.)*")|(?<word>\w[\w-]*)|(?<sign>!=|[:=.,()-])|(?<end>$))/y;
   const all: Token[] = [];
   do {
     const at = pattern.lastIndex;
-    const [kind, value] = Object.entries(pattern.exec(text)?.groups ?? {}).find(([, found]) => found !== undefined) ?? [];
-    if (kind === undefined || value === undefined) throw invalidArgument(`the filter cannot be read from its character ${at + 1} on`);
+    const [kind, value] =
+      Object.entries(pattern.exec(text)?.groups ?? {}).find(([, found]) => found !== undefined) ??
+      [];
+    if (kind === undefined || value === undefined)
+      throw invalidArgument(`the filter cannot be read from its character ${at + 1} on`);
     all.push({ kind: kind as Token['kind'], value: kind === 'text' ? unquoted(value) : value, at });
   } while (all.at(-1)?.kind !== 'end');
   let position = 0;
@@ -51,7 +60,8 @@ function tokensOf(text: string): Tokens {
     if (fits) next();
     return fits;
   };
-  const unexpected = (wanted: string) => invalidArgument(`the filter has no ${wanted} at its character ${last.at + 1}`);
+  const unexpected = (wanted: string) =>
+    invalidArgument(`the filter has no ${wanted} at its character ${last.at + 1}`);
   return {
     next,
     takes,
@@ -64,7 +74,14 @@ function tokensOf(text: string): Tokens {
   };
 }
 
-const escapes: Readonly<Record<string, string>> = { '\\': '\\', '"': '"', "'": "'", n: '\n', r: '\r', t: '\t' };
+const escapes: Readonly<Record<string, string>> = {
+  '\\': '\\',
+  '"': '"',
+  "'": "'",
+  n: '\n',
+  r: '\r',
+  t: '\t',
+};
 
 function unquoted(literal: string): string {
   return literal
@@ -76,7 +93,8 @@ function unquoted(literal: string): string {
         if (code !== undefined) return String.fromCharCode(Number.parseInt(code, 16));
         if (octal !== undefined) return String.fromCharCode(Number.parseInt(octal, 8));
         const plain = escapes[sign];
-        if (plain === undefined) throw invalidArgument(`the filter holds the unknown escape ${whole}`);
+        if (plain === undefined)
+          throw invalidArgument(`the filter holds the unknown escape ${whole}`);
         return plain;
       },
     );
@@ -116,7 +134,8 @@ function term(tokens: Tokens): Filter {
   if (!negated) tokens.expect('=');
   const value = textValue(tokens);
   // An absent attribute is unequal to every value.
-  return (attributes) => (Object.hasOwn(attributes, name) && attributes[name] === value) !== negated;
+  return (attributes) =>
+    (Object.hasOwn(attributes, name) && attributes[name] === value) !== negated;
 }
 
 function prefix(tokens: Tokens): Filter {
@@ -125,7 +144,8 @@ function prefix(tokens: Tokens): Filter {
   tokens.expect(',');
   const start = textValue(tokens);
   tokens.expect(')');
-  return (attributes) => Object.hasOwn(attributes, name) && attributes[name]?.startsWith(start) === true;
+  return (attributes) =>
+    Object.hasOwn(attributes, name) && attributes[name]?.startsWith(start) === true;
 }
 
 function attributeName(tokens: Tokens): string {

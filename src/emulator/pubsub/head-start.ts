@@ -4,17 +4,23 @@ import { realTime, type Time } from '../core/time.ts';
 import { receipt } from './receipt.ts';
 
 /**
- * The answer to a publish travels ahead of its messages, since tests compare a message with the id that they were given. Only the sending
- * waits: a message is stored and leased at once, so deadlines and inspection do not notice.
+ * The answer to a publish travels ahead of its messages, since tests compare a message with the id
+ * that they were given. Only the sending waits: a message is stored and leased at once, so
+ * deadlines and inspection do not notice.
  */
 export type HeadStart = {
   /** A publish has been applied and is about to be answered. */
   give(messages: number, connection: Http2Session | undefined): void;
-  /** Resolves once every publish so far has had its head start; undefined where none is under way. They resolve in their order. */
+  /**
+   * Resolves once every publish so far has had its head start; undefined where none is under way.
+   * They resolve in their order.
+   */
   over(): Promise<void> | undefined;
 };
 
-/** A clock without timers settles in two turns of the event loop, whatever time the emulator keeps. */
+/**
+ * A clock without timers settles in two turns of the event loop, whatever time the emulator keeps.
+ */
 const twoTurns = realTime().settled;
 
 /** Publishes that come at about the same moment share one head start. */
@@ -57,7 +63,10 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
   };
 }
 
-/** Sends the answers of one stream in their order, each after the head start that was under way when it came up. */
+/**
+ * Sends the answers of one stream in their order, each after the head start that was under way when
+ * it came up.
+ */
 export function createHeldAnswers(headStart: HeadStart, send: (answer: object) => void) {
   const held: object[] = [];
   const sendNext = () => {

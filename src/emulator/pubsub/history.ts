@@ -1,7 +1,10 @@
 import { type FaultKind, faultKinds } from '../core/faults.ts';
 import type { Time } from '../core/time.ts';
 
-/** `expired`: the ack deadline of a delivery passed. `dropped`: the subscription retains the message no longer. */
+/**
+ * `expired`: the ack deadline of a delivery passed. `dropped`: the subscription retains the message
+ * no longer.
+ */
 type Step = 'published' | 'delivered' | 'acked' | 'nacked' | 'expired' | 'dead' | 'dropped';
 
 export type HistoryEvent = {
@@ -17,7 +20,10 @@ export type HistoryEvent = {
 /** The number of published messages and of deliveries, including redeliveries. */
 export type MessageUsage = { readonly publishes: number; readonly deliveries: number };
 
-/** The last events of all messages. It holds ids and instants alone, so that no message outlives its ack by it. */
+/**
+ * The last events of all messages. It holds ids and instants alone, so that no message outlives its
+ * ack by it.
+ */
 export type History = {
   note(kind: Step | FaultKind, messageId: string, resource: string): void;
   /** Oldest first; of one message, or of all. */
@@ -29,7 +35,10 @@ export type History = {
 
 const mostEvents = 10_000;
 
-/** A ring of numbers and names that are there anyway: three events come with each message, and none makes an object. */
+/**
+ * A ring of numbers and names that are there anyway: three events come with each message, and none
+ * makes an object.
+ */
 export function createHistory(time: Time): History {
   const instants = new Float64Array(mostEvents);
   const ids = new Float64Array(mostEvents);
@@ -40,7 +49,11 @@ export function createHistory(time: Time): History {
 
   const eventAt = (index: number): HistoryEvent => {
     const kind = kinds[index] ?? 'published';
-    const about = { atMs: instants[index] ?? 0, messageId: String(ids[index]), resource: resources[index] ?? '' };
+    const about = {
+      atMs: instants[index] ?? 0,
+      messageId: String(ids[index]),
+      resource: resources[index] ?? '',
+    };
     return isFault(kind) ? { ...about, kind: 'fault', fault: kind } : { ...about, kind };
   };
   return {

@@ -17,7 +17,10 @@ export type IdleParts = {
   readonly expired: () => void;
 };
 
-/** Runs out once nothing has used a thing for its time to live. One timer, which looks again where there was a use meanwhile. */
+/**
+ * Runs out once nothing has used a thing for its time to live. One timer, which looks again where
+ * there was a use meanwhile.
+ */
 export function idleTimer({ time, ttlMs, isInUse, expired }: IdleParts): IdleTimer {
   let usedAtMs = time.nowMs();
   let cancel = () => {};

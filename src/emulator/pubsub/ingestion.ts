@@ -16,6 +16,7 @@ export function checkedIngestion(asked: IngestionSettings): IngestionSettings {
   if (!source) throw invalidArgument('ingestion_data_source_settings names no source');
   const fields = asked[source] as Readonly<Record<string, unknown>>;
   const missing = required[source]?.filter((field) => !fields[field]) ?? [];
-  if (missing.length > 0) throw invalidArgument(`the ingestion source ${source} lacks ${missing.join(', ')}`);
+  if (missing.length > 0)
+    throw invalidArgument(`the ingestion source ${source} lacks ${missing.join(', ')}`);
   return { ...asked, [source]: { ...fields, state: 'ACTIVE' } };
 }

@@ -12,7 +12,10 @@ export type Item = {
   /** Deliveries that ended by a nack or a deadline. */
   failures: number;
   deliveries: number;
-  /** It stays while the subscription retains it, and while a redelivery of an earlier one of its key would take it along. */
+  /**
+   * It stays while the subscription retains it, and while a redelivery of an earlier one of its key
+   * would take it along.
+   */
   acked: boolean;
   /** Nothing delivers it any more. */
   gone: boolean;
@@ -33,12 +36,17 @@ export type Lease = {
 
 /** What a subscription holds, in the order of publishing. */
 export type Items = {
-  add(message: PubsubMessage, state?: { readonly failures?: number; readonly acked?: boolean }): Item;
+  add(
+    message: PubsubMessage,
+    state?: { readonly failures?: number; readonly acked?: boolean },
+  ): Item;
   failed(item: Item): void;
   acked(item: Item): void;
   /** An acked one is to be delivered again. */
   revived(item: Item): void;
-  /** No redelivery takes this acked one along any more: it goes, unless the subscription retains it. */
+  /**
+   * No redelivery takes this acked one along any more: it goes, unless the subscription retains it.
+   */
   release(item: Item): void;
   remove(item: Item): void;
   /** Those without an ack. */
@@ -61,10 +69,21 @@ export type ItemsParts = {
   readonly expire: (item: Item) => void;
 };
 
-type Saved = { readonly message: PubsubMessage; readonly failures: number; readonly acked: boolean };
+type Saved = {
+  readonly message: PubsubMessage;
+  readonly failures: number;
+  readonly acked: boolean;
+};
 
 /** Reads back what the journal holds. */
-export function createItems({ time, journal, name, retentionMs, retainsAcked, expire }: ItemsParts): Items {
+export function createItems({
+  time,
+  journal,
+  name,
+  retentionMs,
+  retainsAcked,
+  expire,
+}: ItemsParts): Items {
   const kind = `pubsub/messages of ${name}`;
   const items = churnMap<number, Item>();
   /** Acked, and here for replays alone. */
@@ -113,7 +132,17 @@ export function createItems({ time, journal, name, retentionMs, retainsAcked, ex
   };
   const store = (serial: number, message: PubsubMessage, failures: number, acked: boolean) => {
     const bytes = sizeOf(message);
-    const item: Item = { serial, message, bytes, failures, deliveries: 0, acked, gone: false, replayed: false, lease: undefined };
+    const item: Item = {
+      serial,
+      message,
+      bytes,
+      failures,
+      deliveries: 0,
+      acked,
+      gone: false,
+      replayed: false,
+      lease: undefined,
+    };
     items.add(serial, item);
     if (acked) retained.add(item);
     else size += 1;
@@ -139,7 +168,8 @@ export function createItems({ time, journal, name, retentionMs, retainsAcked, ex
     acked(item) {
       item.acked = true;
       size -= 1;
-      // After a restart nothing takes an acked one along: what was out is available, and that begins at the first without an ack.
+      // After a restart nothing takes an acked one along: what was out is available, and that
+      // begins at the first without an ack.
       if (retainsAcked()) note(item);
       else forget(item);
     },

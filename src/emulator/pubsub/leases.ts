@@ -14,7 +14,10 @@ export type Leases = {
 
 type Due = { readonly leases: Set<Lease>; readonly cancel: () => void };
 
-/** Leases that end at one instant share a timer: a batch goes out in one ms, and hardly one of its deadlines is ever reached. */
+/**
+ * Leases that end at one instant share a timer: a batch goes out in one ms, and hardly one of its
+ * deadlines is ever reached.
+ */
 export function createLeases(time: Time, expired: (lease: Lease) => void): Leases {
   const byAckId = churnMap<string, Lease>();
   const dues = new Map<number, Due>();
@@ -27,7 +30,10 @@ export function createLeases(time: Time, expired: (lease: Lease) => void): Lease
   };
   const schedule = (lease: Lease) => {
     const { untilMs } = lease;
-    const due = dues.get(untilMs) ?? { leases: new Set(), cancel: time.at(untilMs, () => runOut(untilMs)) };
+    const due = dues.get(untilMs) ?? {
+      leases: new Set(),
+      cancel: time.at(untilMs, () => runOut(untilMs)),
+    };
     dues.set(untilMs, due);
     due.leases.add(lease);
   };

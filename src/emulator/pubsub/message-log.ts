@@ -18,11 +18,16 @@ export function createMessageLog(journal: Journal, owner: string): MessageLog {
   return {
     add(message) {
       messages.push(message);
-      // As strings, message ids sort in publish order. That includes the shorter ids of earlier versions, which start with 10.
+      // As strings, message ids sort in publish order. That includes the shorter ids of earlier
+      // versions, which start with 10.
       journal.put(kind, message.messageId, message);
     },
     dropUntil(atMs) {
-      for (let first = messages.peek(); first && msOf(first.publishTime) <= atMs; first = messages.peek()) {
+      for (
+        let first = messages.peek();
+        first && msOf(first.publishTime) <= atMs;
+        first = messages.peek()
+      ) {
         messages.take();
         journal.delete(kind, first.messageId);
       }

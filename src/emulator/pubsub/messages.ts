@@ -33,7 +33,9 @@ export const sizeOf = ({ data, attributes, orderingKey }: MessageContent): numbe
 export function checkPublish(messages: readonly MessageContent[]): void {
   if (messages.length === 0) throw invalidArgument('the request holds no messages');
   if (messages.length > limits.messages)
-    throw invalidArgument(`the request holds ${messages.length} messages; at most ${limits.messages} are allowed`);
+    throw invalidArgument(
+      `the request holds ${messages.length} messages; at most ${limits.messages} are allowed`,
+    );
   let bytes = 0;
   for (const message of messages) {
     checkMessage(message);
@@ -43,34 +45,51 @@ export function checkPublish(messages: readonly MessageContent[]): void {
         `the request mixes the ordering keys "${messages[0]?.orderingKey}" and "${message.orderingKey}"; it may have one`,
       );
   }
-  if (bytes > limits.requestBytes) throw invalidArgument(`the messages take ${bytes} bytes; at most ${limits.requestBytes} are allowed`);
+  if (bytes > limits.requestBytes)
+    throw invalidArgument(
+      `the messages take ${bytes} bytes; at most ${limits.requestBytes} are allowed`,
+    );
 }
 
 function checkMessage({ data, attributes, orderingKey }: MessageContent): void {
   const entries = Object.entries(attributes);
-  if (data.length === 0 && entries.length === 0) throw invalidArgument('a message needs data or at least one attribute');
+  if (data.length === 0 && entries.length === 0)
+    throw invalidArgument('a message needs data or at least one attribute');
   if (entries.length > limits.attributes)
-    throw invalidArgument(`a message has ${entries.length} attributes; at most ${limits.attributes} are allowed`);
+    throw invalidArgument(
+      `a message has ${entries.length} attributes; at most ${limits.attributes} are allowed`,
+    );
   for (const [name, value] of entries) {
     const [nameBytes, valueBytes] = [Buffer.byteLength(name), Buffer.byteLength(value)];
     if (nameBytes === 0 || nameBytes > limits.attributeNameBytes) {
-      throw invalidArgument(`an attribute name takes ${nameBytes} bytes; 1 to ${limits.attributeNameBytes} are allowed`);
+      throw invalidArgument(
+        `an attribute name takes ${nameBytes} bytes; 1 to ${limits.attributeNameBytes} are allowed`,
+      );
     }
     if (/^goog/i.test(name) && !/^googclient_/.test(name)) {
       throw invalidArgument(`the attribute name ${name} starts with "goog", which is reserved`);
     }
     if (valueBytes > limits.attributeValueBytes) {
-      throw invalidArgument(`the value of attribute ${name} takes ${valueBytes} bytes; at most ${limits.attributeValueBytes} are allowed`);
+      throw invalidArgument(
+        `the value of attribute ${name} takes ${valueBytes} bytes; at most ${limits.attributeValueBytes} are allowed`,
+      );
     }
   }
   const keyBytes = Buffer.byteLength(orderingKey);
   if (keyBytes > limits.orderingKeyBytes)
-    throw invalidArgument(`the ordering key takes ${keyBytes} bytes; at most ${limits.orderingKeyBytes} are allowed`);
+    throw invalidArgument(
+      `the ordering key takes ${keyBytes} bytes; at most ${limits.orderingKeyBytes} are allowed`,
+    );
 }
 
-export const timestampOf = (atMs: number): Timestamp => ({ seconds: String(Math.floor(atMs / 1_000)), nanos: (atMs % 1_000) * 1_000_000 });
+export const timestampOf = (atMs: number): Timestamp => ({
+  seconds: String(Math.floor(atMs / 1_000)),
+  nanos: (atMs % 1_000) * 1_000_000,
+});
 
-export const msOf = ({ seconds, nanos }: Timestamp): number => Number(seconds) * 1_000 + nanos / 1_000_000;
+export const msOf = ({ seconds, nanos }: Timestamp): number =>
+  Number(seconds) * 1_000 + nanos / 1_000_000;
 
 /** In the order of publishing: ids are given in it. */
-export const byPublishing = (left: PubsubMessage, right: PubsubMessage): number => Number(left.messageId) - Number(right.messageId);
+export const byPublishing = (left: PubsubMessage, right: PubsubMessage): number =>
+  Number(left.messageId) - Number(right.messageId);

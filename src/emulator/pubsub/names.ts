@@ -3,9 +3,18 @@ import { alreadyExists, invalidArgument, notFound, type RpcError } from '../core
 const id = /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/;
 
 /** `projects/P/topics/T` and the like. */
-export function checkName(kind: 'topics' | 'subscriptions' | 'snapshots' | 'schemas', name: string): string {
+export function checkName(
+  kind: 'topics' | 'subscriptions' | 'snapshots' | 'schemas',
+  name: string,
+): string {
   const [projects, project, kindGiven, resource, ...rest] = name.split('/');
-  if (projects !== 'projects' || !project || kindGiven !== kind || rest.length > 0 || !id.test(resource ?? '')) {
+  if (
+    projects !== 'projects' ||
+    !project ||
+    kindGiven !== kind ||
+    rest.length > 0 ||
+    !id.test(resource ?? '')
+  ) {
     throw invalidArgument(
       `"${name}" is not a name of the form projects/PROJECT/${kind}/ID, with an ID of 3 to 255 of A-Z, a-z, 0-9 and -_.~+%, first a letter and not "goog"`,
     );
@@ -14,7 +23,8 @@ export function checkName(kind: 'topics' | 'subscriptions' | 'snapshots' | 'sche
 }
 
 export function checkProject(project: string): string {
-  if (!/^projects\/[^/]+$/.test(project)) throw invalidArgument(`"${project}" is not a name of the form projects/PROJECT`);
+  if (!/^projects\/[^/]+$/.test(project))
+    throw invalidArgument(`"${project}" is not a name of the form projects/PROJECT`);
   return project;
 }
 
@@ -26,7 +36,9 @@ const idOf = (name: string) => name.slice(name.lastIndexOf('/') + 1);
 export const missing = (kind: string, name: string): RpcError =>
   notFound(`Resource not found (resource=${idOf(name)}). The ${kind} ${name} does not exist`);
 export const taken = (kind: string, name: string): RpcError =>
-  alreadyExists(`Resource already exists in the project (resource=${idOf(name)}). The ${kind} ${name} exists`);
+  alreadyExists(
+    `Resource already exists in the project (resource=${idOf(name)}). The ${kind} ${name} exists`,
+  );
 
 export type Paging = { readonly pageSize: number; readonly pageToken: string };
 export type Mask = { readonly updateMask: { readonly paths: readonly string[] } | null };
@@ -34,10 +46,14 @@ export type Mask = { readonly updateMask: { readonly paths: readonly string[] } 
 const mostPerPage = 1_000;
 
 /** A page token is the offset of the next page; what it lists is in the order of its making. */
-export function page<T>(all: readonly T[], { pageSize, pageToken }: Paging): { items: T[]; nextPageToken: string } {
+export function page<T>(
+  all: readonly T[],
+  { pageSize, pageToken }: Paging,
+): { items: T[]; nextPageToken: string } {
   const from = pageToken === '' ? 0 : Number(pageToken);
   if (pageSize < 0) throw invalidArgument(`page_size is ${pageSize}; it must not be negative`);
-  if (!Number.isSafeInteger(from) || from < 0) throw invalidArgument(`page_token "${pageToken}" was not issued by this service`);
+  if (!Number.isSafeInteger(from) || from < 0)
+    throw invalidArgument(`page_token "${pageToken}" was not issued by this service`);
   const end = from + (pageSize === 0 ? mostPerPage : Math.min(pageSize, mostPerPage));
   return { items: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
 }

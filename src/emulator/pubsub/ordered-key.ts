@@ -2,12 +2,15 @@ import { readyQueue } from '../core/ready-queue.ts';
 import type { Item } from './items.ts';
 
 /**
- * The messages of one ordering key. At most one batch is out; a redelivered message takes all later ones of its batch with it,
- * acked or not (`docs/internals/facts.md` A.6).
+ * The messages of one ordering key. At most one batch is out; a redelivered message takes all later
+ * ones of its batch with it, acked or not (`docs/internals/facts.md` A.6).
  */
 export type OrderedKey = {
   add(item: Item): void;
-  /** Offers the next batch in order, until one is not admitted; offers nothing while one is out or the key waits. */
+  /**
+   * Offers the next batch in order, until one is not admitted; offers nothing while one is out or
+   * the key waits.
+   */
   takeBatch(most: number, admit: (item: Item) => boolean): number;
   /** After an ack: the batch that is over by it. */
   endBatch(): readonly Item[];
@@ -36,7 +39,8 @@ export function orderedKey(): OrderedKey {
     batch = [];
     return over;
   };
-  const isEmpty = () => batch.length === 0 && returned.every(({ gone }) => gone) && unseen.peek() === undefined;
+  const isEmpty = () =>
+    batch.length === 0 && returned.every(({ gone }) => gone) && unseen.peek() === undefined;
   const isReady = () => waits === 0 && batch.length === 0 && !isEmpty();
   return {
     add: unseen.push,

@@ -5,11 +5,21 @@ import { checkProject, deletedTopic, type Mask, type Paging, page } from './name
 import type { PubsubState } from './state.ts';
 import type { TopicSettings } from './topic-settings.ts';
 
-export type PublishRequest = { readonly topic: string; readonly messages: readonly MessageContent[] };
+export type PublishRequest = {
+  readonly topic: string;
+  readonly messages: readonly MessageContent[];
+};
 
 /** The methods of google.pubsub.v1.Publisher, named as on the wire. */
-export function publisherMethods({ topics, subscriptions, snapshots, headStart, find }: PubsubState) {
-  const attached = (topic: string) => [...subscriptions.values()].filter(({ settings }) => settings().topic === topic);
+export function publisherMethods({
+  topics,
+  subscriptions,
+  snapshots,
+  headStart,
+  find,
+}: PubsubState) {
+  const attached = (topic: string) =>
+    [...subscriptions.values()].filter(({ settings }) => settings().topic === topic);
   return {
     CreateTopic: (asked: TopicSettings) => topics.create(asked),
     GetTopic: ({ topic }: { topic: string }) => topics.get(topic),
@@ -38,7 +48,8 @@ export function publisherMethods({ topics, subscriptions, snapshots, headStart, 
     },
     DeleteTopic: ({ topic }: { topic: string }) => {
       topics.delete(topic);
-      for (const { settings, change } of attached(topic)) change({ ...settings(), topic: deletedTopic });
+      for (const { settings, change } of attached(topic))
+        change({ ...settings(), topic: deletedTopic });
       snapshots.topicDeleted(topic);
       return {};
     },
@@ -47,7 +58,10 @@ export function publisherMethods({ topics, subscriptions, snapshots, headStart, 
       change({ ...settings(), detached: true });
       return {};
     },
-    Publish: ({ topic, messages }: PublishRequest, call?: { readonly connection?: Http2Session }) => {
+    Publish: (
+      { topic, messages }: PublishRequest,
+      call?: { readonly connection?: Http2Session },
+    ) => {
       const messageIds = topics.publish(topic, messages);
       headStart.give(messageIds.length, call?.connection);
       return { messageIds };

@@ -11,7 +11,11 @@ export type PullRequest = {
 };
 
 /** One pull: what is there, or the first that comes. */
-export function pull(source: Source, time: Time, { most, waitMs, cancelled }: PullRequest): Promise<readonly Delivery[]> {
+export function pull(
+  source: Source,
+  time: Time,
+  { most, waitMs, cancelled }: PullRequest,
+): Promise<readonly Delivery[]> {
   const { backlog, calls, headStart, keyBatch, settings } = source;
   return new Promise((resolve, reject) => {
     let over = false;

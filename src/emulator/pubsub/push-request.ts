@@ -7,7 +7,10 @@ import { msOf } from './messages.ts';
 import type { PushConfig, SubscriptionSettings } from './settings.ts';
 
 export type PushRequests = {
-  /** The status of the answer; 0 where there was none before the ack deadline. A 102 counts by itself, which `fetch` would hide. */
+  /**
+   * The status of the answer; 0 where there was none before the ack deadline. A 102 counts by
+   * itself, which `fetch` would hide.
+   */
   post(delivery: Delivery, settings: SubscriptionSettings): Promise<number>;
   /** Breaks off what is under way, and sends nothing more. */
   stop(): void;
@@ -17,11 +20,17 @@ type Headers = Readonly<Record<string, string>>;
 type Content = { readonly headers: Headers; readonly body: string | Buffer };
 
 export function createPushRequests(time: Time, identity: Identity): PushRequests {
-  /** Neither a Set nor a signal for each: with both V8 keeps a request that has ended until a major collection. */
+  /**
+   * Neither a Set nor a signal for each: with both V8 keeps a request that has ended until a major
+   * collection.
+   */
   const open: http.ClientRequest[] = [];
   let isStopped = false;
   const send = (endpoint: string, { headers, body }: Content) => {
-    const request = (endpoint.startsWith('https:') ? https : http).request(endpoint, { method: 'POST', headers });
+    const request = (endpoint.startsWith('https:') ? https : http).request(endpoint, {
+      method: 'POST',
+      headers,
+    });
     open.push(request);
     return request.once('close', () => open.splice(open.indexOf(request), 1)).end(body);
   };
@@ -30,7 +39,9 @@ export function createPushRequests(time: Time, identity: Identity): PushRequests
       const { pushConfig, ackDeadlineSeconds } = settings;
       if (!pushConfig) return 0;
       const untilMs = time.nowMs() + ackDeadlineSeconds * 1_000;
-      const { headers, body } = pushConfig.noWrapper ? unwrapped(delivery, settings) : wrapped(delivery, settings);
+      const { headers, body } = pushConfig.noWrapper
+        ? unwrapped(delivery, settings)
+        : wrapped(delivery, settings);
       const signed = { ...headers, ...(await authorization(pushConfig, identity)) };
       if (isStopped || time.nowMs() >= untilMs) return 0;
       const request = send(pushConfig.pushEndpoint, { headers: signed, body });
@@ -56,10 +67,15 @@ function statusOf(request: http.ClientRequest): Promise<number> {
   });
 }
 
-async function authorization({ oidcToken, pushEndpoint }: PushConfig, identity: Identity): Promise<Headers> {
+async function authorization(
+  { oidcToken, pushEndpoint }: PushConfig,
+  identity: Identity,
+): Promise<Headers> {
   if (!oidcToken) return {};
   const { serviceAccountEmail: email, audience } = oidcToken;
-  return { authorization: `Bearer ${await identity.token({ email, audience: audience || pushEndpoint })}` };
+  return {
+    authorization: `Bearer ${await identity.token({ email, audience: audience || pushEndpoint })}`,
+  };
 }
 
 const publishTimeOf = ({ message }: Delivery) => new Date(msOf(message.publishTime)).toISOString();
@@ -90,11 +106,16 @@ function unwrapped(delivery: Delivery, { name, pushConfig }: SubscriptionSetting
   const { message, deliveryAttempt } = delivery;
   if (!pushConfig?.noWrapper?.writeMetadata) return { headers: {}, body: message.data };
   const headers = {
-    ...Object.fromEntries(Object.entries(message.attributes).filter(([key, value]) => isHeader(key, value))),
+    ...Object.fromEntries(
+      Object.entries(message.attributes).filter(([key, value]) => isHeader(key, value)),
+    ),
     'x-goog-pubsub-subscription-name': name,
     'x-goog-pubsub-message-id': message.messageId,
     'x-goog-pubsub-publish-time': publishTimeOf(delivery),
-    ...(message.orderingKey !== '' && isHeader('key', message.orderingKey) && { 'x-goog-pubsub-ordering-key': message.orderingKey }),
+    ...(message.orderingKey !== '' &&
+      isHeader('key', message.orderingKey) && {
+        'x-goog-pubsub-ordering-key': message.orderingKey,
+      }),
     ...(deliveryAttempt > 0 && { 'x-goog-pubsub-delivery-attempt': String(deliveryAttempt) }),
   };
   return { headers, body: message.data };

@@ -26,8 +26,14 @@ export type PushParts = {
   readonly acked: () => void;
 };
 
-/** Posts a subscription's messages to its endpoint; returns its end, which leaves what is under way to its deadline. */
-export function startPush(backlog: Backlog, { time, faults, history, headStart, identity, settings, acked }: PushParts): () => void {
+/**
+ * Posts a subscription's messages to its endpoint; returns its end, which leaves what is under way
+ * to its deadline.
+ */
+export function startPush(
+  backlog: Backlog,
+  { time, faults, history, headStart, identity, settings, acked }: PushParts,
+): () => void {
   let size: number = window.start;
   let underWay = 0;
   const pace = pushPace(time, backlog.wake);
@@ -55,7 +61,11 @@ export function startPush(backlog: Backlog, { time, faults, history, headStart, 
   };
   const consumer: Consumer = {
     keyBatch: 1,
-    room: () => ({ messages: pace.isPaused() ? 0 : size - underWay, bytes: Number.POSITIVE_INFINITY, isIdle: underWay === 0 }),
+    room: () => ({
+      messages: pace.isPaused() ? 0 : size - underWay,
+      bytes: Number.POSITIVE_INFINITY,
+      isIdle: underWay === 0,
+    }),
     leaseMs: () => settings().ackDeadlineSeconds * 1_000,
     deliver(deliveries) {
       underWay += deliveries.length;

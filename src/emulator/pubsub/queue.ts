@@ -3,9 +3,14 @@ import type { Time } from '../core/time.ts';
 import type { Item } from './items.ts';
 import { type OrderedKey, orderedKey } from './ordered-key.ts';
 
-/** What a subscription has to deliver and has not out: messages in their turn, and each ordering key in its own. */
+/**
+ * What a subscription has to deliver and has not out: messages in their turn, and each ordering key
+ * in its own.
+ */
 export type Queue = {
-  /** Behind all others, or behind those of its key; then it waits `delayMs`, and its key with it. */
+  /**
+   * Behind all others, or behind those of its key; then it waits `delayMs`, and its key with it.
+   */
   push(item: Item, delayMs?: number): void;
   /** Offers in order what may go out, of each key one batch, until one is not admitted. */
   offer(keyBatch: number, admit: (item: Item) => boolean): void;
@@ -13,8 +18,14 @@ export type Queue = {
   acked(item: Item): readonly Item[];
   /** It is not delivered again; returns as `acked` does. */
   dropped(item: Item): readonly Item[];
-  /** Puts a delivered one back, to go out again after `delayMs`, with all later ones of its key that are out: `back`. */
-  returned(item: Item, delayMs: number): { readonly back: readonly Item[]; readonly over: readonly Item[] };
+  /**
+   * Puts a delivered one back, to go out again after `delayMs`, with all later ones of its key that
+   * are out: `back`.
+   */
+  returned(
+    item: Item,
+    delayMs: number,
+  ): { readonly back: readonly Item[]; readonly over: readonly Item[] };
   /** Whether a message may go out now. */
   hasReady(): boolean;
   /** Ends every wait now. @returns whether there was one */

@@ -1,8 +1,20 @@
 import { invalidArgument } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 import { checkName, checkProject, type Paging, page, projectOf, taken } from './names.ts';
-import { type Revision, revisionOf, type Schema, withoutRevision, withRevision } from './schema-revisions.ts';
-import { checkCompatible, checkDefinition, checkEncoding, type Definition, firstFitting } from './schemas/definition.ts';
+import {
+  type Revision,
+  revisionOf,
+  type Schema,
+  withoutRevision,
+  withRevision,
+} from './schema-revisions.ts';
+import {
+  checkCompatible,
+  checkDefinition,
+  checkEncoding,
+  type Definition,
+  firstFitting,
+} from './schemas/definition.ts';
 import type { PubsubState } from './state.ts';
 
 type Named = { readonly name: string };
@@ -22,7 +34,9 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
   /** A name may end in `@REVISION`. */
   const find = (name: string) => {
     const at = name.lastIndexOf('@');
-    return at < 0 ? revisionOf(schemas.get(name)) : revisionOf(schemas.get(name.slice(0, at)), name.slice(at + 1));
+    return at < 0
+      ? revisionOf(schemas.get(name))
+      : revisionOf(schemas.get(name.slice(0, at)), name.slice(at + 1));
   };
   const add = (schema: Schema, definition: Definition) => {
     const next = withRevision(schema, definition, time.nowMs());
@@ -36,13 +50,17 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
       if (schemas.has(name)) throw taken('schema', name);
       return add({ name, revisions: [], ids: [] }, definition);
     },
-    GetSchema: ({ name, view }: Named & WithView) => (view === 'BASIC' ? basic(find(name)) : find(name)),
+    GetSchema: ({ name, view }: Named & WithView) =>
+      view === 'BASIC' ? basic(find(name)) : find(name),
     ListSchemas(request: InProject & WithView & Paging) {
       const project = checkProject(request.parent);
-      const newest = schemas.list().flatMap((schema) => (projectOf(schema.name) === project ? [revisionOf(schema)] : []));
+      const newest = schemas
+        .list()
+        .flatMap((schema) => (projectOf(schema.name) === project ? [revisionOf(schema)] : []));
       return listPage(newest, request);
     },
-    ListSchemaRevisions: (request: Named & WithView & Paging) => listPage(schemas.get(request.name).revisions, request),
+    ListSchemaRevisions: (request: Named & WithView & Paging) =>
+      listPage(schemas.get(request.name).revisions, request),
     CommitSchema({ name, schema }: Named & WithDefinition) {
       const current = schemas.get(name);
       const definition = checkDefinition(schema);
@@ -55,7 +73,8 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
       return add(current, revisionOf(current, revisionId));
     },
     DeleteSchemaRevision({ name }: Named) {
-      if (!name.includes('@')) throw invalidArgument(`"${name}" names no revision; it must end in @REVISION`);
+      if (!name.includes('@'))
+        throw invalidArgument(`"${name}" names no revision; it must end in @REVISION`);
       const revision = find(name);
       schemas.put(withoutRevision(schemas.get(revision.name), revision));
       return revision;

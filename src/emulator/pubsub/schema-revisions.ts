@@ -5,7 +5,11 @@ import { missing } from './names.ts';
 import type { Definition } from './schemas/definition.ts';
 
 /** A schema revision in its wire format. */
-export type Revision = Definition & { readonly name: string; readonly revisionId: string; readonly revisionCreateTime: Timestamp };
+export type Revision = Definition & {
+  readonly name: string;
+  readonly revisionId: string;
+  readonly revisionCreateTime: Timestamp;
+};
 
 export type Schema = {
   readonly name: string;
@@ -24,9 +28,16 @@ export function revisionOf({ name, revisions }: Schema, id?: string): Revision {
   return found;
 }
 
-export function withRevision({ name, revisions, ids }: Schema, { type, definition }: Definition, nowMs: number): Schema {
+export function withRevision(
+  { name, revisions, ids }: Schema,
+  { type, definition }: Definition,
+  nowMs: number,
+): Schema {
   if (revisions.length >= maxRevisions)
-    throw new RpcError(status.RESOURCE_EXHAUSTED, `schema ${name} has ${maxRevisions} revisions; delete one first`);
+    throw new RpcError(
+      status.RESOURCE_EXHAUSTED,
+      `schema ${name} has ${maxRevisions} revisions; delete one first`,
+    );
   const revisionId = hash('sha256', [name, ids.length, nowMs, definition].join()).slice(0, 8);
   const revision = { name, type, definition, revisionId, revisionCreateTime: timestampOf(nowMs) };
   return { name, revisions: [revision, ...revisions], ids: [...ids, revisionId] };
@@ -34,12 +45,21 @@ export function withRevision({ name, revisions, ids }: Schema, { type, definitio
 
 export function withoutRevision(schema: Schema, revision: Revision): Schema {
   if (schema.revisions.length === 1)
-    throw invalidArgument(`${revision.revisionId} is the only revision of ${schema.name}; delete the schema instead`);
+    throw invalidArgument(
+      `${revision.revisionId} is the only revision of ${schema.name}; delete the schema instead`,
+    );
   return { ...schema, revisions: schema.revisions.filter((one) => one !== revision) };
 }
 
 /** Newest first; an empty id leaves that end of the range open. */
-export function revisionsBetween({ revisions, ids }: Schema, first: string, last: string): Revision[] {
-  const within = ids.slice(first ? ids.indexOf(first) : 0, last ? ids.indexOf(last) + 1 : ids.length);
+export function revisionsBetween(
+  { revisions, ids }: Schema,
+  first: string,
+  last: string,
+): Revision[] {
+  const within = ids.slice(
+    first ? ids.indexOf(first) : 0,
+    last ? ids.indexOf(last) + 1 : ids.length,
+  );
   return revisions.filter(({ revisionId }) => within.includes(revisionId));
 }

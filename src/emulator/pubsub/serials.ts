@@ -5,15 +5,18 @@ import type { Journal } from '../core/journal.ts';
 export type Serials = { nextMessageId(): string; nextAckId(): string };
 
 /**
- * Message ids count up from the real time in microseconds, also in manual time. A subscriber's database may outlive the emulator's state, and would
- * treat a repeated id as a duplicate.
+ * Message ids count up from the real time in microseconds, also in manual time. A subscriber's
+ * database may outlive the emulator's state, and would treat a repeated id as a duplicate.
  */
 const firstMessageId = (): number => Date.now() * 1_000;
 
 /** Refuses what was never an ack id, which a stale one was. */
 export function checkMade(field: string, ackIds: readonly string[]): void {
   const other = ackIds.find((ackId) => !/^\d+-\d+$/.test(ackId));
-  if (other !== undefined) throw invalidArgument(`${field} holds "${other}", which is not an ack id issued by this service`);
+  if (other !== undefined)
+    throw invalidArgument(
+      `${field} holds "${other}", which is not an ack id issued by this service`,
+    );
 }
 
 type Counts = { starts: number; messages: number };

@@ -1,5 +1,12 @@
 import type { RequestListener } from 'node:http';
-import { addService, type CallParts, type Registry, readProtos, serviceOf, unary } from '../core/grpc.ts';
+import {
+  addService,
+  type CallParts,
+  type Registry,
+  readProtos,
+  serviceOf,
+  unary,
+} from '../core/grpc.ts';
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
 import type { Part } from '../core/paging.ts';
@@ -29,21 +36,30 @@ export type PubsubEmulator = {
   bindings(resource: string): readonly Binding[];
   /** The number of unacked messages in one subscription, or in all. */
   backlog(subscription?: string): number;
-  /** A subscription's unacked messages, in publish order. `part` selects a page that starts after a message id. */
+  /**
+   * A subscription's unacked messages, in publish order. `part` selects a page that starts after a
+   * message id.
+   */
   messages(subscription: string, part?: Part<string>): readonly BacklogMessage[];
   flow(subscription: string): Flow;
   /**
-   * Immediately makes available the messages that wait for a back-off, an injected delay, or the deadline of an abandoned delivery.
+   * Immediately makes available the messages that wait for a back-off, an injected delay, or the
+   * deadline of an abandoned delivery.
    * @returns whether there were any such messages
    */
   expedite(subscription: string): boolean;
-  /** The events of one message, or of all messages, oldest first. The last 10,000 events are kept. */
+  /**
+   * The events of one message, or of all messages, oldest first. The last 10,000 events are kept.
+   */
   history(messageId?: string): readonly HistoryEvent[];
   /** How many messages were published and delivered since the start. */
   usage(): MessageUsage;
   /** The subscription of each open StreamingPull. */
   openStreams(): readonly string[];
-  /** Ends every open stream with UNAVAILABLE, as the service occasionally does. Clients then reconnect. */
+  /**
+   * Ends every open stream with UNAVAILABLE, as the service occasionally does. Clients then
+   * reconnect.
+   */
   endStreams(): void;
   /** Deletes all resources and messages, and ends open streams. */
   reset(): void;
@@ -51,20 +67,30 @@ export type PubsubEmulator = {
 
 export type PubsubOptions = CallParts & {
   /**
-   * How an ordered pull subscription delivers the messages of one key: several at once, as the service does (`batch`, the default),
-   * or each after the previous message is acked (`strict`).
+   * How an ordered pull subscription delivers the messages of one key: several at once, as the
+   * service does (`batch`, the default), or each after the previous message is acked (`strict`).
    */
   readonly ordering?: 'batch' | 'strict';
-  /** The response to stale ack ids under exactly-once delivery. The default, `faithful`, matches the service. */
+  /**
+   * The response to stale ack ids under exactly-once delivery. The default, `faithful`, matches the
+   * service.
+   */
   readonly exactlyOnce?: StaleAnswer;
   /** Signs push tokens and recognises publishers' tokens. By default, a new identity is created. */
   readonly identity?: Identity;
 };
 
 /** google.pubsub.v1.Publisher, Subscriber and SchemaService, and google.iam.v1.IAMPolicy. */
-export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithful', ...options }: PubsubOptions): PubsubEmulator {
+export function createPubsubEmulator({
+  ordering = 'batch',
+  exactlyOnce = 'faithful',
+  ...options
+}: PubsubOptions): PubsubEmulator {
   const parts = { ...options, identity: options.identity ?? createIdentity(options.time) };
-  const state = createState({ ...parts, keyBatch: ordering === 'strict' ? 1 : Number.POSITIVE_INFINITY });
+  const state = createState({
+    ...parts,
+    keyBatch: ordering === 'strict' ? 1 : Number.POSITIVE_INFINITY,
+  });
   const { subscriptions } = state;
   const publisher = publisherMethods(state);
   const pullable = (name: string) => {
@@ -73,18 +99,41 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
     return found;
   };
   const served = (service: string, methods: object) =>
-    Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, unary(`${service}.${name}`, parts, method)]));
+    Object.fromEntries(
+      Object.entries(methods).map(([name, method]) => [
+        name,
+        unary(`${service}.${name}`, parts, method),
+      ]),
+    );
 
   const emulator: PubsubEmulator = {
     register(server) {
       const protos = readProtos('@google-cloud/pubsub');
       const StreamingPull = (call: PullStream) => openStream(call, { ...parts, find: pullable });
-      const subscriber = { ...subscriberMethods(state, parts, exactlyOnce), ...snapshotMethods(state) };
-      addService(server, serviceOf(protos, 'google.pubsub.v1.Publisher'), served('Publisher', publisher));
-      addService(server, serviceOf(protos, 'google.pubsub.v1.Subscriber'), { ...served('Subscriber', subscriber), StreamingPull });
-      addService(server, serviceOf(protos, 'google.pubsub.v1.SchemaService'), served('SchemaService', schemaMethods(state, parts.time)));
+      const subscriber = {
+        ...subscriberMethods(state, parts, exactlyOnce),
+        ...snapshotMethods(state),
+      };
+      addService(
+        server,
+        serviceOf(protos, 'google.pubsub.v1.Publisher'),
+        served('Publisher', publisher),
+      );
+      addService(server, serviceOf(protos, 'google.pubsub.v1.Subscriber'), {
+        ...served('Subscriber', subscriber),
+        StreamingPull,
+      });
+      addService(
+        server,
+        serviceOf(protos, 'google.pubsub.v1.SchemaService'),
+        served('SchemaService', schemaMethods(state, parts.time)),
+      );
       const iam = iamMethods(state.policies, (name) => findResource(state, name));
-      addService(server, serviceOf(tasksAndIamProtos(), 'google.iam.v1.IAMPolicy'), served('IAMPolicy', iam));
+      addService(
+        server,
+        serviceOf(tasksAndIamProtos(), 'google.iam.v1.IAMPolicy'),
+        served('IAMPolicy', iam),
+      );
     },
     rest: createRest((server) => emulator.register(server), parts.identity),
     close: state.close,
@@ -101,7 +150,9 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
     history: state.history.events,
     usage: state.history.usage,
     openStreams: () =>
-      [...subscriptions].flatMap(([name, { calls }]) => [...calls].filter(({ kind }) => kind === 'stream').map(() => name)),
+      [...subscriptions].flatMap(([name, { calls }]) =>
+        [...calls].filter(({ kind }) => kind === 'stream').map(() => name),
+      ),
     endStreams() {
       for (const { endCalls } of subscriptions.values()) endCalls(streamsEnded);
     },

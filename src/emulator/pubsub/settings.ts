@@ -10,8 +10,14 @@ export type PushConfig = {
   readonly oidcToken?: { readonly serviceAccountEmail: string; readonly audience: string } | null;
   readonly noWrapper?: { readonly writeMetadata: boolean } | null;
 };
-export type DeadLetterPolicy = { readonly deadLetterTopic: string; readonly maxDeliveryAttempts: number };
-export type RetryPolicy = { readonly minimumBackoff: Duration | null; readonly maximumBackoff: Duration | null };
+export type DeadLetterPolicy = {
+  readonly deadLetterTopic: string;
+  readonly maxDeliveryAttempts: number;
+};
+export type RetryPolicy = {
+  readonly minimumBackoff: Duration | null;
+  readonly maximumBackoff: Duration | null;
+};
 
 /** A subscription as it stands on the wire. */
 export type SubscriptionSettings = Exports & {
@@ -41,7 +47,8 @@ const ranges = {
   backoffMs: [0, 600_000],
 } as const;
 
-export const msOfDuration = ({ seconds, nanos }: Duration): number => Number(seconds) * 1_000 + nanos / 1_000_000;
+export const msOfDuration = ({ seconds, nanos }: Duration): number =>
+  Number(seconds) * 1_000 + nanos / 1_000_000;
 const duration = (seconds: number): Duration => ({ seconds: String(seconds), nanos: 0 });
 
 /** Checks what was asked for and fills in what was not (`docs/internals/facts.md` A.3, A.5). */
@@ -60,7 +67,9 @@ export function normalized(asked: SubscriptionSettings): SubscriptionSettings {
     ackDeadlineSeconds,
     messageRetentionDuration: retention,
     expirationPolicy: asked.expirationPolicy ?? { ttl: duration(31 * day) },
-    deadLetterPolicy: asked.deadLetterPolicy?.deadLetterTopic ? deadLetterPolicy(asked.deadLetterPolicy) : null,
+    deadLetterPolicy: asked.deadLetterPolicy?.deadLetterTopic
+      ? deadLetterPolicy(asked.deadLetterPolicy)
+      : null,
     retryPolicy: asked.retryPolicy && retryPolicy(asked.retryPolicy),
     pushConfig: asked.pushConfig ?? { pushEndpoint: '', attributes: {} },
     detached: false,
@@ -69,41 +78,63 @@ export function normalized(asked: SubscriptionSettings): SubscriptionSettings {
 }
 
 export function checkRetention(retention: Duration | null): void {
-  if (retention) within('message_retention_duration in seconds', msOfDuration(retention) / 1_000, ranges.retentionSeconds);
+  if (retention)
+    within(
+      'message_retention_duration in seconds',
+      msOfDuration(retention) / 1_000,
+      ranges.retentionSeconds,
+    );
 }
 
 function refuseUnsupported(asked: SubscriptionSettings): void {
   const given = asked as SubscriptionSettings & Record<string, unknown>;
-  if (Array.isArray(given.messageTransforms) && given.messageTransforms.length > 0) throw unimplemented('message transforms');
+  if (Array.isArray(given.messageTransforms) && given.messageTransforms.length > 0)
+    throw unimplemented('message transforms');
   checkPushConfig(asked.pushConfig);
 }
 
 /** Messages are pulled, pushed, or written to one other service. */
 function checkDelivery(settings: SubscriptionSettings): void {
-  const exports = Object.entries(exportFields).flatMap(([name, field]) => (settings[field] ? name : []));
+  const exports = Object.entries(exportFields).flatMap(([name, field]) =>
+    settings[field] ? name : [],
+  );
   const ways = settings.pushConfig?.pushEndpoint ? ['push_config', ...exports] : exports;
-  if (ways.length > 1) throw invalidArgument(`the subscription has ${ways.join(' and ')}; it may have one of them`);
+  if (ways.length > 1)
+    throw invalidArgument(`the subscription has ${ways.join(' and ')}; it may have one of them`);
   if (settings.enableExactlyOnceDelivery && ways.length > 0)
-    throw invalidArgument(`exactly-once delivery is for messages that are pulled, not for ${exports[0] ?? 'push'}`);
+    throw invalidArgument(
+      `exactly-once delivery is for messages that are pulled, not for ${exports[0] ?? 'push'}`,
+    );
 }
 
 function checkPushConfig(config: PushConfig | null): void {
   if (!config?.pushEndpoint) return;
   if (!URL.canParse(config.pushEndpoint) || !/^https?:/.test(config.pushEndpoint))
     throw invalidArgument(`push endpoint "${config.pushEndpoint}" is not an http URL`);
-  if (config.oidcToken && !config.oidcToken.serviceAccountEmail) throw invalidArgument('oidc_token has no service_account_email');
+  if (config.oidcToken && !config.oidcToken.serviceAccountEmail)
+    throw invalidArgument('oidc_token has no service_account_email');
   for (const [name, value] of Object.entries(config.attributes)) {
-    if (name !== 'x-goog-version') throw invalidArgument(`the push attribute "${name}" is not known; x-goog-version is`);
-    if (value !== 'v1' && value !== 'v1beta2') throw unimplemented(`x-goog-version ${value} of push`);
+    if (name !== 'x-goog-version')
+      throw invalidArgument(`the push attribute "${name}" is not known; x-goog-version is`);
+    if (value !== 'v1' && value !== 'v1beta2')
+      throw unimplemented(`x-goog-version ${value} of push`);
   }
 }
 
 /** A policy without a ttl: the subscription never expires. */
 function checkExpiration(policy: SubscriptionSettings['expirationPolicy']): void {
-  if (policy?.ttl) within('expiration_policy.ttl in seconds', msOfDuration(policy.ttl) / 1_000, ranges.expirationSeconds);
+  if (policy?.ttl)
+    within(
+      'expiration_policy.ttl in seconds',
+      msOfDuration(policy.ttl) / 1_000,
+      ranges.expirationSeconds,
+    );
 }
 
-function deadLetterPolicy({ deadLetterTopic, maxDeliveryAttempts }: DeadLetterPolicy): DeadLetterPolicy {
+function deadLetterPolicy({
+  deadLetterTopic,
+  maxDeliveryAttempts,
+}: DeadLetterPolicy): DeadLetterPolicy {
   const attempts = maxDeliveryAttempts || 5;
   within('max_delivery_attempts', attempts, ranges.maxDeliveryAttempts);
   return { deadLetterTopic, maxDeliveryAttempts: attempts };
@@ -114,7 +145,9 @@ function retryPolicy({ minimumBackoff, maximumBackoff }: RetryPolicy): RetryPoli
   within('minimum_backoff in ms', msOfDuration(least), ranges.backoffMs);
   within('maximum_backoff in ms', msOfDuration(most), ranges.backoffMs);
   if (msOfDuration(least) > msOfDuration(most)) {
-    throw invalidArgument(`minimum_backoff is ${msOfDuration(least)} ms, longer than maximum_backoff with ${msOfDuration(most)} ms`);
+    throw invalidArgument(
+      `minimum_backoff is ${msOfDuration(least)} ms, longer than maximum_backoff with ${msOfDuration(most)} ms`,
+    );
   }
   return { minimumBackoff: least, maximumBackoff: most };
 }
@@ -132,19 +165,36 @@ const changeable = {
   ...exportFields,
 } as const satisfies Record<string, keyof SubscriptionSettings>;
 
-/** Changes the masked fields alone; name, topic, ordering and filter are fixed once the subscription exists. */
-export function updated(current: SubscriptionSettings, asked: SubscriptionSettings, paths: readonly string[]): SubscriptionSettings {
+/**
+ * Changes the masked fields alone; name, topic, ordering and filter are fixed once the subscription
+ * exists.
+ */
+export function updated(
+  current: SubscriptionSettings,
+  asked: SubscriptionSettings,
+  paths: readonly string[],
+): SubscriptionSettings {
   if (paths.length === 0) throw invalidArgument('update_mask is empty');
   const changes = paths.map((path) => {
-    if (!Object.hasOwn(changeable, path)) throw invalidArgument(`update_mask names "${path}", which cannot be changed`);
+    if (!Object.hasOwn(changeable, path))
+      throw invalidArgument(`update_mask names "${path}", which cannot be changed`);
     const field = changeable[path as keyof typeof changeable];
     return [field, asked[field]];
   });
-  return { ...normalized({ ...current, ...Object.fromEntries(changes) }), detached: current.detached };
+  return {
+    ...normalized({ ...current, ...Object.fromEntries(changes) }),
+    detached: current.detached,
+  };
 }
 
-/** How long after its `failures`-th failed delivery a message waits: the least doubled each time, at most the most. */
+/**
+ * How long after its `failures`-th failed delivery a message waits: the least doubled each time, at
+ * most the most.
+ */
 export function backoffMs(policy: RetryPolicy | null, failures: number): number {
   if (!policy?.minimumBackoff || !policy.maximumBackoff) return 0;
-  return Math.min(msOfDuration(policy.minimumBackoff) * 2 ** (failures - 1), msOfDuration(policy.maximumBackoff));
+  return Math.min(
+    msOfDuration(policy.minimumBackoff) * 2 ** (failures - 1),
+    msOfDuration(policy.maximumBackoff),
+  );
 }

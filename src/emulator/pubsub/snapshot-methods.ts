@@ -6,10 +6,19 @@ import type { PubsubState } from './state.ts';
 import type { Subscription } from './subscription.ts';
 
 /** At most one of `time` and `snapshot`; the other is absent. */
-type SeekRequest = { readonly subscription: string; readonly time?: Timestamp | null; readonly snapshot?: string };
-type CreateSnapshotRequest = Pick<SnapshotSettings, 'name' | 'labels'> & { readonly subscription: string };
+type SeekRequest = {
+  readonly subscription: string;
+  readonly time?: Timestamp | null;
+  readonly snapshot?: string;
+};
+type CreateSnapshotRequest = Pick<SnapshotSettings, 'name' | 'labels'> & {
+  readonly subscription: string;
+};
 
-/** The methods of google.pubsub.v1.Subscriber that are about snapshots and replays, named as on the wire. */
+/**
+ * The methods of google.pubsub.v1.Subscriber that are about snapshots and replays, named as on the
+ * wire.
+ */
 export function snapshotMethods({ topics, snapshots, find }: PubsubState) {
   const seekToTime = ({ settings, seek }: Subscription, time: Timestamp) => {
     const fromMs = msOf(time);
@@ -18,7 +27,10 @@ export function snapshotMethods({ topics, snapshots, find }: PubsubState) {
   const seekToSnapshot = ({ settings, seek }: Subscription, name: string) => {
     const snapshot = snapshots.get(name);
     const { topic } = settings();
-    if (snapshot.topic !== topic) throw failedPrecondition(`snapshot ${name} is of topic ${snapshot.topic}, the subscription of ${topic}`);
+    if (snapshot.topic !== topic)
+      throw failedPrecondition(
+        `snapshot ${name} is of topic ${snapshot.topic}, the subscription of ${topic}`,
+      );
     const messages = snapshots.messages(name);
     const unacked = new Set(messages.map(({ messageId }) => messageId));
     seek(({ messageId }) => unacked.has(messageId), messages);

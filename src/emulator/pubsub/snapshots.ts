@@ -16,9 +16,16 @@ export type SnapshotSettings = {
 };
 
 export type Snapshots = {
-  /** Of a subscription's messages without an ack, oldest first, and of all that its topic publishes from now on. */
+  /**
+   * Of a subscription's messages without an ack, oldest first, and of all that its topic publishes
+   * from now on.
+   */
   create(
-    asked: { readonly name: string; readonly subscription: string; readonly labels: SnapshotSettings['labels'] },
+    asked: {
+      readonly name: string;
+      readonly subscription: string;
+      readonly labels: SnapshotSettings['labels'];
+    },
     topic: string,
     unacked: readonly PubsubMessage[],
   ): SnapshotSettings;
@@ -35,7 +42,11 @@ export type Snapshots = {
   close(): void;
 };
 
-type Snapshot = { readonly settings: SnapshotSettings; readonly log: MessageLog; readonly cancelExpiry: () => void };
+type Snapshot = {
+  readonly settings: SnapshotSettings;
+  readonly log: MessageLog;
+  readonly cancelExpiry: () => void;
+};
 
 const hourMs = 3_600_000;
 const longestMs = 7 * 24 * hourMs;
@@ -74,7 +85,10 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
   for (const [, settings] of journal.load<SnapshotSettings>(kind)) store(settings);
   return {
     create({ name: asked, subscription, labels }, topic, unacked) {
-      const name = asked === '' ? `${projectOf(subscription)}/snapshots/snapshot-${randomUUID()}` : checkName('snapshots', asked);
+      const name =
+        asked === ''
+          ? `${projectOf(subscription)}/snapshots/snapshot-${randomUUID()}`
+          : checkName('snapshots', asked);
       if (snapshots.has(name)) throw taken('snapshot', name);
       const nowMs = time.nowMs();
       const [oldest] = unacked;
@@ -84,7 +98,12 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
           `snapshot ${name} would expire in ${expiresAtMs - nowMs} ms, by the age of its oldest message; ${hourMs} are the least`,
         );
       }
-      const { settings, log } = store({ name, topic, expireTime: timestampOf(expiresAtMs), labels });
+      const { settings, log } = store({
+        name,
+        topic,
+        expireTime: timestampOf(expiresAtMs),
+        labels,
+      });
       for (const message of unacked) log.add(message);
       return settings;
     },
@@ -95,15 +114,18 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
       const { settings } = find(asked.name);
       if (paths.length === 0) throw invalidArgument('update_mask is empty');
       const fixed = paths.find((path) => path !== 'labels');
-      if (fixed !== undefined) throw invalidArgument(`update_mask names "${fixed}", which cannot be changed`);
+      if (fixed !== undefined)
+        throw invalidArgument(`update_mask names "${fixed}", which cannot be changed`);
       return store({ ...settings, labels: asked.labels }).settings;
     },
     delete: drop,
     offer(topic, message) {
-      for (const { settings, log } of snapshots.values()) if (settings.topic === topic) log.add(message);
+      for (const { settings, log } of snapshots.values())
+        if (settings.topic === topic) log.add(message);
     },
     topicDeleted(topic) {
-      for (const { settings } of snapshots.values()) if (settings.topic === topic) store({ ...settings, topic: deletedTopic });
+      for (const { settings } of snapshots.values())
+        if (settings.topic === topic) store({ ...settings, topic: deletedTopic });
     },
     clear() {
       for (const name of [...snapshots.keys()]) drop(name);

@@ -65,7 +65,8 @@ export function createState(parts: StateParts): PubsubState {
       history,
       headStart,
       serials,
-      publishDead: (topic, { message }, attributes) => topics.forward(topic, { ...message, attributes }),
+      publishDead: (topic, { message }, attributes) =>
+        topics.forward(topic, { ...message, attributes }),
       topicRetention: topics.retention,
       expired: unsubscribe,
     });
@@ -116,7 +117,10 @@ export function createState(parts: StateParts): PubsubState {
 }
 
 /** Whatever can have a policy, by its name. @throws NOT_FOUND */
-export function findResource({ topics, snapshots, schemas, find }: PubsubState, name: string): unknown {
+export function findResource(
+  { topics, snapshots, schemas, find }: PubsubState,
+  name: string,
+): unknown {
   const [, , kind] = name.split('/');
   if (kind === 'subscriptions') return find(name);
   if (kind === 'snapshots') return snapshots.get(name);

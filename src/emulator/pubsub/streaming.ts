@@ -1,5 +1,13 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../core/grpc.ts';
+import {
+  afterCall,
+  beforeCall,
+  type CallParts,
+  invalidArgument,
+  RpcError,
+  status,
+  wireError,
+} from '../core/grpc.ts';
 import type { Backlog } from './backlog.ts';
 import type { Consumer } from './delivery.ts';
 import { createHeldAnswers } from './head-start.ts';
@@ -22,7 +30,10 @@ export type StreamParts = CallParts & { readonly find: (subscription: string) =>
 
 const rpc = 'Subscriber.StreamingPull';
 
-/** One StreamingPull. It never ends with OK by itself: that would close the Node client's subscriber for good. */
+/**
+ * One StreamingPull. It never ends with OK by itself: that would close the Node client's subscriber
+ * for good.
+ */
 export function openStream(call: PullStream, parts: StreamParts): void {
   let opened: OpenStream | undefined;
   let over = false;
@@ -44,7 +55,8 @@ export function openStream(call: PullStream, parts: StreamParts): void {
     call.resume();
   };
   call.on('data', (request: StreamingPullRequest) => {
-    // What is still on its way when the stream ends must not open another, whose messages nobody would read.
+    // What is still on its way when the stream ends must not open another, whose messages nobody
+    // would read.
     if (over) return;
     try {
       if (opened) opened.proceed(request);
@@ -68,7 +80,10 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
   const { source, end, faults } = parts;
   const { backlog, calls, keyBatch, settings } = source;
   checkDeadline(first.streamAckDeadlineSeconds);
-  const most = { messages: limit(first.maxOutstandingMessages), bytes: limit(first.maxOutstandingBytes) };
+  const most = {
+    messages: limit(first.maxOutstandingMessages),
+    bytes: limit(first.maxOutstandingBytes),
+  };
   let deadlineSeconds = first.streamAckDeadlineSeconds;
   let outstanding = { messages: 0, bytes: 0 };
   const site = { rpc, resource: first.subscription };
@@ -80,9 +95,13 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
 
   const answer = (more: object) => {
     if (isOver) return;
-    if (faults.roll('close-stream', site)) return end(new RpcError(status.UNAVAILABLE, 'fault: the stream ends'));
+    if (faults.roll('close-stream', site))
+      return end(new RpcError(status.UNAVAILABLE, 'fault: the stream ends'));
     const { enableExactlyOnceDelivery, enableMessageOrdering } = settings();
-    const subscriptionProperties = { exactlyOnceDeliveryEnabled: enableExactlyOnceDelivery, messageOrderingEnabled: enableMessageOrdering };
+    const subscriptionProperties = {
+      exactlyOnceDeliveryEnabled: enableExactlyOnceDelivery,
+      messageOrderingEnabled: enableMessageOrdering,
+    };
     answers.add({ subscriptionProperties, ...more });
   };
   const apply = (request: StreamingPullRequest) => {
@@ -109,7 +128,10 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
     leaseMs: () => (deadlineSeconds || settings().ackDeadlineSeconds) * 1_000,
     deliver(deliveries) {
       const bytes = deliveries.reduce((sum, delivery) => sum + delivery.bytes, 0);
-      outstanding = { messages: outstanding.messages + deliveries.length, bytes: outstanding.bytes + bytes };
+      outstanding = {
+        messages: outstanding.messages + deliveries.length,
+        bytes: outstanding.bytes + bytes,
+      };
       answer({ receivedMessages: deliveries });
     },
     settled: (bytes) => {
@@ -126,7 +148,8 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
     },
     proceed(request) {
       checkLater(request);
-      if (request.streamAckDeadlineSeconds !== 0) deadlineSeconds = request.streamAckDeadlineSeconds;
+      if (request.streamAckDeadlineSeconds !== 0)
+        deadlineSeconds = request.streamAckDeadlineSeconds;
       apply(request);
       if (answersKeepAlive && isKeepAlive(request)) answer({});
     },
@@ -142,28 +165,37 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
 }
 
 /** Some clients repeat the stream's deadline in it. */
-const isKeepAlive = ({ ackIds, modifyDeadlineAckIds }: StreamingPullRequest) => ackIds.length === 0 && modifyDeadlineAckIds.length === 0;
+const isKeepAlive = ({ ackIds, modifyDeadlineAckIds }: StreamingPullRequest) =>
+  ackIds.length === 0 && modifyDeadlineAckIds.length === 0;
 
 /** A later request; zero means "not set" in each field. */
 function checkLater(request: StreamingPullRequest): void {
-  if (request.subscription !== '') throw invalidArgument(`subscription "${request.subscription}" is set again on an open stream`);
+  if (request.subscription !== '')
+    throw invalidArgument(`subscription "${request.subscription}" is set again on an open stream`);
   if (Number(request.maxOutstandingMessages) !== 0 || Number(request.maxOutstandingBytes) !== 0) {
     throw invalidArgument(
       `max_outstanding_messages is ${request.maxOutstandingMessages} and max_outstanding_bytes ${request.maxOutstandingBytes}; the first request fixes them`,
     );
   }
   if (Number(request.protocolVersion) !== 0)
-    throw invalidArgument(`protocol_version is ${request.protocolVersion}; the first request fixes it`);
+    throw invalidArgument(
+      `protocol_version is ${request.protocolVersion}; the first request fixes it`,
+    );
   checkDeadline(request.streamAckDeadlineSeconds);
 }
 
 /** What a stream of exactly-once delivery says to acks and to deadlines: which ids counted. */
-function applyAcks(backlog: Backlog, { ackIds, modifyDeadlineAckIds, modifyDeadlineSeconds }: StreamingPullRequest): object[] {
+function applyAcks(
+  backlog: Backlog,
+  { ackIds, modifyDeadlineAckIds, modifyDeadlineSeconds }: StreamingPullRequest,
+): object[] {
   if (modifyDeadlineAckIds.length !== modifyDeadlineSeconds.length)
     throw invalidArgument(
       `modify_deadline_ack_ids has ${modifyDeadlineAckIds.length} items and modify_deadline_seconds ${modifyDeadlineSeconds.length}; they must match`,
     );
-  const deadlinesMs = modifyDeadlineSeconds.map((seconds) => checkedSeconds('modify_deadline_seconds', seconds) * 1_000);
+  const deadlinesMs = modifyDeadlineSeconds.map(
+    (seconds) => checkedSeconds('modify_deadline_seconds', seconds) * 1_000,
+  );
   const confirmed = (ids: readonly string[], apply: (ackId: string, index: number) => boolean) => {
     const counted = new Set(ids.filter(apply));
     return { ackIds: [...counted], invalidAckIds: ids.filter((ackId) => !counted.has(ackId)) };
@@ -179,7 +211,8 @@ function applyAcks(backlog: Backlog, { ackIds, modifyDeadlineAckIds, modifyDeadl
 }
 
 export function checkedSeconds(field: string, seconds: number): number {
-  if (!(seconds >= 0 && seconds <= 600)) throw invalidArgument(`${field} is ${seconds}; it must be from 0 to 600`);
+  if (!(seconds >= 0 && seconds <= 600))
+    throw invalidArgument(`${field} is ${seconds}; it must be from 0 to 600`);
   return seconds;
 }
 
@@ -189,7 +222,11 @@ function checkDeadline(seconds: number): void {
 }
 
 /** Zero and less mean no limit. */
-const limit = (text: string): number => (Number(text) > 0 ? Number(text) : Number.POSITIVE_INFINITY);
+const limit = (text: string): number =>
+  Number(text) > 0 ? Number(text) : Number.POSITIVE_INFINITY;
 
 /** What the service says when it moves a stream, as it does now and then. */
-export const streamsEnded = new RpcError(status.UNAVAILABLE, 'the server closes; open the stream again');
+export const streamsEnded = new RpcError(
+  status.UNAVAILABLE,
+  'the server closes; open the stream again',
+);

@@ -1,7 +1,15 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
 import { type CallParts, invalidArgument } from '../core/grpc.ts';
 import { type StaleAnswer, staleAckIds } from './exactly-once.ts';
-import { checkName, checkProject, type Mask, type Paging, page, projectOf, taken } from './names.ts';
+import {
+  checkName,
+  checkProject,
+  type Mask,
+  type Paging,
+  page,
+  projectOf,
+  taken,
+} from './names.ts';
 import { pull } from './pull.ts';
 import { checkMade } from './serials.ts';
 import { normalized, type PushConfig, type SubscriptionSettings, updated } from './settings.ts';
@@ -16,18 +24,25 @@ type AckIds = Named & { readonly ackIds: readonly string[] };
 const pullWaitMs = 10_000;
 const ackRequestBytes = 524_288;
 
-/** The methods of google.pubsub.v1.Subscriber but for StreamingPull and those about snapshots, named as on the wire. */
+/**
+ * The methods of google.pubsub.v1.Subscriber but for StreamingPull and those about snapshots, named
+ * as on the wire.
+ */
 export function subscriberMethods(
   { topics, subscriptions, find, subscribe, unsubscribe }: PubsubState,
   { time, faults }: CallParts,
   staleAnswer: StaleAnswer,
 ) {
-  const shown = (settings: SubscriptionSettings) => ({ ...settings, topicMessageRetentionDuration: topics.retention(settings.topic) });
+  const shown = (settings: SubscriptionSettings) => ({
+    ...settings,
+    topicMessageRetentionDuration: topics.retention(settings.topic),
+  });
   const checkDeadLetterTopic = ({ deadLetterPolicy }: SubscriptionSettings) => {
     if (deadLetterPolicy) topics.get(deadLetterPolicy.deadLetterTopic);
   };
   const answerTo = ({ settings }: Subscription, stale: readonly string[]) => {
-    if (settings().enableExactlyOnceDelivery && stale.length > 0) throw staleAckIds(stale, staleAnswer);
+    if (settings().enableExactlyOnceDelivery && stale.length > 0)
+      throw staleAckIds(stale, staleAnswer);
     return {};
   };
   return {
@@ -41,7 +56,10 @@ export function subscriberMethods(
       return shown(settings);
     },
     GetSubscription: ({ subscription }: Named) => shown(find(subscription).settings()),
-    UpdateSubscription: ({ subscription, updateMask }: { subscription: SubscriptionSettings | null } & Mask) => {
+    UpdateSubscription: ({
+      subscription,
+      updateMask,
+    }: { subscription: SubscriptionSettings | null } & Mask) => {
       if (!subscription) throw invalidArgument('subscription is missing');
       const found = find(subscription.name);
       const next = updated(found.settings(), subscription, updateMask?.paths ?? []);
@@ -67,17 +85,28 @@ export function subscriberMethods(
       return {};
     },
     Pull: async (
-      { subscription, maxMessages, returnImmediately }: Named & { maxMessages: number; returnImmediately: boolean },
+      {
+        subscription,
+        maxMessages,
+        returnImmediately,
+      }: Named & { maxMessages: number; returnImmediately: boolean },
       call: ServerUnaryCall<unknown, unknown>,
     ) => {
-      if (maxMessages <= 0) throw invalidArgument(`max_messages is ${maxMessages}; it must be above 0`);
+      if (maxMessages <= 0)
+        throw invalidArgument(`max_messages is ${maxMessages}; it must be above 0`);
       const source = find(subscription);
       source.checkPull();
       if (faults.roll('empty-pull', { resource: subscription })) return { receivedMessages: [] };
       const cancelled = new AbortController();
       call.on('cancelled', () => cancelled.abort());
       const waitMs = returnImmediately ? 0 : pullWaitMs;
-      return { receivedMessages: await pull(source, time, { most: maxMessages, waitMs, cancelled: cancelled.signal }) };
+      return {
+        receivedMessages: await pull(source, time, {
+          most: maxMessages,
+          waitMs,
+          cancelled: cancelled.signal,
+        }),
+      };
     },
     Acknowledge: ({ subscription, ackIds }: AckIds) => {
       const found = find(subscription);
@@ -87,7 +116,11 @@ export function subscriberMethods(
         ackIds.filter((ackId) => !found.backlog.acknowledge(ackId)),
       );
     },
-    ModifyAckDeadline: ({ subscription, ackIds, ackDeadlineSeconds }: AckIds & { ackDeadlineSeconds: number }) => {
+    ModifyAckDeadline: ({
+      subscription,
+      ackIds,
+      ackDeadlineSeconds,
+    }: AckIds & { ackDeadlineSeconds: number }) => {
       const found = find(subscription);
       checkAckIds(found, ackIds);
       const ms = checkedSeconds('ack_deadline_seconds', ackDeadlineSeconds) * 1_000;
@@ -102,7 +135,8 @@ export function subscriberMethods(
 function checkAckIds({ settings }: Subscription, ackIds: readonly string[]): void {
   if (ackIds.length === 0) throw invalidArgument('ack_ids is empty');
   const bytes = ackIds.reduce((sum, ackId) => sum + Buffer.byteLength(ackId), 0);
-  if (bytes > ackRequestBytes) throw invalidArgument(`ack_ids takes ${bytes} bytes; at most ${ackRequestBytes} are allowed`);
+  if (bytes > ackRequestBytes)
+    throw invalidArgument(`ack_ids takes ${bytes} bytes; at most ${ackRequestBytes} are allowed`);
   // Under exactly-once delivery the answer names it among the stale ones.
   if (!settings().enableExactlyOnceDelivery) checkMade('ack_ids', ackIds);
 }

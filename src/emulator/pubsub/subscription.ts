@@ -35,7 +35,10 @@ export type Subscription = Source & {
   /** Takes a message of its topic which its filter lets through. */
   offer(topic: string, message: PubsubMessage): void;
   change(settings: SubscriptionSettings): void;
-  /** As `docs/internals/facts.md` A.5 has it: of what is retained here and of `more`, what passes its filter and `isWanted` is to be delivered. */
+  /**
+   * As `docs/internals/facts.md` A.5 has it: of what is retained here and of `more`, what passes
+   * its filter and `isWanted` is to be delivered.
+   */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
   /** @throws FAILED_PRECONDITION where the subscription is detached */
   checkAttached(): void;
@@ -61,8 +64,21 @@ export type SubscriptionParts = {
 };
 
 /** Reads its messages back from the journal. */
-export function createSubscription(initial: SubscriptionSettings, parts: SubscriptionParts): Subscription {
-  const { time, faults, journal, history, serials, keyBatch, publishDead, topicRetention, expired } = parts;
+export function createSubscription(
+  initial: SubscriptionSettings,
+  parts: SubscriptionParts,
+): Subscription {
+  const {
+    time,
+    faults,
+    journal,
+    history,
+    serials,
+    keyBatch,
+    publishDead,
+    topicRetention,
+    expired,
+  } = parts;
   const { name } = initial;
   let current = initial;
   const matches = parseFilter(initial.filter);
@@ -77,11 +93,13 @@ export function createSubscription(initial: SubscriptionSettings, parts: Subscri
     settings,
     retentionMs: () => longestMs(current.messageRetentionDuration, topicRetention(current.topic)),
     forwardDead: (item) =>
-      current.deadLetterPolicy !== null && publishDead(current.deadLetterPolicy.deadLetterTopic, item, deadLetterAttributes(item, name)),
+      current.deadLetterPolicy !== null &&
+      publishDead(current.deadLetterPolicy.deadLetterTopic, item, deadLetterAttributes(item, name)),
   });
   const idle = idleTimer({
     time,
-    ttlMs: () => (current.expirationPolicy?.ttl ? msOfDuration(current.expirationPolicy.ttl) : undefined),
+    ttlMs: () =>
+      current.expirationPolicy?.ttl ? msOfDuration(current.expirationPolicy.ttl) : undefined,
     isInUse: () => [...calls].some(({ kind }) => kind === 'stream'),
     expired: () => expired(name),
   });
@@ -107,7 +125,8 @@ export function createSubscription(initial: SubscriptionSettings, parts: Subscri
     keyBatch,
     settings,
     offer(topic, message) {
-      if (current.topic === topic && !current.detached && matches(message.attributes)) backlog.add(message);
+      if (current.topic === topic && !current.detached && matches(message.attributes))
+        backlog.add(message);
     },
     change(next) {
       current = next;
@@ -130,7 +149,8 @@ export function createSubscription(initial: SubscriptionSettings, parts: Subscri
     checkAttached,
     checkPull() {
       checkAttached();
-      if (stopPush) throw failedPrecondition('the subscription pushes its messages; it cannot be pulled');
+      if (stopPush)
+        throw failedPrecondition('the subscription pushes its messages; it cannot be pulled');
     },
     endCalls,
     close(error) {

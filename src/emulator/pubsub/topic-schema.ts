@@ -16,7 +16,11 @@ export type SchemaSettings = {
 export const deletedSchema = '_deleted-schema_';
 
 /** A bound that is unchanged from `before` isUnchanged valid even if its revision was deleted. */
-export function checkSchemaSettings(schemas: Schemas, requested: SchemaSettings, before?: SchemaSettings | null): void {
+export function checkSchemaSettings(
+  schemas: Schemas,
+  requested: SchemaSettings,
+  before?: SchemaSettings | null,
+): void {
   const schema = schemas.get(requested.schema);
   checkEncoding(requested.encoding);
   for (const bound of ['firstRevisionId', 'lastRevisionId'] as const) {
@@ -30,15 +34,21 @@ export function checkSchemaSettings(schemas: Schemas, requested: SchemaSettings,
 }
 
 /**
- * Validates the messages, and adds attributes that name the newest revision that each message matches.
+ * Validates the messages, and adds attributes that name the newest revision that each message
+ * matches.
  *
  * @throws INVALID_ARGUMENT if a message matches no revision
  */
-export function validated(schemas: Schemas, settings: SchemaSettings, messages: readonly MessageContent[]): MessageContent[] {
+export function validated(
+  schemas: Schemas,
+  settings: SchemaSettings,
+  messages: readonly MessageContent[],
+): MessageContent[] {
   const { schema, encoding, firstRevisionId, lastRevisionId } = settings;
   if (schema === deletedSchema) throw notFound('the schema of the topic is deleted');
   const revisions = revisionsBetween(schemas.get(schema), firstRevisionId, lastRevisionId);
-  if (revisions.length === 0) throw notFound(`every revision of ${schema} that the topic allows is deleted`);
+  if (revisions.length === 0)
+    throw notFound(`every revision of ${schema} that the topic allows is deleted`);
   return messages.map((message) => ({
     ...message,
     attributes: {

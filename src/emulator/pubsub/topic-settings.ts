@@ -16,16 +16,25 @@ export type TopicSettings = {
 /** Checks what was asked for, but for the schema, and fills in what the service sets. */
 export function normalizedTopic(asked: TopicSettings): TopicSettings {
   checkKey(asked.kmsKeyName);
-  if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0) throw unimplemented('message transforms');
+  if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0)
+    throw unimplemented('message transforms');
   checkRetention(asked.messageRetentionDuration);
   const ingestion = asked.ingestionDataSourceSettings;
-  return { ...asked, ingestionDataSourceSettings: ingestion ? checkedIngestion(ingestion) : null, state: 'ACTIVE' };
+  return {
+    ...asked,
+    ingestionDataSourceSettings: ingestion ? checkedIngestion(ingestion) : null,
+    state: 'ACTIVE',
+  };
 }
 
-/** The key is only kept, as the storage policy is: the emulator encrypts nothing and has no regions. */
+/**
+ * The key is only kept, as the storage policy is: the emulator encrypts nothing and has no regions.
+ */
 function checkKey(name: string): void {
   if (name && !/^projects\/[^/]+\/locations\/[^/]+\/keyRings\/[^/]+\/cryptoKeys\/[^/]+$/.test(name))
-    throw invalidArgument(`kms_key_name is "${name}"; it must be projects/PROJECT/locations/LOCATION/keyRings/RING/cryptoKeys/KEY`);
+    throw invalidArgument(
+      `kms_key_name is "${name}"; it must be projects/PROJECT/locations/LOCATION/keyRings/RING/cryptoKeys/KEY`,
+    );
 }
 
 const changeable = new Map([
@@ -42,10 +51,19 @@ const changeableOfSchema = new Map<string, keyof SchemaSettings>([
   ['schema_settings.first_revision_id', 'firstRevisionId'],
   ['schema_settings.last_revision_id', 'lastRevisionId'],
 ]);
-const noSchema: SchemaSettings = { schema: '', encoding: 'ENCODING_UNSPECIFIED', firstRevisionId: '', lastRevisionId: '' };
+const noSchema: SchemaSettings = {
+  schema: '',
+  encoding: 'ENCODING_UNSPECIFIED',
+  firstRevisionId: '',
+  lastRevisionId: '',
+};
 
 /** Changes the masked fields alone. */
-export function updatedTopic(current: TopicSettings, asked: TopicSettings, paths: readonly string[]): TopicSettings {
+export function updatedTopic(
+  current: TopicSettings,
+  asked: TopicSettings,
+  paths: readonly string[],
+): TopicSettings {
   if (paths.length === 0) throw invalidArgument('update_mask is empty');
   const changed = (topic: TopicSettings, path: string): TopicSettings => {
     const [field, ofSchema] = [changeable.get(path), changeableOfSchema.get(path)];
@@ -53,7 +71,10 @@ export function updatedTopic(current: TopicSettings, asked: TopicSettings, paths
     if (!ofSchema) throw invalidArgument(`update_mask names "${path}", which cannot be changed`);
     return {
       ...topic,
-      schemaSettings: { ...(topic.schemaSettings ?? noSchema), [ofSchema]: (asked.schemaSettings ?? noSchema)[ofSchema] },
+      schemaSettings: {
+        ...(topic.schemaSettings ?? noSchema),
+        [ofSchema]: (asked.schemaSettings ?? noSchema)[ofSchema],
+      },
     };
   };
   return normalizedTopic(paths.reduce(changed, current));

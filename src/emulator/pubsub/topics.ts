@@ -19,9 +19,13 @@ export type Topics = {
   list(project?: string): TopicSettings[];
   delete(name: string): void;
   schemaDeleted(schema: string): void;
-  /** Gives ids and a publish time and hands each message on. Nothing of a refused request is stored. */
+  /**
+   * Gives ids and a publish time and hands each message on. Nothing of a refused request is stored.
+   */
   publish(name: string, messages: readonly MessageContent[]): readonly string[];
-  /** A dead letter: it has more attributes than a publisher may give. False where its topic is gone. */
+  /**
+   * A dead letter: it has more attributes than a publisher may give. False where its topic is gone.
+   */
   forward(name: string, message: PubsubMessage): boolean;
   /** How long the topic itself keeps messages, acked or not. */
   retention(name: string): Duration | null;
@@ -41,7 +45,15 @@ export type TopicsParts = {
 type Topic = { readonly settings: TopicSettings; readonly log: MessageLog };
 
 /** Reads back what the journal holds. */
-export function createTopics({ time, journal, history, serials, schemas, policies, deliver }: TopicsParts): Topics {
+export function createTopics({
+  time,
+  journal,
+  history,
+  serials,
+  schemas,
+  policies,
+  deliver,
+}: TopicsParts): Topics {
   const kind = 'pubsub/topics';
   const topics = new Map<string, Topic>();
   let lastPublishMs = 0;
@@ -67,7 +79,13 @@ export function createTopics({ time, journal, history, serials, schemas, policie
     const messageId = serials.nextMessageId();
     // The machine's clock may be set back; publish times never go back.
     lastPublishMs = Math.max(lastPublishMs, time.nowMs());
-    const message = { data, attributes, orderingKey, messageId, publishTime: timestampOf(lastPublishMs) };
+    const message = {
+      data,
+      attributes,
+      orderingKey,
+      messageId,
+      publishTime: timestampOf(lastPublishMs),
+    };
     if (settings.messageRetentionDuration) {
       log.add(message);
       keepRetained(topic);
@@ -94,7 +112,10 @@ export function createTopics({ time, journal, history, serials, schemas, policie
         checkSchemaSettings(schemas, next.schemaSettings, settings.schemaSettings);
       return store(next, log);
     },
-    list: (project) => [...topics.values()].map(({ settings }) => settings).filter(({ name }) => !project || projectOf(name) === project),
+    list: (project) =>
+      [...topics.values()]
+        .map(({ settings }) => settings)
+        .filter(({ name }) => !project || projectOf(name) === project),
     delete(name) {
       find(name).log.dropUntil(Number.POSITIVE_INFINITY);
       topics.delete(name);
@@ -104,14 +125,19 @@ export function createTopics({ time, journal, history, serials, schemas, policie
     schemaDeleted(schema) {
       for (const { settings, log } of topics.values()) {
         if (settings.schemaSettings?.schema === schema)
-          store({ ...settings, schemaSettings: { ...settings.schemaSettings, schema: deletedSchema } }, log);
+          store(
+            { ...settings, schemaSettings: { ...settings.schemaSettings, schema: deletedSchema } },
+            log,
+          );
       }
     },
     publish(name, messages) {
       const topic = find(name);
       checkPublish(messages);
       const { schemaSettings } = topic.settings;
-      return (schemaSettings ? validated(schemas, schemaSettings, messages) : messages).map((message) => publish(topic, message));
+      return (schemaSettings ? validated(schemas, schemaSettings, messages) : messages).map(
+        (message) => publish(topic, message),
+      );
     },
     forward(name, message) {
       const topic = topics.get(name);

@@ -4,13 +4,21 @@ import { type Fields, fieldOf, messageIn, valueIn } from '../core/proto-json.ts'
 import type { Route } from './routes.ts';
 
 /** Parameters that every API of Google's takes, and that are no part of a request. */
-const ofEveryApi = /^(\$.*|alt|prettyPrint|key|access_token|oauth_token|quotaUser|fields|callback)$/;
+const ofEveryApi =
+  /^(\$.*|alt|prettyPrint|key|access_token|oauth_token|quotaUser|fields|callback)$/;
 
-export type Given = { readonly body: unknown; readonly query: URLSearchParams; readonly named: readonly (readonly [string, string])[] };
+export type Given = {
+  readonly body: unknown;
+  readonly query: URLSearchParams;
+  readonly named: readonly (readonly [string, string])[];
+};
 
 /** The request that body, query and path make together. @throws INVALID_ARGUMENT */
 export function requestOf(type: Type, route: Route, { body, query, named }: Given): Fields {
-  const request = route.body === undefined ? {} : messageIn(type, '', route.body === '*' ? body : { [route.body]: body });
+  const request =
+    route.body === undefined
+      ? {}
+      : messageIn(type, '', route.body === '*' ? body : { [route.body]: body });
   for (const [path, text] of query) {
     if (ofEveryApi.test(path)) continue;
     const { holder, field } = placeOf(type, request, path);
@@ -27,7 +35,11 @@ export function requestOf(type: Type, route: Route, { body, query, named }: Give
 }
 
 /** The message that holds a field such as `document.name`; it is made where it is missing. */
-function placeOf(type: Type, holder: Fields, path: string): { readonly holder: Fields; readonly field: protobuf.Field } {
+function placeOf(
+  type: Type,
+  holder: Fields,
+  path: string,
+): { readonly holder: Fields; readonly field: protobuf.Field } {
   const [name = '', ...inner] = path.split('.');
   const field = fieldOf(type, name, 'the query');
   if (inner.length === 0) return { holder, field };

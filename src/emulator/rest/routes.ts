@@ -4,7 +4,9 @@ import { invalidArgument, notFound } from '../core/grpc.ts';
 const httpMethods = ['get', 'put', 'post', 'patch', 'delete'] as const;
 
 /** The annotation `google.api.http` of a method. */
-type HttpRule = Partial<Record<(typeof httpMethods)[number] | 'body', string>> & { readonly additional_bindings?: HttpRule | HttpRule[] };
+type HttpRule = Partial<Record<(typeof httpMethods)[number] | 'body', string>> & {
+  readonly additional_bindings?: HttpRule | HttpRule[];
+};
 
 export type Route = {
   readonly httpMethod: string;
@@ -23,14 +25,21 @@ export function routesOf({ name, parsedOptions }: Method): Route[] {
   const rules = options
     .flatMap((option) => option['(google.api.http)'] ?? [])
     .flatMap((rule) => [rule, rule.additional_bindings ?? []].flat());
-  const routes = rules.flatMap((rule) => httpMethods.flatMap((method) => (rule[method] ? routeOf(method, rule[method], rule.body) : [])));
+  const routes = rules.flatMap((rule) =>
+    httpMethods.flatMap((method) => (rule[method] ? routeOf(method, rule[method], rule.body) : [])),
+  );
   // Pub/Sub binds it to GET in its service configuration, which the protos do not hold.
-  return name === 'GetIamPolicy' ? routes.flatMap((route) => [route, { ...route, httpMethod: 'GET', body: undefined }]) : routes;
+  return name === 'GetIamPolicy'
+    ? routes.flatMap((route) => [route, { ...route, httpMethod: 'GET', body: undefined }])
+    : routes;
 }
 
 const pair = '/[^/]+/[^/]+';
 
-/** By their templates a document and a collection have the same path; Firestore tells them apart by the number of segments. */
+/**
+ * By their templates a document and a collection have the same path; Firestore tells them apart by
+ * the number of segments.
+ */
 const wildcards: Readonly<Record<string, string>> = {
   'documents/*/**': `documents(?:${pair})+`,
   'documents/**': `documents(?:${pair})*`,
@@ -45,7 +54,13 @@ function routeOf(method: string, template: string, body: string | undefined): Ro
     fields.push(field);
     return `(${segments.replace(/documents(\/\*)?\/\*\*|\*\*?/g, (wildcard: string) => wildcards[wildcard])})`;
   });
-  return { httpMethod: method.toUpperCase(), pattern: new RegExp(`^${source}/?$`), fields, verb, body };
+  return {
+    httpMethod: method.toUpperCase(),
+    pattern: new RegExp(`^${source}/?$`),
+    fields,
+    verb,
+    body,
+  };
 }
 
 /**
@@ -63,7 +78,10 @@ export function findRoute<R extends Route>(routes: readonly R[], httpMethod: str
     throw notFound(`there is no ${httpMethod} ${path}${others && `; ${resource} has ${others}`}`);
   }
   const [, ...values] = route.pattern.exec(resource) ?? [];
-  return { route, named: route.fields.map((field, index) => [field, nameIn(values[index] ?? '')] as const) };
+  return {
+    route,
+    named: route.fields.map((field, index) => [field, nameIn(values[index] ?? '')] as const),
+  };
 }
 
 function nameIn(path: string): string {

@@ -2,7 +2,15 @@ import { EventEmitter } from 'node:events';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import grpc from '@grpc/grpc-js';
 import { detailsAsJson } from '../core/error-info.ts';
-import { invalidArgument, type ProtoMethod, type Registry, RpcError, status, unimplemented, wireError } from '../core/grpc.ts';
+import {
+  invalidArgument,
+  type ProtoMethod,
+  type Registry,
+  RpcError,
+  status,
+  unimplemented,
+  wireError,
+} from '../core/grpc.ts';
 import { readJsonBody } from '../core/json-body.ts';
 import type { Identity } from '../core/oidc.ts';
 import { parseExactly } from '../core/proto-json.ts';
@@ -11,11 +19,17 @@ import { findRoute, type Route, routesOf } from './routes.ts';
 import { jsonOf } from './to-json.ts';
 
 /** A method as it is given to gRPC, with one answer or a stream of them. */
-type Handler = (call: object, answer: (error: Partial<grpc.StatusObject> | null, response: object) => void) => void;
+type Handler = (
+  call: object,
+  answer: (error: Partial<grpc.StatusObject> | null, response: object) => void,
+) => void;
 type Served = Route & { readonly method: ProtoMethod; readonly handle: Handler };
 
 /** Either lets a token publish. */
-const scopes = ['https://www.googleapis.com/auth/cloud-platform', 'https://www.googleapis.com/auth/pubsub'];
+const scopes = [
+  'https://www.googleapis.com/auth/cloud-platform',
+  'https://www.googleapis.com/auth/pubsub',
+];
 
 /** Any other code is 500. */
 const httpStatus: Readonly<Record<number, number>> = {
@@ -34,13 +48,20 @@ const httpStatus: Readonly<Record<number, number>> = {
   [status.DEADLINE_EXCEEDED]: 504,
 };
 
-/** Translates each request to the gRPC method whose path it has, so that both have the same checks, faults and answers. */
-export function serveRest(register: (server: Registry) => void, identity: Identity): RequestListener {
+/**
+ * Translates each request to the gRPC method whose path it has, so that both have the same checks,
+ * faults and answers.
+ */
+export function serveRest(
+  register: (server: Registry) => void,
+  identity: Identity,
+): RequestListener {
   const routes: Served[] = [];
   register({
     addService(definition, handlers) {
       for (const [name, method] of Object.entries(definition) as [string, ProtoMethod][])
-        for (const route of routesOf(method.proto)) routes.push({ ...route, method, handle: handlers[name] as Handler });
+        for (const route of routesOf(method.proto))
+          routes.push({ ...route, method, handle: handlers[name] as Handler });
     },
   });
 
@@ -50,19 +71,39 @@ export function serveRest(register: (server: Registry) => void, identity: Identi
     // Java's HTTP client cannot say PATCH.
     const override = request.method === 'POST' ? headers['x-http-method-override'] : undefined;
     const { route, named } = findRoute(routes, String(override ?? request.method), path);
-    const { proto, requestStream, responseStream, requestType, responseType, requestDeserialize, responseSerialize } = route.method;
-    if (requestStream) throw unimplemented(`${proto.name} over REST; it takes a stream of requests, which needs gRPC`);
+    const {
+      proto,
+      requestStream,
+      responseStream,
+      requestType,
+      responseType,
+      requestDeserialize,
+      responseSerialize,
+    } = route.method;
+    if (requestStream)
+      throw unimplemented(
+        `${proto.name} over REST; it takes a stream of requests, which needs gRPC`,
+      );
     if (proto.name === 'Publish') checkAccess(headers.authorization, identity);
-    const body = await readJsonBody(request, parseBody).catch((error: Error) => Promise.reject(invalidArgument(error.message)));
+    const body = await readJsonBody(request, parseBody).catch((error: Error) =>
+      Promise.reject(invalidArgument(error.message)),
+    );
     if (body !== undefined) checkType(headers['content-type']);
     const asked = requestOf(requestType, route, {
       body: body === undefined ? {} : body,
       named,
       query: new URLSearchParams(url.slice(path.length)),
     });
-    // Through the wire format, so that a handler finds its request, and a client its answer, exactly as over gRPC.
-    const answers = await called(route.handle, requestDeserialize(Buffer.from(requestType.encode(asked).finish())), response);
-    const json = answers.map((one) => jsonOf(responseType, responseType.decode(responseSerialize(one))));
+    // Through the wire format, so that a handler finds its request, and a client its answer,
+    // exactly as over gRPC.
+    const answers = await called(
+      route.handle,
+      requestDeserialize(Buffer.from(requestType.encode(asked).finish())),
+      response,
+    );
+    const json = answers.map((one) =>
+      jsonOf(responseType, responseType.decode(responseSerialize(one))),
+    );
     return responseStream ? json : json[0];
   };
 
@@ -74,7 +115,14 @@ export function serveRest(register: (server: Registry) => void, identity: Identi
       (error: unknown) => {
         const { code = status.INTERNAL, details: message, metadata } = wireError('REST', error);
         const answered = httpStatus[code] ?? 500;
-        send(answered, { error: { code: answered, message, status: status[code], details: detailsAsJson(metadata) } });
+        send(answered, {
+          error: {
+            code: answered,
+            message,
+            status: status[code],
+            details: detailsAsJson(metadata),
+          },
+        });
       },
     );
   };
@@ -86,12 +134,22 @@ function parseBody(bytes: Buffer): unknown {
   return text === '' || text === '""' ? undefined : parseExactly(text);
 }
 
-/** Calls a handler with what it uses of a gRPC call. A client that hangs up cancels it: a pull that waits must not take a message for nobody. */
-function called(handle: Handler, request: object, response: ServerResponse): Promise<readonly object[]> {
+/**
+ * Calls a handler with what it uses of a gRPC call. A client that hangs up cancels it: a pull that
+ * waits must not take a message for nobody.
+ */
+function called(
+  handle: Handler,
+  request: object,
+  response: ServerResponse,
+): Promise<readonly object[]> {
   return new Promise((resolve, reject) => {
     const answers: object[] = [];
-    const refuse = ({ code = status.INTERNAL, details = '', metadata }: Partial<grpc.StatusObject>) =>
-      reject(new RpcError(code, details, metadata));
+    const refuse = ({
+      code = status.INTERNAL,
+      details = '',
+      metadata,
+    }: Partial<grpc.StatusObject>) => reject(new RpcError(code, details, metadata));
     const call = Object.assign(new EventEmitter(), {
       request,
       authorization: response.req.headers.authorization,
@@ -108,8 +166,8 @@ function called(handle: Handler, request: object, response: ServerResponse): Pro
 }
 
 /**
- * Nobody has to say who calls, as in Google's emulator; who does must have a token that production would take. A wrong one in a task would else show
- * itself in production alone, at the task's time.
+ * Nobody has to say who calls, as in Google's emulator; who does must have a token that production
+ * would take. A wrong one in a task would else show itself in production alone, at the task's time.
  */
 function checkAccess(authorization: string | undefined, identity: Identity): void {
   // Firebase's tools say `owner` to every emulator.
@@ -121,11 +179,19 @@ function checkAccess(authorization: string | undefined, identity: Identity): voi
       'the Authorization header needs an unexpired access token from this emulator; OIDC tokens are not accepted',
     );
   if (!access.scope.split(' ').some((scope) => scopes.includes(scope)))
-    throw new RpcError(status.PERMISSION_DENIED, `the access token has the scope "${access.scope}"; it needs ${scopes.join(' or ')}`);
+    throw new RpcError(
+      status.PERMISSION_DENIED,
+      `the access token has the scope "${access.scope}"; it needs ${scopes.join(' or ')}`,
+    );
 }
 
-/** None is taken, which is what a task sets by itself, and any other is not, as Google's emulator has it (`docs/internals/facts.md` A.11). */
+/**
+ * None is taken, which is what a task sets by itself, and any other is not, as Google's emulator
+ * has it (`docs/internals/facts.md` A.11).
+ */
 function checkType(contentType: string | undefined): void {
   if (contentType !== undefined && !/^application\/json *(;|$)/i.test(contentType))
-    throw invalidArgument(`the Content-Type is "${contentType}"; it must be application/json or absent`);
+    throw invalidArgument(
+      `the Content-Type is "${contentType}"; it must be application/json or absent`,
+    );
 }

@@ -1,7 +1,10 @@
 import protobuf, { type Field, type Type } from 'protobufjs';
 import type { Fields } from '../core/proto-json.ts';
 
-/** A decoded message in the JSON mapping of protobuf: fields that have their default are left out, unless being set says something. */
+/**
+ * A decoded message in the JSON mapping of protobuf: fields that have their default are left out,
+ * unless being set says something.
+ */
 export function jsonOf(type: Type, decoded: object): unknown {
   const message = decoded as Fields;
   const json: Fields = {};
@@ -22,7 +25,9 @@ export function jsonOf(type: Type, decoded: object): unknown {
     case 'Value':
       return Object.values(json)[0] ?? null;
     default:
-      return type.name.endsWith('Value') && type.fields.value ? plainOf(type.fields.value, message.value) : json;
+      return type.name.endsWith('Value') && type.fields.value
+        ? plainOf(type.fields.value, message.value)
+        : json;
   }
 }
 
@@ -42,13 +47,21 @@ function isDefault({ map, repeated, partOf, resolvedType, long }: Field, value: 
 }
 
 function fieldOf(field: Field, value: unknown): unknown {
-  if (field.map) return Object.fromEntries(Object.entries(value as Fields).map(([key, one]) => [key, plainOf(field, one)]));
-  return field.repeated ? (value as unknown[]).map((one) => plainOf(field, one)) : plainOf(field, value);
+  if (field.map)
+    return Object.fromEntries(
+      Object.entries(value as Fields).map(([key, one]) => [key, plainOf(field, one)]),
+    );
+  return field.repeated
+    ? (value as unknown[]).map((one) => plainOf(field, one))
+    : plainOf(field, value);
 }
 
 function plainOf({ resolvedType, long, bytes }: Field, value: unknown): unknown {
   if (resolvedType instanceof protobuf.Type) return jsonOf(resolvedType, value as object);
-  if (resolvedType) return resolvedType.name === 'NullValue' ? null : (resolvedType.valuesById[Number(value)] ?? value);
+  if (resolvedType)
+    return resolvedType.name === 'NullValue'
+      ? null
+      : (resolvedType.valuesById[Number(value)] ?? value);
   if (bytes) return Buffer.from(value as Uint8Array).toString('base64');
   // JSON has no NaN and no infinity, and `JSON.stringify` drops the sign of a zero.
   if (Object.is(value, -0)) return '-0';

@@ -24,9 +24,15 @@ export type PendingTask = {
 
 export type Inspection = {
   queues(): InspectedQueue[];
-  /** The tasks that have not succeeded yet, including running tasks, in one queue or in all. Sorted by due time, then by name. */
+  /**
+   * The tasks that have not succeeded yet, including running tasks, in one queue or in all. Sorted
+   * by due time, then by name.
+   */
   pending(queue?: string, part?: Part<Pick<PendingTask, 'dueAtMs' | 'name'>>): PendingTask[];
-  /** A queue's requests in progress, including injected duplicates, and the number of due tasks that its limits hold back. */
+  /**
+   * A queue's requests in progress, including injected duplicates, and the number of due tasks that
+   * its limits hold back.
+   */
   flow(queue: string): { readonly requests: number; readonly throttled: number };
   /** How many requests are under way. */
   dispatching(): number;
@@ -61,7 +67,9 @@ export function inspect(queues: Queues): Inspection {
 type Due = Pick<PendingTask, 'dueAtMs' | 'name'>;
 
 function byDue(left: Due, right: Due): number {
-  return left.dueAtMs - right.dueAtMs || (left.name < right.name ? -1 : Number(left.name > right.name));
+  return (
+    left.dueAtMs - right.dueAtMs || (left.name < right.name ? -1 : Number(left.name > right.name))
+  );
 }
 
 function pendingTask({ name, target, dueAtMs, dispatchCount, responseCount }: Task): PendingTask {

@@ -12,7 +12,12 @@ export function toSeconds(ms: number): Seconds {
 
 /** In ms, with the microseconds as a fraction and what is finer cut off. */
 export function toMs(field: string, { seconds, nanos }: Seconds): number {
-  if (nanos < -999_999_999 || nanos > 999_999_999 || !Number.isSafeInteger(Number(seconds)) || Number(seconds) * nanos < 0) {
+  if (
+    nanos < -999_999_999 ||
+    nanos > 999_999_999 ||
+    !Number.isSafeInteger(Number(seconds)) ||
+    Number(seconds) * nanos < 0
+  ) {
     throw invalidArgument(`${field} is not a valid time: ${seconds} s and ${nanos} ns`);
   }
   return Number(seconds) * 1000 + Math.trunc(nanos / 1000) / 1000;

@@ -19,11 +19,18 @@ export function createQueueMethods(queues: Queues) {
     CreateQueue({ parent, queue }: { parent: string; queue: QueueRequest | null }) {
       parseLocation(parent);
       if (!queue) throw invalidArgument('CreateQueueRequest.queue is missing.');
-      if (parseQueue(queue.name).location !== parent) throw invalidArgument(`The queue "${queue.name}" does not lie in ${parent}.`);
+      if (parseQueue(queue.name).location !== parent)
+        throw invalidArgument(`The queue "${queue.name}" does not lie in ${parent}.`);
       if (queues.get(queue.name)) throw alreadyExists(`Queue already exists: ${queue.name}`);
       return queues.create(queue.name, resolveSettings(queue)).message();
     },
-    UpdateQueue({ queue, updateMask }: { queue: QueueRequest | null; updateMask: { paths: string[] } | null }) {
+    UpdateQueue({
+      queue,
+      updateMask,
+    }: {
+      queue: QueueRequest | null;
+      updateMask: { paths: string[] } | null;
+    }) {
       if (!queue) throw invalidArgument('UpdateQueueRequest.queue is missing.');
       const current = queues.get(queue.name);
       if (!current) return queues.create(queue.name, resolveSettings(queue)).message();

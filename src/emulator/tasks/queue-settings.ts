@@ -4,8 +4,17 @@ import { quoted } from './names.ts';
 import type { RetryPolicy } from './retry.ts';
 import type { Rate } from './token-bucket.ts';
 
-export type Routing = { readonly service: string; readonly version: string; readonly instance: string; readonly host?: string };
-type RateLimits = { readonly maxDispatchesPerSecond: number; readonly maxConcurrentDispatches: number; readonly maxBurstSize: number };
+export type Routing = {
+  readonly service: string;
+  readonly version: string;
+  readonly instance: string;
+  readonly host?: string;
+};
+type RateLimits = {
+  readonly maxDispatchesPerSecond: number;
+  readonly maxConcurrentDispatches: number;
+  readonly maxBurstSize: number;
+};
 type RetryConfig = {
   readonly maxAttempts: number;
   readonly maxRetryDuration: Seconds;
@@ -34,11 +43,19 @@ export type QueueSettings = {
 const maskable: Readonly<Record<string, readonly string[]>> = {
   app_engine_routing_override: ['service', 'version', 'instance'],
   rate_limits: ['max_dispatches_per_second', 'max_concurrent_dispatches'],
-  retry_config: ['max_attempts', 'max_retry_duration', 'min_backoff', 'max_backoff', 'max_doublings'],
+  retry_config: [
+    'max_attempts',
+    'max_retry_duration',
+    'min_backoff',
+    'max_backoff',
+    'max_doublings',
+  ],
   stackdriver_logging_config: ['sampling_ratio'],
 };
 
-/** Fills in what is not set; proto3 cannot tell an unset number from 0, so 0 takes the default too. */
+/**
+ * Fills in what is not set; proto3 cannot tell an unset number from 0, so 0 takes the default too.
+ */
 export function resolveSettings(request: QueueRequest): QueueSettings {
   const { rateLimits, retryConfig, stackdriverLoggingConfig } = request;
   const perSecond = rateLimits?.maxDispatchesPerSecond || 500;
@@ -46,7 +63,8 @@ export function resolveSettings(request: QueueRequest): QueueSettings {
     appEngineRoutingOverride: request.appEngineRoutingOverride,
     rateLimits: {
       maxDispatchesPerSecond: perSecond,
-      // The service picks the burst and documents only 100 for 500 per second; in proportion, a slow queue has none.
+      // The service picks the burst and documents only 100 for 500 per second; in proportion, a
+      // slow queue has none.
       maxBurstSize: Math.max(Math.ceil(perSecond / 5), 1),
       maxConcurrentDispatches: rateLimits?.maxConcurrentDispatches || 1000,
     },
@@ -63,20 +81,33 @@ export function resolveSettings(request: QueueRequest): QueueSettings {
   return settings;
 }
 
-/** Takes the masked fields from the request, all others from the queue as it is; an empty mask takes everything. */
-export function maskSettings(current: QueueSettings, request: QueueRequest, paths: readonly string[]): QueueSettings {
+/**
+ * Takes the masked fields from the request, all others from the queue as it is; an empty mask takes
+ * everything.
+ */
+export function maskSettings(
+  current: QueueSettings,
+  request: QueueRequest,
+  paths: readonly string[],
+): QueueSettings {
   if (paths.length === 0) return resolveSettings(request);
   const merged: Record<string, unknown> = { ...current };
   for (const path of paths) {
     const [group = '', leaf, ...deeper] = path.split('.');
     const leaves = Object.hasOwn(maskable, group) ? maskable[group] : undefined;
     if (!leaves || deeper.length > 0 || (leaf !== undefined && !leaves.includes(leaf))) {
-      throw invalidArgument(`update_mask holds ${quoted(path)}, which is not a field of a queue that can be set`);
+      throw invalidArgument(
+        `update_mask holds ${quoted(path)}, which is not a field of a queue that can be set`,
+      );
     }
     const field = camelCase(group) as keyof QueueSettings;
     const value = request[field] as Record<string, unknown> | null;
     if (leaf === undefined) merged[field] = value;
-    else merged[field] = { ...(merged[field] as object | null), [camelCase(leaf)]: value?.[camelCase(leaf)] ?? null };
+    else
+      merged[field] = {
+        ...(merged[field] as object | null),
+        [camelCase(leaf)]: value?.[camelCase(leaf)] ?? null,
+      };
   }
   return resolveSettings({ ...merged, name: request.name } as QueueRequest);
 }
@@ -99,7 +130,8 @@ function checkRanges(settings: QueueSettings): void {
   const { rateLimits, retryConfig, stackdriverLoggingConfig } = settings;
   const policy = retryPolicyOf(settings);
   const within = (field: string, value: number, min: number, max: number) => {
-    if (!(value >= min && value <= max)) throw invalidArgument(`${field} must be between ${min} and ${max}: ${value}`);
+    if (!(value >= min && value <= max))
+      throw invalidArgument(`${field} must be between ${min} and ${max}: ${value}`);
   };
   within('rate_limits.max_dispatches_per_second', rateLimits.maxDispatchesPerSecond, 0, 500);
   within('rate_limits.max_concurrent_dispatches', rateLimits.maxConcurrentDispatches, 1, 5000);
@@ -107,7 +139,13 @@ function checkRanges(settings: QueueSettings): void {
   within('retry_config.max_doublings', retryConfig.maxDoublings, 0, Number.POSITIVE_INFINITY);
   within('retry_config.max_retry_duration in ms', policy.maxRetryMs, 0, Number.POSITIVE_INFINITY);
   within('retry_config.min_backoff in ms', policy.minBackoffMs, 0, policy.maxBackoffMs);
-  within('stackdriver_logging_config.sampling_ratio', stackdriverLoggingConfig?.samplingRatio ?? 0, 0, 1);
+  within(
+    'stackdriver_logging_config.sampling_ratio',
+    stackdriverLoggingConfig?.samplingRatio ?? 0,
+    0,
+    1,
+  );
 }
 
-const camelCase = (snake: string) => snake.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
+const camelCase = (snake: string) =>
+  snake.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());

@@ -79,7 +79,10 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     }
   };
   const dispatch = (task: Task, calledAtMs?: number) => {
-    const routing = 'appEngineHttpRequest' in task.target ? task.target.appEngineHttpRequest.appEngineRouting : null;
+    const routing =
+      'appEngineHttpRequest' in task.target
+        ? task.target.appEngineHttpRequest.appEngineRouting
+        : null;
     const appEngineUrl = appEngine.url(name, routing?.service ?? '');
     const request = requestOf(task, queueName, appEngineUrl);
     const attempt = { scheduledAtMs: task.dueAtMs, dispatchedAtMs: time.nowMs() };
@@ -100,13 +103,19 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     const settled = sending().then((outcome) => {
       dispatching -= 1;
       if (stopped) return;
-      if (appEngineUrl !== undefined && 'appEngineHttpRequest' in task.target && isGone(outcome)) appEngine.leave(appEngineUrl);
+      if (appEngineUrl !== undefined && 'appEngineHttpRequest' in task.target && isGone(outcome))
+        appEngine.leave(appEngineUrl);
       if (tasks.get(task.id) === task) record(task, attempt, outcome, calledAtMs);
       pump();
     });
     void time.track(settled);
   };
-  const record = (task: Task, attempt: Attempt, outcome: Outcome, calledAtMs: number | undefined) => {
+  const record = (
+    task: Task,
+    attempt: Attempt,
+    outcome: Outcome,
+    calledAtMs: number | undefined,
+  ) => {
     const nowMs = time.nowMs();
     const answered = outcome.kind === 'answered';
     const answer = callUserFunction(outcome);
@@ -116,7 +125,10 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     if (answer.code === status.OK) return remove(task);
     const { dispatchCount: attempts, createdAtMs, firstAttemptAtMs = nowMs } = task;
     const overload = overloadOf(task.target, outcome, nowMs);
-    const next = decideRetry({ attempts, createdAtMs, firstAttemptAtMs, nowMs, overload }, retryPolicyOf(state.settings));
+    const next = decideRetry(
+      { attempts, createdAtMs, firstAttemptAtMs, nowMs, overload },
+      retryPolicyOf(state.settings),
+    );
     if (next.kind === 'exhausted') remove(task);
     else schedule(task, (calledAtMs ?? nowMs) + next.waitMs);
   };
@@ -132,7 +144,9 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     if (task) return task;
     const taskName = `${name}/tasks/${id}`;
     if (goneTasks.has(taskName, time.nowMs()))
-      throw gone(`The task ${taskName} no longer exists, though a task with this name existed recently.`);
+      throw gone(
+        `The task ${taskName} no longer exists, though a task with this name existed recently.`,
+      );
     throw notFound(`Task does not exist: ${taskName}`);
   };
 
@@ -148,16 +162,22 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     find,
     /** Refuses a name that is taken or was taken of late. */
     checkFree(id: string): void {
-      if (tasks.has(id)) throw alreadyExists(`Requested entity already exists: ${name}/tasks/${id}`);
+      if (tasks.has(id))
+        throw alreadyExists(`Requested entity already exists: ${name}/tasks/${id}`);
       if (goneTasks.has(`${name}/tasks/${id}`, time.nowMs())) {
-        throw alreadyExists(`The task ${name}/tasks/${id} cannot be created because a task with this name existed too recently.`);
+        throw alreadyExists(
+          `The task ${name}/tasks/${id} cannot be created because a task with this name existed too recently.`,
+        );
       }
     },
     add(task: Task): void {
       tasks.set(task.id, task);
       schedule(task, task.dueAtMs);
     },
-    /** Takes over what the process before had; a task that it was dispatching is due again, since nobody knows what came of that. */
+    /**
+     * Takes over what the process before had; a task that it was dispatching is due again, since
+     * nobody knows what came of that.
+     */
     restore(task: Task): void {
       tasks.set(task.id, task);
       const wasUnderWay = task.lastAttempt !== undefined && task.lastAttempt.answer === undefined;
@@ -186,7 +206,11 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     /** An App Engine app takes tasks from now on: those that found none are due again. */
     appEngineCame(): void {
       for (const task of tasks.values())
-        if ('appEngineHttpRequest' in task.target && task.lastAttempt?.answer?.code === status.UNAVAILABLE) schedule(task, time.nowMs());
+        if (
+          'appEngineHttpRequest' in task.target &&
+          task.lastAttempt?.answer?.code === status.UNAVAILABLE
+        )
+          schedule(task, time.nowMs());
     },
     /** Drops every task; what is being dispatched goes on and counts for nothing. */
     purge(): void {
@@ -195,7 +219,9 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       cancelWake();
       for (const task of [...tasks.values()]) remove(task);
     },
-    /** Leaves everything as it stands, for good: what comes of a dispatch under way is not recorded. */
+    /**
+     * Leaves everything as it stands, for good: what comes of a dispatch under way is not recorded.
+     */
     stop(): void {
       stopped = true;
       cancelWake();
@@ -213,4 +239,5 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
 }
 
 /** Nobody listens there any more. */
-const isGone = (outcome: Outcome): boolean => outcome.kind === 'unreached' && outcome.reason.includes('ECONNREFUSED');
+const isGone = (outcome: Outcome): boolean =>
+  outcome.kind === 'unreached' && outcome.reason.includes('ECONNREFUSED');

@@ -1,7 +1,14 @@
 import { failedPrecondition, notFound } from '../core/grpc.ts';
 import { createPolicies } from '../core/iam.ts';
 import { parseQueue } from './names.ts';
-import { createQueue, type Queue, type QueueParts, type QueueState, queueKind, taskKind } from './queue.ts';
+import {
+  createQueue,
+  type Queue,
+  type QueueParts,
+  type QueueState,
+  queueKind,
+  taskKind,
+} from './queue.ts';
 import type { QueueSettings } from './queue-settings.ts';
 import type { Task } from './task.ts';
 import { createTombstones } from './tombstones.ts';
@@ -12,7 +19,10 @@ export type Queues = ReturnType<typeof createQueues>;
 const queueTombstoneMs = 7 * 86_400_000;
 
 /** All queues, as the journal had them, and the names of queues and tasks that are gone. */
-export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTasks'> & { readonly tombstoneMs: number }) {
+export function createQueues({
+  tombstoneMs,
+  ...parts
+}: Omit<QueueParts, 'goneTasks'> & { readonly tombstoneMs: number }) {
   const { time, journal, sender } = parts;
   const queues = new Map<string, Queue>();
   const goneQueues = createTombstones('tasks gone queues', queueTombstoneMs, journal);
@@ -31,7 +41,8 @@ export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTa
     return queue;
   };
   for (const [name, state] of journal.load<QueueState>(queueKind)) open(name, state);
-  for (const [name, task] of journal.load<Task>(taskKind)) queues.get(name.slice(0, name.lastIndexOf('/tasks/')))?.restore(task);
+  for (const [name, task] of journal.load<Task>(taskKind))
+    queues.get(name.slice(0, name.lastIndexOf('/tasks/')))?.restore(task);
 
   return {
     get,
@@ -39,13 +50,16 @@ export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTa
     policies,
     /** Tells a queue deleted of late from one that never was, which only CreateTask does. */
     findForTask(name: string): Queue {
-      if (goneQueues.has(name, time.nowMs())) throw failedPrecondition(`The queue no longer exists: ${name}`);
+      if (goneQueues.has(name, time.nowMs()))
+        throw failedPrecondition(`The queue no longer exists: ${name}`);
       return find(name);
     },
     all: () => queues.values(),
     create(name: string, settings: QueueSettings): Queue {
       if (goneQueues.has(name, time.nowMs())) {
-        throw failedPrecondition(`The queue cannot be created because a queue with this name existed too recently: ${name}`);
+        throw failedPrecondition(
+          `The queue cannot be created because a queue with this name existed too recently: ${name}`,
+        );
       }
       const queue = open(name, { settings, paused: false });
       queue.note();

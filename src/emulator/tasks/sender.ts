@@ -16,7 +16,10 @@ export type Sender = {
 
 type Attempt = { current?: http.ClientRequest; over?: Outcome };
 
-/** Idle connections are given up before a server does it: a request that meets a closed one would count as an attempt. */
+/**
+ * Idle connections are given up before a server does it: a request that meets a closed one would
+ * count as an attempt.
+ */
 const idleMs = 1_000;
 const mostRedirects = 10;
 
@@ -33,7 +36,10 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
     attempt.over ??= over;
     attempt.current?.destroy();
   };
-  const exchange = async ({ url, method, headers, body }: DispatchRequest, attempt: Attempt): Promise<Outcome> => {
+  const exchange = async (
+    { url, method, headers, body }: DispatchRequest,
+    attempt: Attempt,
+  ): Promise<Outcome> => {
     if (attempt.over) return attempt.over;
     const address = new URL(url);
     const { request, agent } = address.protocol === 'https:' ? secure : plain;
@@ -45,7 +51,8 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
   const authorized = async (request: DispatchRequest): Promise<DispatchRequest> => {
     const { tokenFor, headers } = request;
     if (!tokenFor) return request;
-    const token = 'scope' in tokenFor ? identity.accessToken(tokenFor) : await identity.token(tokenFor);
+    const token =
+      'scope' in tokenFor ? identity.accessToken(tokenFor) : await identity.token(tokenFor);
     return { ...request, headers: { ...headers, authorization: `Bearer ${token}` } };
   };
   const follow = async (request: DispatchRequest, attempt: Attempt): Promise<Outcome> => {
@@ -58,18 +65,24 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
     }
   };
   const abort = () => {
-    for (const attempt of underWay) end(attempt, { kind: 'unreached', reason: 'the emulator broke it off' });
+    for (const attempt of underWay)
+      end(attempt, { kind: 'unreached', reason: 'the emulator broke it off' });
   };
   return {
     async send(request, deadlineMs) {
       const attempt: Attempt = {};
-      const cancel = time.after(deadlineMs, () => end(attempt, { kind: 'silent', reason: `no answer within ${deadlineMs} ms` }));
+      const cancel = time.after(deadlineMs, () =>
+        end(attempt, { kind: 'silent', reason: `no answer within ${deadlineMs} ms` }),
+      );
       underWay.push(attempt);
       attempts += 1;
       try {
         return await follow(request, attempt);
       } catch (error) {
-        return { kind: 'unreached', reason: error instanceof Error ? error.message : String(error) };
+        return {
+          kind: 'unreached',
+          reason: error instanceof Error ? error.message : String(error),
+        };
       } finally {
         cancel();
         underWay.splice(underWay.indexOf(attempt), 1);
@@ -103,7 +116,9 @@ function answerTo(outgoing: http.ClientRequest): Promise<Outcome> {
     outgoing.on('close', () => {
       const { location, 'retry-after': retryAfter } = response?.headers ?? {};
       const status = response ? response.complete && response.statusCode : informed;
-      resolve(status ? { kind: 'answered', status, location, retryAfter } : { kind: 'unreached', reason });
+      resolve(
+        status ? { kind: 'answered', status, location, retryAfter } : { kind: 'unreached', reason },
+      );
     });
   });
 }

@@ -1,5 +1,12 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
-import { addService, type CallParts, invalidArgument, type Registry, serviceOf, unary } from '../core/grpc.ts';
+import {
+  addService,
+  type CallParts,
+  invalidArgument,
+  type Registry,
+  serviceOf,
+  unary,
+} from '../core/grpc.ts';
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
 import { realTime } from '../core/time.ts';
@@ -16,14 +23,19 @@ export type { InspectedQueue, PendingTask } from './inspection.ts';
 
 export type TasksEmulator = Inspection & {
   register(server: Registry): void;
-  /** Registers a URL that receives App Engine tasks. The emulator's `appEngineUrl` option takes precedence. */
+  /**
+   * Registers a URL that receives App Engine tasks. The emulator's `appEngineUrl` option takes
+   * precedence.
+   */
   serveAppEngine(url: string, scope?: AppEngineScope): void;
   leaveAppEngine(url: string): void;
   /** Whether a process has registered this URL. */
   servesAppEngine(url: string): boolean;
   /** The bindings that SetIamPolicy has set on a queue. */
   bindings(queue: string): readonly Binding[];
-  /** Billable operations since the start: API calls, including rejected calls, and task attempts. */
+  /**
+   * Billable operations since the start: API calls, including rejected calls, and task attempts.
+   */
   usage(): { readonly calls: number; readonly dispatches: number };
   /** Deletes all queues and tasks, frees their names, and aborts dispatches in progress. */
   reset(): void;
@@ -31,7 +43,10 @@ export type TasksEmulator = Inspection & {
 };
 
 export type TasksOptions = CallParts & {
-  /** The URL that receives App Engine tasks. Without it, each attempt fails because there is no instance. */
+  /**
+   * The URL that receives App Engine tasks. Without it, each attempt fails because there is no
+   * instance.
+   */
   readonly appEngineUrl: string | undefined;
   /** Issues the tokens for HTTP targets. By default, a new identity is created. */
   readonly identity?: Identity;
@@ -42,7 +57,12 @@ export type TasksOptions = CallParts & {
 const longestRpcMs = 30_000;
 
 /** google.cloud.tasks.v2.CloudTasks: queues, tasks, and the HTTP requests that tasks are. */
-export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngineUrl, ...parts }: TasksOptions): TasksEmulator {
+export function createTasksEmulator({
+  tombstoneMs = 3_600_000,
+  identity,
+  appEngineUrl,
+  ...parts
+}: TasksOptions): TasksEmulator {
   const { time, journal } = parts;
   const appEngine = createAppEngine(appEngineUrl);
   const sender = createSender({ time, identity: identity ?? createIdentity(time) });
@@ -65,7 +85,11 @@ export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngi
   return {
     ...inspect(queues),
     register: (server) =>
-      addService(server, serviceOf(tasksAndIamProtos(), 'google.cloud.tasks.v2.CloudTasks'), Object.fromEntries(handlers)),
+      addService(
+        server,
+        serviceOf(tasksAndIamProtos(), 'google.cloud.tasks.v2.CloudTasks'),
+        Object.fromEntries(handlers),
+      ),
     serveAppEngine(url, scope) {
       appEngine.serve(url, scope);
       for (const queue of queues.all()) queue.appEngineCame();
@@ -89,6 +113,8 @@ const machine = realTime();
 function checkRpcDeadline(deadline: Date | number): void {
   const leftMs = Number(deadline) - machine.nowMs();
   if (Number.isFinite(leftMs) && leftMs > longestRpcMs) {
-    throw invalidArgument(`The request deadline is ${Math.ceil(leftMs)} ms ahead; it must be no more than ${longestRpcMs} ms.`);
+    throw invalidArgument(
+      `The request deadline is ${Math.ceil(leftMs)} ms ahead; it must be no more than ${longestRpcMs} ms.`,
+    );
   }
 }

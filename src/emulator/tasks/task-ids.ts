@@ -3,7 +3,10 @@ import type { Journal } from '../core/journal.ts';
 const kind = 'tasks serial';
 const key = 'last';
 
-/** Large numbers as the service makes them: neighbours lie far apart, and none comes twice in 2^64, in the next process neither. */
+/**
+ * Large numbers as the service makes them: neighbours lie far apart, and none comes twice in 2^64,
+ * in the next process neither.
+ */
 export function createTaskIds(journal: Journal) {
   let serial = new Map(journal.load<bigint>(kind)).get(key) ?? 0n;
   return {

@@ -14,7 +14,11 @@ const largestPage = 1000;
 /** The methods of CloudTasks that are about tasks, named as on the wire. */
 export function createTaskMethods(queues: Queues, newId: () => string, time: Time) {
   return {
-    CreateTask({ parent, task: request, responseView }: { parent: string; task: TaskRequest | null } & Viewed) {
+    CreateTask({
+      parent,
+      task: request,
+      responseView,
+    }: { parent: string; task: TaskRequest | null } & Viewed) {
       const queueName = parseQueue(parent);
       if (!request) throw invalidArgument('CreateTaskRequest.task is missing.');
       const id = request.name === '' ? newId() : parseTask(request.name).id;
@@ -24,7 +28,13 @@ export function createTaskMethods(queues: Queues, newId: () => string, time: Tim
         );
       }
       const queue = queues.findForTask(parent);
-      const task = createTask(request, id, queueName, queue.settings().appEngineRoutingOverride, time.nowMs());
+      const task = createTask(
+        request,
+        id,
+        queueName,
+        queue.settings().appEngineRoutingOverride,
+        time.nowMs(),
+      );
       queue.checkFree(id);
       const message = taskMessage(task, responseView);
       queue.add(task);

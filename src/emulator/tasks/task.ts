@@ -2,8 +2,20 @@ import type { status } from '@grpc/grpc-js';
 import { type Seconds, toSeconds } from './instant.ts';
 import type { Routing } from './queue-settings.ts';
 
-export type Method = 'HTTP_METHOD_UNSPECIFIED' | 'POST' | 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'PATCH' | 'OPTIONS';
-type Payload<Body> = { readonly httpMethod: Method; readonly headers: Readonly<Record<string, string>>; readonly body: Body };
+export type Method =
+  | 'HTTP_METHOD_UNSPECIFIED'
+  | 'POST'
+  | 'GET'
+  | 'HEAD'
+  | 'PUT'
+  | 'DELETE'
+  | 'PATCH'
+  | 'OPTIONS';
+type Payload<Body> = {
+  readonly httpMethod: Method;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Body;
+};
 /** A character a byte: of 100,000 waiting tasks a Buffer each would take more than their bytes. */
 export type TaskBytes = string;
 export type AppEngineHttpRequest<Body = TaskBytes> = Payload<Body> & {
@@ -18,7 +30,9 @@ export type HttpRequest<Body = TaskBytes> = Payload<Body> & {
 export type View = 'VIEW_UNSPECIFIED' | 'BASIC' | 'FULL';
 
 /** Where a task goes and what it carries; exactly one of the two. */
-export type Target = { readonly appEngineHttpRequest: AppEngineHttpRequest } | { readonly httpRequest: HttpRequest };
+export type Target =
+  | { readonly appEngineHttpRequest: AppEngineHttpRequest }
+  | { readonly httpRequest: HttpRequest };
 
 export type Attempt = {
   readonly scheduledAtMs: number;
@@ -62,14 +76,18 @@ export function taskMessage(task: Task, view: View) {
     dispatchDeadline: toSeconds(task.dispatchDeadlineMs),
     dispatchCount: task.dispatchCount,
     responseCount: task.responseCount,
-    firstAttempt: task.firstAttemptAtMs === undefined ? null : { dispatchTime: toSeconds(task.firstAttemptAtMs) },
+    firstAttempt:
+      task.firstAttemptAtMs === undefined
+        ? null
+        : { dispatchTime: toSeconds(task.firstAttemptAtMs) },
     lastAttempt: task.lastAttempt ? attemptMessage(task.lastAttempt) : null,
     view: view === 'FULL' ? 'FULL' : 'BASIC',
   };
 }
 
 function attemptMessage({ scheduledAtMs, dispatchedAtMs, respondedAtMs, answer }: Attempt) {
-  const time = (ms: number | undefined): Seconds | null => (ms === undefined ? null : toSeconds(ms));
+  const time = (ms: number | undefined): Seconds | null =>
+    ms === undefined ? null : toSeconds(ms);
   return {
     scheduleTime: time(scheduledAtMs),
     dispatchTime: time(dispatchedAtMs),

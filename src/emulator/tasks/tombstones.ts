@@ -2,7 +2,10 @@ import type { Journal } from '../core/journal.ts';
 
 export type Tombstones = ReturnType<typeof createTombstones>;
 
-/** Names that may not be used again before an instant. All live equally long, so the oldest are in front. */
+/**
+ * Names that may not be used again before an instant. All live equally long, so the oldest are in
+ * front.
+ */
 export function createTombstones(kind: string, keepMs: number, journal: Journal) {
   const oldestFirst = [...journal.load<number>(kind)].sort(([, a], [, b]) => a - b);
   const freeAtMs = new Map<string, number>(oldestFirst);

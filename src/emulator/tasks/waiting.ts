@@ -8,7 +8,10 @@ export type Waiting = {
   stop(): void;
 };
 
-/** Tasks that are not due yet, with one timer for all of them: `ready` gets each when it is, and those of one instant in their order. */
+/**
+ * Tasks that are not due yet, with one timer for all of them: `ready` gets each when it is, and
+ * those of one instant in their order.
+ */
 export function createWaiting(time: Time, ready: (task: Task) => void): Waiting {
   const heap = timerHeap<Task>();
   const entries = new Map<Task, Timer<Task>>();

@@ -9,20 +9,27 @@ export type Batches = {
 
 const leastBatch = 8;
 
-/** Node sends the body of an answer, asks for its trailers and sends those in a turn of the event loop each. */
+/**
+ * Node sends the body of an answer, asks for its trailers and sends those in a turn of the event
+ * loop each.
+ */
 const turnsToLeave = 3;
 
 /**
- * Lets the first answers to a burst of calls leave before the rest is handled, so that client and emulator work at the same time. Answered all
- * at once, the calls come back as one burst, and each side idles half of the time.
+ * Lets the first answers to a burst of calls leave before the rest is handled, so that client and
+ * emulator work at the same time. Answered all at once, the calls come back as one burst, and each
+ * side idles half of the time.
  */
 export function createBatches(): Batches {
   const waiting: (() => void)[] = [];
   let handled = 0;
-  /** Each in a callback of its own, so that its answer is written before the next one is handled. */
+  /**
+   * Each in a callback of its own, so that its answer is written before the next one is handled.
+   */
   const releaseOne = () => afterTurns(1, () => waiting.shift()?.());
   const next = (): void => {
-    // A long queue goes in large batches: each costs writes to the socket, and a commit to a data folder.
+    // A long queue goes in large batches: each costs writes to the socket, and a commit to a data
+    // folder.
     handled = Math.min(waiting.length, Math.max(leastBatch, waiting.length >> 2));
     if (handled > 0) afterTurns(turnsToLeave, next);
     for (let count = 0; count < handled; count++) releaseOne();

@@ -8,7 +8,10 @@ import { acceptedEncodings, FrameReader } from './frames.ts';
 import { type Ending, responseHeaders, timeoutMsOf, trailersOf } from './headers.ts';
 
 export type ServedMethod = ProtoMethod & {
-  readonly handle: (call: WireCall, answer: (error: Ending | null, response: object) => void) => void;
+  readonly handle: (
+    call: WireCall,
+    answer: (error: Ending | null, response: object) => void,
+  ) => void;
 };
 
 const ok: Ending = { code: status.OK };
@@ -16,14 +19,17 @@ const withTrailers = { waitForTrailers: true, sendDate: false };
 
 /** Ends a call that has sent nothing, in one frame. */
 export function refuse(stream: ServerHttp2Stream, ending: Ending): void {
-  stream.respond({ ...responseHeaders, 'grpc-accept-encoding': acceptedEncodings, ...trailersOf(ending) }, { endStream: true });
+  stream.respond(
+    { ...responseHeaders, 'grpc-accept-encoding': acceptedEncodings, ...trailersOf(ending) },
+    { endStream: true },
+  );
 }
 
 /**
  * One gRPC call on an HTTP/2 stream, with what handlers use of a call of grpc-js.
  *
- * It emits `data` and `end` for a stream of requests, and `cancelled` where anything but its handler ends it. A handler emits `error` to end it
- * with a status, after what it has written.
+ * It emits `data` and `end` for a stream of requests, and `cancelled` where anything but its
+ * handler ends it. A handler emits `error` to end it with a status, after what it has written.
  */
 export class WireCall extends EventEmitter {
   /** The request of a method that takes one. */
@@ -43,7 +49,12 @@ export class WireCall extends EventEmitter {
   #isWriting = false;
   #ending: Ending | undefined;
 
-  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, method: ServedMethod, batches: Batches) {
+  constructor(
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    method: ServedMethod,
+    batches: Batches,
+  ) {
     super();
     this.connection = stream.session;
     this.authorization = headers.authorization;
@@ -53,7 +64,10 @@ export class WireCall extends EventEmitter {
     this.#frames = new FrameReader(String(headers['grpc-encoding'] ?? 'identity'));
   }
 
-  /** Reads the requests, and runs the handler: at once for a stream of them, else when the client has ended its side. */
+  /**
+   * Reads the requests, and runs the handler: at once for a stream of them, else when the client
+   * has ended its side.
+   */
   start(timeout: IncomingHttpHeaders[string], machine: Time): void {
     this.on('error', this.#finish);
     WireCall.#follow(this.#stream, this);
@@ -70,7 +84,10 @@ export class WireCall extends EventEmitter {
     }
   }
 
-  /** The listeners let go of the call in the end: a closed stream lingers until a major collection, and must not take the request along. */
+  /**
+   * The listeners let go of the call in the end: a closed stream lingers until a major collection,
+   * and must not take the request along.
+   */
   static #follow(stream: ServerHttp2Stream, followed: WireCall): void {
     let call: WireCall | undefined = followed;
     stream.on('data', (chunk: Buffer) => {
@@ -108,11 +125,13 @@ export class WireCall extends EventEmitter {
 
   /** Sends the headers ahead of the first answer. No method has metadata of its own in them. */
   sendMetadata(): void {
-    if (this.#isOpen && !this.#stream.headersSent) this.#stream.respond(responseHeaders, withTrailers);
+    if (this.#isOpen && !this.#stream.headersSent)
+      this.#stream.respond(responseHeaders, withTrailers);
   }
 
   write(answer: object): void {
-    if (!this.#ending && this.#unsent.push(answer) === 1) void Promise.resolve().then(() => this.#send());
+    if (!this.#ending && this.#unsent.push(answer) === 1)
+      void Promise.resolve().then(() => this.#send());
   }
 
   end(): void {
@@ -151,23 +170,35 @@ export class WireCall extends EventEmitter {
 
   #takeRequest(request: object): void {
     if (this.#method.requestStream) this.emit('data', request);
-    else if (this.request) throw new RpcError(status.UNIMPLEMENTED, `${this.#method.path} takes one request, and got a second`);
+    else if (this.request)
+      throw new RpcError(
+        status.UNIMPLEMENTED,
+        `${this.#method.path} takes one request, and got a second`,
+      );
     else this.request = request;
   }
 
   #takeEnd(): void {
     this.#requests = 'read';
-    if (!this.#frames.isEmpty) throw new RpcError(status.INTERNAL, `the call of ${this.#method.path} ends within a request`);
+    if (!this.#frames.isEmpty)
+      throw new RpcError(status.INTERNAL, `the call of ${this.#method.path} ends within a request`);
     if (this.#method.requestStream) this.emit('end');
     else if (this.request) this.#batches.run(() => this.#handle());
-    else throw new RpcError(status.UNIMPLEMENTED, `${this.#method.path} takes one request, and got none`);
+    else
+      throw new RpcError(
+        status.UNIMPLEMENTED,
+        `${this.#method.path} takes one request, and got none`,
+      );
   }
 
   #fail(error: unknown): void {
     this.#cancel(wireError(this.#method.path, error));
   }
 
-  /** Answers that are dropped take the handler's status with them: its OK would pass a part off as the whole. */
+  /**
+   * Answers that are dropped take the handler's status with them: its OK would pass a part off as
+   * the whole.
+   */
   #cancel(ending: Ending): void {
     if (this.cancelled) return;
     this.cancelled = true;
@@ -192,7 +223,8 @@ export class WireCall extends EventEmitter {
       if (this.#unsent.length > 0) this.#write(takeBody(this.#unsent, this.#method.responseEncode));
       if (!this.#ending || this.#unsent.length > 0) return;
       const ending = this.#ending;
-      if (stream.headersSent) stream.on('wantTrailers', () => stream.sendTrailers(trailersOf(ending))).end();
+      if (stream.headersSent)
+        stream.on('wantTrailers', () => stream.sendTrailers(trailersOf(ending))).end();
       else refuse(stream, ending);
     } catch (error) {
       this.#fail(error);

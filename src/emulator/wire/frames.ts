@@ -36,7 +36,8 @@ export class FrameReader {
   /**
    * The next message, once all of it is there.
    *
-   * @throws RpcError for one that is too large, as soon as its prefix says so, or that cannot be decompressed
+   * @throws RpcError for one that is too large, as soon as its prefix says so, or that cannot be
+   * decompressed
    */
   next(): Buffer | undefined {
     this.#prefix ??= this.#take(prefixBytes);
@@ -44,7 +45,10 @@ export class FrameReader {
     const isCompressed = this.#prefix[0] !== 0;
     const bytes = this.#prefix.readUInt32BE(1);
     if (bytes > maxRequestBytes)
-      throw new RpcError(status.RESOURCE_EXHAUSTED, `the request takes ${bytes} bytes; at most ${maxRequestBytes} are allowed`);
+      throw new RpcError(
+        status.RESOURCE_EXHAUSTED,
+        `the request takes ${bytes} bytes; at most ${maxRequestBytes} are allowed`,
+      );
     const message = this.#take(bytes);
     if (!message) return undefined;
     this.#prefix = undefined;
@@ -64,12 +68,22 @@ export class FrameReader {
 function decompressed(message: Buffer, encoding: string): Buffer {
   if (encoding === 'identity') return message;
   const decompress = decompressors.get(encoding);
-  if (!decompress) throw new RpcError(status.UNIMPLEMENTED, `grpc-encoding is "${encoding}"; it must be one of ${acceptedEncodings}`);
+  if (!decompress)
+    throw new RpcError(
+      status.UNIMPLEMENTED,
+      `grpc-encoding is "${encoding}"; it must be one of ${acceptedEncodings}`,
+    );
   try {
     return decompress(message, { maxOutputLength: maxRequestBytes });
   } catch (error) {
     if (error instanceof RangeError)
-      throw new RpcError(status.RESOURCE_EXHAUSTED, `the request decompresses to more than the ${maxRequestBytes} bytes that are allowed`);
-    throw new RpcError(status.INTERNAL, `the request is not valid ${encoding}: ${error instanceof Error ? error.message : String(error)}`);
+      throw new RpcError(
+        status.RESOURCE_EXHAUSTED,
+        `the request decompresses to more than the ${maxRequestBytes} bytes that are allowed`,
+      );
+    throw new RpcError(
+      status.INTERNAL,
+      `the request is not valid ${encoding}: ${error instanceof Error ? error.message : String(error)}`,
+    );
   }
 }

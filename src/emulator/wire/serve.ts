@@ -15,12 +15,16 @@ export type GrpcServer = {
 /** A stream that fails also closes, which cancels its call. */
 const ignore = () => {};
 
-/** Google's limit of open calls on one connection; a client's further calls wait. Pub/Sub's client takes five for each subscription. */
+/**
+ * Google's limit of open calls on one connection; a client's further calls wait. Pub/Sub's client
+ * takes five for each subscription.
+ */
 const pubsubSettings = { maxConcurrentStreams: 100 };
 
 /**
- * Node takes 1,000 cancelled calls in a burst for an attack, and ends their connection with every other call on it. Ordinary clients get there:
- * Python's cancels each read of a document once it has the answer.
+ * Node takes 1,000 cancelled calls in a burst for an attack, and ends their connection with every
+ * other call on it. Ordinary clients get there: Python's cancels each read of a document once it
+ * has the answer.
  */
 const anyCancels = { streamResetBurst: 1e9, streamResetRate: 1e9 };
 
@@ -30,21 +34,31 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
   register({
     addService(definition, handlers) {
       for (const [name, method] of Object.entries(definition))
-        methods.set(method.path, { ...(method as ProtoMethod), handle: handlers[name] as unknown as ServedMethod['handle'] });
+        methods.set(method.path, {
+          ...(method as ProtoMethod),
+          handle: handlers[name] as unknown as ServedMethod['handle'],
+        });
     },
   });
   // Deadlines are on the machine's clock, whatever time the emulator keeps.
   const machine = realTime();
   const batches = createBatches();
   const settings = methods.has('/google.pubsub.v1.Subscriber/StreamingPull') ? pubsubSettings : {};
-  // By default Node refuses new calls while 10 MB of answers wait on their connection, and an 11th ping, which a burst of publishes may need.
-  const server = createServer({ maxSessionMemory: Number.MAX_SAFE_INTEGER, maxOutstandingPings: 100, ...anyCancels, settings });
+  // By default Node refuses new calls while 10 MB of answers wait on their connection, and an 11th
+  // ping, which a burst of publishes may need.
+  const server = createServer({
+    maxSessionMemory: Number.MAX_SAFE_INTEGER,
+    maxOutstandingPings: 100,
+    ...anyCancels,
+    settings,
+  });
   server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     stream.on('error', ignore);
     if (stream.closed || stream.destroyed) return;
     const path = headers[':path'] ?? '';
     const method = methods.get(path);
-    if (!headers['content-type']?.startsWith('application/grpc')) stream.respond({ ':status': 415 }, { endStream: true });
+    if (!headers['content-type']?.startsWith('application/grpc'))
+      stream.respond({ ':status': 415 }, { endStream: true });
     else if (!method) refuse(stream, wireError(path, unimplemented(`${path} on this port`)));
     else new WireCall(stream, headers, method, batches).start(headers['grpc-timeout'], machine);
   });

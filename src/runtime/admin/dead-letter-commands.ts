@@ -22,24 +22,44 @@ import type { RuntimeContext } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
 import { redrivePartsOf } from './redrive.ts';
 
-/** Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns it. */
-export const deadLetterCommandsOf = <Transaction>(context: RuntimeContext<Transaction>, subscriptions: ReadonlySet<RunningSubscription>) =>
+/**
+ * Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns
+ * it.
+ */
+export const deadLetterCommandsOf = <Transaction>(
+  context: RuntimeContext<Transaction>,
+  subscriptions: ReadonlySet<RunningSubscription>,
+) =>
   lazy(async () => {
     const { config, publisher, system, log } = context;
     const { streams, inspect } = await context.store();
     const onRequested = (owner: RetryOwner) =>
       [...subscriptions]
-        .find(({ name, consumer }) => consumer === owner.consumer && shortName(name) === owner.subscription)
+        .find(
+          ({ name, consumer }) =>
+            consumer === owner.consumer && shortName(name) === owner.subscription,
+        )
         ?.offerRetry?.();
-    const republish = createRepublish({ streams, publisher, system, log }, config.delays.finalTopic);
+    const republish = createRepublish(
+      { streams, publisher, system, log },
+      config.delays.finalTopic,
+    );
     const parts = await deadLetterPartsOf(context);
     const newRetrier = () => createRetrier(context, parts);
-    const commands = createDeadLetterCommands({ ...parts, inspect, republish, newRetrier, onRequested });
+    const commands = createDeadLetterCommands({
+      ...parts,
+      inspect,
+      republish,
+      newRetrier,
+      onRequested,
+    });
     const work = async (verb: DeadLetterAction, given: DeadLetterCommandWork): Promise<number> => {
       const count = await commands.work(verb, given);
-      // An earlier call may have stored a retry and ended before its wake-up. This call no longer finds that dead letter.
+      // An earlier call may have stored a retry and ended before its wake-up. This call no longer
+      // finds that dead letter.
       // Protection: a retried dead letter gets a wake-up.
-      if (verb === 'retry') await Promise.all([...subscriptions].map((subscription) => subscription.checkRetries?.()));
+      if (verb === 'retry')
+        await Promise.all([...subscriptions].map((subscription) => subscription.checkRetries?.()));
       return count;
     };
     return {
@@ -51,36 +71,59 @@ export const deadLetterCommandsOf = <Transaction>(context: RuntimeContext<Transa
   });
 
 /**
- * The registration of a subscription, by its full name: a dead-letter topic may serve several projects. If there are several, the most recently seen is
- * used.
+ * The registration of a subscription, by its full name: a dead-letter topic may serve several
+ * projects. If there are several, the most recently seen is used.
  */
-export const registrationOf = ({ subscriptions }: Pick<Registry, 'subscriptions'>, source: string): RegisteredSubscription | undefined =>
+export const registrationOf = (
+  { subscriptions }: Pick<Registry, 'subscriptions'>,
+  source: string,
+): RegisteredSubscription | undefined =>
   subscriptions
     .filter(({ name, service }) => fullSubscriptionName(name, service.project) === source)
     .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs)[0];
 
-function createRetrier<Transaction>(context: RuntimeContext<Transaction>, parts: DeadLetterParts): Retrier {
+function createRetrier<Transaction>(
+  context: RuntimeContext<Transaction>,
+  parts: DeadLetterParts,
+): Retrier {
   const { resources, broker } = context;
   const registry = lazy(() => context.registry());
 
   const subscriptionsOf = memoized(async (consumer: string) => {
     const { record } =
-      (await settledGet({ ...parts, store: (await context.store()).consumers }, encodeName(consumer, 'the consumer'))) ?? {};
+      (await settledGet(
+        { ...parts, store: (await context.store()).consumers },
+        encodeName(consumer, 'the consumer'),
+      )) ?? {};
     return record && isReadable(record) ? record.subscriptions : [];
   });
 
-  const currentSubscription = memoized(async (consumer: string, subscription: string, source: string): Promise<string> => {
-    const successors = successorsOf(await subscriptionsOf(consumer), source);
-    if (successors.length === 0) return subscription;
-    for (const name of [source, ...successors.map(({ name }) => name)]) if (!(await resources.isDeleted(name))) return shortName(name);
-    return subscription;
-  });
+  const currentSubscription = memoized(
+    async (consumer: string, subscription: string, source: string): Promise<string> => {
+      const successors = successorsOf(await subscriptionsOf(consumer), source);
+      if (successors.length === 0) return subscription;
+      for (const name of [source, ...successors.map(({ name }) => name)])
+        if (!(await resources.isDeleted(name))) return shortName(name);
+      return subscription;
+    },
+  );
 
-  const serviceOf = async ({ consumer, message }: DeadLetterRecord): Promise<{ kind: ServiceKind; consumer: string }> => {
+  const serviceOf = async ({
+    consumer,
+    message,
+  }: DeadLetterRecord): Promise<{ kind: ServiceKind; consumer: string }> => {
     const registered = registrationOf(await registry(), message?.source ?? '');
     // Only a service that runs stored retries lists its subscriptions in its consumer's record.
-    if (!registered) return { kind: consumer !== '' && (await subscriptionsOf(consumer)).length > 0 ? 'stopped' : 'other', consumer };
-    const kind = !registered.storesDeadLetters ? 'other' : registered.status === 'down' ? 'stopped' : 'stores';
+    if (!registered)
+      return {
+        kind: consumer !== '' && (await subscriptionsOf(consumer)).length > 0 ? 'stopped' : 'other',
+        consumer,
+      };
+    const kind = !registered.storesDeadLetters
+      ? 'other'
+      : registered.status === 'down'
+        ? 'stopped'
+        : 'stores';
     return { kind, consumer: consumer || registered.consumer };
   };
 
@@ -98,12 +141,24 @@ function createRetrier<Transaction>(context: RuntimeContext<Transaction>, parts:
 
   return {
     async ownerOf(letter) {
-      const { kind, consumer } = isRunByService(letter, 'other') ? { kind: 'other' as const, ...letter } : await serviceOf(letter);
+      const { kind, consumer } = isRunByService(letter, 'other')
+        ? { kind: 'other' as const, ...letter }
+        : await serviceOf(letter);
       if (!isRunByService(letter, kind)) return undefined;
-      return { consumer, subscription: await currentSubscription(consumer, letter.subscription, letter.message?.source ?? '') };
+      return {
+        consumer,
+        subscription: await currentSubscription(
+          consumer,
+          letter.subscription,
+          letter.message?.source ?? '',
+        ),
+      };
     },
     async redrive(info, letter) {
-      const outcome = await (await accepting((await serviceOf(letter)).consumer))({ info, pull: 0 });
+      const outcome = await (await accepting((await serviceOf(letter)).consumer))({
+        info,
+        pull: 0,
+      });
       return outcome.kind === 'left' ? outcome.why : undefined;
     },
   };

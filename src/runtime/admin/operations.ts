@@ -5,7 +5,11 @@ import { readOptions } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import { diagnoseStream } from '../../shared/diagnosis/read-stream.ts';
-import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../../shared/fifo/commands.ts';
+import {
+  createFifoCommands,
+  type FifoCommandParts,
+  type FifoCommands,
+} from '../../shared/fifo/commands.ts';
 import type { StartAt } from '../../shared/fifo/decide.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -16,24 +20,34 @@ import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';
 
 /** Operator commands, used by `connect`, the CLI and the console. */
-export function createOperations<Transaction>(context: RuntimeContext<Transaction>, delays: RuntimeDelays<Transaction>) {
+export function createOperations<Transaction>(
+  context: RuntimeContext<Transaction>,
+  delays: RuntimeDelays<Transaction>,
+) {
   const { broker, publisher, resources, system, log } = context;
 
-  /** A skipped message goes where the subscription's other dead letters go. The CLI and the console find that topic in the registry. */
+  /**
+   * A skipped message goes where the subscription's other dead letters go. The CLI and the console
+   * find that topic in the registry.
+   */
   const deadLettersFor = (consumer: string, subscription: string | undefined): DeadLetters => ({
     async publish(message, verdict) {
       const findTopic = async () =>
         subscription === undefined
           ? (await context.resolvedSettings()).deadLetterTopicOf(consumer, message.subscription)
           : resources.deadLetterPolicyTopic(subscription);
-      const policyTopic = deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
+      const policyTopic =
+        deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
       // Protection: a message that an operator skips is stored.
       await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
     },
   });
 
   return {
-    /** Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic` rather than lose a message. */
+    /**
+     * Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic`
+     * rather than lose a message.
+     */
     async streamCommands(
       consumer: string,
       more?: Partial<FifoCommandParts>,
@@ -46,9 +60,13 @@ export function createOperations<Transaction>(context: RuntimeContext<Transactio
         { ...context, delays },
         own && { gapTimeoutMs: own.gapTimeoutMs, ...(typeof startAt === 'number' && { startAt }) },
       );
-      const { gapTimeoutMs = fifoOptions.gapTimeoutMs.default } = sources.limitsOf?.(consumer) ?? {};
+      const { gapTimeoutMs = fifoOptions.gapTimeoutMs.default } =
+        sources.limitsOf?.(consumer) ?? {};
       const options = { gapTimeoutMs, ...more?.options };
-      const limited = { ...sources, limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }) };
+      const limited = {
+        ...sources,
+        limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }),
+      };
       const { storeTimeoutMs } = readOptions(fifoOptions, options);
       return createFifoCommands({
         consumer,
@@ -56,7 +74,13 @@ export function createOperations<Transaction>(context: RuntimeContext<Transactio
         log,
         store: sources.store.cursors,
         diagnose: (stream) =>
-          withTimeout(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the diagnosis', diagnoseStream(limited, consumer, stream)),
+          withTimeout(
+            system.clock,
+            storeTimeoutMs,
+            'STORE_UNAVAILABLE',
+            'the diagnosis',
+            diagnoseStream(limited, consumer, stream),
+          ),
         deadLetters: loggingDeadLetters(
           deadLettersFor(consumer, subscription),
           withFields(log, { consumer, subscription: subscription && shortName(subscription) }),
@@ -66,7 +90,10 @@ export function createOperations<Transaction>(context: RuntimeContext<Transactio
       });
     },
 
-    /** Publishes a parked message to its topic again: its consumer runs it at once, and other consumers see a duplicate. */
+    /**
+     * Publishes a parked message to its topic again: its consumer runs it at once, and other
+     * consumers see a duplicate.
+     */
     async redeliver(message: Message): Promise<void> {
       const [{ topic }] = await broker.subscription(message.subscription).getMetadata();
       await publisher.publish(topic ?? '', [forwarded(message, keyOrIdOf(message))]);

@@ -3,7 +3,12 @@ import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/redrive/parse.ts';
-import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from '../../shared/redrive/redrive.ts';
+import {
+  type AcceptParts,
+  type RedriveCounts,
+  type RedriveParts,
+  redrive,
+} from '../../shared/redrive/redrive.ts';
 import type { RedriveSelection } from '../../shared/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../../shared/redrive/send-next.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -11,20 +16,33 @@ import { letterStorePartsOf } from '../context/dead-letters.ts';
 
 export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
-    /** The consumer whose records are reset if a dead letter does not identify its record; empty for none. */
+    /**
+     * The consumer whose records are reset if a dead letter does not identify its record; empty for
+     * none.
+     */
     readonly consumer: string;
     /** How that consumer finds a message's key. */
     readonly keyOf: KeyOf | undefined;
-    /** The full name of the subscription's topic. If set, the stored dead letters of that topic are resolved too. */
+    /**
+     * The full name of the subscription's topic. If set, the stored dead letters of that topic are
+     * resolved too.
+     */
     readonly deadLetterTopic?: string | undefined;
   };
 
 /** Publishes dead letters again, or drops them. */
-export async function runRedrive<Transaction>(context: RuntimeContext<Transaction>, given: RedriveRequest): Promise<RedriveCounts> {
+export async function runRedrive<Transaction>(
+  context: RuntimeContext<Transaction>,
+  given: RedriveRequest,
+): Promise<RedriveCounts> {
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
   const parts = await redrivePartsOf(context, consumer, keyOf);
-  if (!(await context.storesDeadLetters().catch(() => false))) return redrive({ ...request, ...parts });
-  const deadLetters = withStoredLetters(await letterStorePartsOf(context), request.deadLetters, { topic, isLooking: request.dryRun });
+  if (!(await context.storesDeadLetters().catch(() => false)))
+    return redrive({ ...request, ...parts });
+  const deadLetters = withStoredLetters(await letterStorePartsOf(context), request.deadLetters, {
+    topic,
+    isLooking: request.dryRun,
+  });
   return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored });
 }
 
@@ -34,7 +52,8 @@ export async function redrivePartsOf<Transaction>(
   keyOf: KeyOf | undefined,
 ): Promise<Omit<AcceptParts, 'deadLetters' | 'as' | 'dryRun'>> {
   const { publisher, system, log } = context;
-  // Tried once, for the first dead letter that needs the database: with the keys in Redis there may be none.
+  // Tried once, for the first dead letter that needs the database: with the keys in Redis there may
+  // be none.
   let opening: ReturnType<typeof context.store> | undefined;
   const database = () => (opening ??= context.store());
   let sendNext: SendNext | undefined;
@@ -46,14 +65,18 @@ export async function redrivePartsOf<Transaction>(
     openPayloads: async () => (await database()).payloads,
     async sendNext(next) {
       const store = await database().catch(textOf);
-      if (typeof store === 'string') return { kind: 'refused', why: `its stream is not known: ${store}` };
+      if (typeof store === 'string')
+        return { kind: 'refused', why: `its stream is not known: ${store}` };
       sendNext ??= createSendNext({ streams: store.streams, publisher, system, log });
       return await sendNext(next);
     },
   };
 }
 
-function recordIdsOf(consumer: string, keyOf: KeyOf | undefined): (info: DeadLetterInfo) => string | undefined {
+function recordIdsOf(
+  consumer: string,
+  keyOf: KeyOf | undefined,
+): (info: DeadLetterInfo) => string | undefined {
   const scope = consumerScope(consumer);
   return ({ deadLetter, source, originId, key: known }) => {
     const key = keyOf ? keyOfDeadLetter(deadLetter, source, originId, keyOf) : known;

@@ -16,14 +16,21 @@ const isName = (name: unknown) => typeof name === 'string' && name !== '';
 const shape = {
   consumer: is.rule('the name of a consumer', isName),
   key: is.rule('the key of a message', isName),
-  attempts: is.rule('a whole number, 0 or greater', (count) => Number.isSafeInteger(count) && Number(count) >= 0),
+  attempts: is.rule(
+    'a whole number, 0 or greater',
+    (count) => Number.isSafeInteger(count) && Number(count) >= 0,
+  ),
 };
 
 const requested = 'The message runs now, if a service of its subscription is running.';
 const atNextPass =
   'The message is due now, but its push service could not be woken. It runs at the next tick of that service, or within a minute if it always has CPU.';
 
-/** "Retry now" for a message without a stream. @returns a function that @throws INVALID_SETTINGS, MALFORMED_MESSAGE, STORE_UNAVAILABLE */
+/**
+ * "Retry now" for a message without a stream.
+ * @returns a function that
+ * @throws INVALID_SETTINGS, MALFORMED_MESSAGE, STORE_UNAVAILABLE
+ */
 export function createRetryNow<Transaction>(
   context: RuntimeContext<Transaction>,
   delays: RuntimeDelays<Transaction>,
@@ -31,12 +38,19 @@ export function createRetryNow<Transaction>(
 ): (request: RetryNowRequest) => Promise<RetryNowResult> {
   const { resources, log } = context;
 
-  /** A pull watches the store. A push service has CPU only in a request, so it is sent a wake-up. @returns whether the retry starts at once */
+  /**
+   * A pull watches the store. A push service has CPU only in a request, so it is sent a wake-up.
+   * @returns whether the retry starts at once
+   */
   const wake = async ({ consumer, subscription }: RetryOwner): Promise<boolean> => {
-    const own = [...subscriptions].find((one) => one.consumer === consumer && shortName(one.name) === subscription);
+    const own = [...subscriptions].find(
+      (one) => one.consumer === consumer && shortName(one.name) === subscription,
+    );
     if (own) return (await own.wakeNow?.()) ?? true;
     const { delivery } =
-      (await context.registry()).subscriptions.find((one) => one.consumer === consumer && one.name === subscription) ?? {};
+      (await context.registry()).subscriptions.find(
+        (one) => one.consumer === consumer && one.name === subscription,
+      ) ?? {};
     if (delivery === 'pull') return true;
     const push = await resources.pushConfig(subscription);
     if (!push) return delivery === undefined;
@@ -45,16 +59,32 @@ export function createRetryNow<Transaction>(
   };
 
   return async (given) => {
-    const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>('retryNow', given, shape, {
-      subscription: 'Did you mean consumer? It is the name of the subscription, unless subscribe was given a different consumer name.',
-    });
-    if (consumer === undefined || key === undefined) throw invalid('retryNow needs consumer and key');
+    const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>(
+      'retryNow',
+      given,
+      shape,
+      {
+        subscription:
+          'Did you mean consumer? It is the name of the subscription, unless subscribe was given a different consumer name.',
+      },
+    );
+    if (consumer === undefined || key === undefined)
+      throw invalid('retryNow needs consumer and key');
     const own = [...subscriptions].find((one) => one.consumer === consumer);
-    const parts = { ...(await waitPartsOf(context)), records: await context.recordsOf(own && own.mode === 'inbox') };
-    const owner = await requestRetry(parts, { consumer, key: checkedKey(key, 'the key'), attempts });
+    const parts = {
+      ...(await waitPartsOf(context)),
+      records: await context.recordsOf(own && own.mode === 'inbox'),
+    };
+    const owner = await requestRetry(parts, {
+      consumer,
+      key: checkedKey(key, 'the key'),
+      attempts,
+    });
     if ('outcome' in owner) return owner;
     log.info({ ...owner, key }, 'retry requested by an operator');
-    const isWoken = await wake(owner).catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'));
+    const isWoken = await wake(owner).catch((error: unknown) =>
+      log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'),
+    );
     return { outcome: 'requested', text: isWoken ? requested : atNextPass };
   };
 }

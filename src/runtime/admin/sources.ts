@@ -10,25 +10,38 @@ import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 
-type Parts<Transaction> = Pick<RuntimeContext<Transaction>, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
+type Parts<Transaction> = Pick<
+  RuntimeContext<Transaction>,
+  'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'
+> & {
   readonly delays: Pick<RuntimeDelays<Transaction>, 'services'>;
 };
 
 /**
- * The data sources of the operator tools, based on the current registry. Variables override the registry.
- * @param own the settings of the only consumer that is asked about; the registry is then read only for its topics, when a message is missing
+ * The data sources of the operator tools, based on the current registry. Variables override the
+ * registry.
+ * @param own the settings of the only consumer that is asked about; the registry is then read only
+ * for its topics, when a message is missing
  * @throws STORE_UNAVAILABLE
  */
-export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Partial<Limits>): Promise<Sources> {
+export async function sourcesOf<Transaction>(
+  parts: Parts<Transaction>,
+  own?: Partial<Limits>,
+): Promise<Sources> {
   const { config, system } = parts;
   const { tuning, settings } = config;
-  const [store, resolved] = await Promise.all([parts.store(), own ? undefined : parts.resolvedSettings()]);
+  const [store, resolved] = await Promise.all([
+    parts.store(),
+    own ? undefined : parts.resolvedSettings(),
+  ]);
   const { gapTimeoutMs, storeTimeoutMs } = readOptions(fifoOptions, {}, tuning);
   // A service may lack the permission to read the registry.
   const registered = lazy(async () => resolved ?? parts.resolvedSettings().catch(() => undefined));
   const schedulerFor = async (queue: string) => {
     if (!isStoredQueue(queue) && config.lacksTasksEmulator)
-      throw invalid('the other services are emulators, and Cloud Tasks is not: set CLOUD_TASKS_EMULATOR_HOST');
+      throw invalid(
+        'the other services are emulators, and Cloud Tasks is not: set CLOUD_TASKS_EMULATOR_HOST',
+      );
     return (await parts.delays.services()).scheduler;
   };
   return {
@@ -44,16 +57,20 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
     queues: {
       names: resolved?.queues ?? [],
       stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
-      tasks: createTaskChecks(withStoreTimeouts(store.delays, system.clock, storeTimeoutMs), async (name) =>
-        (await schedulerFor(name.queue)).exists(name),
+      tasks: createTaskChecks(
+        withStoreTimeouts(store.delays, system.clock, storeTimeoutMs),
+        async (name) => (await schedulerFor(name.queue)).exists(name),
       ),
     },
-    topicsOf: async (consumer) => (await registered())?.subscriptionsOf(consumer).map(({ topic }) => topic) ?? [],
+    topicsOf: async (consumer) =>
+      (await registered())?.subscriptionsOf(consumer).map(({ topic }) => topic) ?? [],
     limitsOf(consumer) {
       const subscriptions = resolved?.subscriptionsOf(consumer) ?? [];
       const timeouts = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);
-      const startAt = subscriptions.find((one) => one.startAt)?.startAt ?? (Number(settings.FIFO_START_AT) || 1);
-      const isGiven = Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || timeouts.length === 0;
+      const startAt =
+        subscriptions.find((one) => one.startAt)?.startAt ?? (Number(settings.FIFO_START_AT) || 1);
+      const isGiven =
+        Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || timeouts.length === 0;
       return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...timeouts), startAt, ...own };
     },
   };

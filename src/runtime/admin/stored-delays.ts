@@ -4,7 +4,8 @@ import type { RuntimeContext } from '../context/context.ts';
 const sampleSize = 50;
 
 /**
- * Whether this tool knows the queue and the release service for a new task, from its variables or the registry.
+ * Whether this tool knows the queue and the release service for a new task, from its variables or
+ * the registry.
  * @param id the delayed message that is to get a task; without it, the earliest ones are checked
  * @returns why no task may be created, or `undefined`
  */
@@ -13,7 +14,10 @@ export async function queueMismatch(
   id?: string,
 ): Promise<string | undefined> {
   const [queries, { queueOf }] = [(await store()).inspect.begin(), await resolvedSettings()];
-  const rows = id === undefined ? (await queries.pendingDelays(sampleSize)).rows : [await queries.delayById(id)];
+  const rows =
+    id === undefined
+      ? (await queries.pendingDelays(sampleSize)).rows
+      : [await queries.delayById(id)];
   try {
     for (const row of rows) if (row?.state === 'pending') queueOf(row);
     return undefined;

@@ -33,8 +33,14 @@ const horizonMs = 3_600_000;
 /** `tasks` is present if any delayed messages were missing their task. */
 export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
 
-/** Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the deletion of expired rows. */
-export function createBackground<Transaction>(context: RuntimeContext<Transaction>, delays: RuntimeDelays<Transaction>) {
+/**
+ * Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the
+ * deletion of expired rows.
+ */
+export function createBackground<Transaction>(
+  context: RuntimeContext<Transaction>,
+  delays: RuntimeDelays<Transaction>,
+) {
   const { config, publisher, ownWrites, system, log } = context;
 
   const relayParts = async (tuning = config.tuning) => {
@@ -46,7 +52,10 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
   /** Entries that a relay has claimed are not visible anywhere else until they are published. */
   const relayCalls = countingCalls();
 
-  /** An in-process emulator is free to query, and its clock may be frozen. `pubsub-toolkit relay` writes no entries itself. */
+  /**
+   * An in-process emulator is free to query, and its clock may be frozen. `pubsub-toolkit relay`
+   * writes no entries itself.
+   */
   const standby = config.relays && !context.emulator ? createStandby(system.clock) : undefined;
 
   const expiry = expirySource(context, expiryBatchesInPass);
@@ -62,13 +71,17 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
     const relayPass = createRelay(parts);
     const relay: DueSource = {
       counts: 'published',
-      runDue: () => relayPass().then(({ published, failed }) => ({ done: published, failed, more: false })),
+      runDue: () =>
+        relayPass().then(({ published, failed }) => ({ done: published, failed, more: false })),
       nextDueAtMs: () => nextRelayAtMs(streams, delayTransactions.nowMs()),
       start: () =>
         startRelay({
           ...parts,
           ...(config.emulators.pubsub && {
-            streams: { ...parts.streams, claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)) },
+            streams: {
+              ...parts.streams,
+              claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)),
+            },
             publisher: { publish: (...call) => relayCalls.add(publisher.publish(...call)) },
           }),
           ...(onPass && { onPass }),
@@ -98,19 +111,27 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
       },
       async nextDueAtMs() {
         const nowMs = delayTransactions.nowMs();
-        return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0 ? recheckTimeOf(nowMs) : undefined;
+        return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0
+          ? recheckTimeOf(nowMs)
+          : undefined;
       },
       // Protection: a process creates missing tasks even if it uses no delays.
       start: () => missingTasks.start(idlePollMs),
       settle: async () => (await createTasks()).created > 0,
     };
     // A task that this pass creates may be due already.
-    return [relay, tasks, { ...stored, runDue: () => Promise.allSettled([creating]).then(stored.runDue) }, expiry];
+    return [
+      relay,
+      tasks,
+      { ...stored, runDue: () => Promise.allSettled([creating]).then(stored.runDue) },
+      expiry,
+    ];
   };
   const sources = lazy(openSources);
 
   /** Starts all timers. @param onPass called after each pass of the relay that did something */
-  const run = async (onPass?: (pass: RelayPass) => void) => startSources(await (onPass ? openSources(onPass) : sources()));
+  const run = async (onPass?: (pass: RelayPass) => void) =>
+    startSources(await (onPass ? openSources(onPass) : sources()));
   let running = lazy(run);
   /** Without timers the work is done within requests. */
   let hasTimers = config.platform.cpu !== 'requests';
@@ -120,12 +141,20 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
   /** When any flush last made progress. */
   let anyProgressAtMs = Number.NEGATIVE_INFINITY;
 
-  const finishOwnWrites = async (ownWrites: OwnWrites, signal: AbortSignal, onProgress: () => void): Promise<void> => {
+  const finishOwnWrites = async (
+    ownWrites: OwnWrites,
+    signal: AbortSignal,
+    onProgress: () => void,
+  ): Promise<void> => {
     const results = await Promise.allSettled([
       // Protection: flush publishes what its process committed.
-      !ownWrites.entries.isEmpty() && relayParts().then((parts) => createOutboxFlush(parts, ownWrites.entries).all(signal, onProgress)),
+      !ownWrites.entries.isEmpty() &&
+        relayParts().then((parts) =>
+          createOutboxFlush(parts, ownWrites.entries).all(signal, onProgress),
+        ),
       // Protection: flush creates the tasks of its process.
-      ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
+      ownWrites.hasMarks() &&
+        delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
     ]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
@@ -148,7 +177,12 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
       anyProgressAtMs = progressAtMs;
     };
     const work = before.then(() => finishOwnWrites(writes, ended.signal, onProgress));
-    const bounded = unlessStalled(system.clock, stallMs, () => Math.max(progressAtMs, progressBeforeAtMs()), work);
+    const bounded = unlessStalled(
+      system.clock,
+      stallMs,
+      () => Math.max(progressAtMs, progressBeforeAtMs()),
+      work,
+    );
     flushes.add(bounded);
     try {
       await bounded;
@@ -162,10 +196,16 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
   const createTasks = async (signal?: AbortSignal): Promise<TasksPass> => {
     const late = new AbortController();
     const missingTasks = await delays.missingTasks();
-    return missingTasks.once(signal ?? late.signal).finally(system.clock.after(requestRunMs, () => late.abort()));
+    return missingTasks
+      .once(signal ?? late.signal)
+      .finally(system.clock.after(requestRunMs, () => late.abort()));
   };
 
-  /** For programs without timers. @returns a function that makes one pass of the relay, creates missing tasks, and deletes expired rows */
+  /**
+   * For programs without timers.
+   * @returns a function that makes one pass of the relay, creates missing tasks, and deletes
+   * expired rows
+   */
   const relayOnce = async (
     tuning?: typeof config.tuning,
   ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>> => {
@@ -181,12 +221,15 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
     run,
     standby,
     /**
-     * For `settled`: runs the timers' work immediately. A message that cannot be published backs off, and is then no longer due.
+     * For `settled`: runs the timers' work immediately. A message that cannot be published backs
+     * off, and is then no longer due.
      * @param flushes whether to finish this process's writes even if it runs no relay
      * @returns whether any due work remains
      */
     async runDue(flushes: boolean): Promise<boolean> {
-      const isRelaying = hasTimers ? (await running.opened()) !== undefined : config.relays && context.store.current() !== undefined;
+      const isRelaying = hasTimers
+        ? (await running.opened()) !== undefined
+        : config.relays && context.store.current() !== undefined;
       if (isRelaying || flushes)
         await flush(flushStallMs, Promise.resolve()).catch((error: unknown) => {
           if (errorCodeOf(error) === 'STORE_UNAVAILABLE') throw error;
@@ -201,7 +244,10 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
       // The store observes commits only after it has been opened.
       await (hasTimers ? running() : context.store());
     },
-    /** Timers that lose their CPU would hold the leases of streams, which other instances then wait for. */
+    /**
+     * Timers that lose their CPU would hold the leases of streams, which other instances then wait
+     * for.
+     */
     async setTimers(areOn: boolean): Promise<void> {
       hasTimers = areOn;
       if (areOn) return;
@@ -210,17 +256,26 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
       await (await stopping.opened())?.stop();
     },
     sources,
-    pass: async () => (config.hasDatabase || (await context.storeSetup.exists()) ? runSources(await sources()) : []),
+    pass: async () =>
+      config.hasDatabase || (await context.storeSetup.exists()) ? runSources(await sources()) : [],
     /** Finishes the writes of one transaction. */
     finish: async (writes: OwnWrites, stallMs: number) =>
       writes.isEmpty() ? undefined : flush(stallMs, Promise.resolve(), undefined, writes),
-    /** Publishes the outbox entries that this process wrote, and creates the tasks of its delayed messages. */
+    /**
+     * Publishes the outbox entries that this process wrote, and creates the tasks of its delayed
+     * messages.
+     */
     flush: (before: Promise<unknown>) => flush(flushStallMs, before),
-    /** Stops the timers, and flushes unless this process leaves that to others. What cannot be finished in time is logged. */
+    /**
+     * Stops the timers, and flushes unless this process leaves that to others. What cannot be
+     * finished in time is logged.
+     */
     async stop(): Promise<void> {
       const pending = Promise.allSettled([...flushes]);
       // Protection: close flushes what its process wrote.
-      const flushed = (config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending).catch((error: unknown) =>
+      const flushed = (
+        config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending
+      ).catch((error: unknown) =>
         log.warn(
           { reason: textOf(error) },
           'closed with unfinished messages; they are stored, and the next process or relay finishes them',
@@ -232,8 +287,14 @@ export function createBackground<Transaction>(context: RuntimeContext<Transactio
   };
 }
 
-/** When a request should check the remaining outbox entries and counters; `undefined` if there are none. */
-export async function nextRelayAtMs(streams: Pick<StreamStore, 'dueCounters' | 'dueStreams'>, nowMs: number): Promise<number | undefined> {
+/**
+ * When a request should check the remaining outbox entries and counters; `undefined` if there are
+ * none.
+ */
+export async function nextRelayAtMs(
+  streams: Pick<StreamStore, 'dueCounters' | 'dueStreams'>,
+  nowMs: number,
+): Promise<number | undefined> {
   // Counters first: between the two reads a relay may turn what a counter carries into entries.
   // Protection: a pass schedules a wake-up while a counter holds messages.
   if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
@@ -242,8 +303,14 @@ export async function nextRelayAtMs(streams: Pick<StreamStore, 'dueCounters' | '
   return undefined;
 }
 
-/** Whether the counter of a compact stream carries messages that are due by then. A database without the index for this query carries none. */
-async function hasCarried(streams: Pick<StreamStore, 'dueCounters'>, atMs: number): Promise<boolean> {
+/**
+ * Whether the counter of a compact stream carries messages that are due by then. A database without
+ * the index for this query carries none.
+ */
+async function hasCarried(
+  streams: Pick<StreamStore, 'dueCounters'>,
+  atMs: number,
+): Promise<boolean> {
   try {
     for await (const _ of streams.dueCounters?.(atMs) ?? []) return true;
   } catch (error) {
@@ -263,14 +330,26 @@ function countingCalls() {
   };
 }
 
-/** @param progressAtMs monotonic @throws SERVICE_UNAVAILABLE once the last progress is `stallMs` ago */
-function unlessStalled(clock: Clock, stallMs: number, progressAtMs: () => number, work: Promise<void>): Promise<void> {
+/**
+ * @param progressAtMs monotonic
+ * @throws SERVICE_UNAVAILABLE once the last progress is `stallMs` ago
+ */
+function unlessStalled(
+  clock: Clock,
+  stallMs: number,
+  progressAtMs: () => number,
+  work: Promise<void>,
+): Promise<void> {
   return new Promise((resolve, reject) => {
     const checkAfter = (delayMs: number, sinceMs: number): (() => void) =>
       clock.after(delayMs, () => {
         const lastMs = progressAtMs();
-        if (lastMs > sinceMs) cancel = checkAfter(Math.max(lastMs + stallMs - clock.monotonicMs(), 0), lastMs);
-        else reject(new ToolkitError('SERVICE_UNAVAILABLE', `flush made no progress for ${stallMs} ms`));
+        if (lastMs > sinceMs)
+          cancel = checkAfter(Math.max(lastMs + stallMs - clock.monotonicMs(), 0), lastMs);
+        else
+          reject(
+            new ToolkitError('SERVICE_UNAVAILABLE', `flush made no progress for ${stallMs} ms`),
+          );
       });
     let cancel = checkAfter(stallMs, progressAtMs());
     work.finally(() => cancel()).then(resolve, reject);

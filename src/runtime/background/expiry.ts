@@ -17,6 +17,14 @@ export function expirySource<Transaction>(
       return { done, failed: 0, more: done === batchesInPass };
     },
     start: () =>
-      store.current()?.expire && startDueWork({ name: 'the expiry', pass, watch: () => () => {}, pollMs: () => expireEveryMs, clock, log }),
+      store.current()?.expire &&
+      startDueWork({
+        name: 'the expiry',
+        pass,
+        watch: () => () => {},
+        pollMs: () => expireEveryMs,
+        clock,
+        log,
+      }),
   };
 }

@@ -2,7 +2,13 @@ import { textOf } from '../../shared/core/errors.ts';
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import { allEnded, type Pass, runSources } from '../../shared/scheduling/request-driver.ts';
 import type { PushSlots } from '../../shared/transports/push-slots.ts';
-import { checkTimeOf, isEarly, isFullPassDue, nextPassOf, type WakeUp } from '../../shared/wake/decide.ts';
+import {
+  checkTimeOf,
+  isEarly,
+  isFullPassDue,
+  nextPassOf,
+  type WakeUp,
+} from '../../shared/wake/decide.ts';
 import type { SubscriptionConsumer } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { startSubscriptionSources } from './subscription-sources.ts';
@@ -18,8 +24,14 @@ type PassParts = {
   readonly shared: SharedWork;
 };
 
-/** The stored work of a receiver: retries, retried dead letters and parked messages. It runs only within requests. */
-export function createRequestPasses<Transaction>(context: RuntimeContext<Transaction>, { consuming, slots, wakes, shared }: PassParts) {
+/**
+ * The stored work of a receiver: retries, retried dead letters and parked messages. It runs only
+ * within requests.
+ */
+export function createRequestPasses<Transaction>(
+  context: RuntimeContext<Transaction>,
+  { consuming, slots, wakes, shared }: PassParts,
+) {
   const { config, storeSetup, log } = context;
   const { list, stop } = startSubscriptionSources(context, consuming, {
     inRequest: slots.inRequest,
@@ -38,7 +50,10 @@ export function createRequestPasses<Transaction>(context: RuntimeContext<Transac
   });
   let fullPassAtMs: number | undefined;
 
-  /** Runs what is due, and schedules a wake-up for the next pass. `tick` runs the shared work itself. */
+  /**
+   * Runs what is due, and schedules a wake-up for the next pass. `tick` runs the shared work
+   * itself.
+   */
   const pass = async (cause: 'tick' | 'wake', wakeUp?: WakeUp): Promise<Pass> => {
     if (!config.hasDatabase && !(await storeSetup.exists())) return [];
     const startedAtMs = await wakes.nowMs();
@@ -53,11 +68,21 @@ export function createRequestPasses<Transaction>(context: RuntimeContext<Transac
     const done = (await allEnded([runSources(own), relaying.then(() => [])])).flat();
     await slots.inRequest(async () => {
       // Protection: a pass schedules a wake-up for the next retry.
-      const dueAtMs = await Promise.all([...own, ...others].map((source) => source.nextDueAtMs?.()));
+      const dueAtMs = await Promise.all(
+        [...own, ...others].map((source) => source.nextDueAtMs?.()),
+      );
       // Protection: a partial pass schedules a wake-up for a full one.
       if (!isFull) dueAtMs.push(checkTimeOf(startedAtMs));
-      const atMs = nextPassOf({ dueAtMs, startedAtMs, nowMs: await wakes.nowMs(), isCutShort: done.some(({ more }) => more) });
-      const waking = atMs === undefined ? Promise.resolve() : wakes.next(atMs, wakeUp !== undefined && isEarly(wakeUp, startedAtMs));
+      const atMs = nextPassOf({
+        dueAtMs,
+        startedAtMs,
+        nowMs: await wakes.nowMs(),
+        isCutShort: done.some(({ more }) => more),
+      });
+      const waking =
+        atMs === undefined
+          ? Promise.resolve()
+          : wakes.next(atMs, wakeUp !== undefined && isEarly(wakeUp, startedAtMs));
       // A wake-up that fails is retried by its queue.
       // Protection: a wake-up fails if it cannot create the next one.
       await (cause === 'tick' ? wakes.orNextTick(waking) : waking);

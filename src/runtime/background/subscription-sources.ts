@@ -9,7 +9,10 @@ import type { RuntimeContext } from '../context/context.ts';
 
 type Transport = SweepDriver & { listenerOf(runner: LeasedRunner): RetryListener };
 
-/** Lists and starts the due work of a subscription. Stored retries join the list once there is a database. */
+/**
+ * Lists and starts the due work of a subscription. Stored retries join the list once there is a
+ * database.
+ */
 export function startSubscriptionSources<Transaction>(
   context: RuntimeContext<Transaction>,
   consuming: SubscriptionConsumer,
@@ -24,7 +27,8 @@ export function startSubscriptionSources<Transaction>(
     return transport.listenerOf(runner);
   });
   const system = withStoreClock(context.store.current()?.retries ?? {}, context.system);
-  const deadLetters = letters && createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source;
+  const deadLetters =
+    letters && createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source;
   // Protection: a pass runs retried dead letters.
   if (deadLetters) add(deadLetters);
   // Protection: a subscription sweeps its parked messages.

@@ -13,16 +13,27 @@ export type Tick = {
   readonly retries: number;
   /** The number of parked messages that receivers ran. */
   readonly parked: number;
-  /** The number of publish requests, task creations and stored retries that an error interrupted. They will be retried. */
+  /**
+   * The number of publish requests, task creations and stored retries that an error interrupted.
+   * They will be retried.
+   */
   readonly failed: number;
   /** True if the pass was cut short, so another tick may find more work. */
   readonly more: boolean;
 };
 
-/** One pass of all background work. Each part runs even if another fails. @throws the first failure */
-export async function tick(shared: Promise<Pass>, subscriptions: Iterable<RunningSubscription>): Promise<Tick> {
+/**
+ * One pass of all background work. Each part runs even if another fails.
+ * @throws the first failure
+ */
+export async function tick(
+  shared: Promise<Pass>,
+  subscriptions: Iterable<RunningSubscription>,
+): Promise<Tick> {
   // Protection: a tick runs the stored work of receivers.
-  const passes = [...subscriptions].flatMap((one) => (one.work && !one.work.isPaused() ? one.tick() : []));
+  const passes = [...subscriptions].flatMap((one) =>
+    one.work && !one.work.isPaused() ? one.tick() : [],
+  );
   const results = (await allEnded([shared, ...passes])).flat();
   const total = { published: 0, tasksCreated: 0, retries: 0, parked: 0, failed: 0, more: false };
   for (const { counts, done, failed, more } of results) {
@@ -34,9 +45,21 @@ export async function tick(shared: Promise<Pass>, subscriptions: Iterable<Runnin
 }
 
 /** The handler that a schedule calls. */
-export const workHandlerOf = ({ log }: Pick<RuntimeContext, 'log'>, checkCaller: CallerCheck, run: () => Promise<Tick>): HttpHandler =>
-  httpHandlerOf(async (call) => (await checkCaller(call)) ?? { status: 200, type: 'application/json', text: JSON.stringify(await run()) }, {
-    log,
-    logText: 'tick failed',
-    answerText: 'the background work failed; see the log',
-  });
+export const workHandlerOf = (
+  { log }: Pick<RuntimeContext, 'log'>,
+  checkCaller: CallerCheck,
+  run: () => Promise<Tick>,
+): HttpHandler =>
+  httpHandlerOf(
+    async (call) =>
+      (await checkCaller(call)) ?? {
+        status: 200,
+        type: 'application/json',
+        text: JSON.stringify(await run()),
+      },
+    {
+      log,
+      logText: 'tick failed',
+      answerText: 'the background work failed; see the log',
+    },
+  );

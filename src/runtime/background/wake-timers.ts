@@ -6,8 +6,14 @@ export type WakeTimers = ReturnType<typeof startWakeTimers>;
 /** This finds what other processes have stored. */
 const passEveryMs = 60_000;
 
-/** Wakes a receiver in a process that always has CPU, which then needs neither a queue nor a schedule. */
-export function startWakeTimers({ system: { clock }, log }: Pick<RuntimeContext, 'system' | 'log'>, wake: () => Promise<unknown>) {
+/**
+ * Wakes a receiver in a process that always has CPU, which then needs neither a queue nor a
+ * schedule.
+ */
+export function startWakeTimers(
+  { system: { clock }, log }: Pick<RuntimeContext, 'system' | 'log'>,
+  wake: () => Promise<unknown>,
+) {
   const timers = new Map<number | 'periodic', () => void>();
   let isStopped = false;
 
@@ -16,7 +22,10 @@ export function startWakeTimers({ system: { clock }, log }: Pick<RuntimeContext,
     const ring = async () => {
       timers.delete(key);
       await wake().catch((error: unknown) =>
-        log.warn({ reason: textOf(error) }, 'background pass of a receiver failed; it will be retried'),
+        log.warn(
+          { reason: textOf(error) },
+          'background pass of a receiver failed; it will be retried',
+        ),
       );
       if (key === 'periodic') set(key, passEveryMs);
     };
@@ -29,7 +38,8 @@ export function startWakeTimers({ system: { clock }, log }: Pick<RuntimeContext,
   return {
     begin: () => set('periodic', 0),
     /** The periodic pass sets the timers of later times. */
-    at: (atMs: number, nowMs: number) => (atMs - nowMs <= 2 * passEveryMs ? set(atMs, atMs - nowMs) : undefined),
+    at: (atMs: number, nowMs: number) =>
+      atMs - nowMs <= 2 * passEveryMs ? set(atMs, atMs - nowMs) : undefined,
     stop(): void {
       isStopped = true;
       for (const cancel of timers.values()) cancel();

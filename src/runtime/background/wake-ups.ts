@@ -22,24 +22,37 @@ type WakeParts = {
   readonly timers: WakeTimers | undefined;
 };
 
-/** Creates the Cloud Tasks that call a receiver when its stored work is due: at its push endpoint, or else at the release service. */
-export function createWakeUps<Transaction>(context: RuntimeContext<Transaction>, { subscription, endpoint, delays, timers }: WakeParts) {
+/**
+ * Creates the Cloud Tasks that call a receiver when its stored work is due: at its push endpoint,
+ * or else at the release service.
+ */
+export function createWakeUps<Transaction>(
+  context: RuntimeContext<Transaction>,
+  { subscription, endpoint, delays, timers }: WakeParts,
+) {
   const { config, resources, log } = context;
   const { queues, release, hasQueue } = config.delays;
   const created = new BoundedCache<number, Promise<boolean>>(1_000);
   // On an emulator this process stands in for App Engine, once it has opened its delays.
-  const open = lazy<unknown>(() => (config.isLocal ? delays.client() : Promise.all(queues.map(resources.queue))));
+  const open = lazy<unknown>(() =>
+    config.isLocal ? delays.client() : Promise.all(queues.map(resources.queue)),
+  );
 
   /** The store knows its clock only from a response. */
   const retries = lazy(async () => {
     const store = (await context.store()).retries;
-    await withStoreTimeouts(store, context.system.clock, clockTimeoutMs).nextDueAtMs({ consumer: '', subscription: '' });
+    await withStoreTimeouts(store, context.system.clock, clockTimeoutMs).nextDueAtMs({
+      consumer: '',
+      subscription: '',
+    });
     return store;
   });
   const storeNowMs = async () => (await retries()).nowMs();
 
   const warnOfNone = lazy(async () => {
-    const fix = hasQueue ? 'pass the endpoint option to receive' : 'pass queues to connect, or set TASK_QUEUES';
+    const fix = hasQueue
+      ? 'pass the endpoint option to receive'
+      : 'pass queues to connect, or set TASK_QUEUES';
     log.warn(
       { subscription },
       `a stored retry runs only at the next tick after it is due: have a schedule call ptk.work; to have it run on time, ${fix}`,
@@ -51,13 +64,31 @@ export function createWakeUps<Transaction>(context: RuntimeContext<Transaction>,
     const callTo = await endpoint();
     if (!callTo && !('url' in release) && !config.isLocal) return false;
     const [{ scheduler }] = await Promise.all([delays.services(), open()]);
-    const id = hash(JSON.stringify(['wake', scheduler.ledgerLocation, subscription, callTo?.url, scheduledForMs, ...salt]));
+    const id = hash(
+      JSON.stringify([
+        'wake',
+        scheduler.ledgerLocation,
+        subscription,
+        callTo?.url,
+        scheduledForMs,
+        ...salt,
+      ]),
+    );
     const body = Buffer.from(wakeBodyOf({ subscription, atMs: scheduledForMs }));
-    await scheduler.schedule({ queue: taskQueueOf(id, queues), id, scheduledForMs, body, ...(callTo && { callTo }) });
+    await scheduler.schedule({
+      queue: taskQueueOf(id, queues),
+      id,
+      scheduledForMs,
+      body,
+      ...(callTo && { callTo }),
+    });
     return true;
   };
 
-  const ensure = async (dueAtOf: (nowMs: number) => number, isNameUsed = false): Promise<boolean> => {
+  const ensure = async (
+    dueAtOf: (nowMs: number) => number,
+    isNameUsed = false,
+  ): Promise<boolean> => {
     if (!hasQueue && !timers) return false;
     const nowMs = await storeNowMs();
     const atMs = wakeTimeOf(dueAtOf(nowMs), nowMs);
@@ -78,13 +109,17 @@ export function createWakeUps<Transaction>(context: RuntimeContext<Transaction>,
       if (!(await ensure(() => dueAtMs)) && !timers) await warnOfNone();
     },
     /** Like `at`, for work that does not need to be on time, and without the warning. */
-    next: async (dueAtMs: number, isNameUsed: boolean): Promise<void> => void (await ensure(() => dueAtMs, isNameUsed)),
+    next: async (dueAtMs: number, isNameUsed: boolean): Promise<void> =>
+      void (await ensure(() => dueAtMs, isNameUsed)),
     /** For work that is due. @returns whether a wake-up or a timer follows */
     now: async (): Promise<boolean> => (await ensure(() => 0)) || timers !== undefined,
     /** For a caller whose work is done, and which must not fail just because the wake-up failed. */
     orNextTick: (waking: Promise<void>): Promise<void> =>
       waking.catch((error: unknown) =>
-        log.error({ subscription, reason: textOf(error) }, 'wake-up not created; the next tick finishes what is left'),
+        log.error(
+          { subscription, reason: textOf(error) },
+          'wake-up not created; the next tick finishes what is left',
+        ),
       ),
     /** Schedules a pass to look for unfinished work soon. */
     check: async (): Promise<void> => void (await ensure(checkTimeOf)),

@@ -5,35 +5,69 @@ import type { RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
-import { type Program, readSettings, type SettingName, type Settings, settings as table } from './settings.ts';
+import {
+  type Program,
+  readSettings,
+  type SettingName,
+  type Settings,
+  settings as table,
+} from './settings.ts';
 
 /** The differences between a deployed function and `connect`. */
 export type Preset = {
   /** Defaults of numeric options, by the names of their variables. */
   readonly defaults: Environment;
-  /** Whether it takes its numeric options from the environment, and rejects an invalid variable that only other programs use. */
+  /**
+   * Whether it takes its numeric options from the environment, and rejects an invalid variable that
+   * only other programs use.
+   */
   readonly ownsEnvironment: boolean;
   /** Whether a store must respond when it is opened. */
   readonly checksStores: boolean;
-  /** Whether the store of dedup records must also pass its self-test, which writes a probe record. */
+  /**
+   * Whether the store of dedup records must also pass its self-test, which writes a probe record.
+   */
   readonly writesProbes: boolean;
-  /** Whether timers run the relay and other background work. A function has no CPU between requests. */
+  /**
+   * Whether timers run the relay and other background work. A function has no CPU between requests.
+   */
   readonly hasTimers: boolean;
-  /** Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and releases delayed messages itself. */
+  /**
+   * Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and
+   * releases delayed messages itself.
+   */
   readonly setsUpEmulator: boolean;
-  /** Whether dead letters are records in the store. A pushed function has no process that could run their retries. */
+  /**
+   * Whether dead letters are records in the store. A pushed function has no process that could run
+   * their retries.
+   */
   readonly recordsDeadLetters: boolean;
-  /** What happens to a dead letter without a record and a topic: it is logged and acked, or stays where it is. */
+  /**
+   * What happens to a dead letter without a record and a topic: it is logged and acked, or stays
+   * where it is.
+   */
   readonly withoutDeadLetterTopic: 'drop' | 'keep';
   /** Where messages wait if they arrive faster than their stream is processed. */
   readonly bursts: 'park' | 'wait';
-  /** Whether a delayed message may go to any topic: true if the program chooses the topic, false if a publisher does. */
+  /**
+   * Whether a delayed message may go to any topic: true if the program chooses the topic, false if
+   * a publisher does.
+   */
   readonly allowsAnyTarget: boolean;
-  /** Whether a handler's `send` is `publish` in its transaction. Otherwise it is the low-level outbox: no sequence numbers, no delay ledger. */
+  /**
+   * Whether a handler's `send` is `publish` in its transaction. Otherwise it is the low-level
+   * outbox: no sequence numbers, no delay ledger.
+   */
   readonly sendsByPublish: boolean;
-  /** Whether any error with one of the toolkit's codes has that code's effect, or only a `ToolkitError`. A sink module may be unable to import it. */
+  /**
+   * Whether any error with one of the toolkit's codes has that code's effect, or only a
+   * `ToolkitError`. A sink module may be unable to import it.
+   */
   readonly trustsErrorCodes: boolean;
-  /** Whether its release service is deployed on App Engine unless it has a URL, and accepts the tokens of a Cloud Tasks emulator. */
+  /**
+   * Whether its release service is deployed on App Engine unless it has a URL, and accepts the
+   * tokens of a Cloud Tasks emulator.
+   */
   readonly isDeployedRelease: boolean;
 };
 
@@ -81,7 +115,13 @@ const postgresLocation = ['DATABASE_URL', 'DATABASE_SCHEMA'] as const;
 const command = [...location, ...postgresLocation, 'PROBE_TIMEOUT_MS'] as const;
 const deployable = [...command, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
 const keys = ['STORE', 'REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE'] as const;
-const tasks = ['TASK_QUEUES', 'FINAL_TOPIC', 'RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const;
+const tasks = [
+  'TASK_QUEUES',
+  'FINAL_TOPIC',
+  'RELEASE_SERVICE',
+  'RELEASE_URL',
+  'RELEASE_ACCOUNT',
+] as const;
 const dedup = [
   ...deployable,
   ...keys,
@@ -95,10 +135,25 @@ const release = {
 } as const;
 
 /** The preset of each program, and the variables that have an effect on it. */
-export const programs: Readonly<Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>> = {
+export const programs: Readonly<
+  Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>
+> = {
   dedup: { preset: presets.function, variables: dedup },
-  fifo: { preset: presets.function, variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))] },
-  delay: { preset: presets.function, variables: [...deployable, ...tasks, 'SUBSCRIPTION', 'TARGET_TOPICS', 'DELAY_LEDGER', 'DELAY_MODE'] },
+  fifo: {
+    preset: presets.function,
+    variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))],
+  },
+  delay: {
+    preset: presets.function,
+    variables: [
+      ...deployable,
+      ...tasks,
+      'SUBSCRIPTION',
+      'TARGET_TOPICS',
+      'DELAY_LEDGER',
+      'DELAY_MODE',
+    ],
+  },
   appengine: release,
   release: { ...release, variables: [...release.variables, 'DRAINING_RELEASE_URL'] },
   // On Postgres it releases delayed messages too.
@@ -118,7 +173,10 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
     variables: [...command, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   // `doctor` reports an unreachable store and continues.
-  doctor: { preset: { ...presets.function, checksStores: false, writesProbes: false }, variables: all },
+  doctor: {
+    preset: { ...presets.function, checksStores: false, writesProbes: false },
+    variables: all,
+  },
   connect: {
     preset: presets.connect,
     variables: [
@@ -134,11 +192,26 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
   },
   console: {
     preset: presets.connect,
-    variables: [...location, ...postgresLocation, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC', 'DEDUP_KEY'],
+    variables: [
+      ...location,
+      ...postgresLocation,
+      ...keys,
+      ...tasks,
+      'CONSUMER',
+      'DEAD_LETTER_TOPIC',
+      'DEDUP_KEY',
+    ],
   },
 };
 
-const servicePrograms: readonly Program[] = ['connect', 'dedup', 'fifo', 'delay', 'appengine', 'release'];
+const servicePrograms: readonly Program[] = [
+  'connect',
+  'dedup',
+  'fifo',
+  'delay',
+  'appengine',
+  'release',
+];
 
 /** The `host:port` of each emulator; a service without one is Google Cloud's. */
 type Emulators = { readonly [Service in 'pubsub' | 'firestore' | 'tasks']: string | undefined };
@@ -176,7 +249,10 @@ export type Config = ReturnType<typeof configOf>;
 export function configOf(program: Program, environment: Environment, overrides: Overrides = {}) {
   const { preset, variables } = programs[program];
   if (preset.ownsEnvironment) readSettings(program, environment);
-  const settings: Settings = readSettings(program, Object.fromEntries(variables.map((name) => [name, environment[name]])));
+  const settings: Settings = readSettings(
+    program,
+    Object.fromEntries(variables.map((name) => [name, environment[name]])),
+  );
   const {
     GOOGLE_CLOUD_PROJECT: projectId,
     FINAL_TOPIC,
@@ -191,13 +267,21 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const isLocal = preset.setsUpEmulator && emulators.pubsub !== undefined;
   const full = (topic: string) => fullTopicName(topic, projectId);
   const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
-  const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
+  const release: ReleaseTarget = RELEASE_URL
+    ? { url: RELEASE_URL, account: RELEASE_ACCOUNT }
+    : { service: RELEASE_SERVICE || undefined };
   // `connect` takes its database from its options alone.
-  const postgres = overrides.postgres ?? (overrides.database || program === 'connect' ? undefined : explicitPostgresOf(environment));
-  const database: 'firestore' | 'postgres' = overrides.database || postgres ? 'postgres' : 'firestore';
+  const postgres =
+    overrides.postgres ??
+    (overrides.database || program === 'connect' ? undefined : explicitPostgresOf(environment));
+  const database: 'firestore' | 'postgres' =
+    overrides.database || postgres ? 'postgres' : 'firestore';
   const isPostgres = database === 'postgres';
-  if (isPostgres && numbering === 'compact') throw invalid('numbering is "compact", which only Firestore supports; remove the option');
-  const hasQueue = isLocal ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0) : queues.length > 0;
+  if (isPostgres && numbering === 'compact')
+    throw invalid('numbering is "compact", which only Firestore supports; remove the option');
+  const hasQueue = isLocal
+    ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0)
+    : queues.length > 0;
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   return {
@@ -208,7 +292,10 @@ export function configOf(program: Program, environment: Environment, overrides: 
     service: { program, ...serviceNameOf(environment) },
     projectId,
     emulators,
-    /** The data is an emulator's and Cloud Tasks is not. Such data must not trigger calls to Google Cloud. */
+    /**
+     * The data is an emulator's and Cloud Tasks is not. Such data must not trigger calls to Google
+     * Cloud.
+     */
     lacksTasksEmulator: !emulators.tasks && Boolean(emulators.pubsub || emulators.firestore),
     /** On an emulator that the runtime sets up itself. */
     isLocal,
@@ -229,23 +316,36 @@ export function configOf(program: Program, environment: Environment, overrides: 
       (!overrides.redis && typeof overrides.store !== 'object'),
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
     deadLetters: {
-      /** Whether they are always stored. With keys outside the database, `storesDeadLetters` of the context decides. */
+      /**
+       * Whether they are always stored. With keys outside the database, `storesDeadLetters` of the
+       * context decides.
+       */
       records: preset.recordsDeadLetters && (keyStore === 'database' || keyStore === 'two-tier'),
       keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
     },
     /** Whether a stored failure has the message and stack of its error. */
     errorDetails: overrides.errorDetails ?? settings.ERROR_DETAILS === 'on',
     mayCreate: overrides.create ?? isLocal,
-    /** Whether this process finishes, in the background, what transactions and other processes left. */
+    /**
+     * Whether this process finishes, in the background, what transactions and other processes left.
+     */
     relays: preset.hasTimers && overrides.relay !== false,
     numbering,
     platform: platformOf(environment, overrides, emulators),
     push: {
-      token: PUSH_AUDIENCE && PUSH_ACCOUNT ? { audience: PUSH_AUDIENCE, account: PUSH_ACCOUNT } : undefined,
-      certsUrl: isLocal ? `http://${emulators.tasks ?? emulators.pubsub}/oauth2/v3/certs` : undefined,
+      token:
+        PUSH_AUDIENCE && PUSH_ACCOUNT
+          ? { audience: PUSH_AUDIENCE, account: PUSH_ACCOUNT }
+          : undefined,
+      certsUrl: isLocal
+        ? `http://${emulators.tasks ?? emulators.pubsub}/oauth2/v3/certs`
+        : undefined,
     },
     delays: {
-      queues: queues.length === 0 && isLocal ? [`projects/${projectId}/locations/local/queues/ptk`] : queues,
+      queues:
+        queues.length === 0 && isLocal
+          ? [`projects/${projectId}/locations/local/queues/ptk`]
+          : queues,
       /** The queues set by a variable or an option. */
       namedQueues: queues,
       /** Whether it can create Cloud Tasks for its own messages. */
@@ -259,11 +359,22 @@ export function configOf(program: Program, environment: Environment, overrides: 
       finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
       targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
       release: overrides.release ?? release,
-      /** Whether it creates the tasks that publishers did not create: never on Google Cloud for an emulator's data, nor in a `connect` without queues. */
-      mayCreateTasks: Boolean(emulators.tasks) || (!emulators.pubsub && !emulators.firestore && (queues.length > 0 || !preset.hasTimers)),
-      /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
+      /**
+       * Whether it creates the tasks that publishers did not create: never on Google Cloud for an
+       * emulator's data, nor in a `connect` without queues.
+       */
+      mayCreateTasks:
+        Boolean(emulators.tasks) ||
+        (!emulators.pubsub && !emulators.firestore && (queues.length > 0 || !preset.hasTimers)),
+      /**
+       * App Engine removes its own headers from outside requests, so there they prove that a task
+       * is calling.
+       */
       isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
-      /** Whether its release service is deployed elsewhere on Google Cloud, and this program's database was not set explicitly. */
+      /**
+       * Whether its release service is deployed elsewhere on Google Cloud, and this program's
+       * database was not set explicitly.
+       */
       mayMissRelease:
         !preset.isDeployedRelease &&
         !isPostgres &&
@@ -272,22 +383,31 @@ export function configOf(program: Program, environment: Environment, overrides: 
         !environment.FIRESTORE_DATABASE &&
         !overrides.firestore,
       /** The URL of the public keys for task tokens, if they are not Google's. */
-      certsUrl: (preset.isDeployedRelease || isLocal) && emulators.tasks ? `http://${emulators.tasks}/oauth2/v3/certs` : undefined,
+      certsUrl:
+        (preset.isDeployedRelease || isLocal) && emulators.tasks
+          ? `http://${emulators.tasks}/oauth2/v3/certs`
+          : undefined,
     },
   };
 }
 
-/** No variable shows whether a Cloud Run service has instance-based billing, so only the option `cpu` can. */
+/**
+ * No variable shows whether a Cloud Run service has instance-based billing, so only the option
+ * `cpu` can.
+ */
 function platformOf(
   { K_SERVICE, K_REVISION, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Environment,
   { cpu }: Overrides,
   emulators: Emulators,
 ) {
-  const isThrottled = cpu === undefined ? Boolean(K_SERVICE || FUNCTION_TARGET) : cpu === 'requests';
+  const isThrottled =
+    cpu === undefined ? Boolean(K_SERVICE || FUNCTION_TARGET) : cpu === 'requests';
   return {
     cpu,
     /** The Cloud Run service and revision, if the environment provides them. */
-    deployment: [K_SERVICE || CLOUD_RUN_WORKER_POOL, K_REVISION].filter(Boolean).join(', revision '),
+    deployment: [K_SERVICE || CLOUD_RUN_WORKER_POOL, K_REVISION]
+      .filter(Boolean)
+      .join(', revision '),
     isFunction: Boolean(FUNCTION_TARGET),
     /** The process has CPU only during requests, as far as is known. */
     isThrottled,
@@ -300,8 +420,14 @@ function platformOf(
 
 /** The service name and revision on Cloud Run, Cloud Functions and App Engine; empty elsewhere. */
 const serviceNameOf = (environment: Environment) => ({
-  name: environment.K_SERVICE || environment.CLOUD_RUN_WORKER_POOL || environment.CLOUD_RUN_JOB || environment.GAE_SERVICE || '',
-  revision: environment.K_REVISION || environment.CLOUD_RUN_REVISION || environment.GAE_VERSION || '',
+  name:
+    environment.K_SERVICE ||
+    environment.CLOUD_RUN_WORKER_POOL ||
+    environment.CLOUD_RUN_JOB ||
+    environment.GAE_SERVICE ||
+    '',
+  revision:
+    environment.K_REVISION || environment.CLOUD_RUN_REVISION || environment.GAE_VERSION || '',
 });
 
 const listOf = (text: string): readonly string[] => text.split(',').filter((item) => item !== '');

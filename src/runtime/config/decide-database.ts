@@ -5,7 +5,10 @@ import { schemaName, schemaNameRule } from '../../shared/postgres/options.ts';
 import { withoutSecret } from './settings.ts';
 
 /** `--database-url` and `--database-schema`. */
-export type DatabaseFlags = { readonly url?: string | undefined; readonly schema?: string | undefined };
+export type DatabaseFlags = {
+  readonly url?: string | undefined;
+  readonly schema?: string | undefined;
+};
 
 export type PostgresAddress = { readonly url: string; readonly schema: string };
 
@@ -14,11 +17,19 @@ export type DatabaseProbe = 'schema' | 'no schema' | 'no driver' | 'unreachable,
 
 export type DatabaseChoice =
   | { readonly database: 'firestore'; readonly warning?: string }
-  /** `isImplied`: DATABASE_URL is the only sign of Postgres, and a program may set it for its own data. */
-  | { readonly database: 'postgres'; readonly address: PostgresAddress; readonly isImplied: boolean };
+  /**
+   * `isImplied`: DATABASE_URL is the only sign of Postgres, and a program may set it for its own
+   * data.
+   */
+  | {
+      readonly database: 'postgres';
+      readonly address: PostgresAddress;
+      readonly isImplied: boolean;
+    };
 
 const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
-const storeOf = (environment: Environment): string => trimAndUnquote(environment.STORE ?? '').toLowerCase();
+const storeOf = (environment: Environment): string =>
+  trimAndUnquote(environment.STORE ?? '').toLowerCase();
 
 const givenSchema = (environment: Environment, flags: DatabaseFlags): string =>
   flags.schema ?? (trimAndUnquote(environment.DATABASE_SCHEMA ?? '') || defaultSchema);
@@ -28,30 +39,48 @@ export function schemaOf(environment: Environment, flags: DatabaseFlags): string
   const schema = givenSchema(environment, flags);
   if (schemaName.test(schema)) return schema;
   const name = flags.schema === undefined ? 'DATABASE_SCHEMA' : '--database-schema';
-  throw invalid(`${name} is ${JSON.stringify(withoutSecret(schema))}; it must be ${schemaNameRule}`);
+  throw invalid(
+    `${name} is ${JSON.stringify(withoutSecret(schema))}; it must be ${schemaNameRule}`,
+  );
 }
 
 /** @param askedBy what needs Postgres, for the error @throws INVALID_SETTINGS */
-export function postgresAddressOf(environment: Environment, flags: DatabaseFlags, askedBy: string): PostgresAddress {
+export function postgresAddressOf(
+  environment: Environment,
+  flags: DatabaseFlags,
+  askedBy: string,
+): PostgresAddress {
   const url = trimAndUnquote(flags.url ?? environment.DATABASE_URL ?? '');
   const name = flags.url === undefined ? 'DATABASE_URL' : '--database-url';
-  if (url === '' && flags.url === undefined) throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
-  if (!isPostgresUrl(url)) throw invalid(`${name} is not a Postgres URL; it must begin with postgres:// or postgresql://`);
+  if (url === '' && flags.url === undefined)
+    throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
+  if (!isPostgresUrl(url))
+    throw invalid(`${name} is not a Postgres URL; it must begin with postgres:// or postgresql://`);
   return { url, schema: schemaOf(environment, flags) };
 }
 
 /**
- * Which database a command or the console uses. Errors and warnings never quote the URL, which may hold a password.
+ * Which database a command or the console uses. Errors and warnings never quote the URL, which may
+ * hold a password.
  * @param look absent if the database was not inspected
  * @throws INVALID_SETTINGS if Postgres is asked for without a usable URL
  */
-export function decideDatabase(environment: Environment, flags: DatabaseFlags = {}, look?: DatabaseProbe): DatabaseChoice {
+export function decideDatabase(
+  environment: Environment,
+  flags: DatabaseFlags = {},
+  look?: DatabaseProbe,
+): DatabaseChoice {
   const store = storeOf(environment);
   const askedBy =
     (flags.url !== undefined && '--database-url') ||
     (store === 'postgres' && 'STORE=postgres') ||
     (flags.schema !== undefined && '--database-schema');
-  if (askedBy) return { database: 'postgres', address: postgresAddressOf(environment, flags, askedBy), isImplied: false };
+  if (askedBy)
+    return {
+      database: 'postgres',
+      address: postgresAddressOf(environment, flags, askedBy),
+      isImplied: false,
+    };
   const url = trimAndUnquote(environment.DATABASE_URL ?? '');
   if (url === '' || store === 'firestore') return { database: 'firestore' };
 
@@ -61,26 +90,51 @@ export function decideDatabase(environment: Environment, flags: DatabaseFlags = 
     database: 'firestore',
     warning: `DATABASE_URL is ignored and Firestore is used, because ${why}. For Postgres, ${fix}; for Firestore without this warning, ${silence}`,
   });
-  if (!isPostgresUrl(url)) return ignored('it is not a Postgres URL', 'use a URL that begins with postgres://');
-  if (trimAndUnquote(environment.FIRESTORE_DATABASE ?? '') !== '') return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
+  if (!isPostgresUrl(url))
+    return ignored('it is not a Postgres URL', 'use a URL that begins with postgres://');
+  if (trimAndUnquote(environment.FIRESTORE_DATABASE ?? '') !== '')
+    return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
   const schema = givenSchema(environment, flags);
-  if (!schemaName.test(schema)) return ignored('DATABASE_SCHEMA is not a valid schema name for the toolkit', 'pass --database-schema');
+  if (!schemaName.test(schema))
+    return ignored(
+      'DATABASE_SCHEMA is not a valid schema name for the toolkit',
+      'pass --database-schema',
+    );
   if (look === 'unreachable, data in Firestore')
-    return ignored('that database cannot be reached and Firestore holds toolkit data', 'set STORE=postgres');
-  if (look === 'no driver') return ignored('the package pg is not installed', 'run `npm install pg`');
-  if (look === 'no schema') return ignored(`that database has no toolkit schema ${schema}`, 'run `npx pubsub-toolkit migrate`');
+    return ignored(
+      'that database cannot be reached and Firestore holds toolkit data',
+      'set STORE=postgres',
+    );
+  if (look === 'no driver')
+    return ignored('the package pg is not installed', 'run `npm install pg`');
+  if (look === 'no schema')
+    return ignored(
+      `that database has no toolkit schema ${schema}`,
+      'run `npx pubsub-toolkit migrate`',
+    );
   return { database: 'postgres', address: { url, schema }, isImplied: true };
 }
 
 /** The database of a deployable, which only `STORE=postgres` switches. @throws INVALID_SETTINGS */
 export const explicitPostgresOf = (environment: Environment): PostgresAddress | undefined =>
-  storeOf(environment) === 'postgres' ? postgresAddressOf(environment, {}, 'STORE=postgres') : undefined;
+  storeOf(environment) === 'postgres'
+    ? postgresAddressOf(environment, {}, 'STORE=postgres')
+    : undefined;
 
-/** The URL without its password and its parameters, which may hold secrets too; `undefined` if it cannot be parsed. */
+/**
+ * The URL without its password and its parameters, which may hold secrets too; `undefined` if it
+ * cannot be parsed.
+ */
 export function publicUrlOf(url: string): string | undefined {
   const parsed = URL.parse(url);
   // An unescaped `/`, `?` or `#` in a password moves the rest of it out of the authority.
   if (!parsed || `${parsed.pathname}${parsed.search}${parsed.hash}`.includes('@')) return undefined;
-  const kept = [...parsed.searchParams].filter(([name]) => ['host', 'port', 'user', 'sslmode'].includes(name));
-  return Object.assign(parsed, { password: '', hash: '', search: new URLSearchParams(kept).toString() }).href;
+  const kept = [...parsed.searchParams].filter(([name]) =>
+    ['host', 'port', 'user', 'sslmode'].includes(name),
+  );
+  return Object.assign(parsed, {
+    password: '',
+    hash: '',
+    search: new URLSearchParams(kept).toString(),
+  }).href;
 }

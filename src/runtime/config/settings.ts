@@ -1,5 +1,10 @@
 import { invalid } from '../../shared/core/errors.ts';
-import { accountName, queuePattern as queue, topicPattern as topic, topicName } from '../../shared/core/names.ts';
+import {
+  accountName,
+  queuePattern as queue,
+  topicPattern as topic,
+  topicName,
+} from '../../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
@@ -36,13 +41,18 @@ type Setting = {
   /** Surrounding white space and quotes are part of the value. */
   readonly isVerbatim?: true;
   readonly pattern?: RegExp;
-  /** A program may have this variable for its own data, so it is validated only where it is used. */
+  /**
+   * A program may have this variable for its own data, so it is validated only where it is used.
+   */
   readonly isShared?: true;
 };
 
 const origin = /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\]))(:\d{1,5})?$/;
 
-/** Every string setting of the deployables (**wire**). Numeric settings are in the option tables of their features. */
+/**
+ * Every string setting of the deployables (**wire**). Numeric settings are in the option tables of
+ * their features.
+ */
 export const settings = {
   GOOGLE_CLOUD_PROJECT: {
     about: 'The Google Cloud project of all resources.',
@@ -67,12 +77,17 @@ export const settings = {
     pattern: /^[\w-]{0,64}$/,
   },
   DATABASE_URL: {
-    about: 'The URL of the Postgres database, which may include a user and password. A deployable uses it only with `STORE=postgres`.',
+    about:
+      'The URL of the Postgres database, which may include a user and password. A deployable uses it only with `STORE=postgres`.',
     isShared: true,
   },
-  DATABASE_SCHEMA: { about: "The Postgres schema of the toolkit's tables; `pubsub_toolkit` if unset.", isShared: true },
+  DATABASE_SCHEMA: {
+    about: "The Postgres schema of the toolkit's tables; `pubsub_toolkit` if unset.",
+    isShared: true,
+  },
   CONSUMER: {
-    about: 'The deduplication scope: keys and stream positions are stored under this name. Give each consumer a different name.',
+    about:
+      'The deduplication scope: keys and stream positions are stored under this name. Give each consumer a different name.',
     requiredBy: ['dedup', 'fifo'],
     // Normalising the name would orphan existing keys and cursors.
     isVerbatim: true,
@@ -121,22 +136,26 @@ export const settings = {
     pattern: /^(data|message|none|payload:.+)$/s,
   },
   DEDUP_MISSING_KEY: {
-    about: 'Whether a message without the configured key becomes a dead letter, or runs without deduplication.',
+    about:
+      'Whether a message without the configured key becomes a dead letter, or runs without deduplication.',
     default: 'dead-letter',
     oneOf: ['dead-letter', 'run'],
   },
   DEDUP_ON_OUTAGE: {
-    about: 'While the store is down, messages are nacked (`closed`) or run without deduplication (`open`).',
+    about:
+      'While the store is down, messages are nacked (`closed`) or run without deduplication (`open`).',
     default: 'closed',
     oneOf: ['closed', 'open'],
   },
   DEDUP_EFFECTS: {
-    about: "With `external`, a crashed attempt is not repeated until the module sink's `reconcile` export has determined its outcome.",
+    about:
+      "With `external`, a crashed attempt is not repeated until the module sink's `reconcile` export has determined its outcome.",
     default: 'internal',
     oneOf: ['internal', 'external'],
   },
   FIFO_EARLY: {
-    about: 'An early message is stored until its turn and acked (`park`), or nacked, which uses a delivery attempt each time (`nack`).',
+    about:
+      'An early message is stored until its turn and acked (`park`), or nacked, which uses a delivery attempt each time (`nack`).',
     default: 'park',
     oneOf: ['park', 'nack'],
   },
@@ -147,7 +166,8 @@ export const settings = {
     oneOf: ['block', 'dead-letter', 'divert'],
   },
   FIFO_LANE_TOPIC: {
-    about: "The name of the diversion topic, which receives a diverted stream's messages in order (`FIFO_ON_POISON=divert`).",
+    about:
+      "The name of the diversion topic, which receives a diverted stream's messages in order (`FIFO_ON_POISON=divert`).",
     pattern: topicName,
   },
   FIFO_ON_NEW_EPOCH: {
@@ -157,13 +177,15 @@ export const settings = {
     oneOf: ['block', 'follow'],
   },
   FIFO_START_AT: {
-    about: 'The sequence number at which the consumer starts a stream that it has not seen before, or `first-seen`.',
+    about:
+      'The sequence number at which the consumer starts a stream that it has not seen before, or `first-seen`.',
     default: '1',
     hasKind: true,
     pattern: /^([1-9]\d{0,14}|first-seen)$/,
   },
   FIFO_ON_GAP: {
-    about: 'Whether a missing sequence number without an outbox entry (from a publisher in `direct` mode) is reported or skipped.',
+    about:
+      'Whether a missing sequence number without an outbox entry (from a publisher in `direct` mode) is reported or skipped.',
     default: 'report',
     oneOf: ['report', 'skip'],
   },
@@ -173,10 +195,15 @@ export const settings = {
     hasKind: true,
     pattern: /^rediss?:\/\/./,
   },
-  REDIS_CLUSTER: { about: 'Whether `REDIS_URL` is a node of a cluster.', default: 'off', oneOf: ['on', 'off'] },
+  REDIS_CLUSTER: {
+    about: 'Whether `REDIS_URL` is a node of a cluster.',
+    default: 'off',
+    oneOf: ['on', 'off'],
+  },
   REDIS_CA_FILE: { about: "The PEM file of the CA that signed the Redis server's certificate." },
   TASK_QUEUES: {
-    about: 'Full names of the queues that hold delayed messages, comma-separated: `projects/P/locations/L/queues/Q`.',
+    about:
+      'Full names of the queues that hold delayed messages, comma-separated: `projects/P/locations/L/queues/Q`.',
     requiredBy: ['delay', 'appengine', 'release'],
     isList: true,
     pattern: new RegExp(`^${queue}(,${queue})*$`),
@@ -194,7 +221,8 @@ export const settings = {
     oneOf: ['ids', 'all'],
   },
   DELAY_MODE: {
-    about: 'Whether a task calls the release service (`handler`), or publishes directly as `RELEASE_ACCOUNT` (`handler-less`).',
+    about:
+      'Whether a task calls the release service (`handler`), or publishes directly as `RELEASE_ACCOUNT` (`handler-less`).',
     default: 'handler',
     oneOf: ['handler', 'handler-less'],
   },
@@ -212,10 +240,14 @@ export const settings = {
   },
   RELEASE_ACCOUNT: {
     requiredBy: ['release'],
-    about: 'The email address of the service account that tasks authenticate as, with `RELEASE_URL` or `DELAY_MODE=handler-less`.',
+    about:
+      'The email address of the service account that tasks authenticate as, with `RELEASE_URL` or `DELAY_MODE=handler-less`.',
     pattern: accountName,
   },
-  PUSH_AUDIENCE: { about: 'Audience of the OIDC tokens that `receive` and `work` accept, with `PUSH_ACCOUNT`.', pattern: /^\S+$/ },
+  PUSH_AUDIENCE: {
+    about: 'Audience of the OIDC tokens that `receive` and `work` accept, with `PUSH_ACCOUNT`.',
+    pattern: /^\S+$/,
+  },
   PUSH_ACCOUNT: {
     about: 'Service account whose OIDC tokens `receive` and `work` accept, with `PUSH_AUDIENCE`.',
     pattern: accountName,
@@ -226,7 +258,8 @@ export const settings = {
     pattern: /^[a-z][a-z0-9-]{0,62}$/,
   },
   TARGET_TOPICS: {
-    about: 'Topics that a message may name in `ptk-target` instead of `FINAL_TOPIC`, comma-separated.',
+    about:
+      'Topics that a message may name in `ptk-target` instead of `FINAL_TOPIC`, comma-separated.',
     isList: true,
     pattern: new RegExp(`^${topic}(,${topic})*$`),
   },
@@ -236,24 +269,35 @@ export const settings = {
     pattern: topicName,
   },
   PROBE_TOPIC: {
-    about: 'Topic for the probes of `doctor --live`, with `probe` in its name and one pull subscription of the same name.',
+    about:
+      'Topic for the probes of `doctor --live`, with `probe` in its name and one pull subscription of the same name.',
     pattern: topicName,
   },
   PROBE_TIMEOUT_MS: {
-    about: 'How long the check at startup, and each request of `doctor`, waits for a service: a whole number of ms from 1 to 999999.',
+    about:
+      'How long the check at startup, and each request of `doctor`, waits for a service: a whole number of ms from 1 to 999999.',
     default: '5000',
     pattern: /^[1-9]\d{0,5}$/,
   },
   ERROR_DETAILS: {
-    about: "Whether stored failures include the message and stack trace of the handler's error, which may contain payload data.",
+    about:
+      "Whether stored failures include the message and stack trace of the handler's error, which may contain payload data.",
     default: 'off',
     oneOf: ['on', 'off'],
   },
-  LOG_LEVEL: { about: 'The minimum severity that is logged.', default: 'info', oneOf: ['debug', 'info', 'warn', 'error'] },
+  LOG_LEVEL: {
+    about: 'The minimum severity that is logged.',
+    default: 'info',
+    oneOf: ['debug', 'info', 'warn', 'error'],
+  },
 } as const satisfies Record<string, Setting>;
 
 /** Values that make no sense in inbox mode, where the effect and the record commit together. */
-const leaseModeOnly = { DEDUP_MISSING_KEY: 'run', DEDUP_ON_OUTAGE: 'open', DEDUP_EFFECTS: 'external' };
+const leaseModeOnly = {
+  DEDUP_MISSING_KEY: 'run',
+  DEDUP_ON_OUTAGE: 'open',
+  DEDUP_EFFECTS: 'external',
+};
 
 export type SettingName = keyof typeof settings;
 export type Settings = { readonly [Name in SettingName]: string };
@@ -268,7 +312,9 @@ export function readSettings(program: Program, environment: Environment): Settin
     const given = environment[name] ?? '';
     const value = normalise(setting, given) || setting.default || '';
     if (value === '' && setting.requiredBy?.includes(program))
-      throw invalid(`${name} is not set; ${programNames[program] ?? program} needs it. ${setting.about}`);
+      throw invalid(
+        `${name} is not set; ${programNames[program] ?? program} needs it. ${setting.about}`,
+      );
     if (!setting.isVerbatim && !setting.isShared && trailingComment.test(value))
       throw invalid(
         `${name} is "${withoutSecret(value).replace(/#.*/s, '#…')}": the # comment was read as part of the value; remove the comment`,
@@ -276,7 +322,9 @@ export function readSettings(program: Program, environment: Environment): Settin
     if (value !== '' && setting.oneOf && !setting.oneOf.includes(value))
       throw invalid(`${name} is "${given}"; it must be one of ${setting.oneOf.join(', ')}`);
     if (value !== '' && setting.pattern && !setting.pattern.test(value))
-      throw invalid(`${name} is "${withoutSecret(value)}", which has an invalid format. ${setting.about}`);
+      throw invalid(
+        `${name} is "${withoutSecret(value)}", which has an invalid format. ${setting.about}`,
+      );
     values[name] = value;
   }
   if (values.FIFO_ON_POISON === 'divert' && values.FIFO_LANE_TOPIC === '')
@@ -287,12 +335,21 @@ export function readSettings(program: Program, environment: Environment): Settin
   ] as const)
     if (value && values[name] === value && values.RELEASE_ACCOUNT === '')
       throw invalid(`RELEASE_ACCOUNT is not set; ${name}=${value} needs it`);
-  if (values.DELAY_MODE === 'handler-less' && environment.DELAY_LEDGER && values.DELAY_LEDGER === 'all')
-    throw invalid('DELAY_LEDGER=all needs DELAY_MODE=handler: a task that publishes directly does not check the ledger');
+  if (
+    values.DELAY_MODE === 'handler-less' &&
+    environment.DELAY_LEDGER &&
+    values.DELAY_LEDGER === 'all'
+  )
+    throw invalid(
+      'DELAY_LEDGER=all needs DELAY_MODE=handler: a task that publishes directly does not check the ledger',
+    );
   const usesRedis = values.STORE === 'redis' || values.STORE === 'two-tier';
-  if (usesRedis && values.REDIS_URL === '') throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
+  if (usesRedis && values.REDIS_URL === '')
+    throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
   if (usesRedis && values.DEDUP_MODE === 'inbox')
-    throw invalid('DEDUP_MODE=inbox needs STORE=firestore or postgres: effect and record commit in one transaction');
+    throw invalid(
+      'DEDUP_MODE=inbox needs STORE=firestore or postgres: effect and record commit in one transaction',
+    );
   if (values.DEDUP_MODE === 'inbox')
     for (const [name, value] of Object.entries(leaseModeOnly))
       if (values[name] === value)
@@ -302,10 +359,16 @@ export function readSettings(program: Program, environment: Environment): Settin
   return values as Settings;
 }
 
-/** A trailing comment left by an env file parser that does not support them. A `#` after a quote or bracket belongs to a JSONPath. */
+/**
+ * A trailing comment left by an env file parser that does not support them. A `#` after a quote or
+ * bracket belongs to a JSONPath.
+ */
 const trailingComment = /^[^\s'"[]*\s+#/;
 
-/** A warning if the consumer name looks mistyped. The name is still used unchanged, because keys may already be stored under it. */
+/**
+ * A warning if the consumer name looks mistyped. The name is still used unchanged, because keys may
+ * already be stored under it.
+ */
 export function consumerNameWarning({ CONSUMER }: Pick<Settings, 'CONSUMER'>): string | undefined {
   if (CONSUMER === trimAndUnquote(CONSUMER)) return undefined;
   return `CONSUMER is ${JSON.stringify(CONSUMER)}, white space and quotes included: keys are stored under that exact name, and are not found if you change it`;
@@ -329,4 +392,5 @@ const booleanAliases: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Redacts the password or token that a URL may contain, even if the URL is malformed. */
-export const withoutSecret = (text: string): string => text.replace(/^.*@/s, '…@').replace(/(\?[^=]*=).*$/s, '$1…');
+export const withoutSecret = (text: string): string =>
+  text.replace(/^.*@/s, '…@').replace(/(\?[^=]*=).*$/s, '$1…');

@@ -4,7 +4,12 @@ import { createAdmission } from '../../shared/execution/admission.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { type ShadowCounts, type SlotLimits, type SubscriptionHealth, slotStateOf } from './health.ts';
+import {
+  type ShadowCounts,
+  type SlotLimits,
+  type SubscriptionHealth,
+  slotStateOf,
+} from './health.ts';
 
 export type Controls = {
   pause(): void;
@@ -16,7 +21,10 @@ export type Controls = {
 /** The controls of a subscription that never started pulling. */
 export const noControls: Controls = { pause() {}, resume() {}, health: () => undefined };
 
-/** Half of the time that a transport gives a handler after aborting its signal. The rest is for recording the attempt. */
+/**
+ * Half of the time that a transport gives a handler after aborting its signal. The rest is for
+ * recording the attempt.
+ */
 const stopMs = 500;
 
 /** The rate, pause and health of one subscription. Call it in the async context of `subscribe`. */
@@ -39,7 +47,10 @@ export function createControls(
     batches,
     scope: captureScope(),
     pace: rate && { ...rate, running: () => calls.running.size },
-    /** Resolves to the result of work that needs a concurrency slot, or to `undefined` on a pause, during which no slot is granted. */
+    /**
+     * Resolves to the result of work that needs a concurrency slot, or to `undefined` on a pause,
+     * during which no slot is granted.
+     */
     unlessPaused<T>(work: Promise<T>): Promise<T | undefined> {
       const { promise, resolve, reject } = Promise.withResolvers<T | undefined>();
       if (isPaused) resolve(undefined);
@@ -47,7 +58,10 @@ export function createControls(
       work.then(resolve, reject);
       return promise.finally(() => onPause.delete(resolve));
     },
-    /** Call this when the subscription begins to close. @param timeoutMs when the transport aborts the signals */
+    /**
+     * Call this when the subscription begins to close.
+     * @param timeoutMs when the transport aborts the signals
+     */
     close(timeoutMs: number): void {
       isClosing = true;
       admission.close(timeoutMs + stopMs, () => {
@@ -79,8 +93,16 @@ export function createControls(
       health() {
         if (isClosing) return undefined;
         const [fault, counts] = [transport.fault(), shadow()];
-        const state = isPaused ? ({ ok: true, state: 'paused' } as const) : slotStateOf(calls, limits, system.clock.monotonicMs());
-        return { name: subscription, ...state, paused: isPaused, ...(fault && { ...fault, ok: false }), ...(counts && { shadow: counts }) };
+        const state = isPaused
+          ? ({ ok: true, state: 'paused' } as const)
+          : slotStateOf(calls, limits, system.clock.monotonicMs());
+        return {
+          name: subscription,
+          ...state,
+          paused: isPaused,
+          ...(fault && { ...fault, ok: false }),
+          ...(counts && { shadow: counts }),
+        };
       },
     }),
   };

@@ -1,4 +1,11 @@
-import { type DeliveryContext, deadLetter, extendContext, nack, type Verdict, type VerdictHandler } from '../../shared/core/delivery.ts';
+import {
+  type DeliveryContext,
+  deadLetter,
+  extendContext,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+} from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { attribute, hasDueTime, type Message, traceIdOf } from '../../shared/core/message.ts';
 import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
@@ -18,13 +25,22 @@ type DeliveryParts = {
   readonly deliverEarly: boolean | undefined;
 };
 
-/** The back-off of a dead letter that has no topic to go to: it would otherwise be redelivered at once. */
+/**
+ * The back-off of a dead letter that has no topic to go to: it would otherwise be redelivered at
+ * once.
+ */
 const keptMs = 60_000;
 
-const aboutMessage = (message: Message) => ({ messageId: message.messageId, traceId: traceIdOf(message) });
-const nearExpiry = (reason: string) => `it was not handled (${reason}), and the retention of its subscription is about to end`;
+const aboutMessage = (message: Message) => ({
+  messageId: message.messageId,
+  traceId: traceIdOf(message),
+});
+const nearExpiry = (reason: string) =>
+  `it was not handled (${reason}), and the retention of its subscription is about to end`;
 
-/** Takes a subscription's messages to its layers, and decides where those wait that are not done. */
+/**
+ * Takes a subscription's messages to its layers, and decides where those wait that are not done.
+ */
 export function createDelivery(
   { system, log }: Pick<RuntimeContext, 'system' | 'log'>,
   { layers, retries, deadLetters, isExpiring, deliverEarly }: DeliveryParts,
@@ -32,7 +48,10 @@ export function createDelivery(
   const unlessUndeliverable = async (message: Message, verdict: Verdict): Promise<Verdict> => {
     if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
     const { reason, detail } = verdict;
-    log.error({ ...aboutMessage(message), reason, detail }, `message kept on its subscription: it can never be handled, and ${noTopic}`);
+    log.error(
+      { ...aboutMessage(message), reason, detail },
+      `message kept on its subscription: it can never be handled, and ${noTopic}`,
+    );
     return nack('failed', keptMs);
   };
 
@@ -42,31 +61,51 @@ export function createDelivery(
       const place = message.orderingKey === '' ? undefined : await retries.placeOf(message);
       // Protection: no delivery overtakes a stored message of its ordering key.
       const checkOnly = place?.last !== undefined;
-      const refusal = !deliverEarly && hasDueTime(message) ? await waitUntilDue(system.clock, message, context) : undefined;
-      verdict = refusal ?? (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
+      const refusal =
+        !deliverEarly && hasDueTime(message)
+          ? await waitUntilDue(system.clock, message, context)
+          : undefined;
+      verdict =
+        refusal ??
+        (await layers(message, checkOnly ? extendContext(context, { checkOnly }) : context));
       if (verdict.kind === 'nack') verdict = await retries.keep(message, verdict, place);
     } catch (error) {
-      log.warn({ ...aboutMessage(message), reason: textOf(error) }, 'retry not stored, or its wake-up not created; the message is nacked');
+      log.warn(
+        { ...aboutMessage(message), reason: textOf(error) },
+        'retry not stored, or its wake-up not created; the message is nacked',
+      );
       // Protection: a message is acked only if its wait is stored.
       verdict = nack('storeUnavailable', 1_000);
     }
-    // A stream applies `onPoison` to its own failures, and may nack a message for the failure of another one.
-    const isLost = verdict.kind === 'nack' && isExpiring(message, verdict.reason === 'failed' && !(attribute.stream in message.attributes));
-    return unlessUndeliverable(message, isLost ? deadLetter('attempts', nearExpiry(verdict.reason)) : verdict);
+    // A stream applies `onPoison` to its own failures, and may nack a message for the failure of
+    // another one.
+    const isLost =
+      verdict.kind === 'nack' &&
+      isExpiring(message, verdict.reason === 'failed' && !(attribute.stream in message.attributes));
+    return unlessUndeliverable(
+      message,
+      isLost ? deadLetter('attempts', nearExpiry(verdict.reason)) : verdict,
+    );
   };
 
-  const fromStore: VerdictHandler = async (message, context) => unlessUndeliverable(message, await layers(message, context));
+  const fromStore: VerdictHandler = async (message, context) =>
+    unlessUndeliverable(message, await layers(message, context));
   return { fromBroker, fromStore };
 }
 
-/** The attempt limits that come from a subscription, and from the source of a delivery. @param retry the option */
+/**
+ * The attempt limits that come from a subscription, and from the source of a delivery.
+ * @param retry the option
+ */
 export function limitsOf(
   facts: SubscriptionFacts | undefined,
   retry: RetryPolicy | undefined,
   isExpiring: IsExpiring,
 ): Pick<KeyLayerOptions, 'storedRetry' | 'finalPolicyOf'> {
   const { maxDeliveryAttempts: attempts, retryPolicy } = facts ?? {};
-  const backOff = retryPolicy ? { minMs: retryPolicy.minimumSeconds * 1_000, maxMs: retryPolicy.maximumSeconds * 1_000 } : defaultBackOff;
+  const backOff = retryPolicy
+    ? { minMs: retryPolicy.minimumSeconds * 1_000, maxMs: retryPolicy.maximumSeconds * 1_000 }
+    : defaultBackOff;
   const givesUp = (detail: string) => ({ attempts: 1, onExhausted: 'deadLetter', detail }) as const;
   return {
     storedRetry: retry || attempts === undefined ? undefined : { ...backOff, attempts },
@@ -74,8 +113,15 @@ export function limitsOf(
       if (original) return givesUp('its retry failed');
       if (retry) return undefined;
       if (isExpiring({ ...message, publishTimeMs: agedFromMs ?? message.publishTimeMs }, true))
-        return givesUp(agedFromMs === undefined ? nearExpiry('failed') : 'it has failed for as long as its subscription retains messages');
-      const isLastDelivery = agedFromMs === undefined && attempts !== undefined && (message.deliveryAttempt ?? 0) >= attempts;
+        return givesUp(
+          agedFromMs === undefined
+            ? nearExpiry('failed')
+            : 'it has failed for as long as its subscription retains messages',
+        );
+      const isLastDelivery =
+        agedFromMs === undefined &&
+        attempts !== undefined &&
+        (message.deliveryAttempt ?? 0) >= attempts;
       return isLastDelivery ? { attempts: 1, onExhausted: 'leaveToBroker' } : undefined;
     },
   };

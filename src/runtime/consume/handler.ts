@@ -4,7 +4,12 @@ import { runLimitOf } from '../../shared/dedup/dedup.ts';
 import { outboxSender } from '../../shared/dedup/inbox.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
-import { createExecutor, type Executor, type ExecutorOptions, type UserHandler } from '../../shared/execution/executor.ts';
+import {
+  createExecutor,
+  type Executor,
+  type ExecutorOptions,
+  type UserHandler,
+} from '../../shared/execution/executor.ts';
 import type { Sender } from '../../shared/execution/sends.ts';
 import { createOutbox } from '../../shared/outbox/outbox.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -17,7 +22,11 @@ import type { StandardSchema } from './standard-schema.ts';
 import { withValue } from './validation.ts';
 
 /** Writes what a handler sends into its transaction. */
-export type Send<Transaction> = (transaction: Transaction, consumer: string, prepare: () => Prepared) => Promise<Published>;
+export type Send<Transaction> = (
+  transaction: Transaction,
+  consumer: string,
+  prepare: () => Prepared,
+) => Promise<Published>;
 
 /** The executor of a consumer, with the preset's `send` and error rules. */
 export async function executorOf<Transaction>(
@@ -30,7 +39,8 @@ export async function executorOf<Transaction>(
   const store = mode === 'inbox' ? await context.store() : undefined;
   const sentMessage = createSentMessages(context);
   const byPublish = (transaction: Transaction): Sender => ({
-    send: (draft: SentMessage, source) => write(transaction, consumer, () => sentMessage(draft, consumer, source)),
+    send: (draft: SentMessage, source) =>
+      write(transaction, consumer, () => sentMessage(draft, consumer, source)),
   });
   return createExecutor({ consumer, system, log, ...(meter && { meter }) }, handler, {
     admission: createAdmission(system.clock, undefined, context.isolation),
@@ -38,7 +48,9 @@ export async function executorOf<Transaction>(
     pool: store?.handlerSlots,
     senderOf:
       store &&
-      (config.preset.sendsByPublish ? byPublish : outboxSender({ consumer, outbox: createOutbox({ streams: store.streams, system }) })),
+      (config.preset.sendsByPublish
+        ? byPublish
+        : outboxSender({ consumer, outbox: createOutbox({ streams: store.streams, system }) })),
     trustsErrorCodes: config.preset.trustsErrorCodes,
     countsNacks: retry !== undefined,
     errorDetails: errorDetails ?? config.errorDetails,
@@ -46,9 +58,15 @@ export async function executorOf<Transaction>(
   });
 }
 
-export type InputRules = { readonly schema?: StandardSchema<unknown, unknown> | undefined; readonly deliverEarly?: boolean | undefined };
+export type InputRules = {
+  readonly schema?: StandardSchema<unknown, unknown> | undefined;
+  readonly deliverEarly?: boolean | undefined;
+};
 
-/** Turns a message into the argument of a `subscribe` handler, unless it is early or fails the schema. */
+/**
+ * Turns a message into the argument of a `subscribe` handler, unless it is early or fails the
+ * schema.
+ */
 export const inputBy =
   (
     { system }: Pick<RuntimeContext, 'system'>,

@@ -1,12 +1,17 @@
 import type { Admission } from '../../shared/execution/admission.ts';
 
-/** What deduplication would have caught, counted by shadow mode in this process since `subscribe`. */
+/**
+ * What deduplication would have caught, counted by shadow mode in this process since `subscribe`.
+ */
 export type ShadowCounts = {
   /** Duplicates that would have been acked without running the handler. */
   readonly duplicates: number;
   /** Messages that reused a key with different content, and would have become dead letters. */
   readonly conflicts: number;
-  /** Handler runs for messages whose `key` or `fingerprint` failed, and that would have become dead letters. */
+  /**
+   * Handler runs for messages whose `key` or `fingerprint` failed, and that would have become dead
+   * letters.
+   */
   readonly malformed: number;
 };
 
@@ -16,8 +21,9 @@ export type SubscriptionHealth = {
   /** True while the state is `running`, `paused` or `stalled`. */
   readonly ok: boolean;
   /**
-   * `stalled` and `hung`: every slot has a slow or a hung handler (`docs/handlers.md`). `gone`: the subscription was deleted.
-   * `refused`: Pub/Sub does not let this account pull it. `disconnected`: Pub/Sub cannot be reached.
+   * `stalled` and `hung`: every slot has a slow or a hung handler (`docs/handlers.md`). `gone`: the
+   * subscription was deleted. `refused`: Pub/Sub does not let this account pull it. `disconnected`:
+   * Pub/Sub cannot be reached.
    */
   readonly state: 'running' | 'paused' | 'stalled' | 'hung' | 'gone' | 'refused' | 'disconnected';
   readonly paused: boolean;
@@ -36,21 +42,35 @@ export type Health = {
 };
 
 /** `slowMs`: the lease. `hungMs`: how long a delivery can be kept. */
-export type SlotLimits = { readonly slots: number; readonly slowMs: number; readonly hungMs: number };
+export type SlotLimits = {
+  readonly slots: number;
+  readonly slowMs: number;
+  readonly hungMs: number;
+};
 
-/** Slow handlers may be legitimate, and a liveness probe would kill them. So only handlers that should have stopped make a subscription unhealthy. */
+/**
+ * Slow handlers may be legitimate, and a liveness probe would kill them. So only handlers that
+ * should have stopped make a subscription unhealthy.
+ */
 export function slotStateOf(
   { running, abandoned }: Admission['calls'],
   { slots, slowMs, hungMs }: SlotLimits,
   nowMs: number,
 ): Pick<SubscriptionHealth, 'ok' | 'state' | 'reason'> {
   const calls = running.size + abandoned.size >= slots ? [...running] : [];
-  const overdue = calls.filter(({ sinceMs, isAborted }) => nowMs - sinceMs >= hungMs || isAborted());
+  const overdue = calls.filter(
+    ({ sinceMs, isAborted }) => nowMs - sinceMs >= hungMs || isAborted(),
+  );
   // The attempts of one message count once.
   const hung = new Set([...abandoned, ...overdue].map(({ messageId }) => messageId)).size;
   if (hung >= slots)
-    return { ok: false, state: 'hung', reason: `handler calls that should have stopped: ${hung}; pass the signal to what they await` };
-  if (calls.filter(({ sinceMs }) => nowMs - sinceMs >= slowMs).length < slots) return { ok: true, state: 'running' };
+    return {
+      ok: false,
+      state: 'hung',
+      reason: `handler calls that should have stopped: ${hung}; pass the signal to what they await`,
+    };
+  if (calls.filter(({ sinceMs }) => nowMs - sinceMs >= slowMs).length < slots)
+    return { ok: true, state: 'running' };
   return {
     ok: true,
     state: 'stalled',

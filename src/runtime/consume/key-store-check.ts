@@ -4,8 +4,9 @@ import type { RuntimeContext } from '../context/context.ts';
 import type { ConsumerConfig } from './layers.ts';
 
 /**
- * Warns if a consumer's keys have moved to another store, because it then handles old messages again. Redis records the location, at the cost of one
- * command for each `subscribe`; the database is not queried, since a program with Redis may have none.
+ * Warns if a consumer's keys have moved to another store, because it then handles old messages
+ * again. Redis records the location, at the cost of one command for each `subscribe`; the database
+ * is not queried, since a program with Redis may have none.
  * @param isNew whether this process has just created the subscription
  */
 export async function warnIfKeyStoreChanged<Transaction>(
@@ -15,18 +16,32 @@ export async function warnIfKeyStoreChanged<Transaction>(
 ): Promise<void> {
   const { keyStore, hasRedis, settings } = config;
   if (typeof keyStore === 'object' && mode === 'inbox')
-    log.warn({ consumer }, 'transaction: true keeps keys in the database, and ignores the option store');
+    log.warn(
+      { consumer },
+      'transaction: true keeps keys in the database, and ignores the option store',
+    );
   if (!hasRedis || typeof keyStore === 'object') return;
   const now = keyStore === 'redis' && mode !== 'inbox' ? 'redis' : 'database';
   const swap = async () => (await redis()).swapKeyPlace?.(consumer, now);
-  const before = await withTimeout(system.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'Redis', swap()).catch(
-    (error: unknown) => log.debug({ consumer, reason: textOf(error) }, 'could not check where the deduplication keys were stored before'),
+  const before = await withTimeout(
+    system.clock,
+    Number(settings.PROBE_TIMEOUT_MS),
+    'STORE_UNAVAILABLE',
+    'Redis',
+    swap(),
+  ).catch((error: unknown) =>
+    log.debug(
+      { consumer, reason: textOf(error) },
+      'could not check where the deduplication keys were stored before',
+    ),
   );
   // Redis has no record of a consumer that ran without it, or in version 0.2.0.
   const isUnknown = before === '' && keyStore === 'redis' && !isNew;
   if (!isUnknown && (!before || before === now)) return;
   const [here, there] = now === 'redis' ? ['Redis', 'the database'] : ['the database', 'Redis'];
-  const past = isUnknown ? `if this consumer kept them in ${there} before,` : `this consumer kept them in ${there} before, so`;
+  const past = isUnknown
+    ? `if this consumer kept them in ${there} before,`
+    : `this consumer kept them in ${there} before, so`;
   const fix =
     now === 'redis'
       ? "store: 'two-tier' keeps the old keys"

@@ -5,7 +5,12 @@ import type { Handler, VerdictHandler } from '../../shared/core/delivery.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
-import { createKeyLayer, type DedupParts, type KeyLayerOptions, type KeyRules } from '../../shared/dedup/dedup.ts';
+import {
+  createKeyLayer,
+  type DedupParts,
+  type KeyLayerOptions,
+  type KeyRules,
+} from '../../shared/dedup/dedup.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { notingOpenRuns } from '../../shared/dedup/open-runs.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
@@ -18,13 +23,27 @@ import { transactionalFifoWith } from '../../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../../shared/fifo/options.ts';
 import { createRun } from '../../shared/fifo/run.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
+import {
+  type DeadLetterRoute,
+  deadLettersOf,
+  loggingDeadLetters,
+} from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
 
 export type FifoConfig = Partial<
   Pick<
     FifoParts,
-    'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'backOffMs' | 'owns' | 'receives' | 'wake' | 'onHolds' | 'options'
+    | 'isExpiring'
+    | 'early'
+    | 'onPoison'
+    | 'onNewEpoch'
+    | 'startAt'
+    | 'backOffMs'
+    | 'owns'
+    | 'receives'
+    | 'wake'
+    | 'onHolds'
+    | 'options'
   > &
     Pick<Gaps, 'onMissing'>
 >;
@@ -33,11 +52,17 @@ export type FifoConfig = Partial<
 export type ConsumerConfig = {
   /** The name under which keys and stream positions are kept. */
   readonly name: string;
-  /** `lease`: claim the key, run, record the result. `inbox`: the handler writes in the transaction that records the message. */
+  /**
+   * `lease`: claim the key, run, record the result. `inbox`: the handler writes in the transaction
+   * that records the message.
+   */
   readonly mode: 'lease' | 'inbox' | 'off';
   readonly dedup: Partial<Options<typeof dedupOptions>>;
   readonly keys?: KeyRules;
-  readonly lease?: Pick<DedupParts, 'shadow' | 'onMissingKey' | 'onOutage' | 'effects' | 'reconcile' | 'tombstones'>;
+  readonly lease?: Pick<
+    DedupParts,
+    'shadow' | 'onMissingKey' | 'onOutage' | 'effects' | 'reconcile' | 'tombstones'
+  >;
   /** With an attempt limit it also governs streams; without one, only messages without a stream. */
   readonly retry?: RetryPolicy | undefined;
   /** Absent if sequence numbers are ignored. */
@@ -54,7 +79,9 @@ export type Sink = Handler;
 /** `sweep` is present if the consumer keeps streams in order. */
 export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 
-type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & { readonly batch?: BatchLimits | undefined };
+type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & {
+  readonly batch?: BatchLimits | undefined;
+};
 
 /** Puts the commit strategy of a consumer in front of its executor. @throws INVALID_SETTINGS */
 export async function keyLayerOf<Transaction>(
@@ -65,18 +92,42 @@ export async function keyLayerOf<Transaction>(
 ) {
   const { config, system, log, meter } = context;
   const streamAttempts = fifo && readOptions(fifoOptions, fifo.options, config.tuning).maxAttempts;
-  const retryFacts = { ...retryNow, streamAttempts, streamBackOffMs: retry?.attempts ? retry.maxMs : 0 };
-  const parts = { consumer, system, log, meter, retryFacts, ...keys, retry, options: readOptions(dedupOptions, dedup, config.tuning) };
+  const retryFacts = {
+    ...retryNow,
+    streamAttempts,
+    streamBackOffMs: retry?.attempts ? retry.maxMs : 0,
+  };
+  const parts = {
+    consumer,
+    system,
+    log,
+    meter,
+    retryFacts,
+    ...keys,
+    retry,
+    options: readOptions(dedupOptions, dedup, config.tuning),
+  };
   if (mode === 'off') return { parts, keys: withoutDedup(consumer, executor), batches: undefined };
   const store = mode === 'inbox' ? await context.store() : undefined;
   const inTransaction = store && createTransactionalRun(parts, executor, store.batchTransactions);
   const batches = batch && createBatches(parts, batch, executor, inTransaction);
   // A transaction writes its record past any cache.
   const rules = store
-    ? { shadow: lease?.shadow ?? false, store: notingLongRuns(store.records, system.clock, context.processName) }
+    ? {
+        shadow: lease?.shadow ?? false,
+        store: notingLongRuns(store.records, system.clock, context.processName),
+      }
     : { ...lease, store: await context.records() };
   const strategy = batches?.strategy ?? (inTransaction && strategyOf(inTransaction));
-  return { parts, batches, keys: createKeyLayer({ ...parts, ...rules }, executor, { ...more, strategy, storeMeter: context.userMeter }) };
+  return {
+    parts,
+    batches,
+    keys: createKeyLayer({ ...parts, ...rules }, executor, {
+      ...more,
+      strategy,
+      storeMeter: context.userMeter,
+    }),
+  };
 }
 
 /** Adds the ordering layer, if the consumer has one. @throws INVALID_SETTINGS */
@@ -104,6 +155,18 @@ export async function createConsumer<Transaction>(
   };
   if (batches) return createFifoHandler(fifoParts)((layer) => createLineRun(layer, batches), keys);
   if (mode !== 'inbox') return createFifoHandler(fifoParts)(createRun, keys);
-  const watch = notingOpenRuns({ ...parts, ...parts.options, process: processName, store: async () => records });
-  return transactionalFifoWith({ ...fifoParts, shadow: lease?.shadow, dedup: parts.options, records, transactions, watch })(keys);
+  const watch = notingOpenRuns({
+    ...parts,
+    ...parts.options,
+    process: processName,
+    store: async () => records,
+  });
+  return transactionalFifoWith({
+    ...fifoParts,
+    shadow: lease?.shadow,
+    dedup: parts.options,
+    records,
+    transactions,
+    watch,
+  })(keys);
 }

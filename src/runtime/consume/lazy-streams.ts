@@ -9,8 +9,9 @@ import { noSweep } from './sweeps.ts';
 const streamAttributes = [attribute.stream, attribute.sequence, attribute.epoch];
 
 /**
- * A consumer for a program that may have no database. The layers that need a database are opened by the first message of a stream, or by a sweep
- * that finds a database: an earlier process may have left parked messages or outbox entries there.
+ * A consumer for a program that may have no database. The layers that need a database are opened by
+ * the first message of a stream, or by a sweep that finds a database: an earlier process may have
+ * left parked messages or outbox entries there.
  */
 export function withLazyStreams(
   { log, storeSetup }: Pick<RuntimeContext, 'log' | 'storeSetup'>,
@@ -18,12 +19,20 @@ export function withLazyStreams(
   openOrdered: () => Promise<Consumer>,
 ): Consumer {
   const ordered = lazy(openOrdered);
-  const inOrder = neverThrowing(log, async (message, context) => (await ordered())(message, context));
+  const inOrder = neverThrowing(log, async (message, context) =>
+    (await ordered())(message, context),
+  );
   const handle: VerdictHandler = (message, context) =>
-    (streamAttributes.some((name) => name in message.attributes) ? inOrder : unordered)(message, context);
+    (streamAttributes.some((name) => name in message.attributes) ? inOrder : unordered)(
+      message,
+      context,
+    );
 
-  const hasDatabase = async (): Promise<boolean> => Boolean(await ordered.opened()) || storeSetup.exists();
+  const hasDatabase = async (): Promise<boolean> =>
+    Boolean(await ordered.opened()) || storeSetup.exists();
   const sweep: FifoHandler['sweep'] = async (stream, slots) =>
-    (stream !== undefined || (await hasDatabase()) ? (await ordered()).sweep?.(stream, slots) : undefined) ?? noSweep;
+    (stream !== undefined || (await hasDatabase())
+      ? (await ordered()).sweep?.(stream, slots)
+      : undefined) ?? noSweep;
   return Object.assign(handle, { sweep });
 }

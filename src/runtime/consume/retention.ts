@@ -1,21 +1,36 @@
 import type { Message } from '../../shared/core/message.ts';
 import type { Clock } from '../../shared/core/ports.ts';
-import { isNearExpiry, likelyRetention, type Retention, shortestRetention } from '../../shared/dead-letters/decide.ts';
+import {
+  isNearExpiry,
+  likelyRetention,
+  type Retention,
+  shortestRetention,
+} from '../../shared/dead-letters/decide.ts';
 import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
 
 export type IsExpiring = (message: Message, hasFailed: boolean) => boolean;
 
 export type Expiry = {
-  /** Whether a nacked message must become a dead letter, because its subscription is about to delete it. */
+  /**
+   * Whether a nacked message must become a dead letter, because its subscription is about to delete
+   * it.
+   */
   readonly isExpiring: IsExpiring;
-  /** Whether a failed message must be stored, because the retention is unknown and may end before the next delivery. */
+  /**
+   * Whether a failed message must be stored, because the retention is unknown and may end before
+   * the next delivery.
+   */
   mayExpire(message: Message): boolean;
   /** Call this if messages come from another subscription than the one that was looked up. */
   forgetRetention(): void;
 };
 
 /** @param facts `undefined` if the subscription is not found under its name, or may not be read */
-export function messageExpiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>, isPushed = false): Expiry {
+export function messageExpiryOf(
+  facts: SubscriptionFacts | undefined,
+  clock: Pick<Clock, 'nowMs'>,
+  isPushed = false,
+): Expiry {
   const { minimumSeconds = 0, maximumSeconds = 0 } = facts?.retryPolicy ?? {};
   let known: Retention | undefined = facts && {
     retentionMs: Math.max(facts.retentionSeconds, facts.topicRetentionSeconds ?? 0) * 1_000,
@@ -30,7 +45,10 @@ export function messageExpiryOf(facts: SubscriptionFacts | undefined, clock: Pic
     },
     // Deliveries are counted only under a dead-letter policy, which a stored message would escape.
     mayExpire: ({ publishTimeMs, deliveryAttempt }) =>
-      !known && !deliveryAttempt && publishTimeMs !== undefined && isNearExpiry(shortestRetention, clock.nowMs() - publishTimeMs, true),
+      !known &&
+      !deliveryAttempt &&
+      publishTimeMs !== undefined &&
+      isNearExpiry(shortestRetention, clock.nowMs() - publishTimeMs, true),
     forgetRetention() {
       known = undefined;
     },

@@ -13,7 +13,13 @@ import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { createCopies } from '../../shared/retries/copies.ts';
 import { orderingQueueOf } from '../../shared/retries/decide.ts';
 import type { WaitParts } from '../../shared/retries/parts.ts';
-import { type QueuePosition, type Recorded, recordTimer, recordWait, removeWait } from '../../shared/retries/record.ts';
+import {
+  type QueuePosition,
+  type Recorded,
+  recordTimer,
+  recordWait,
+  removeWait,
+} from '../../shared/retries/record.ts';
 import { type RetryHandlers, storedRetries } from '../../shared/retries/run.ts';
 import type { Alarm, LeasedRecords } from '../../shared/scheduling/leased-runner.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -23,11 +29,17 @@ import { retriesAtOnce } from './subscription-streams.ts';
 
 type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly owner: RetryOwner;
-  /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
+  /**
+   * The subscription delivers the messages of an ordering key in order, and the transport hands
+   * them over one at a time.
+   */
   readonly isOrdered: () => boolean;
   /** Whether the option `retry` is set. */
   readonly hasAttemptLimit: boolean;
-  /** A consumer with transactions has a database, even if other consumers of its program use only Redis. */
+  /**
+   * A consumer with transactions has a database, even if other consumers of its program use only
+   * Redis.
+   */
   readonly isTransactional: boolean;
   readonly isPushed: boolean;
   /** The subscription's own options; others come from the environment or are defaults. */
@@ -47,9 +59,16 @@ export type RetryListener = {
 };
 type Schedule = (records: LeasedRecords) => RetryListener;
 
-/** Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would redeliver a failed message at once. */
-export function defaultPolicyOf(context: Pick<RuntimeContext, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
-  const hasNoPolicy = known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
+/**
+ * Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would
+ * redeliver a failed message at once.
+ */
+export function defaultPolicyOf(
+  context: Pick<RuntimeContext, 'emulator'>,
+  known: KnownSubscription | undefined,
+): RetryPolicy | undefined {
+  const hasNoPolicy =
+    known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
   // Protection: a subscription without a policy gets a back-off.
   return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
 }
@@ -67,22 +86,41 @@ export async function waitPartsOf<Transaction>(
   const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
   const { retries, payloads } = await context.store();
   const store = withStoreTimeouts(retries, system.clock, storeTimeoutMs);
-  return { store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, checkEveryMs, log };
+  return {
+    store,
+    payloads: timedPayloads(payloads, system, storeTimeoutMs),
+    system,
+    storeTimeoutMs,
+    checkEveryMs,
+    log,
+  };
 }
 
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
   context: RuntimeContext<Transaction>,
-  { owner, isOrdered, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
+  {
+    owner,
+    isOrdered,
+    hasAttemptLimit,
+    isTransactional,
+    isPushed,
+    isExpiring,
+    mayExpire,
+    dedup,
+  }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
   let hasDatabase = config.hasDatabase || isTransactional;
-  // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
+  // A queue costs each ordered message a read. A program with Redis alone must not come to depend
+  // on the database for that, unless it asks for retries.
   const storesQueues = hasDatabase || hasAttemptLimit;
   const listeners: RetryListener[] = [];
   let running: (StoredRetries & { readonly schedule: Schedule }) | undefined;
 
-  const openParts = lazy(async (): Promise<WaitParts> => ({ ...(await waitPartsOf(context, dedup)), owner }));
+  const openParts = lazy(
+    async (): Promise<WaitParts> => ({ ...(await waitPartsOf(context, dedup)), owner }),
+  );
 
   /** `undefined` for a program with Redis alone that has no database. */
   const open = async (): Promise<WaitParts | undefined> => {
@@ -91,7 +129,9 @@ export function createRetries<Transaction>(
     if (running && listeners.length === 0) {
       const { handle, replaces, schedule, ...rest } = running;
       for (const subscription of [owner.subscription, ...replaces])
-        listeners.push(schedule(storedRetries({ ...parts, ...rest, owner: { ...owner, subscription }, handle })));
+        listeners.push(
+          schedule(storedRetries({ ...parts, ...rest, owner: { ...owner, subscription }, handle })),
+        );
     }
     return parts;
   };
@@ -103,22 +143,36 @@ export function createRetries<Transaction>(
     ),
   );
 
-  const store = async (message: Message, verdict: Verdict, place: QueuePosition | undefined): Promise<Verdict> => {
+  const store = async (
+    message: Message,
+    verdict: Verdict,
+    place: QueuePosition | undefined,
+  ): Promise<Verdict> => {
     const parts = await open();
     if (!parts) return warnOfNoDatabase().then(() => verdict);
     const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
     const reason = place?.last ? 'queued' : verdict.reason;
     meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
-    log.debug({ messageId: message.messageId, traceId: traceIdOf(message), reason, dueAtMs }, 'stored until its retry is due');
+    log.debug(
+      { messageId: message.messageId, traceId: traceIdOf(message), reason, dueAtMs },
+      'stored until its retry is due',
+    );
     // The messages before it may have finished while it was being written.
     await (place?.last ? listeners[0]?.offer(id) : listeners[0]?.expect(dueAtMs));
     return ack('scheduled');
   };
 
   /** Stores a failed message that Pub/Sub might delete instead of redelivering it. */
-  const keepIfMayExpire = async (message: Message, verdict: Verdict, place: QueuePosition | undefined, hasQueue: boolean) => {
-    if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message))) return verdict;
-    // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the message in order.
+  const keepIfMayExpire = async (
+    message: Message,
+    verdict: Verdict,
+    place: QueuePosition | undefined,
+    hasQueue: boolean,
+  ) => {
+    if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message)))
+      return verdict;
+    // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the message
+    // in order.
     const isNacked = isPushed || isInStream(message) || (hasQueue && !place);
     const acked = await store(message, verdict, isNacked ? undefined : place);
     return isNacked ? verdict : acked;
@@ -130,11 +184,20 @@ export function createRetries<Transaction>(
     return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
   };
 
-  const hasQueue = (message: Message) => message.orderingKey !== '' && isOrdered() && !isInStream(message);
+  const hasQueue = (message: Message) =>
+    message.orderingKey !== '' && isOrdered() && !isInStream(message);
 
   return {
-    keepCopy: createCopies({ owner, payloads: async () => (await openParts()).payloads, clock: system.clock, log }),
-    /** Wraps the dead-letter route, so that a message which was both stored and nacked does not run again after it is given up. */
+    keepCopy: createCopies({
+      owner,
+      payloads: async () => (await openParts()).payloads,
+      clock: system.clock,
+      log,
+    }),
+    /**
+     * Wraps the dead-letter route, so that a message which was both stored and nacked does not run
+     * again after it is given up.
+     */
     endingWith: <Route extends DeadLetters>(route: Route): Route => ({
       ...route,
       async publish(message, verdict) {
@@ -143,14 +206,32 @@ export function createRetries<Transaction>(
         if (parts) await removeWait(parts, message);
       },
     }),
-    /** The position of a message in the stored queue of its ordering key; `undefined` if it has none. @throws STORE_UNAVAILABLE */
-    placeOf: async (message: Message) => (hasQueue(message) && storesQueues ? placeOf(message) : undefined),
-    /** Stores a nacked message that must wait, so that it can be acked. @throws STORE_UNAVAILABLE */
-    async keep(message: Message, verdict: Verdict, place: QueuePosition | undefined): Promise<Verdict> {
-      if (!waitOf(verdict) && !place?.last) return keepIfMayExpire(message, verdict, place, hasQueue(message));
-      return hasQueue(message) && !place ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
+    /**
+     * The position of a message in the stored queue of its ordering key; `undefined` if it has
+     * none.
+     * @throws STORE_UNAVAILABLE
+     */
+    placeOf: async (message: Message) =>
+      hasQueue(message) && storesQueues ? placeOf(message) : undefined,
+    /**
+     * Stores a nacked message that must wait, so that it can be acked.
+     * @throws STORE_UNAVAILABLE
+     */
+    async keep(
+      message: Message,
+      verdict: Verdict,
+      place: QueuePosition | undefined,
+    ): Promise<Verdict> {
+      if (!waitOf(verdict) && !place?.last)
+        return keepIfMayExpire(message, verdict, place, hasQueue(message));
+      return hasQueue(message) && !place
+        ? warnOfNoDatabase().then(() => verdict)
+        : store(message, verdict, place);
     },
-    /** Sets the timer of a stream, also during a pause or close. @returns whether the timer is stored */
+    /**
+     * Sets the timer of a stream, also during a pause or close.
+     * @returns whether the timer is stored
+     */
     async wake(stream: string, wait: Wait): Promise<boolean> {
       let timer: Recorded | undefined;
       try {
@@ -158,7 +239,10 @@ export function createRetries<Transaction>(
         timer = parts && (await recordTimer(parts, stream, wait));
         if (timer) await listeners[0]?.expect(timer.dueAtMs);
       } catch (error) {
-        log.warn({ stream, reason: textOf(error) }, timer ? 'wake-up not created' : 'stream retry timer not stored');
+        log.warn(
+          { stream, reason: textOf(error) },
+          timer ? 'wake-up not created' : 'stream retry timer not stored',
+        );
       }
       return timer !== undefined;
     },
@@ -166,14 +250,19 @@ export function createRetries<Transaction>(
       running = { ...given, schedule };
       if (hasDatabase) void this.open();
     },
-    /** Like `open`, for a program with Redis that has found its database. A second check could fail, and nothing would repeat it. */
+    /**
+     * Like `open`, for a program with Redis that has found its database. A second check could fail,
+     * and nothing would repeat it.
+     */
     useDatabase(): Promise<unknown> {
       hasDatabase = true;
       return this.open();
     },
     /** Starts to run what is stored, if there is a database. */
     open: (): Promise<unknown> =>
-      open().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started')),
+      open().catch((error: unknown) =>
+        log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started'),
+      ),
   };
 }
 
@@ -187,6 +276,10 @@ export function alarmOf(
   { emulator, config, system: { clock } }: Pick<RuntimeContext, 'emulator' | 'config' | 'system'>,
   unlessPaused: (work: Promise<unknown>) => Promise<unknown>,
 ): Alarm | undefined {
-  if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));
-  return config.emulators.firestore ? (_, run) => clock.after(emulatorPollMs, () => void run()) : undefined;
+  if (emulator)
+    return (dueAtMs, run) =>
+      emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));
+  return config.emulators.firestore
+    ? (_, run) => clock.after(emulatorPollMs, () => void run())
+    : undefined;
 }

@@ -1,13 +1,18 @@
 import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
 
-// Reports where a value violates a schema without quoting the value. An issue's message quotes it, so it is never used. A path may quote it too: the
-// keys of a record, and unexpected keys, are data. So a path shows only names that the schema itself declares.
+// Reports where a value violates a schema without quoting the value. An issue's message quotes it,
+// so it is never used. A path may quote it too: the keys of a record, and unexpected keys, are
+// data. So a path shows only names that the schema itself declares.
 
 const maxPaths = 5;
 const maxSegments = 12;
 
 /** The paths of some issues, such as `$.items[2].price, $.balances.*`. */
-export function pathsOf(schema: StandardSchema, issues: readonly SchemaIssue[], value: unknown): string {
+export function pathsOf(
+  schema: StandardSchema,
+  issues: readonly SchemaIssue[],
+  value: unknown,
+): string {
   const isShown = nameTestOf(schema);
   const paths = [...new Set(Array.from(issues, ({ path = [] }) => pathOf(path, value, isShown)))];
   const more = paths.length > maxPaths ? ` and ${paths.length - maxPaths} more` : '';
@@ -32,7 +37,10 @@ type NameTest = (name: string) => boolean;
 
 const nameTests = new WeakMap<StandardSchema, NameTest>();
 
-/** For a schema that does not reveal its names: a short word in camel or snake case, which rules out ids, numbers and addresses. */
+/**
+ * For a schema that does not reveal its names: a short word in camel or snake case, which rules out
+ * ids, numbers and addresses.
+ */
 const looksLikeField: NameTest = (name) => /^[a-z][a-zA-Z_]{0,31}$/.test(name);
 
 function nameTestOf(schema: StandardSchema): NameTest {
@@ -45,14 +53,20 @@ function nameTestOf(schema: StandardSchema): NameTest {
   return test;
 }
 
-/** Standard Schema has no reflection. These are the libraries' own descriptions of a schema, and its Standard JSON Schema. */
+/**
+ * Standard Schema has no reflection. These are the libraries' own descriptions of a schema, and its
+ * Standard JSON Schema.
+ */
 function definitionsOf(schema: object): unknown[] {
   const { '~standard': standard, _zod: zod4, _def: zod3, json } = Object(schema);
   if (standard.vendor === 'zod') return [zod4?.def ?? zod3];
   if (standard.vendor === 'valibot') return [{ ...schema, '~standard': undefined }];
   // ArkType's `json` omits recursive types, and its JSON Schema what comes after a transformation.
-  const libraryOptions = standard.vendor === 'arktype' ? { fallback: ({ base }: { base: unknown }) => base } : undefined;
-  const jsonSchema = orNothing(() => standard.jsonSchema.input({ target: 'draft-2020-12', libraryOptions }));
+  const libraryOptions =
+    standard.vendor === 'arktype' ? { fallback: ({ base }: { base: unknown }) => base } : undefined;
+  const jsonSchema = orNothing(() =>
+    standard.jsonSchema.input({ target: 'draft-2020-12', libraryOptions }),
+  );
   if (standard.vendor === 'arktype') return [json, jsonSchema];
   return jsonSchema ? [jsonSchema] : [];
 }
@@ -60,7 +74,10 @@ function definitionsOf(schema: object): unknown[] {
 /** A recursive schema may create new objects at each level. */
 const maxNodes = 20_000;
 
-/** The property names in definitions: the keys of Zod's `shape`, Valibot's `entries` and JSON Schema's `properties`, and ArkType's `key`. */
+/**
+ * The property names in definitions: the keys of Zod's `shape`, Valibot's `entries` and JSON
+ * Schema's `properties`, and ArkType's `key`.
+ */
 function namesIn(definitions: readonly unknown[]): ReadonlySet<string> {
   const names = new Set<string>();
   const nodes = new Set(definitions);
@@ -83,7 +100,11 @@ function childrenOf(node: Readonly<Record<string, unknown>>, names: Set<string>)
   );
   for (const name of fields.flatMap(Object.keys)) names.add(name);
   const others = Object.values(node).filter((child) => !fields.includes(child));
-  return [...fields.flatMap(Object.values), ...others, typeof getter === 'function' ? orNothing(() => getter()) : undefined];
+  return [
+    ...fields.flatMap(Object.values),
+    ...others,
+    typeof getter === 'function' ? orNothing(() => getter()) : undefined,
+  ];
 }
 
 /** Names that cannot be read stay hidden. */

@@ -6,7 +6,10 @@ import type { RuntimeContext } from '../context/context.ts';
 import type { ShadowCounts } from './health.ts';
 import type { ConsumerConfig } from './layers.ts';
 
-/** By the `reason` of `ptk.dedup.shadowed`. `busy`: another worker is running a message with that key, so the content is not compared. */
+/**
+ * By the `reason` of `ptk.dedup.shadowed`. `busy`: another worker is running a message with that
+ * key, so the content is not compared.
+ */
 const countNames: Readonly<Record<string, keyof ShadowCounts>> = {
   duplicate: 'duplicates',
   busy: 'duplicates',
@@ -14,8 +17,14 @@ const countNames: Readonly<Record<string, keyof ShadowCounts>> = {
   malformed: 'malformed',
 };
 
-/** Shadow mode for a subscription: counts what the layers report, and lets the messages run that its key rules do not fit. */
-export function createShadow(context: Pick<RuntimeContext, 'meter' | 'log'>, { name: consumer, keys: strict = {} }: ConsumerConfig) {
+/**
+ * Shadow mode for a subscription: counts what the layers report, and lets the messages run that its
+ * key rules do not fit.
+ */
+export function createShadow(
+  context: Pick<RuntimeContext, 'meter' | 'log'>,
+  { name: consumer, keys: strict = {} }: ConsumerConfig,
+) {
   const counts = { duplicates: 0, conflicts: 0, malformed: 0 };
   const keys = lenient(strict);
   const meter: RuntimeContext['meter'] = {
@@ -37,7 +46,12 @@ export function createShadow(context: Pick<RuntimeContext, 'meter' | 'log'>, { n
         const reason = 'malformed';
         meter.record('ptk.dedup.shadowed', { consumer, reason });
         context.log.info(
-          { messageId: message.messageId, traceId: traceIdOf(message), reason, detail: textOf(error) },
+          {
+            messageId: message.messageId,
+            traceId: traceIdOf(message),
+            reason,
+            detail: textOf(error),
+          },
           'would not have run',
         );
       }

@@ -1,4 +1,7 @@
-/** A schema from Zod, Valibot, ArkType or any other library that implements Standard Schema, version 1 (https://standardschema.dev). */
+/**
+ * A schema from Zod, Valibot, ArkType or any other library that implements Standard Schema, version
+ * 1 (https://standardschema.dev).
+ */
 export type StandardSchema<Input = unknown, Output = Input> = {
   readonly '~standard': {
     readonly version: 1;
@@ -8,7 +11,9 @@ export type StandardSchema<Input = unknown, Output = Input> = {
   };
 };
 
-export type SchemaResult<Output> = { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
+export type SchemaResult<Output> =
+  | { readonly value: Output; readonly issues?: undefined }
+  | { readonly issues: readonly SchemaIssue[] };
 
 export type SchemaIssue = {
   readonly message: string;

@@ -16,20 +16,37 @@ import type { ConsumerConfig, FifoConfig } from './layers.ts';
 const longestRetentionSeconds = 2_678_400;
 
 /**
- * The store's clock, or 0 if it cannot be read. Read before a subscription is created, it identifies the messages that the subscription will never
- * receive.
+ * The store's clock, or 0 if it cannot be read. Read before a subscription is created, it
+ * identifies the messages that the subscription will never receive.
  */
-export async function storeTimeOf<Transaction>({ config, store, system }: RuntimeContext<Transaction>): Promise<number> {
+export async function storeTimeOf<Transaction>({
+  config,
+  store,
+  system,
+}: RuntimeContext<Transaction>): Promise<number> {
   if (!config.hasDatabase) return 0;
-  const read = async () => withStoreTimeouts((await store()).streams, system.clock, fifoOptions.storeTimeoutMs.default).readClock?.();
+  const read = async () =>
+    withStoreTimeouts(
+      (await store()).streams,
+      system.clock,
+      fifoOptions.storeTimeoutMs.default,
+    ).readClock?.();
   return (await read().catch(() => undefined)) ?? 0;
 }
 
-/** In manual time a default back-off would not end by itself. A test that sets a retry policy advances the time anyway. */
-export const retriesAtOnce = ({ emulator }: Pick<RuntimeContext, 'emulator'>, known: KnownSubscription | undefined): boolean =>
-  emulator !== undefined && 'advance' in emulator.time && !known?.facts.retryPolicy;
+/**
+ * In manual time a default back-off would not end by itself. A test that sets a retry policy
+ * advances the time anyway.
+ */
+export const retriesAtOnce = (
+  { emulator }: Pick<RuntimeContext, 'emulator'>,
+  known: KnownSubscription | undefined,
+): boolean => emulator !== undefined && 'advance' in emulator.time && !known?.facts.retryPolicy;
 
-/** A consumer's rules for streams, with those that depend on the subscription that is pulled. @throws INVALID_SETTINGS */
+/**
+ * A consumer's rules for streams, with those that depend on the subscription that is pulled.
+ * @throws INVALID_SETTINGS
+ */
 export async function streamRulesOf<Transaction>(
   context: RuntimeContext<Transaction>,
   name: string,
@@ -44,25 +61,50 @@ export async function streamRulesOf<Transaction>(
     ...fifo,
     ...(policy && {
       backOffMs: (attempts) =>
-        Math.max(retryBackOffMs(attempts), exponentialBackOff(attempts - 1, policy.minimumSeconds * 1_000, policy.maximumSeconds * 1_000)),
+        Math.max(
+          retryBackOffMs(attempts),
+          exponentialBackOff(
+            attempts - 1,
+            policy.minimumSeconds * 1_000,
+            policy.maximumSeconds * 1_000,
+          ),
+        ),
     }),
     ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
-    receives: await subscriptionPartsOf(context, name, known, { name: consumer, mode }, fifo, isPushed),
-    /** A subscription that replaces a deleted one, on the same topic and under the same consumer name, takes over what that one parked. */
+    receives: await subscriptionPartsOf(
+      context,
+      name,
+      known,
+      { name: consumer, mode },
+      fifo,
+      isPushed,
+    ),
+    /**
+     * A subscription that replaces a deleted one, on the same topic and under the same consumer
+     * name, takes over what that one parked.
+     */
     async owns({ stream }, { subscription }) {
       // Protection: a sweep runs only what its own subscription parked.
       if (shortName(subscription) === shortName(name)) return true;
       if (!known) return false;
       const { state } = await (await context.store()).streams.look(stream, []);
       const topic = 'counter' in state ? state.counter.topic : undefined;
-      return topic !== undefined && fullTopicName(topic, config.projectId) === known.topic && (await resources.isDeleted(subscription));
+      return (
+        topic !== undefined &&
+        fullTopicName(topic, config.projectId) === known.topic &&
+        (await resources.isDeleted(subscription))
+      );
     },
   };
 }
 
-/** The longest time between two pushes of a message that is not acked. Without a retry policy Pub/Sub backs off for up to a minute. */
+/**
+ * The longest time between two pushes of a message that is not acked. Without a retry policy
+ * Pub/Sub backs off for up to a minute.
+ */
 function pushAgainMsOf(known: KnownSubscription | undefined): number {
-  const { retryPolicy = { maximumSeconds: known ? 60 : 600 }, ackDeadlineSeconds = 600 } = known?.facts ?? {};
+  const { retryPolicy = { maximumSeconds: known ? 60 : 600 }, ackDeadlineSeconds = 600 } =
+    known?.facts ?? {};
   return (retryPolicy.maximumSeconds + ackDeadlineSeconds) * 1_000;
 }
 
@@ -77,14 +119,17 @@ async function subscriptionPartsOf<Transaction>(
   const { config, resources, system, log } = context;
   const { storeTimeoutMs } = readOptions(fifoOptions, fifo.options, config.tuning);
   // With Redis alone, the database is opened only for the first message of a stream.
-  const streams = async () => withStoreTimeouts((await context.store()).streams, system.clock, storeTimeoutMs);
+  const streams = async () =>
+    withStoreTimeouts((await context.store()).streams, system.clock, storeTimeoutMs);
   const store: MembershipParts['store'] = {
     get: async (key) => (await context.store()).consumers.get(key),
     put: async (...call) => (await context.store()).consumers.put(...call),
   };
-  // In a store without these methods, the subscription is older than every stream and no entry is known, so nothing is skipped.
+  // In a store without these methods, the subscription is older than every stream and no entry is
+  // known, so nothing is skipped.
   const readClock = async () => (await (await streams()).readClock?.()) ?? 0;
-  const history: SubscriptionParts['history'] = async (...call) => (await (await streams()).history?.(...call)) ?? [];
+  const history: SubscriptionParts['history'] = async (...call) =>
+    (await (await streams()).history?.(...call)) ?? [];
   const { topic = '', filter = '', absentMs = 0 } = known ?? {};
   if (!parseFilter(filter))
     log.warn(
@@ -93,7 +138,13 @@ async function subscriptionPartsOf<Transaction>(
     );
   const fullName = fullSubscriptionName(name, config.projectId);
   const membership = createMembership({
-    ...{ consumer, system, log, storeTimeoutMs, readClock, store, isDeleted: resources.isDeleted },
+    consumer,
+    system,
+    log,
+    storeTimeoutMs,
+    readClock,
+    store,
+    isDeleted: resources.isDeleted,
     pushAgainMs: isPushed ? pushAgainMsOf(known) : undefined,
     subscription: { name: fullName, topic, filter, absentMs },
   });
@@ -101,7 +152,9 @@ async function subscriptionPartsOf<Transaction>(
   if (config.hasDatabase || mode === 'inbox')
     await membership
       .register()
-      .catch((error: unknown) => log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'));
+      .catch((error: unknown) =>
+        log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'),
+      );
   const retentionMs = (known?.facts.retentionSeconds ?? longestRetentionSeconds) * 1_000;
   return {
     // Protection: a new subscription joins existing streams.

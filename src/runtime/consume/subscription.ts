@@ -13,7 +13,11 @@ import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
 import type { Pass } from '../../shared/scheduling/request-driver.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
-import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
+import {
+  checkStreamAttempts,
+  checkSubscription,
+  type SubscriptionFacts,
+} from '../../shared/transports/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
@@ -35,9 +39,15 @@ export type SubscriptionWork = {
   /** Whether nothing runs, and nothing waits for a free slot outside a pause. */
   isIdle(): boolean;
   isPaused(): boolean;
-  /** Starts what is due in the store: parked messages and retries. Resolves once that has ended, or once `isIdle` shows it. */
+  /**
+   * Starts what is due in the store: parked messages and retries. Resolves once that has ended, or
+   * once `isIdle` shows it.
+   */
   runDue(): Promise<unknown>;
-  /** Hands over a batch that is not full, and parks the early messages of streams. Called once no more messages arrive. */
+  /**
+   * Hands over a batch that is not full, and parks the early messages of streams. Called once no
+   * more messages arrive.
+   */
   flush?(): unknown;
 };
 
@@ -62,13 +72,22 @@ export type RunningSubscription = {
   readonly controls: Controls;
   readonly fifoOptions: FifoConfig['options'];
   readonly startAt?: FifoConfig['startAt'] | undefined;
-  /** Runs the messages that a command has unblocked in a stream. Absent if the consumer keeps no streams in order. */
+  /**
+   * Runs the messages that a command has unblocked in a stream. Absent if the consumer keeps no
+   * streams in order.
+   */
   readonly sweep?: (stream: string) => Promise<Sweep>;
   /** Wakes a receiver for the retry of a dead letter. */
   offerRetry?(): Promise<void>;
-  /** Schedules a pass to look for requested retries soon. It never rejects. Absent for a pull, which watches the store. */
+  /**
+   * Schedules a pass to look for requested retries soon. It never rejects. Absent for a pull, which
+   * watches the store.
+   */
   checkRetries?(): Promise<void>;
-  /** Schedules a pass to run what is due. Absent for a pull too. @returns false if only a tick can do that */
+  /**
+   * Schedules a pass to run what is due. Absent for a pull too.
+   * @returns false if only a tick can do that
+   */
   wakeNow?(): Promise<boolean>;
   /** One pass over its stored work. A pull reports no counts. */
   tick(): Promise<Pass>;
@@ -92,7 +111,10 @@ export type SubscriptionConsumerParts<Transaction> = {
 type TransportRules = {
   readonly known: KnownSubscription | undefined;
   readonly controls: ReturnType<typeof createControls>;
-  /** Whether the transport hands over the messages of an ordering key one at a time. First called with the first message. */
+  /**
+   * Whether the transport hands over the messages of an ordering key one at a time. First called
+   * with the first message.
+   */
   readonly isOrdered: () => boolean;
   /** Applies without the option `retry`. */
   readonly defaultPolicy: RetryPolicy | undefined;
@@ -102,7 +124,8 @@ type TransportRules = {
 export type SubscriptionConsumer = Awaited<ReturnType<typeof openSubscriptionConsumer>>;
 
 /**
- * Checks a subscription, and assembles everything between its transport, pull or push, and its handler. Nothing runs yet.
+ * Checks a subscription, and assembles everything between its transport, pull or push, and its
+ * handler. Nothing runs yet.
  * @throws NOT_FOUND, INVALID_SETTINGS
  */
 export async function openSubscriptionConsumer<Transaction>(
@@ -114,12 +137,24 @@ export async function openSubscriptionConsumer<Transaction>(
   const { resources } = context;
   const { name, consumer, batch, timeoutMs, deliverEarly } = config;
   const { known, controls } = given;
-  if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
-  const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic, mode: consumer.mode });
+  if (known)
+    context.forwarding.subscribed(
+      fullSubscriptionName(name, context.config.projectId),
+      known.topic,
+    );
+  const route = deadLettersOf(context, {
+    consumer: consumer.name,
+    policyTopic: known?.deadLetterTopic,
+    mode: consumer.mode,
+  });
   if (route.topic !== undefined) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
-  const { isExpiring, mayExpire, forgetRetention } = messageExpiryOf(known?.facts, context.system.clock, given.isPushed);
+  const { isExpiring, mayExpire, forgetRetention } = messageExpiryOf(
+    known?.facts,
+    context.system.clock,
+    given.isPushed,
+  );
   const rules = await streamRulesOf(context, name, known, consumer, given.isPushed);
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retry = consumer.retry ?? given.defaultPolicy;
@@ -134,18 +169,38 @@ export async function openSubscriptionConsumer<Transaction>(
     dedup,
   });
   const hooks = hooksOf(context, controls, config.hooks ?? [], parts.waitForHook);
-  const publish: typeof route.publish = (...letter) => route.publish(...letter).then(() => hooks.onDeadLetter(...letter));
-  const deadLetters = waits.endingWith(keyingDeadLetters({ ...route, publish }, consumer.keys?.keyOf));
+  const publish: typeof route.publish = (...letter) =>
+    route.publish(...letter).then(() => hooks.onDeadLetter(...letter));
+  const deadLetters = waits.endingWith(
+    keyingDeadLetters({ ...route, publish }, consumer.keys?.keyOf),
+  );
   const holdEnds: (() => void)[] = [];
   const onHolds = (end: () => void) => void holdEnds.push(end);
-  const fifo = rules && { ...rules, wake: waits.wake, onHolds, isExpiring: (message: Message) => isExpiring(message, true) };
-  const onDatabase = async () => void (await Promise.all([parts.startBackground(), waits.useDatabase()]));
-  // In shadow mode the redelivery would run again after its copy. A pull without a retry policy gets the message again at once.
+  const fifo = rules && {
+    ...rules,
+    wake: waits.wake,
+    onHolds,
+    isExpiring: (message: Message) => isExpiring(message, true),
+  };
+  const onDatabase = async () =>
+    void (await Promise.all([parts.startBackground(), waits.useDatabase()]));
+  // In shadow mode the redelivery would run again after its copy. A pull without a retry policy
+  // gets the message again at once.
   const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
   const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
-  const retryNow = { subscription: owner.subscription, keepCopy: keepsCopies ? waits.keepCopy : undefined };
+  const retryNow = {
+    subscription: owner.subscription,
+    keepCopy: keepsCopies ? waits.keepCopy : undefined,
+  };
   const shadow = consumer.lease?.shadow ? createShadow(context, consumer) : undefined;
-  const resolved = { ...consumer, dedup, fifo, retry, retryNow, ...(shadow && { keys: shadow.keys }) };
+  const resolved = {
+    ...consumer,
+    dedup,
+    fifo,
+    retry,
+    retryNow,
+    ...(shadow && { keys: shadow.keys }),
+  };
 
   const executor = await executorOf(context, resolved, parts, {
     ...hooks,
@@ -159,11 +214,16 @@ export async function openSubscriptionConsumer<Transaction>(
     track: context.forwarding.handling,
   });
   const limits = limitsOf(known?.facts, consumer.retry, isExpiring);
-  const keyed = await keyLayerOf({ ...context, meter: shadow?.meter ?? context.meter }, resolved, executor, {
-    ...limits,
-    batch,
-    comparesInShadow: true,
-  });
+  const keyed = await keyLayerOf(
+    { ...context, meter: shadow?.meter ?? context.meter },
+    resolved,
+    executor,
+    {
+      ...limits,
+      batch,
+      comparesInShadow: true,
+    },
+  );
   if (keyed.batches) controls.batches.add(keyed.batches);
   const openStreams = async () => {
     const opened = await createConsumer(context, resolved, keyed, deadLetters);
@@ -171,11 +231,19 @@ export async function openSubscriptionConsumer<Transaction>(
     return opened;
   };
   const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
-  const layers = hasDatabase ? await openStreams() : withLazyStreams(context, keyed.keys.deliver, openStreams);
+  const layers = hasDatabase
+    ? await openStreams()
+    : withLazyStreams(context, keyed.keys.deliver, openStreams);
   await warnIfKeyStoreChanged(context, consumer, resources.hasCreated(name));
   const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
-  const delivery = createDelivery(context, { layers, retries: waits, deadLetters, isExpiring, deliverEarly });
+  const delivery = createDelivery(context, {
+    layers,
+    retries: waits,
+    deadLetters,
+    isExpiring,
+    deliverEarly,
+  });
   const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);
   return {
     described: {
@@ -192,7 +260,11 @@ export async function openSubscriptionConsumer<Transaction>(
     forgetRetention,
     deadLetters,
     waits,
-    slotLimits: { slots: batch?.concurrency ?? concurrency, slowMs: leaseMs, hungMs: timeoutMs ?? maxExtensionMs },
+    slotLimits: {
+      slots: batch?.concurrency ?? concurrency,
+      slowMs: leaseMs,
+      hungMs: timeoutMs ?? maxExtensionMs,
+    },
     shadowCounts: () => shadow?.counts(),
     /** Runs the messages that are waiting for a retry. */
     storedRetries: {
@@ -202,8 +274,17 @@ export async function openSubscriptionConsumer<Transaction>(
       sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),
       replaces: rules?.receives?.membership.replaces().map(shortName) ?? [],
     },
-    /** The same for dead letters whose retry was requested; `undefined` if dead letters are not stored. */
-    deadLetterRetries: retryParts && { ...retryParts, owner, handle: layers, leaseMs, onDeadLetter: hooks.onDeadLetter },
+    /**
+     * The same for dead letters whose retry was requested; `undefined` if dead letters are not
+     * stored.
+     */
+    deadLetterRetries: retryParts && {
+      ...retryParts,
+      owner,
+      handle: layers,
+      leaseMs,
+      onDeadLetter: hooks.onDeadLetter,
+    },
     /** Hands over a batch that is not full, and parks the early messages of streams. */
     flush(): void {
       keyed.batches?.flush();
@@ -212,14 +293,23 @@ export async function openSubscriptionConsumer<Transaction>(
   };
 }
 
-const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };
+const defaults = {
+  leaseMs: dedupOptions.leaseMs.default,
+  ttlSeconds: dedupOptions.ttlSeconds.default,
+};
 
 /** The lease covers the ack deadline, and a record outlives every delivery of its message. */
 function lifetimesFor(known: KnownSubscription | undefined): typeof defaults {
   if (!known) return { ...defaults, ttlSeconds: longestRetentionSeconds };
   const { ackDeadlineSeconds, retentionSeconds, topicRetentionSeconds = 0 } = known.facts;
-  const withDeadLetters = known.deadLetterTopic === undefined ? 0 : retentionSeconds + longestRetentionSeconds;
-  const ttlSeconds = Math.max(defaults.ttlSeconds, retentionSeconds, topicRetentionSeconds, withDeadLetters);
+  const withDeadLetters =
+    known.deadLetterTopic === undefined ? 0 : retentionSeconds + longestRetentionSeconds;
+  const ttlSeconds = Math.max(
+    defaults.ttlSeconds,
+    retentionSeconds,
+    topicRetentionSeconds,
+    withDeadLetters,
+  );
   return {
     leaseMs: Math.max(defaults.leaseMs, ackDeadlineSeconds * 1_000),
     ttlSeconds: Math.min(Math.ceil(ttlSeconds), dedupOptions.ttlSeconds.max),
@@ -236,7 +326,9 @@ function checkFits(
   const ofStreams = checkStreamAttempts(facts, { early: 'park', leaseMs: rules.leaseMs });
   const findings = [...checkSubscription(facts, rules), ...ofStreams];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
-  if (refused.length > 0) throw invalid(`subscription ${name} has incompatible settings: ${refused.join('; and ')}`);
+  if (refused.length > 0)
+    throw invalid(`subscription ${name} has incompatible settings: ${refused.join('; and ')}`);
   if (!config.isLocal)
-    for (const { text } of findings) log.warn({ subscription: name, reason: text }, 'subscription has incompatible settings');
+    for (const { text } of findings)
+      log.warn({ subscription: name, reason: text }, 'subscription has incompatible settings');
 }

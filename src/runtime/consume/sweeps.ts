@@ -15,7 +15,10 @@ export const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
 /** Longer than any wait. */
 const horizonMs = 400 * 86_400_000;
-/** If more streams than this have parked messages, the next sweep is scheduled soon without reading each stream. */
+/**
+ * If more streams than this have parked messages, the next sweep is scheduled soon without reading
+ * each stream.
+ */
 const maxStreamsRead = 50;
 
 export type SweepDriver = Driver & Partial<Pick<SharedPull, 'startSweeps'>>;
@@ -28,12 +31,20 @@ export const parkedSource = <Transaction>(
   driver: SweepDriver,
 ): DueSource => ({
   counts: 'parked',
-  runDue: () => driver.inRequest(async (scope) => ({ done: (await sweep(undefined, scope)).run, failed: 0, more: !scope.mayBegin() })),
+  runDue: () =>
+    driver.inRequest(async (scope) => ({
+      done: (await sweep(undefined, scope)).run,
+      failed: 0,
+      more: !scope.mayBegin(),
+    })),
   // Protection: a pass schedules a wake-up for the next sweep.
   async nextDueAtMs() {
     const nowMs = context.system.clock.nowMs();
     const times: number[] = [];
-    for await (const { dueAtMs } of (await context.store()).cursors.due(consumer, nowMs + horizonMs))
+    for await (const { dueAtMs } of (await context.store()).cursors.due(
+      consumer,
+      nowMs + horizonMs,
+    ))
       if (times.push(dueAtMs) > maxStreamsRead) return recheckTimeOf(nowMs);
     return times.length === 0 ? undefined : Math.min(...times);
   },
@@ -45,8 +56,9 @@ export const parkedSource = <Transaction>(
 });
 
 /**
- * Skips the periodic sweeps of a consumer while a listener reports that it has no parked message. The listener is closed at the first one, because
- * each change would cost a read, and opened again after the next sweep.
+ * Skips the periodic sweeps of a consumer while a listener reports that it has no parked message.
+ * The listener is closed at the first one, because each change would cost a read, and opened again
+ * after the next sweep.
  */
 export function skippingIdleSweeps<Transaction>(
   { store, system: { clock } }: Pick<RuntimeContext<Transaction>, 'store' | 'system'>,
@@ -87,11 +99,16 @@ export function skippingIdleSweeps<Transaction>(
 }
 
 /**
- * The sweep of one stream that follows an operator's command. It takes a concurrency slot, so it counts against the concurrency and ends with the pull.
- * The command does not wait for a slot: its caller may be the handler that holds the last slot.
+ * The sweep of one stream that follows an operator's command. It takes a concurrency slot, so it
+ * counts against the concurrency and ends with the pull. The command does not wait for a slot: its
+ * caller may be the handler that holds the last slot.
  */
 export const sweepingInPull =
-  ({ log }: Pick<RuntimeContext, 'log'>, { slots, hasFreeSlot }: SharedPull, sweep: FifoHandler['sweep']) =>
+  (
+    { log }: Pick<RuntimeContext, 'log'>,
+    { slots, hasFreeSlot }: SharedPull,
+    sweep: FifoHandler['sweep'],
+  ) =>
   async (stream: string): Promise<Sweep> => {
     const startsAtOnce = hasFreeSlot();
     let found = noSweep;
@@ -99,6 +116,9 @@ export const sweepingInPull =
       found = await sweep(stream, slots);
     });
     if (startsAtOnce) await swept;
-    else swept.catch((error: unknown) => log.error({ stream, reason: textOf(error) }, 'stream not swept'));
+    else
+      swept.catch((error: unknown) =>
+        log.error({ stream, reason: textOf(error) }, 'stream not swept'),
+      );
     return found;
   };

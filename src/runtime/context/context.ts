@@ -24,9 +24,14 @@ import { noTracing } from './tracing.ts';
 /** A command reads the whole registry, up to this many records. */
 const maxRegistrations = 1_000;
 
-export type RuntimeContext<Transaction = unknown> = ReturnType<typeof createRuntimeContext<Transaction>>;
+export type RuntimeContext<Transaction = unknown> = ReturnType<
+  typeof createRuntimeContext<Transaction>
+>;
 
-/** What the parts of a runtime share: its configuration, and its ports with each store opened at most once. */
+/**
+ * What the parts of a runtime share: its configuration, and its ports with each store opened at
+ * most once.
+ */
 export function createRuntimeContext<Transaction>(config: Config, ports: Ports<Transaction>) {
   const { keyStore, preset } = config;
   const { system, log, tracing = noTracing } = ports;
@@ -46,20 +51,28 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     return ports.redis();
   });
   /** The durable store of dedup records. With Redis alone there may be no database. */
-  const keys = lazy<KeyStore>(async () => (keyStore === 'redis' ? redis() : ((await ports.lightStore?.()) ?? store())));
+  const keys = lazy<KeyStore>(async () =>
+    keyStore === 'redis' ? redis() : ((await ports.lightStore?.()) ?? store()),
+  );
 
   const openRecords = async (): Promise<RecordStore<DedupRecord>> => {
     if (typeof keyStore === 'object') return keyStore;
     const { records } = await keys();
     const truth = notingLongRuns(records, system.clock, processName);
-    return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;
+    return keyStore === 'two-tier'
+      ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log })
+      : truth;
   };
 
   const storeSetup = createStoreSetup(config, store, system, log);
 
-  /** Registration must not load a client or query a database that the program would not otherwise use. */
+  /**
+   * Registration must not load a client or query a database that the program would not otherwise
+   * use.
+   */
   const registryStore = async () => {
-    if (keyStore !== 'redis' && !preset.hasTimers && !store.current()) return (await keys()).services;
+    if (keyStore !== 'redis' && !preset.hasTimers && !store.current())
+      return (await keys()).services;
     const opened = await store.opened();
     const mayBeAbsent = preset.hasTimers && !config.hasDatabase;
     return opened && (!mayBeAbsent || (await storeSetup.exists())) ? opened.services : undefined;
@@ -74,23 +87,38 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     return opened;
   });
 
-  /** With keys in Redis or a custom store, Firestore may not exist. @throws if it does not respond */
+  /**
+   * With keys in Redis or a custom store, Firestore may not exist.
+   * @throws if it does not respond
+   */
   const storesDeadLetters = async (): Promise<boolean> =>
-    config.deadLetters.records || (preset.recordsDeadLetters && (config.database === 'postgres' || storeSetup.exists()));
+    config.deadLetters.records ||
+    (preset.recordsDeadLetters && (config.database === 'postgres' || storeSetup.exists()));
 
   /**
-   * A consumer's dedup records. With transactions they are in the database, whichever store other consumers use.
+   * A consumer's dedup records. With transactions they are in the database, whichever store other
+   * consumers use.
    * @param isTransactional if omitted, the registry says so for the consumer of each record
    */
   const recordsOf = async (isTransactional?: boolean): Promise<RecordStore<DedupRecord>> => {
-    if (isTransactional === false || keyStore === 'database' || keyStore === 'two-tier') return records();
+    if (isTransactional === false || keyStore === 'database' || keyStore === 'two-tier')
+      return records();
     if (isTransactional) return (await store()).records;
-    const registered = lazy(async () => ((await storesDeadLetters().catch(() => false)) ? (await registry()).subscriptions : []));
+    const registered = lazy(async () =>
+      (await storesDeadLetters().catch(() => false)) ? (await registry()).subscriptions : [],
+    );
     const storeOf = async (id: string) =>
-      recordsOf((await registered()).some((one) => one.consumer === consumerIn(id) && one.keys === 'database'));
+      recordsOf(
+        (await registered()).some(
+          (one) => one.consumer === consumerIn(id) && one.keys === 'database',
+        ),
+      );
     // An unusable store must fail a command before it changes anything.
     await records();
-    return { get: async (id) => (await storeOf(id)).get(id), put: async (id, ...write) => (await storeOf(id)).put(id, ...write) };
+    return {
+      get: async (id) => (await storeOf(id)).get(id),
+      put: async (id, ...write) => (await storeOf(id)).put(id, ...write),
+    };
   };
 
   return {
@@ -106,16 +134,23 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     store,
     readTerraformStore: ports.readTerraformStore,
     ownWrites,
-    /** Whether this program is known to have `tick` called. Only then may a delayed message wait for a tick. */
+    /**
+     * Whether this program is known to have `tick` called. Only then may a delayed message wait for
+     * a tick.
+     */
     ticks: { areExpected: config.platform.cpu === 'requests' },
     redis,
     /** The dedup records. @throws INVALID_SETTINGS */
     records,
     recordsOf,
     storesDeadLetters,
-    /** Also stores duplicate counts next to the records, for the console. A custom record store does not support this. */
+    /**
+     * Also stores duplicate counts next to the records, for the console. A custom record store does
+     * not support this.
+     */
     meter: storedDuplicates({
-      keep: async (hour) => (typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour)),
+      keep: async (hour) =>
+        typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour),
       system,
       log,
       meter: ports.meter,
@@ -127,11 +162,18 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     registration,
     /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
     registry,
-    /** The settings of an operator's tool, with the missing ones filled from the registry as it is now. @throws STORE_UNAVAILABLE */
+    /**
+     * The settings of an operator's tool, with the missing ones filled from the registry as it is
+     * now.
+     * @throws STORE_UNAVAILABLE
+     */
     resolvedSettings: async () => resolveSettings(config, await registry()),
   };
 }
 
 /** Whether a timer or a tick will publish a delayed message that waits in the database. */
-export const releasesWithoutQueue = ({ config, ticks }: Pick<RuntimeContext, 'config' | 'ticks'>): boolean =>
+export const releasesWithoutQueue = ({
+  config,
+  ticks,
+}: Pick<RuntimeContext, 'config' | 'ticks'>): boolean =>
   config.delays.releasesByTimer || ticks.areExpected;

@@ -3,7 +3,12 @@ import { deadLetterWith } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { fullTopicName, keyOrIdOf, type Message, validSequenceRefOf } from '../../shared/core/message.ts';
+import {
+  fullTopicName,
+  keyOrIdOf,
+  type Message,
+  validSequenceRefOf,
+} from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters, Log, RecordStore } from '../../shared/core/ports.ts';
@@ -25,7 +30,10 @@ import { absentMs } from './store-setup.ts';
 
 export const noTopic = 'no dead-letter topic is configured; pass deadLetterTopic to connect';
 
-/** Its cause marks a missing setting rather than an outage, so that a failed release does not slow down its whole queue. */
+/**
+ * Its cause marks a missing setting rather than an outage, so that a failed release does not slow
+ * down its whole queue.
+ */
 export class NoDeadLetterTopic extends ToolkitError {
   constructor(message: string) {
     super('SERVICE_UNAVAILABLE', message, { code: grpcCode.failedPrecondition });
@@ -35,7 +43,10 @@ export class NoDeadLetterTopic extends ToolkitError {
 export type DeadLetterRoute = DeadLetters & {
   /** The topic, unless it is created with the first dead letter or there is none. */
   readonly topic?: string | undefined;
-  /** Whether a dead letter would be rejected, so its message stays where it is: on its subscription, parked, or in its task. */
+  /**
+   * Whether a dead letter would be rejected, so its message stays where it is: on its subscription,
+   * parked, or in its task.
+   */
   refuses(): Promise<boolean>;
 };
 
@@ -50,17 +61,30 @@ type DeadLetterSource = {
 
 export type DeadLetterContext = Pick<
   RuntimeContext,
-  'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'recordsOf' | 'storesDeadLetters'
+  | 'config'
+  | 'publisher'
+  | 'resources'
+  | 'system'
+  | 'log'
+  | 'meter'
+  | 'recordsOf'
+  | 'storesDeadLetters'
 > & {
-  store(): Promise<Pick<Awaited<ReturnType<RuntimeContext['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
+  store(): Promise<
+    Pick<Awaited<ReturnType<RuntimeContext['store']>>, 'deadLetters' | 'payloads' | 'cursors'>
+  >;
 };
 
 /**
- * Decides where dead letters go. First into the store, if there is one. Then to the configured topic, else to the topic of the
- * subscription's dead-letter policy, else to a topic that is created with the first dead letter. Without a store and a topic, the preset says whether the
+ * Decides where dead letters go. First into the store, if there is one. Then to the configured
+ * topic, else to the topic of the subscription's dead-letter policy, else to a topic that is
+ * created with the first dead letter. Without a store and a topic, the preset says whether the
  * message is dropped or kept.
  */
-export function deadLettersOf(context: DeadLetterContext, { consumer = '', policyTopic, mode }: DeadLetterSource = {}): DeadLetterRoute {
+export function deadLettersOf(
+  context: DeadLetterContext,
+  { consumer = '', policyTopic, mode }: DeadLetterSource = {},
+): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { clock } = context.system;
   const { keepMs } = config.deadLetters;
@@ -68,16 +92,34 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
   const target = topic ?? (config.mayCreate ? defaultDeadLetterTopic : undefined);
   const isTransactional = mode && mode === 'inbox';
   const needsStore = target === undefined && config.preset.withoutDeadLetterTopic !== 'drop';
-  /** A program with its keys elsewhere must keep working if it cannot reach Firestore, or may only read it. */
-  const isOptional = !config.deadLetters.records && !(isTransactional && config.preset.recordsDeadLetters);
+  /**
+   * A program with its keys elsewhere must keep working if it cannot reach Firestore, or may only
+   * read it.
+   */
+  const isOptional =
+    !config.deadLetters.records && !(isTransactional && config.preset.recordsDeadLetters);
   let deniedUntilMs = 0;
-  const stores = async () => !isOptional || (clock.monotonicMs() >= deniedUntilMs && context.storesDeadLetters().catch(() => false));
-  const ownerOf = (message: Message) => ({ consumer, subscription: consumer === '' ? '' : shortName(message.subscription) });
-  const markOf = (message: Message) => copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription);
-  const kept = { keepMs, topic: target === undefined ? '' : fullTopicName(target, config.projectId) };
+  const stores = async () =>
+    !isOptional ||
+    (clock.monotonicMs() >= deniedUntilMs && context.storesDeadLetters().catch(() => false));
+  const ownerOf = (message: Message) => ({
+    consumer,
+    subscription: consumer === '' ? '' : shortName(message.subscription),
+  });
+  const markOf = (message: Message) =>
+    copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription);
+  const kept = {
+    keepMs,
+    topic: target === undefined ? '' : fullTopicName(target, config.projectId),
+  };
   // The topic and subscriptions of a dead-letter policy are assumed to exist.
-  const toCreate = config.mayCreate && (target === config.deadLetterTopic || topic === undefined) ? target : undefined;
-  const create = lazy(async () => toCreate !== undefined && createWithSubscription(context, toCreate));
+  const toCreate =
+    config.mayCreate && (target === config.deadLetterTopic || topic === undefined)
+      ? target
+      : undefined;
+  const create = lazy(
+    async () => toCreate !== undefined && createWithSubscription(context, toCreate),
+  );
   const route: DeadLetters = {
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
@@ -85,29 +127,44 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
       try {
         const parts = isStored && (await deadLetterPartsOf(context, isTransactional));
         // Protection: a dead letter is stored even without a topic.
-        if (parts && (await recordDeadLetter(parts, ownerOf(message), message, verdict, kept))) count();
+        if (parts && (await recordDeadLetter(parts, ownerOf(message), message, verdict, kept)))
+          count();
       } catch (error) {
         if (!isOptional || !isPermissionDenied(error)) throw error;
         deniedUntilMs = clock.monotonicMs() + absentMs;
         isStored = false;
       }
       if (!isStored && needsStore)
-        throw new NoDeadLetterTopic(`the message can never be handled (${verdict.reason}: ${verdict.detail}), and ${noTopic}`);
+        throw new NoDeadLetterTopic(
+          `the message can never be handled (${verdict.reason}: ${verdict.detail}), and ${noTopic}`,
+        );
       try {
         await create();
-        if (target !== undefined) await deadLetterCopies(publisher, target, isStored ? markOf : () => undefined).publish(message, verdict);
+        if (target !== undefined)
+          await deadLetterCopies(publisher, target, isStored ? markOf : () => undefined).publish(
+            message,
+            verdict,
+          );
         else if (!isStored) await rejectedDeadLetters(log).publish(message, verdict);
       } catch (error) {
-        // The user did not ask for a copy in the default topic, so the permission is probably not granted.
+        // The user did not ask for a copy in the default topic, so the permission is probably not
+        // granted.
         if (!isStored || topic !== undefined || !isPermissionDenied(error)) throw error;
-        log.debug({ topic: target }, 'dead letter stored without a copy: this account may not use the topic');
+        log.debug(
+          { topic: target },
+          'dead letter stored without a copy: this account may not use the topic',
+        );
       }
       if (!isStored) count();
     },
   };
   const refuses = async () => needsStore && !(await stores());
   const hasRecords = consumer !== '' && (mode ?? config.settings.DEDUP_MODE) !== 'off';
-  return { ...(hasRecords ? markingRecords(context, consumer, isTransactional, route) : route), topic, refuses };
+  return {
+    ...(hasRecords ? markingRecords(context, consumer, isTransactional, route) : route),
+    topic,
+    refuses,
+  };
 }
 
 /** Marks the dedup record of each dead letter. */
@@ -124,15 +181,24 @@ function markingRecords(
     get: async (id) => (await context.recordsOf(isTransactional)).get(id),
     put: async (...write) => (await context.recordsOf(isTransactional)).put(...write),
   };
-  const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
+  const roundOf = async (stream: string) =>
+    (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
   return {
     async publish(message, given) {
       const named = given.key ?? keyOrIdOf(message);
-      const key = await readKeyOf({ store, system, storeTimeoutMs }, consumer, message, named).catch(() => named);
+      const key = await readKeyOf(
+        { store, system, storeTimeoutMs },
+        consumer,
+        message,
+        named,
+      ).catch(() => named);
       const verdict = key === named ? given : deadLetterWith(given, { key });
       const stream = validSequenceRefOf(message)?.stream;
       const idOf = async () => {
-        const round = stream === undefined || !(config.hasDatabase || isTransactional) ? 0 : await roundOf(stream);
+        const round =
+          stream === undefined || !(config.hasDatabase || isTransactional)
+            ? 0
+            : await roundOf(stream);
         return dedupIdOf({ consumer, key, round });
       };
       return markingGivenUp({ store, system, log }, idOf, () => route.publish(message, verdict));
@@ -141,13 +207,21 @@ function markingRecords(
 }
 
 /** A topic without a subscription drops what is published to it. */
-async function createWithSubscription({ resources, log }: Pick<RuntimeContext, 'resources' | 'log'>, topic: string): Promise<void> {
+async function createWithSubscription(
+  { resources, log }: Pick<RuntimeContext, 'resources' | 'log'>,
+  topic: string,
+): Promise<void> {
   await resources.topic(topic);
   try {
     await resources.subscription(shortName(topic), topic);
   } catch (error) {
-    // The name is taken, or this account may not create it: the topic may well have another subscription.
-    if (codeOf(error) !== 'INVALID_SETTINGS' && codeOf(Object(error).cause) !== grpcCode.permissionDenied) throw error;
+    // The name is taken, or this account may not create it: the topic may well have another
+    // subscription.
+    if (
+      codeOf(error) !== 'INVALID_SETTINGS' &&
+      codeOf(Object(error).cause) !== grpcCode.permissionDenied
+    )
+      throw error;
     log.warn(
       { topic, reason: textOf(error) },
       "no subscription was created for this topic: create one, or Pub/Sub drops the topic's messages",
@@ -158,23 +232,39 @@ async function createWithSubscription({ resources, log }: Pick<RuntimeContext, '
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
 /** Opens the store. */
-export async function letterStorePartsOf({ config, store, system, log, meter }: DeadLetterContext): Promise<LetterStoreParts> {
+export async function letterStorePartsOf({
+  config,
+  store,
+  system,
+  log,
+  meter,
+}: DeadLetterContext): Promise<LetterStoreParts> {
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
   const { deadLetters, payloads, cursors } = await store();
   return {
     store: withStoreTimeouts(deadLetters, system.clock, storeTimeoutMs),
     payloads: timedPayloads(payloads, system, storeTimeoutMs),
-    ...{ cursors, system, storeTimeoutMs, log, meter },
+    cursors,
+    system,
+    storeTimeoutMs,
+    log,
+    meter,
   };
 }
 
 /** Opens the dedup records too. */
-export const deadLetterPartsOf = async (context: DeadLetterContext, isTransactional?: boolean): Promise<DeadLetterParts> => ({
+export const deadLetterPartsOf = async (
+  context: DeadLetterContext,
+  isTransactional?: boolean,
+): Promise<DeadLetterParts> => ({
   ...(await letterStorePartsOf(context)),
   records: await context.recordsOf(isTransactional),
 });
 
-/** The parts that run requested retries. Until an optional database is found, nothing is due and nothing is watched. */
+/**
+ * The parts that run requested retries. Until an optional database is found, nothing is due and
+ * nothing is watched.
+ */
 export async function retryPartsOf(
   context: DeadLetterContext & Pick<RuntimeContext, 'storeSetup'>,
   isTransactional: boolean,
@@ -190,7 +280,8 @@ export async function retryPartsOf(
     put,
     page,
     count,
-    due: async (...query) => ((await storeSetup.exists().catch(() => false)) ? parts.store.due(...query) : []),
+    due: async (...query) =>
+      (await storeSetup.exists().catch(() => false)) ? parts.store.due(...query) : [],
     watch(...listeners) {
       let stop: (() => void) | undefined;
       void storeSetup.found.then(() => (stop ??= parts.store.watch(...listeners)));
@@ -203,7 +294,10 @@ export async function retryPartsOf(
   return { ...parts, store };
 }
 
-/** Transports log the dead letters that they are given; this logs those of streams and commands in the same way. */
+/**
+ * Transports log the dead letters that they are given; this logs those of streams and commands in
+ * the same way.
+ */
 export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLetters => ({
   async publish(message, verdict) {
     await deadLetters.publish(message, verdict);

@@ -1,6 +1,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { forwardedAttributes } from '../../shared/core/forwarded-messages.ts';
-import { attribute, fingerprintOf, fittingKey, hash, type Message, positionOf } from '../../shared/core/message.ts';
+import {
+  attribute,
+  fingerprintOf,
+  fittingKey,
+  hash,
+  type Message,
+  positionOf,
+} from '../../shared/core/message.ts';
 import { bytesOf } from '../../shared/core/message-limits.ts';
 import type { Draft } from '../../shared/core/publishing.ts';
 import { isTraceAttribute } from '../../shared/core/trace-context.ts';
@@ -10,25 +17,52 @@ import type { Outgoing } from './message.ts';
 
 type Attributes = Message['attributes'];
 type Received = Pick<Message, 'data' | 'attributes'>;
-/** A message whose handler is running. `transactionTopics`: where it has forwarded to in its transaction. */
-type Handled = Received & { readonly subscription: string; readonly key: string; transactionTopics?: Set<string> };
+/**
+ * A message whose handler is running. `transactionTopics`: where it has forwarded to in its
+ * transaction.
+ */
+type Handled = Received & {
+  readonly subscription: string;
+  readonly key: string;
+  transactionTopics?: Set<string>;
+};
 
-/** The attributes that a publisher may set on purpose. Any other `ptk-*` attribute is a stamp, which only the toolkit sets. */
-const settable: readonly string[] = [attribute.key, attribute.deliverAt, attribute.delayMs, attribute.delayId, attribute.target];
+/**
+ * The attributes that a publisher may set on purpose. Any other `ptk-*` attribute is a stamp, which
+ * only the toolkit sets.
+ */
+const settable: readonly string[] = [
+  attribute.key,
+  attribute.deliverAt,
+  attribute.delayMs,
+  attribute.delayId,
+  attribute.target,
+];
 const isOurs = (name: string): boolean => name.startsWith('ptk-');
 const isStamp = (name: string): boolean => isOurs(name) && !settable.includes(name);
 
-/** A trace context differs from one publish to the next, so it cannot distinguish a copy from an original. */
-const namesIn = (attributes: Attributes): string[] => Object.keys(attributes).filter((name) => !isTraceAttribute(name));
+/**
+ * A trace context differs from one publish to the next, so it cannot distinguish a copy from an
+ * original.
+ */
+const namesIn = (attributes: Attributes): string[] =>
+  Object.keys(attributes).filter((name) => !isTraceAttribute(name));
 
-/** A copy of a message's attributes does not say which of several subscriptions of its topic is forwarding it. */
+/**
+ * A copy of a message's attributes does not say which of several subscriptions of its topic is
+ * forwarding it.
+ */
 const callingSubscription = new AsyncLocalStorage<string>();
 
-/** The `attributes` objects that handlers were given, by any connection, with their subscriptions. Users pass them back to `publish`. */
+/**
+ * The `attributes` objects that handlers were given, by any connection, with their subscriptions.
+ * Users pass them back to `publish`.
+ */
 const deliveredAttributes = new WeakMap<object, string>();
 
 /**
- * Distinguishes the attributes of a received message from those that a publisher has set on purpose, and keeps the toolkit's own out of a new message.
+ * Distinguishes the attributes of a received message from those that a publisher has set on
+ * purpose, and keeps the toolkit's own out of a new message.
  * @param withoutReceivedTrace removes the trace context that a handler passes on
  */
 export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
@@ -36,24 +70,42 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
   /** The key of a running message whose `ptk-key` belongs to another sender. */
   const keyUnderSenderOf = (source: Attributes): string | undefined => {
     const { [attribute.sender]: sender, [attribute.key]: key = '' } = source;
-    return [...running].find((one) => sender && one.attributes === source && one.key === keyUnderSender(sender, key))?.key;
+    return [...running].find(
+      (one) => sender && one.attributes === source && one.key === keyUnderSender(sender, key),
+    )?.key;
   };
-  const runningIn = (stream: string) => [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
+  const runningIn = (stream: string) =>
+    [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
   /** The topic of each subscription, by full names. */
   const topics = new Map<string, string>();
 
-  /** The received attributes that a draft has copied, possibly with changes; `undefined` if the publisher set them deliberately. */
-  const sourceOf = ({ data }: Draft, attributes: Attributes, given: Outgoing): Attributes | undefined => {
-    const withKey = [...running].filter((message) => message.attributes[attribute.key] === attributes[attribute.key]);
+  /**
+   * The received attributes that a draft has copied, possibly with changes; `undefined` if the
+   * publisher set them deliberately.
+   */
+  const sourceOf = (
+    { data }: Draft,
+    attributes: Attributes,
+    given: Outgoing,
+  ): Attributes | undefined => {
+    const withKey = [...running].filter(
+      (message) => message.attributes[attribute.key] === attributes[attribute.key],
+    );
     const stamps = Object.keys(attributes).filter(isStamp);
     if (stamps.length === 0) {
       if (deliveredAttributes.has(Object(given.attributes))) return attributes;
-      const copied = withKey.find((message) => namesIn(message.attributes).every((name) => name in attributes));
-      return copied && !mayBeRetry({ data: bytesOf(data), attributes }, given, copied) ? copied.attributes : undefined;
+      const copied = withKey.find((message) =>
+        namesIn(message.attributes).every((name) => name in attributes),
+      );
+      return copied && !mayBeRetry({ data: bytesOf(data), attributes }, given, copied)
+        ? copied.attributes
+        : undefined;
     }
     // An origin time identifies a message even if the handler has replaced its key.
     const candidates = attribute.originTime in attributes ? [...withKey, ...running] : withKey;
-    const copied = candidates.find((message) => stamps.every((name) => message.attributes[name] === attributes[name]));
+    const copied = candidates.find((message) =>
+      stamps.every((name) => message.attributes[name] === attributes[name]),
+    );
     return copied?.attributes ?? { [attribute.key]: attributes[attribute.key] ?? '' };
   };
 
@@ -61,15 +113,25 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
     /** Whether a handler is running for the message with this key from this topic. */
     isHandling: (key: string, topic: string): boolean =>
-      [...running].some(({ attributes, subscription }) => attributes[attribute.key] === key && topics.get(subscription) === topic),
+      [...running].some(
+        ({ attributes, subscription }) =>
+          attributes[attribute.key] === key && topics.get(subscription) === topic,
+      ),
 
-    /** The stream that a message's attributes were copied from, if any, and what this connection's handlers are doing with it. */
+    /**
+     * The stream that a message's attributes were copied from, if any, and what this connection's
+     * handlers are doing with it.
+     */
     originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
       const source = attributes && positionOf({ attributes }).stream;
       if (!attributes || !source) return undefined;
       const handled = runningIn(source);
-      const own = handled.find(({ subscription }) => subscription === callingSubscription.getStore());
-      if (isInTransaction) for (const one of handled) one.transactionTopics = new Set(one.transactionTopics).add(topic);
+      const own = handled.find(
+        ({ subscription }) => subscription === callingSubscription.getStore(),
+      );
+      if (isInTransaction)
+        for (const one of handled)
+          one.transactionTopics = new Set(one.transactionTopics).add(topic);
       return {
         source,
         subscription: deliveredAttributes.get(attributes) ?? (own ?? handled[0])?.subscription,
@@ -79,10 +141,12 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
 
     /** Runs a handler, and remembers its messages meanwhile. */
     async handling(jobs: Jobs, handle: () => unknown): Promise<unknown> {
-      const handled = jobs.map(({ message, input: { data, attributes, subscription } = message, key = '' }): Handled => {
-        deliveredAttributes.set(attributes, subscription);
-        return { data, attributes, subscription, key };
-      });
+      const handled = jobs.map(
+        ({ message, input: { data, attributes, subscription } = message, key = '' }): Handled => {
+          deliveredAttributes.set(attributes, subscription);
+          return { data, attributes, subscription, key };
+        },
+      );
       for (const one of handled) running.add(one);
       const inStream = handled.find(({ attributes }) => attribute.stream in attributes);
       try {
@@ -93,26 +157,46 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     },
 
     /**
-     * The draft without the toolkit's attributes of a received message. Without its own key it gets one that is derived from the received key and its
-     * content: the same when the handler runs again, and different for each message that the handler publishes.
+     * The draft without the toolkit's attributes of a received message. Without its own key it gets
+     * one that is derived from the received key and its content: the same when the handler runs
+     * again, and different for each message that the handler publishes.
      */
     cleaned(copy: Draft, topic: string, given: Outgoing): Draft {
       const attributes = copy.attributes && withoutReceivedTrace(copy.attributes);
       const draft = attributes ? { ...copy, attributes } : copy;
-      const source = attributes && Object.keys(attributes).some(isOurs) && sourceOf(draft, attributes, given);
+      const source =
+        attributes && Object.keys(attributes).some(isOurs) && sourceOf(draft, attributes, given);
       // Protection: the toolkit's own attributes are not forwarded.
       if (!source) return draft;
       const { stream, orderingKey, id, delayMs, deliverAt } = given;
-      const isOwn = (name: string, value: string) => !isOurs(name) || (!isStamp(name) && value !== source[name]);
-      const own = Object.fromEntries(Object.entries(forwardedAttributes(attributes)).filter(([name, value]) => isOwn(name, value)));
-      const when = [id, delayMs, deliverAt, own[attribute.delayMs], own[attribute.deliverAt], own[attribute.delayId]];
+      const isOwn = (name: string, value: string) =>
+        !isOurs(name) || (!isStamp(name) && value !== source[name]);
+      const own = Object.fromEntries(
+        Object.entries(forwardedAttributes(attributes)).filter(([name, value]) =>
+          isOwn(name, value),
+        ),
+      );
+      const when = [
+        id,
+        delayMs,
+        deliverAt,
+        own[attribute.delayMs],
+        own[attribute.deliverAt],
+        own[attribute.delayId],
+      ];
       // A message that is delayed again continues its delay count.
       const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];
-      const kept = { ...draft, attributes: { ...own, ...(count && { [attribute.delayCount]: count }) } };
-      const received = keyUnderSenderOf(source) ?? attributes[attribute.key] ?? positionKeyOf(attributes);
+      const kept = {
+        ...draft,
+        attributes: { ...own, ...(count && { [attribute.delayCount]: count }) },
+      };
+      const received =
+        keyUnderSenderOf(source) ?? attributes[attribute.key] ?? positionKeyOf(attributes);
       if (!received || draft.key !== undefined || attribute.key in own) return kept;
       const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
-      const digest = hash(JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]));
+      const digest = hash(
+        JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]),
+      );
       return { ...kept, key: fittingKey(`${received}/${digest.slice(0, 16)}`) };
     },
   };
@@ -124,8 +208,15 @@ function positionKeyOf(attributes: Attributes): string | undefined {
   return stream && `${stream}/${attributes[attribute.epoch] ?? ''}/${sequence}`;
 }
 
-/** A message identical to one being handled may be a retry by its publisher, and must then keep its key. */
-const mayBeRetry = (draft: Received, { stream, id, delayMs, deliverAt }: Outgoing, message: Received): boolean =>
+/**
+ * A message identical to one being handled may be a retry by its publisher, and must then keep its
+ * key.
+ */
+const mayBeRetry = (
+  draft: Received,
+  { stream, id, delayMs, deliverAt }: Outgoing,
+  message: Received,
+): boolean =>
   [stream, id, delayMs, deliverAt].every((one) => one === undefined) &&
   namesIn(draft.attributes).length === namesIn(message.attributes).length &&
   fingerprintOf(draft) === fingerprintOf(message);

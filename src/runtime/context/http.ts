@@ -11,13 +11,19 @@ export type HttpCall = {
   /** The output of a body parser, and the bytes if the framework has kept them. */
   readonly body: unknown;
   readonly rawBody?: Uint8Array | undefined;
-  /** Present if no parser has read the body, which is then read only once the caller is known. It may return an error response instead. */
+  /**
+   * Present if no parser has read the body, which is then read only once the caller is known. It
+   * may return an error response instead.
+   */
   readonly readBody?: (maxBytes: number) => Promise<Buffer | HttpReply>;
 };
 
 type NodeRequest = IncomingMessage & { readonly body?: unknown; readonly rawBody?: unknown };
 
-/** A request handler for `node:http` and Express, with or without a body parser. Errors become HTTP responses, not rejected promises. */
+/**
+ * A request handler for `node:http` and Express, with or without a body parser. Errors become HTTP
+ * responses, not rejected promises.
+ */
 export type HttpHandler = {
   (request: IncomingMessage & { readonly body?: unknown }, response: ServerResponse): Promise<void>;
   /** The same handler for Hono, Next.js, Bun and other servers that use web `Request`s. */
@@ -26,8 +32,14 @@ export type HttpHandler = {
 
 type Failing = { readonly log: Log; readonly logText: string; readonly answerText: string };
 
-/** Both forms of a handler of POST requests. @param answer if it rejects, the error is logged and the status is 503 */
-export function httpHandlerOf(answer: (call: HttpCall) => Promise<HttpReply>, { log, logText, answerText }: Failing): HttpHandler {
+/**
+ * Both forms of a handler of POST requests.
+ * @param answer if it rejects, the error is logged and the status is 503
+ */
+export function httpHandlerOf(
+  answer: (call: HttpCall) => Promise<HttpReply>,
+  { log, logText, answerText }: Failing,
+): HttpHandler {
   const answerTo = async (method: string | undefined, call: HttpCall): Promise<HttpReply> => {
     if (method !== 'POST') return { status: 405, text: 'only POST is answered' };
     try {
@@ -39,13 +51,20 @@ export function httpHandlerOf(answer: (call: HttpCall) => Promise<HttpReply>, { 
   };
   const listener = async (request: NodeRequest, response: ServerResponse): Promise<void> => {
     if (typeof Object(response).writeHead !== 'function')
-      throw invalid("this handler takes Node's request and response; for a web Request, call its fetch method");
-    const { status, text = '', type = 'text/plain' } = await answerTo(request.method, nodeCallOf(request));
+      throw invalid(
+        "this handler takes Node's request and response; for a web Request, call its fetch method",
+      );
+    const {
+      status,
+      text = '',
+      type = 'text/plain',
+    } = await answerTo(request.method, nodeCallOf(request));
     // A framework may have responded already, after its own timeout.
     if (!response.headersSent) response.writeHead(status, { 'content-type': type }).end(text);
   };
   const fetch = async (request: Request): Promise<Response> => {
-    if (typeof Object(request).headers?.get !== 'function') throw invalid('fetch takes a web Request; with Hono, pass c.req.raw');
+    if (typeof Object(request).headers?.get !== 'function')
+      throw invalid('fetch takes a web Request; with Hono, pass c.req.raw');
     const readBody = (maxBytes: number) => bytesOf(request.body ?? [], request.bodyUsed, maxBytes);
     const call = { headers: Object.fromEntries(request.headers), body: undefined, readBody };
     const { status, text, type = 'text/plain' } = await answerTo(request.method, call);
@@ -58,22 +77,39 @@ function nodeCallOf(request: NodeRequest): HttpCall {
   const { headers, body, rawBody, readable } = request;
   if (rawBody instanceof Uint8Array) return { headers, body: body ?? rawBody, rawBody };
   // A parser of Express 4 sets `body` to `{}` also for a content type that it does not read.
-  const isParsed = body !== undefined && body !== null && !(readable && isDeepStrictEqual(body, {}));
-  return { headers, body, ...(!isParsed && { readBody: (maxBytes: number) => bytesOf(request, request.readableDidRead, maxBytes) }) };
+  const isParsed =
+    body !== undefined && body !== null && !(readable && isDeepStrictEqual(body, {}));
+  return {
+    headers,
+    body,
+    ...(!isParsed && {
+      readBody: (maxBytes: number) => bytesOf(request, request.readableDidRead, maxBytes),
+    }),
+  };
 }
 
 type Chunks = AsyncIterable<Uint8Array | string> | Iterable<Uint8Array>;
 
-/** @throws INVALID_SETTINGS if the body is gone: an empty body would end a task as a dead letter without its message */
-async function bytesOf(source: Chunks, isRead: boolean, maxBytes: number): Promise<Buffer | HttpReply> {
+/**
+ * @throws INVALID_SETTINGS if the body is gone: an empty body would end a task as a dead letter
+ * without its message
+ */
+async function bytesOf(
+  source: Chunks,
+  isRead: boolean,
+  maxBytes: number,
+): Promise<Buffer | HttpReply> {
   if (isRead)
-    throw invalid('the body was read before the toolkit got the request; put it in request.body, or pass a clone of a web Request');
+    throw invalid(
+      'the body was read before the toolkit got the request; put it in request.body, or pass a clone of a web Request',
+    );
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {
     for await (const chunk of source) {
       bytes += chunk.length;
-      if (bytes > maxBytes) return { status: 413, text: `the body is larger than ${maxBytes} bytes` };
+      if (bytes > maxBytes)
+        return { status: 413, text: `the body is larger than ${maxBytes} bytes` };
       chunks.push(Buffer.from(chunk));
     }
   } catch {

@@ -8,7 +8,10 @@ import { warnOnce } from '../../shared/core/warn-once.ts';
 
 /** A message to publish. Set exactly one of `json`, `text` and `data` as its body. */
 export type Outgoing = {
-  /** The deduplication key: messages published with the same key are handled once. Required in a transaction; otherwise generated if absent. */
+  /**
+   * The deduplication key: messages published with the same key are handled once. Required in a
+   * transaction; otherwise generated if absent.
+   */
   readonly key?: string | undefined;
   /** Messages with the same stream, such as an account or an order, are handled in order. */
   readonly stream?: string | undefined;
@@ -16,12 +19,21 @@ export type Outgoing = {
   readonly text?: string | undefined;
   readonly data?: string | ArrayBufferView | ArrayBufferLike | undefined;
   readonly attributes?: Readonly<Record<string, string>> | undefined;
-  /** Pub/Sub's ordering key. Messages with the same ordering key reach the topic in call order, unless they are delayed. */
+  /**
+   * Pub/Sub's ordering key. Messages with the same ordering key reach the topic in call order,
+   * unless they are delayed.
+   */
   readonly orderingKey?: string | undefined;
-  /** Delays delivery: by `delayMs` from now, or until `deliverAt` (a `Date`, an RFC 3339 string, or ms since 1970). */
+  /**
+   * Delays delivery: by `delayMs` from now, or until `deliverAt` (a `Date`, an RFC 3339 string, or
+   * ms since 1970).
+   */
   readonly delayMs?: number | undefined;
   readonly deliverAt?: Date | string | number | undefined;
-  /** Identifies a delayed message for cancelling and rescheduling. A later message with the same id replaces it. */
+  /**
+   * Identifies a delayed message for cancelling and rescheduling. A later message with the same id
+   * replaces it.
+   */
   readonly id?: string | undefined;
 };
 
@@ -43,7 +55,8 @@ export type Parsed = ReturnType<JSON['parse']>;
 /** A message as a handler receives it. `Value` is the output of the subscription's schema. */
 export type Delivered<Value = Parsed> = Message & {
   /**
-   * The body as validated by the schema. Without a schema, the body is parsed as JSON on first access, and `{ ...message }` omits this property.
+   * The body as validated by the schema. Without a schema, the body is parsed as JSON on first
+   * access, and `{ ...message }` omits this property.
    * @throws MALFORMED_MESSAGE if there is no schema and the body is not valid JSON
    */
   readonly value: Value;
@@ -73,15 +86,19 @@ const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
 };
 
 /**
- * Copies the argument of `publish` into a draft. Unknown properties are errors, because a misspelled `delayMs` would publish the message immediately.
+ * Copies the argument of `publish` into a draft. Unknown properties are errors, because a
+ * misspelled `delayMs` would publish the message immediately.
  * @throws MALFORMED_MESSAGE, which never quotes the message's content
  */
 export function draftOf(given: Outgoing): Draft {
-  if (typeof given !== 'object' || given === null) throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
+  if (typeof given !== 'object' || given === null)
+    throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
   const unknown = Object.keys(given).find((name) => !Object.hasOwn(knownProperties, name));
   if (unknown !== undefined) throw malformed(unknownProperty(unknown));
   const { key, attributes, orderingKey, json, text, data } = given;
-  const bodies = Object.entries({ json, text, data }).flatMap(([name, body]) => (body === undefined ? [] : [name]));
+  const bodies = Object.entries({ json, text, data }).flatMap(([name, body]) =>
+    body === undefined ? [] : [name],
+  );
   if (bodies.length !== 1)
     throw malformed(
       bodies.length === 0
@@ -97,15 +114,24 @@ export function draftOf(given: Outgoing): Draft {
   return { ...head, data: typeof body === 'string' ? body : bytesOf(body) };
 }
 
-/** Removes the application's own fields from the argument of `send`, with a warning. A probable misspelling is left for `draftOf` to reject. */
+/**
+ * Removes the application's own fields from the argument of `send`, with a warning. A probable
+ * misspelling is left for `draftOf` to reject.
+ */
 export function withoutExtraFields(given: Outgoing, log: Log): Outgoing {
   const bodies = ['json', 'text', 'data'];
   const hasBody = unsetNames(given, bodies).length < bodies.length;
-  const candidates = unsetNames(given, Object.keys(knownProperties)).filter((name) => !(hasBody && bodies.includes(name)));
+  const candidates = unsetNames(given, Object.keys(knownProperties)).filter(
+    (name) => !(hasBody && bodies.includes(name)),
+  );
   const kept = Object.entries(given).filter(([name, value]) => {
     if (value === undefined) return false;
-    if (Object.hasOwn(knownProperties, name) || nearestName(name, candidates) !== undefined) return true;
-    warnOnce(log, `send ignores the unknown field ${JSON.stringify(name.slice(0, 40))}; remove it, or move it into json or attributes`);
+    if (Object.hasOwn(knownProperties, name) || nearestName(name, candidates) !== undefined)
+      return true;
+    warnOnce(
+      log,
+      `send ignores the unknown field ${JSON.stringify(name.slice(0, 40))}; remove it, or move it into json or attributes`,
+    );
     return false;
   });
   return Object.fromEntries(kept);
@@ -135,11 +161,18 @@ function parseBody(message: Message): Parsed {
     return JSON.parse(text);
   } catch {
     // The error from `JSON.parse` is not passed on, because it quotes the body.
-    throw malformed(text.trim() === '' ? 'the message body is empty, which is not valid JSON' : 'the message body is not valid JSON');
+    throw malformed(
+      text.trim() === ''
+        ? 'the message body is empty, which is not valid JSON'
+        : 'the message body is not valid JSON',
+    );
   }
 }
 
-/** Not enumerable, so that copying or logging a message does not parse a body that may be invalid JSON. */
+/**
+ * Not enumerable, so that copying or logging a message does not parse a body that may be invalid
+ * JSON.
+ */
 const lazyValue: PropertyDescriptor = {
   configurable: true,
   get(this: Message) {
@@ -154,11 +187,20 @@ const lazyValue: PropertyDescriptor = {
 
 /** Adds the properties and methods that `subscribe` handlers use. */
 export function toDelivered(message: Message, key = keyOrIdOf(message)): Delivered {
-  const eager = { ...message, key, ...positionOf(message), text: () => decodeBody(message), json: () => parseBody(message) };
+  const eager = {
+    ...message,
+    key,
+    ...positionOf(message),
+    text: () => decodeBody(message),
+    json: () => parseBody(message),
+  };
   return Object.defineProperty(eager, 'value', lazyValue) as Delivered;
 }
 
-/** A handler may change its message, and what is stored for a retry or as a dead letter must be what was published. */
+/**
+ * A handler may change its message, and what is stored for a retry or as a dead letter must be what
+ * was published.
+ */
 export const copyOf = (message: Message): Message => ({
   ...message,
   data: Buffer.from(message.data),

@@ -3,14 +3,18 @@ import { type Entry, isAfter } from '../../shared/outbox/decide.ts';
 import type { OwnEntries } from '../../shared/outbox/flush.ts';
 import type { Store } from '../../shared/store/store.ts';
 
-/** How many streams, entries without a stream, and marks are remembered, of each kind. None expires: a transaction may commit long after its writes. */
+/**
+ * How many streams, entries without a stream, and marks are remembered, of each kind. None expires:
+ * a transaction may commit long after its writes.
+ */
 const capacity = 10_000;
 
 export type OwnWrites = ReturnType<typeof createWrites>;
 
 /**
- * Records the outbox entries and task marks that are left to the background, for a flush. It sees writes and not commits, so some never reach the store.
- * After it has evicted some, it also claims other processes' writes that could be its own.
+ * Records the outbox entries and task marks that are left to the background, for a flush. It sees
+ * writes and not commits, so some never reach the store. After it has evicted some, it also claims
+ * other processes' writes that could be its own.
  */
 function createWrites(isOneTransaction: boolean) {
   const lastOfStream = new BoundedCache<string, Pick<Entry, 'epoch' | 'seq'>>(capacity);
@@ -23,12 +27,17 @@ function createWrites(isOneTransaction: boolean) {
     for (const { topic } of entries) topics.add(topic);
     const [last, known] = [entries.at(-1), lastOfStream.get(stream)];
     // Concurrent transactions that start a stream choose different epochs, and either may commit.
-    if (last) lastOfStream.set(stream, known && isAfter(known, last) ? known : { epoch: last.epoch, seq: last.seq });
+    if (last)
+      lastOfStream.set(
+        stream,
+        known && isAfter(known, last) ? known : { epoch: last.epoch, seq: last.seq },
+      );
   };
 
   const entries: OwnEntries = {
     isEmpty: () => lastOfStream.size + unordered.size === 0,
-    mayHave: (stream) => (stream === '' ? unordered.size > 0 : lastOfStream.has(stream) || lastOfStream.hasEvicted),
+    mayHave: (stream) =>
+      stream === '' ? unordered.size > 0 : lastOfStream.has(stream) || lastOfStream.hasEvicted,
     ...(isOneTransaction && {
       listed: () =>
         lastOfStream.hasEvicted || unordered.hasEvicted
@@ -38,7 +47,8 @@ function createWrites(isOneTransaction: boolean) {
     hasCarried: () => hasCarried,
     lastOf: (stream) => lastOfStream.get(stream),
     mayBeForgotten: ({ topic }) => lastOfStream.hasEvicted && topics.has(topic),
-    hasUnordered: ({ id, entry }) => unordered.has(id) || (unordered.hasEvicted && topics.has(entry.topic)),
+    hasUnordered: ({ id, entry }) =>
+      unordered.has(id) || (unordered.hasEvicted && topics.has(entry.topic)),
   };
 
   return {
@@ -77,7 +87,10 @@ export function createOwnWrites() {
   return {
     ...all,
     of,
-    /** Records entries that a transaction has found under its keys. Their publisher may have died before it published them. */
+    /**
+     * Records entries that a transaction has found under its keys. Their publisher may have died
+     * before it published them.
+     */
     found(transaction: unknown, entries: readonly Entry[]): void {
       if (entries.length > 0) for (const writes of both(transaction)) writes.left(entries, true);
     },

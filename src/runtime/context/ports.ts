@@ -11,7 +11,9 @@ export type Ports<Transaction> = {
   /** Access to the store's dedup records with a faster startup; `undefined` if unavailable. */
   readonly lightStore?: () => Promise<KeyStore | undefined>;
   /** Opens the store in Terraform's default database for one piece of work. */
-  readonly readTerraformStore?: <T>(work: (store: Pick<Store<unknown>, 'releases'>) => Promise<T>) => Promise<T>;
+  readonly readTerraformStore?: <T>(
+    work: (store: Pick<Store<unknown>, 'releases'>) => Promise<T>,
+  ) => Promise<T>;
   readonly redis?: (() => Promise<RedisStore>) | undefined;
   readonly broker: Broker;
   readonly tasks: TaskQueues;
@@ -26,7 +28,11 @@ export type Ports<Transaction> = {
 };
 
 /** Which tasks of an emulator a release server takes. */
-export type ReleaseScope = { readonly queues: readonly string[]; readonly service: string; readonly standby: boolean };
+export type ReleaseScope = {
+  readonly queues: readonly string[];
+  readonly service: string;
+  readonly standby: boolean;
+};
 
 export type EmbeddedEmulator = {
   /** Manual time has `waitFor`. */
@@ -37,7 +43,15 @@ export type EmbeddedEmulator = {
     settled(): Promise<void>;
     waitFor?(begin: () => (step: 'start' | 'timers' | 'end') => Promise<void>): () => void;
   };
-  readonly firestore: { usage(): Readonly<Record<string, { readonly writes: number; readonly deletes: number }>> };
-  unfinished(query: { project: string; subscriptions: readonly string[] }): readonly { readonly id: string; readonly what: string }[];
-  readonly tasks: { serveAppEngine(url: string, scope: ReleaseScope): void; leaveAppEngine(url: string): void };
+  readonly firestore: {
+    usage(): Readonly<Record<string, { readonly writes: number; readonly deletes: number }>>;
+  };
+  unfinished(query: {
+    project: string;
+    subscriptions: readonly string[];
+  }): readonly { readonly id: string; readonly what: string }[];
+  readonly tasks: {
+    serveAppEngine(url: string, scope: ReleaseScope): void;
+    leaveAppEngine(url: string): void;
+  };
 };

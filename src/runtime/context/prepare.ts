@@ -1,11 +1,22 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, malformed } from '../../shared/core/errors.ts';
-import { attribute, dataFingerprintOf, fittingKey, fullTopicName } from '../../shared/core/message.ts';
+import {
+  attribute,
+  dataFingerprintOf,
+  fittingKey,
+  fullTopicName,
+} from '../../shared/core/message.ts';
 import { maxMessageBytes } from '../../shared/core/message-limits.ts';
 import type { Log, System } from '../../shared/core/ports.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import type { Unnumbered } from '../../shared/outbox/decide.ts';
-import { messageBytes, prepareSequenced, prepareUnsequenced, requireKey, type SequencedDraft } from '../../shared/outbox/outbox.ts';
+import {
+  messageBytes,
+  prepareSequenced,
+  prepareUnsequenced,
+  requireKey,
+  type SequencedDraft,
+} from '../../shared/outbox/outbox.ts';
 import type { Config } from '../config/config.ts';
 import { decideForward } from './decide-forwarding.ts';
 import type { createForwarding } from './forwarding.ts';
@@ -17,7 +28,9 @@ export type Delay = {
   readonly when: { readonly inMs: number } | { readonly at: Date | string | number };
   readonly name: string;
 };
-/** `draft` is the message as it was given, with its key. `mostBytes` is the size limit of its route. */
+/**
+ * `draft` is the message as it was given, with its key. `mostBytes` is the size limit of its route.
+ */
 export type Prepared = {
   readonly draft: SequencedDraft;
   readonly unnumbered: Unnumbered;
@@ -34,26 +47,50 @@ type Preparing = {
   readonly forwarding: ReturnType<typeof createForwarding>;
 };
 
-/** Room for the attributes that a delayed message gets later: its sequence number, epoch, origin time and delay count. */
+/**
+ * Room for the attributes that a delayed message gets later: its sequence number, epoch, origin
+ * time and delay count.
+ */
 const addedToDelayedBytes = 200;
 
-/** Validates and copies a message. @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
-export function prepareMessage(context: Preparing, topic: string, given: Outgoing, isInTransaction: boolean): Prepared {
+/**
+ * Validates and copies a message.
+ * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent
+ */
+export function prepareMessage(
+  context: Preparing,
+  topic: string,
+  given: Outgoing,
+  isInTransaction: boolean,
+): Prepared {
   const one = preparedAsGiven(context, topic, given, isInTransaction);
   return given.stream === undefined ? keepingOrder(context, one, given, isInTransaction) : one;
 }
 
-/** Moves a message that is forwarded from a stream into a derived stream, or warns that it loses its order. */
-function keepingOrder({ config, system, log, forwarding }: Preparing, one: Prepared, given: Outgoing, isInTransaction: boolean): Prepared {
+/**
+ * Moves a message that is forwarded from a stream into a derived stream, or warns that it loses its
+ * order.
+ */
+function keepingOrder(
+  { config, system, log, forwarding }: Preparing,
+  one: Prepared,
+  given: Outgoing,
+  isInTransaction: boolean,
+): Prepared {
   const { topic, message } = one.unnumbered;
   const origin = forwarding.originOf(given, topic, isInTransaction);
   if (!origin) return one;
   const unordered = (reason: string) => {
     const fix = `Set the stream option to order it, or omit the ${attribute.stream} attribute if order does not matter`;
-    warnOnce(log, `a message forwarded to ${topic} loses the order of its stream, because ${reason}. ${fix}`);
+    warnOnce(
+      log,
+      `a message forwarded to ${topic} loses the order of its stream, because ${reason}. ${fix}`,
+    );
     return one;
   };
-  const isForDelayFunction = [attribute.deliverAt, attribute.delayId, attribute.target].some((name) => name in message.attributes);
+  const isForDelayFunction = [attribute.deliverAt, attribute.delayId, attribute.target].some(
+    (name) => name in message.attributes,
+  );
   const decision = decideForward({
     ...origin,
     topic,
@@ -64,18 +101,33 @@ function keepingOrder({ config, system, log, forwarding }: Preparing, one: Prepa
   if ('unorderedBecause' in decision) return unordered(decision.unorderedBecause);
   const draft = { ...one.draft, stream: decision.stream };
   try {
-    // Never marked as compact: the key may also be used in other streams, so subscribers must deduplicate it.
-    return { ...one, draft, unnumbered: prepareSequenced(draft, { system }), mostBytes: messageBytes, isForwarded: true };
+    // Never marked as compact: the key may also be used in other streams, so subscribers must
+    // deduplicate it.
+    return {
+      ...one,
+      draft,
+      unnumbered: prepareSequenced(draft, { system }),
+      mostBytes: messageBytes,
+      isForwarded: true,
+    };
   } catch (error) {
     if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
     return unordered(`it exceeds the ${messageBytes} bytes that a stream allows`);
   }
 }
 
-function preparedAsGiven(context: Preparing, topic: string, given: Outgoing, isInTransaction: boolean): Prepared {
+function preparedAsGiven(
+  context: Preparing,
+  topic: string,
+  given: Outgoing,
+  isInTransaction: boolean,
+): Prepared {
   const { system } = context;
   const { projectId, numbering: mode } = context.config;
-  const draft = { ...context.forwarding.cleaned(draftOf(given), topic, given), topic: fullTopicName(topic, projectId) };
+  const draft = {
+    ...context.forwarding.cleaned(draftOf(given), topic, given),
+    topic: fullTopicName(topic, projectId),
+  };
   if (isInTransaction) requireKey(draft);
   const { stream } = given;
   const isInOutbox = isInTransaction || stream !== undefined;
@@ -83,29 +135,44 @@ function preparedAsGiven(context: Preparing, topic: string, given: Outgoing, isI
     ? { system, mostBytes: maxMessageBytes - addedToDelayedBytes }
     : { system, mode, ...(!isInOutbox && { mostBytes: maxMessageBytes }) };
   const { mostBytes = messageBytes } = rules;
-  const unnumbered = stream === undefined ? prepareUnsequenced(draft, rules) : prepareSequenced({ ...draft, stream }, rules);
+  const unnumbered =
+    stream === undefined
+      ? prepareUnsequenced(draft, rules)
+      : prepareSequenced({ ...draft, stream }, rules);
   const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
   const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
-  // Different data under the same key must reach the subscriber, which reports the conflict. Without a fingerprint it would replace the entry.
-  const digest = isInTransaction && stream === undefined && { fingerprint: dataFingerprintOf(unnumbered.message) };
-  if (!delay) return { draft: keyedDraft, unnumbered: { ...unnumbered, ...digest }, delay, mostBytes };
-  // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence number.
+  // Different data under the same key must reach the subscriber, which reports the conflict.
+  // Without a fingerprint it would replace the entry.
+  const digest = isInTransaction &&
+    stream === undefined && { fingerprint: dataFingerprintOf(unnumbered.message) };
+  if (!delay)
+    return { draft: keyedDraft, unnumbered: { ...unnumbered, ...digest }, delay, mostBytes };
+  // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence
+  // number.
   const dueAtMs = dueTimestampOf(delay.when, system.clock.nowMs(), delay.name);
   return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay, mostBytes };
 }
 
-const isDelayed = ({ id, delayMs, deliverAt }: Outgoing): boolean => id !== undefined || delayMs !== undefined || deliverAt !== undefined;
+const isDelayed = ({ id, delayMs, deliverAt }: Outgoing): boolean =>
+  id !== undefined || delayMs !== undefined || deliverAt !== undefined;
 
 /** One ledger entry for a key, however often it is published or scheduled. */
 export const defaultDelayId = (topic: string, key: string): string => fittingKey(`${topic}/${key}`);
 
 function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: string): Delay {
-  if (delayMs !== undefined && deliverAt !== undefined) throw malformed('delayMs and deliverAt are both set; use only one');
+  if (delayMs !== undefined && deliverAt !== undefined)
+    throw malformed('delayMs and deliverAt are both set; use only one');
   const own = id ?? defaultDelayId(topic, key);
   if (deliverAt !== undefined)
-    return { id: own, when: { at: deliverAt instanceof Date ? new Date(deliverAt) : deliverAt }, name: 'deliverAt' };
+    return {
+      id: own,
+      when: { at: deliverAt instanceof Date ? new Date(deliverAt) : deliverAt },
+      name: 'deliverAt',
+    };
   if (delayMs !== undefined && !(typeof delayMs === 'number' && delayMs >= 0))
-    throw malformed(`delayMs is ${JSON.stringify(String(delayMs).slice(0, 40))}; it must be a number of milliseconds, 0 or greater`);
+    throw malformed(
+      `delayMs is ${JSON.stringify(String(delayMs).slice(0, 40))}; it must be a number of milliseconds, 0 or greater`,
+    );
   return { id: own, when: { inMs: delayMs ?? 0 }, name: 'delayMs' };
 }
 
@@ -114,7 +181,9 @@ export function refuseSameId(delays: readonly Delay[]): void {
   const seen = new Set<string>();
   for (const { id } of delays) {
     if (seen.has(id))
-      throw malformed(`two delayed messages in the same call have the id ${JSON.stringify(id.slice(0, 100))}; each needs a different id`);
+      throw malformed(
+        `two delayed messages in the same call have the id ${JSON.stringify(id.slice(0, 100))}; each needs a different id`,
+      );
     seen.add(id);
   }
 }

@@ -6,11 +6,24 @@ import { withTimeout } from '../../shared/core/time.ts';
 const timeoutMs = 2_000;
 const cacheMs = 5_000;
 
-/** Reports whether the stores respond. They are probed at most once every 5 s, and a caller waits at most 2 s. Failure details are only logged. */
-export function createReadiness(probes: readonly (() => Promise<unknown>)[], clock: Clock, log: Log): () => Promise<boolean> {
+/**
+ * Reports whether the stores respond. They are probed at most once every 5 s, and a caller waits at
+ * most 2 s. Failure details are only logged.
+ */
+export function createReadiness(
+  probes: readonly (() => Promise<unknown>)[],
+  clock: Clock,
+  log: Log,
+): () => Promise<boolean> {
   const check = async () => {
     try {
-      await withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', 'a store', Promise.all(probes.map((probe) => probe())));
+      await withTimeout(
+        clock,
+        timeoutMs,
+        'STORE_UNAVAILABLE',
+        'a store',
+        Promise.all(probes.map((probe) => probe())),
+      );
       return true;
     } catch (error) {
       log.warn({ reason: textOf(error) }, 'not ready');

@@ -14,14 +14,18 @@ const isNotFound = (error: unknown): boolean =>
   [error, (error as Error | undefined)?.cause].some((one) => codeOf(one) === grpcCode.notFound);
 
 /**
- * The resources of a runtime, and the ports that use them. A runtime that may create topics, subscriptions and queues on an emulator creates them again when they are gone,
- * as after its restart. It creates all of them at once: a topic without its subscriptions would drop the next message.
+ * The resources of a runtime, and the ports that use them. A runtime that may create topics,
+ * subscriptions and queues on an emulator creates them again when they are gone, as after its
+ * restart. It creates all of them at once: a topic without its subscriptions would drop the next
+ * message.
  */
 export function restoringResources(config: Config, ports: Omit<Ports<unknown>, 'store'>) {
   const { broker, tasks, log } = ports;
   const resources = createResources(config, ports);
-  // On Google Cloud the subscriptions of a deleted topic stay detached, so a new topic would accept messages that reach nobody.
-  if (!config.mayCreate || !config.isLocal) return { resources, broker, tasks, publisher: broker.publisher, restore: async () => {} };
+  // On Google Cloud the subscriptions of a deleted topic stay detached, so a new topic would accept
+  // messages that reach nobody.
+  if (!config.mayCreate || !config.isLocal)
+    return { resources, broker, tasks, publisher: broker.publisher, restore: async () => {} };
 
   /** How to recreate each resource that is known to have existed. */
   const known = new Map<string, (fresh: Resources) => Promise<unknown>>();
@@ -34,7 +38,9 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
   let restoring: Promise<void> | undefined;
   const createAll = async () => {
     const fresh = createResources(config, ports);
-    const results = await Promise.allSettled([...known.values()].map(async (create) => create(fresh)));
+    const results = await Promise.allSettled(
+      [...known.values()].map(async (create) => create(fresh)),
+    );
     restoring = undefined;
     const failed = results.find((result) => result.status === 'rejected');
     if (failed) throw failed.reason;
@@ -44,7 +50,11 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
   let lossCount = 0;
   const restoreFor = (name: string) => {
     if (!restoring) lossCount += 1;
-    if (!restoring) log.warn({ name }, 'a topic, subscription or queue is gone, with its messages; creating it again');
+    if (!restoring)
+      log.warn(
+        { name },
+        'a topic, subscription or queue is gone, with its messages; creating it again',
+      );
     return restore();
   };
   const retried = <T>(name: string, call: () => Promise<T>): Promise<T> =>
@@ -61,7 +71,8 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
         const before = lossCount;
         const messageIds = await broker.publisher.publish(topic, messages);
         if (lossCount === before) return messageIds;
-        // The message may have reached the new topic before the subscriptions existed. If not, subscribers drop the second copy.
+        // The message may have reached the new topic before the subscriptions existed. If not,
+        // subscribers drop the second copy.
         await restoring;
         return broker.publisher.publish(topic, messages);
       }),
@@ -72,20 +83,33 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
     pulled.subscription.on('error', (error: unknown) => {
       if (isNotFound(error))
         restoreFor(name).catch((why: unknown) =>
-          log.warn({ name, reason: textOf(why) }, 'could not recreate a missing topic, subscription or queue'),
+          log.warn(
+            { name, reason: textOf(why) },
+            'could not recreate a missing topic, subscription or queue',
+          ),
         );
     });
     return pulled;
   };
   const schedulerFor: TaskQueues['schedulerFor'] = (release) => {
     const scheduler = tasks.schedulerFor(release);
-    return { ...scheduler, schedule: (task) => retried(task.queue, () => scheduler.schedule(task)) };
+    return {
+      ...scheduler,
+      schedule: (task) => retried(task.queue, () => scheduler.schedule(task)),
+    };
   };
   const remembering: Resources = {
     ...resources,
     topic: (...call) => remember(topicOf(call[0]), (by) => by.topic(...call)),
-    subscription: (...call) => remember(`subscription ${call[0]}`, (by) => by.subscription(...call)),
+    subscription: (...call) =>
+      remember(`subscription ${call[0]}`, (by) => by.subscription(...call)),
     queue: (...call) => remember(call[0], (by) => by.queue(...call)),
   };
-  return { resources: remembering, broker: { ...broker, publisher, pull }, tasks: { ...tasks, schedulerFor }, publisher, restore };
+  return {
+    resources: remembering,
+    broker: { ...broker, publisher, pull },
+    tasks: { ...tasks, schedulerFor },
+    publisher,
+    restore,
+  };
 }

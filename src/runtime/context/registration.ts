@@ -30,13 +30,20 @@ type Handled = {
 };
 
 /**
- * Records in the store what this process does, for commands and the console. No message waits for it, and it never throws. A timer renews the records
- * only while a subscription is pulled, which keeps the process alive anyway; otherwise requests and calls do.
+ * Records in the store what this process does, for commands and the console. No message waits for
+ * it, and it never throws. A timer renews the records only while a subscription is pulled, which
+ * keeps the process alive anyway; otherwise requests and calls do.
  */
-export function createRegistration(config: Config, { store, system, log }: Pick<RenewalParts, 'store' | 'system'> & { readonly log: Log }) {
+export function createRegistration(
+  config: Config,
+  { store, system, log }: Pick<RenewalParts, 'store' | 'system'> & { readonly log: Log },
+) {
   const { clock } = system;
   const { projectId, keyStore, delays, deadLetterTopic } = config;
-  const renewals = new Map<string, { readonly renew: ReturnType<typeof createRenewal>; readonly isPulled: boolean }>();
+  const renewals = new Map<
+    string,
+    { readonly renew: ReturnType<typeof createRenewal>; readonly isPulled: boolean }
+  >();
   const running = new Set<Promise<void>>();
   let cancelTimer: (() => void) | undefined;
   let isPublisher = false;
@@ -52,11 +59,17 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
     deadLetterTopic: full(deadLetterTopic),
   };
 
-  /** Timeouts are normal in a process without CPU between requests, so a single failure logs no warning. */
+  /**
+   * Timeouts are normal in a process without CPU between requests, so a single failure logs no
+   * warning.
+   */
   const onFailure = (error: unknown, isRepeated: boolean): void => {
     const level = isRepeated && !hasWarned ? 'warn' : 'debug';
     hasWarned ||= isRepeated;
-    log[level]({ reason: textOf(error) }, 'service not registered; commands and the console may need flags to find it');
+    log[level](
+      { reason: textOf(error) },
+      'service not registered; commands and the console may need flags to find it',
+    );
   };
 
   const touch = (): void => {
@@ -84,7 +97,10 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
   const add = (role: Partial<Registration>): (() => void) => {
     const registration = { service, subscription: null, delays: null, ...role };
     const key = registrationKeyOf(registration);
-    const own = { renew: createRenewal(registration, { store, system, onFailure }), isPulled: role.subscription?.delivery === 'pull' };
+    const own = {
+      renew: createRenewal(registration, { store, system, onFailure }),
+      isPulled: role.subscription?.delivery === 'pull',
+    };
     renewals.set(key, own);
     touch();
     setTimer();
@@ -99,12 +115,18 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
   };
 
   const keyPlaceOf = ({ mode }: Handled['consumer']): KeyStoreKind =>
-    mode !== 'lease' ? 'database' : typeof keyStore === 'object' ? 'custom' : (keyStore as KeyStoreKind);
+    mode !== 'lease'
+      ? 'database'
+      : typeof keyStore === 'object'
+        ? 'custom'
+        : (keyStore as KeyStoreKind);
 
   return {
     /** A heartbeat: starts the renewals that are due. */
     touch,
-    /** Like `touch`, but waits briefly for the renewals. For requests that no message depends on. */
+    /**
+     * Like `touch`, but waits briefly for the renewals. For requests that no message depends on.
+     */
     renewed(): Promise<void> {
       touch();
       return ended();
@@ -112,7 +134,9 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
     /** @returns a function to call when the subscription is closed */
     handles({ name, delivery, consumer, known }: Handled): () => void {
       const { fifo } = consumer;
-      const gapTimeoutMs = fifo ? readOptions(fifoOptions, fifo.options, config.tuning).gapTimeoutMs : null;
+      const gapTimeoutMs = fifo
+        ? readOptions(fifoOptions, fifo.options, config.tuning).gapTimeoutMs
+        : null;
       const subscription = {
         consumer: consumer.name,
         name: shortName(name),
@@ -120,7 +144,9 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
         delivery,
         policyTopic: full(known?.deadLetterTopic),
         startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
-        ...{ gapTimeoutMs, keys: keyPlaceOf(consumer), storesDeadLetters: config.preset.recordsDeadLetters },
+        gapTimeoutMs,
+        keys: keyPlaceOf(consumer),
+        storesDeadLetters: config.preset.recordsDeadLetters,
       };
       return add({ subscription });
     },
@@ -130,10 +156,17 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
       else add({});
       isPublisher = true;
     },
-    /** Call it once this process creates or handles tasks. A program that never does has no release target, whatever its defaults are. */
+    /**
+     * Call it once this process creates or handles tasks. A program that never does has no release
+     * target, whatever its defaults are.
+     */
     delays(target: ReleaseTarget): void {
-      const release = 'url' in target ? { url: target.url, account: target.account } : { service: target.service ?? '' };
-      if (delays.hasQueue) add({ delays: { queues: delays.queues, drainingQueues: delays.drainingQueues, release } });
+      const release =
+        'url' in target
+          ? { url: target.url, account: target.account }
+          : { service: target.service ?? '' };
+      if (delays.hasQueue)
+        add({ delays: { queues: delays.queues, drainingQueues: delays.drainingQueues, release } });
     },
     /** Starts no more renewals. A job that has just published still gets its record written. */
     close(): Promise<void> {

@@ -6,7 +6,13 @@ import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../../shared/core/pubsub-client.ts';
 import { schemaSettingsOf } from '../../shared/google/broker.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
-import { attemptLimitOf, pushConfigOf, pushDeadline, safeQueue, safeSubscription } from '../../shared/google/safe-resources.ts';
+import {
+  attemptLimitOf,
+  pushConfigOf,
+  pushDeadline,
+  safeQueue,
+  safeSubscription,
+} from '../../shared/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Config } from '../config/config.ts';
 import type { Ports } from './ports.ts';
@@ -36,8 +42,14 @@ function pushConfigIn({ pushConfig }: SubscriptionMetadata): PushConfig | undefi
   return { url, token, isAnonymous: Boolean(noWrapper && !noWrapper.writeMetadata) };
 }
 
-/** For a receiver. `create` gives the endpoint of a missing subscription; without it none is created. `isQuiet`: its absence was reported before. */
-type ForPush = { readonly create: (() => Promise<TaskEndpoint>) | undefined; readonly isQuiet: boolean };
+/**
+ * For a receiver. `create` gives the endpoint of a missing subscription; without it none is
+ * created. `isQuiet`: its absence was reported before.
+ */
+type ForPush = {
+  readonly create: (() => Promise<TaskEndpoint>) | undefined;
+  readonly isQuiet: boolean;
+};
 
 /** @throws INVALID_SETTINGS */
 export function checkTopicName(given: string): void {
@@ -47,12 +59,15 @@ export function checkTopicName(given: string): void {
     );
 }
 
-/** The topic, and its subscription, that a runtime creates if it may and no other topic is known. */
+/**
+ * The topic, and its subscription, that a runtime creates if it may and no other topic is known.
+ */
 export const defaultDeadLetterTopic = 'dead-letters';
 
 /**
- * Checks topics, subscriptions and queues when they are first named, and creates them if it may. Otherwise a missing resource is an error: a message
- * that is numbered or scheduled for it would wait forever. An account that may not read them continues without the check.
+ * Checks topics, subscriptions and queues when they are first named, and creates them if it may.
+ * Otherwise a missing resource is an error: a message that is numbered or scheduled for it would
+ * wait forever. An account that may not read them continues without the check.
  */
 export function createResources(
   { projectId, mayCreate, isLocal, deadLetterTopic, platform }: Config,
@@ -70,26 +85,52 @@ export function createResources(
   const topics = new Map<string, Promise<void>>();
   const topicsWithSchema = new Set<string>();
 
-  /** The service's response, `missing`, or `denied` if this account lacks the permission. @throws SERVICE_UNAVAILABLE */
-  const read = async <T>(name: string, ask: () => Promise<T>): Promise<T | 'missing' | 'denied'> => {
+  /**
+   * The service's response, `missing`, or `denied` if this account lacks the permission.
+   * @throws SERVICE_UNAVAILABLE
+   */
+  const read = async <T>(
+    name: string,
+    ask: () => Promise<T>,
+  ): Promise<T | 'missing' | 'denied'> => {
     try {
       return await ask();
     } catch (error) {
       if (codeOf(error) === grpcCode.notFound) return 'missing';
       if (codeOf(error) !== grpcCode.permissionDenied)
-        throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be looked up: ${textOf(error)}`, error);
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `${name} cannot be looked up: ${textOf(error)}`,
+          error,
+        );
       log.debug({ name }, 'check skipped: this account may not read the resource');
       return 'denied';
     }
   };
-  const readSubscription = (name: string) => read(`subscription ${name}`, async () => (await broker.subscription(name).getMetadata())[0]);
-  const created = (name: string, creating: Promise<unknown>, role = 'pubsub.editor'): Promise<unknown> =>
+  const readSubscription = (name: string) =>
+    read(`subscription ${name}`, async () => (await broker.subscription(name).getMetadata())[0]);
+  const created = (
+    name: string,
+    creating: Promise<unknown>,
+    role = 'pubsub.editor',
+  ): Promise<unknown> =>
     creating.catch((error: unknown) => {
       if (codeOf(error) !== grpcCode.alreadyExists)
-        throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be created: ${textWithGrant(error, role)}`, error);
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `${name} cannot be created: ${textWithGrant(error, role)}`,
+          error,
+        );
     });
-  const missing = (name: string, command: string, orElse = ', and so does connect with create: true') =>
-    new ToolkitError('NOT_FOUND', `${name} does not exist. \`gcloud ${command} --project=${projectId}\` creates it${orElse}`);
+  const missing = (
+    name: string,
+    command: string,
+    orElse = ', and so does connect with create: true',
+  ) =>
+    new ToolkitError(
+      'NOT_FOUND',
+      `${name} does not exist. \`gcloud ${command} --project=${projectId}\` creates it${orElse}`,
+    );
 
   /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
   const topic = (given: string): Promise<void> => {
@@ -117,14 +158,21 @@ export function createResources(
     /** Whether this runtime found the subscription missing, and created it. */
     hasCreated: (subscription: string): boolean => createdSubscriptions.has(subscription),
 
-    /** The topic of a subscription's dead-letter policy, if it has one and may be read. Creates nothing. @throws SERVICE_UNAVAILABLE */
+    /**
+     * The topic of a subscription's dead-letter policy, if it has one and may be read. Creates
+     * nothing.
+     * @throws SERVICE_UNAVAILABLE
+     */
     async deadLetterPolicyTopic(name: string): Promise<string | undefined> {
       const found = await readSubscription(name);
-      return typeof found === 'string' ? undefined : found.deadLetterPolicy?.deadLetterTopic || undefined;
+      return typeof found === 'string'
+        ? undefined
+        : found.deadLetterPolicy?.deadLetterTopic || undefined;
     },
 
     /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */
-    isDeleted: async (name: string): Promise<boolean> => (await readSubscription(name)) === 'missing',
+    isDeleted: async (name: string): Promise<boolean> =>
+      (await readSubscription(name)) === 'missing',
 
     /** @throws SERVICE_UNAVAILABLE */
     async pushConfig(name: string): Promise<PushConfig | undefined> {
@@ -156,10 +204,15 @@ export function createResources(
           return undefined;
         }
         if (!mayCreate) throw missing(`subscription ${name}`, command);
-        const push = forPush?.create && { ...pushDeadline.fields, pushConfig: pushConfigOf(await forPush.create()) };
+        const push = forPush?.create && {
+          ...pushDeadline.fields,
+          pushConfig: pushConfigOf(await forPush.create()),
+        };
         await topic(wanted);
         const beforeMs = (await readClock?.()) ?? 0;
-        const creating = broker.createSubscription(fullTopicName(wanted, projectId), name, { ...fields, ...push }).then(() => true);
+        const creating = broker
+          .createSubscription(fullTopicName(wanted, projectId), name, { ...fields, ...push })
+          .then(() => true);
         if (await created(`subscription ${name}`, creating)) absentMs = beforeMs;
         createdSubscriptions.add(name);
         found = await readSubscription(name);
@@ -192,15 +245,22 @@ export function createResources(
 
     /** @throws NOT_FOUND, INVALID_SETTINGS */
     async queue(name: string): Promise<void> {
-      const [, parent = '', location = '', id = ''] = /^(projects\/[^/]+\/locations\/([^/]+))\/queues\/([^/]+)$/.exec(name) ?? [];
-      if (id === '') throw invalid(`the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`);
+      const [, parent = '', location = '', id = ''] =
+        /^(projects\/[^/]+\/locations\/([^/]+))\/queues\/([^/]+)$/.exec(name) ?? [];
+      if (id === '')
+        throw invalid(
+          `the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`,
+        );
       // An account that may only create tasks cannot read the queue.
       const found = await tasks.getQueue(name).catch(codeOf);
       const options = `${id} --location=${location} ${safeQueue.flags}`;
       const maxAttempts = attemptLimitOf(found);
       if (maxAttempts !== undefined && !isLocal) {
         const fix = `\`gcloud tasks queues update ${options} --project=${projectId}\` removes the limit`;
-        log.warn({ queue: name, maxAttempts }, `the queue drops a delayed message once its attempts are used up; ${fix}`);
+        log.warn(
+          { queue: name, maxAttempts },
+          `the queue drops a delayed message once its attempts are used up; ${fix}`,
+        );
       }
       if (found !== grpcCode.notFound) return;
       if (!mayCreate) throw missing(`queue ${name}`, `tasks queues create ${options}`, '');

@@ -5,12 +5,20 @@ import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import type { SetupFault, Store } from '../../shared/store/store.ts';
 import type { Config } from '../config/config.ts';
 
-const describe = (faults: readonly SetupFault[]): string => faults.map(({ what, command }) => `${what}: \`${command}\``).join('; ');
+const describe = (faults: readonly SetupFault[]): string =>
+  faults.map(({ what, command }) => `${what}: \`${command}\``).join('; ');
 
 /** A project without a database, an account without access, and a database in Datastore mode. */
-const absentCodes: readonly unknown[] = [grpcCode.notFound, grpcCode.permissionDenied, grpcCode.failedPrecondition];
+const absentCodes: readonly unknown[] = [
+  grpcCode.notFound,
+  grpcCode.permissionDenied,
+  grpcCode.failedPrecondition,
+];
 
-/** How long to cache the result that there is no database. A database may be created, or access granted, at any time. */
+/**
+ * How long to cache the result that there is no database. A database may be created, or access
+ * granted, at any time.
+ */
 export const absentMs = 600_000;
 
 /** Finds out what the database lacks, such as an index, before background work fails on it. */
@@ -25,7 +33,13 @@ export function createStoreSetup(
   let absentUntilMs = Number.NEGATIVE_INFINITY;
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
-    withTimeout(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
+    withTimeout(
+      system.clock,
+      Number(config.settings.PROBE_TIMEOUT_MS),
+      'STORE_UNAVAILABLE',
+      'the database',
+      work,
+    );
   const look = async () => {
     const faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
     stopsRelay = faults.filter((fault) => fault.stopsRelay);
@@ -34,18 +48,26 @@ export function createStoreSetup(
   const report = async () => {
     try {
       const faults = await look();
-      if (faults.length > 0) log.warn({}, `the database is not set up, so streams, delays or transactions fail: ${describe(faults)}`);
+      if (faults.length > 0)
+        log.warn(
+          {},
+          `the database is not set up, so streams, delays or transactions fail: ${describe(faults)}`,
+        );
     } catch (error) {
       log.warn({ reason: textOf(error) }, 'the indexes of the database could not be checked');
     }
   };
   return {
     /**
-     * Logs one warning with the commands. It never throws: a program may use nothing that needs what is missing. A slow check continues in the
-     * background.
+     * Logs one warning with the commands. It never throws: a program may use nothing that needs
+     * what is missing. A slow check continues in the background.
      */
     check: (): Promise<void> => inTime(report()).catch(() => {}),
-    /** Whether there is a database that this program may use. It costs one read, unless the answer is known. @throws if the database does not respond */
+    /**
+     * Whether there is a database that this program may use. It costs one read, unless the answer
+     * is known.
+     * @throws if the database does not respond
+     */
     async exists(): Promise<boolean> {
       if (isThere || system.clock.monotonicMs() < absentUntilMs) return isThere;
       try {
@@ -54,7 +76,8 @@ export function createStoreSetup(
         found.resolve();
         return true;
       } catch (error) {
-        if (errorCodeOf(error) !== 'INVALID_SETTINGS' && !absentCodes.includes(codeOf(error))) throw error;
+        if (errorCodeOf(error) !== 'INVALID_SETTINGS' && !absentCodes.includes(codeOf(error)))
+          throw error;
         log.debug({ reason: textOf(error) }, 'there is no database, so no relay and no sweep runs');
         absentUntilMs = system.clock.monotonicMs() + absentMs;
         return false;
@@ -62,10 +85,17 @@ export function createStoreSetup(
     },
     /** Resolves when `exists` first finds the database. */
     found: found.promise,
-    /** Checks again only while something is known to be missing. @throws NOT_FOUND if no relay could publish an outbox entry */
+    /**
+     * Checks again only while something is known to be missing.
+     * @throws NOT_FOUND if no relay could publish an outbox entry
+     */
     async requireRelay(): Promise<void> {
       if (stopsRelay.length > 0) await inTime(look());
-      if (stopsRelay.length > 0) throw new ToolkitError('NOT_FOUND', `the message would stay in the outbox: ${describe(stopsRelay)}`);
+      if (stopsRelay.length > 0)
+        throw new ToolkitError(
+          'NOT_FOUND',
+          `the message would stay in the outbox: ${describe(stopsRelay)}`,
+        );
     },
   };
 }

@@ -10,11 +10,22 @@ import type { ResolvedSettings } from '../config/resolve-settings.ts';
 
 type Parts = DelaysParts & { readonly lateness: LatenessStore };
 
-/** Operator commands for the delayed messages of all services. Each new task calls the release service of its own queue. */
-export function createDelayCommands(own: Parts, resolved: ResolvedSettings, schedulerOf: (release: ReleaseTarget) => Scheduler) {
+/**
+ * Operator commands for the delayed messages of all services. Each new task calls the release
+ * service of its own queue.
+ */
+export function createDelayCommands(
+  own: Parts,
+  resolved: ResolvedSettings,
+  schedulerOf: (release: ReleaseTarget) => Scheduler,
+) {
   const scheduler: Scheduler = {
     ...own.scheduler,
-    schedule: async (task) => (isStoredQueue(task.queue) ? own.scheduler : schedulerOf(resolved.releaseOf(task.queue))).schedule(task),
+    schedule: async (task) =>
+      (isStoredQueue(task.queue)
+        ? own.scheduler
+        : schedulerOf(resolved.releaseOf(task.queue))
+      ).schedule(task),
   };
   const parts = { ...own, scheduler, queueOf: resolved.queueOf };
   const checking = { ...parts, queues: resolved.queues };
@@ -24,8 +35,13 @@ export function createDelayCommands(own: Parts, resolved: ResolvedSettings, sche
     repair: createRepair(checking),
     /** The Cloud Tasks queues that `status` and `repair` check. */
     queues: resolved.queues,
-    /** The queue of a delayed message, if that queue is not dispatching. Also `undefined` if its state cannot be read. */
-    async stoppedQueueOf(id: string): Promise<{ readonly queue: string; readonly state: QueueState } | undefined> {
+    /**
+     * The queue of a delayed message, if that queue is not dispatching. Also `undefined` if its
+     * state cannot be read.
+     */
+    async stoppedQueueOf(
+      id: string,
+    ): Promise<{ readonly queue: string; readonly state: QueueState } | undefined> {
       const { stored } = await own.ledger.look(ledgerKeyOf(id));
       try {
         const queue = stored && resolved.queueOf(stored.record);

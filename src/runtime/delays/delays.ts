@@ -15,7 +15,11 @@ import { createLateness } from '../../shared/delay/status.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../../shared/delay/transactional.ts';
 import { oidcVerifier } from '../../shared/google/oidc.ts';
-import { createStoredTasks, isStoredQueue, storedQueueOf } from '../../shared/retries/stored-tasks.ts';
+import {
+  createStoredTasks,
+  isStoredQueue,
+  storedQueueOf,
+} from '../../shared/retries/stored-tasks.ts';
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import type { Config } from '../config/config.ts';
 import { alarmOf } from '../consume/retries.ts';
@@ -31,7 +35,10 @@ export type RuntimeDelays<Transaction> = ReturnType<typeof createRuntimeDelays<T
 export type DelayCommands = Awaited<ReturnType<RuntimeDelays<unknown>['commands']>>;
 
 /** Everything about delayed messages: scheduling, changing and releasing them. */
-export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transaction>, wake: TaskCallsParts['wake']) {
+export function createRuntimeDelays<Transaction>(
+  context: RuntimeContext<Transaction>,
+  wake: TaskCallsParts['wake'],
+) {
   const { config, publisher, tasks, resources, registration, system, log, meter } = context;
   const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
@@ -49,7 +56,8 @@ export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transac
 
   const schedulerOf = (release: ReleaseTarget, location: string): Scheduler => {
     const cloudTasks = tasks.schedulerFor(release);
-    const of = async (queue: string) => (isStoredQueue(queue) ? (await storedTasks()).scheduler : cloudTasks);
+    const of = async (queue: string) =>
+      isStoredQueue(queue) ? (await storedTasks()).scheduler : cloudTasks;
     return {
       ledgerLocation: `${config.projectId}/${location}`,
       schedule: async (task) => (await of(task.queue)).schedule(task),
@@ -65,46 +73,98 @@ export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transac
     const { delays: ledger, payloads, lateness, location } = await context.store();
     const release = releaseTargetOf(config, location);
     const scheduler = schedulerOf(release, location);
-    return { publisher, finalTopic, targets, queues, scheduler, release, ledger, payloads, lateness, calendar, options, system, log };
+    return {
+      publisher,
+      finalTopic,
+      targets,
+      queues,
+      scheduler,
+      release,
+      ledger,
+      payloads,
+      lateness,
+      calendar,
+      options,
+      system,
+      log,
+    };
   });
 
   /** Handles the requests of due tasks. */
   const taskCalls = async (more?: Pick<ReleaseParts, 'onPublished'>): Promise<TaskCallsParts> => {
     const [parts, store] = await Promise.all([services(), context.records()]);
-    const release = createRelease({ ...parts, ...more, store, meter, deadLetters: deadLettersOf(context) });
+    const release = createRelease({
+      ...parts,
+      ...more,
+      store,
+      meter,
+      deadLetters: deadLettersOf(context),
+    });
     const touching: typeof release = (task) => {
       registration.touch();
       return release(task);
     };
-    return { release: touching, wake, queues: releasedQueues, verify: verifierOf(config), log, meter };
+    return {
+      release: touching,
+      wake,
+      queues: releasedQueues,
+      verify: verifierOf(config),
+      log,
+      meter,
+    };
   };
 
   /** Counts how late this process has published messages, for `delay status`. */
-  const lateness = lazy(async () => createLateness({ store: (await services()).lateness, system, log }, 'debug'));
+  const lateness = lazy(async () =>
+    createLateness({ store: (await services()).lateness, system, log }, 'debug'),
+  );
   // The probes of `doctor --live` must leave nothing behind.
   const countsLateness = config.registers || config.service.program === 'relay';
-  const ownCalls = lazy(async () => taskCalls(countsLateness ? { onPublished: (await lateness()).add } : {}));
+  const ownCalls = lazy(async () =>
+    taskCalls(countsLateness ? { onPublished: (await lateness()).add } : {}),
+  );
 
-  /** On an emulator this process stands in for App Engine. Tasks for a URL go to where the program has mounted `release`. */
+  /**
+   * On an emulator this process stands in for App Engine. Tasks for a URL go to where the program
+   * has mounted `release`.
+   */
   const serve = async (standby: boolean): Promise<ReleaseServer | undefined> => {
     const { release: target } = await services();
     return 'url' in target
       ? undefined
-      : serveReleases(context, release, { queues: releasedQueues, service: target.service ?? '', standby });
+      : serveReleases(context, release, {
+          queues: releasedQueues,
+          service: target.service ?? '',
+          standby,
+        });
   };
 
-  /** Works from the marks alone, so it checks no queue and loads no client until a task is missing. */
+  /**
+   * Works from the marks alone, so it checks no queue and loads no client until a task is missing.
+   */
   const missingTasks = lazy(async () => {
     const { delays: ledger, delayTransactions: transactions, location } = await context.store();
     return createMissingTasks({
-      ...{ ledger, transactions, publisher, queues: releasedQueues, system, log, own: context.ownWrites },
+      ledger,
+      transactions,
+      publisher,
+      queues: releasedQueues,
+      system,
+      log,
+      own: context.ownWrites,
       release: releaseTargetOf(config, location),
-      schedulerFor: (release, queue) => (config.delays.mayCreateTasks || isStoredQueue(queue) ? schedulerOf(release, location) : undefined),
+      schedulerFor: (release, queue) =>
+        config.delays.mayCreateTasks || isStoredQueue(queue)
+          ? schedulerOf(release, location)
+          : undefined,
       storeTimeoutMs: readOptions(delayOptions, {}, config.tuning).storeTimeoutMs,
     });
   });
 
-  /** For a program that delays messages itself. After a failure the next call tries again: a missing queue may exist by then. */
+  /**
+   * For a program that delays messages itself. After a failure the next call tries again: a missing
+   * queue may exist by then.
+   */
   const open = lazy(async () => {
     if (!config.delays.hasQueue && !releasesWithoutQueue(context))
       throw invalid(
@@ -117,7 +177,8 @@ export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transac
         {},
         'without a queue, a delayed message is published at the first tick after it is due: have a schedule call ptk.work, or set TASK_QUEUES',
       );
-    // A client that cannot be loaded must fail the publish, and not leave its message without a task.
+    // A client that cannot be loaded must fail the publish, and not leave its message without a
+    // task.
     const [parts] = await Promise.all([services(), storesTasks || tasks.load()]);
     if (!storesTasks) await Promise.all(queues.map(resources.queue));
     const transactional = createDelaysWithin({
@@ -137,7 +198,11 @@ export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transac
       if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
       return (await open()).answer(call);
     },
-    { log, logText: 'not released', answerText: 'the release service is not available; see its log' },
+    {
+      log,
+      logText: 'not released',
+      answerText: 'the release service is not available; see its log',
+    },
   );
 
   let standby: Promise<ReleaseServer | undefined> | undefined;
@@ -146,34 +211,58 @@ export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transac
     taskCalls,
     release,
     missingTasks,
-    /** Publishes the due messages that wait in the database. A pass does so even if a queue has since been configured. */
+    /**
+     * Publishes the due messages that wait in the database. A pass does so even if a queue has
+     * since been configured.
+     */
     async storedSource(): Promise<DueSource> {
       const timers = releasesByTimer ? { alarm: alarmOf(context, (work) => work) } : undefined;
-      const source = (await storedTasks()).sourceOf(async (task) => (await ownCalls()).release(task), timers);
+      const source = (await storedTasks()).sourceOf(
+        async (task) => (await ownCalls()).release(task),
+        timers,
+      );
       return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };
     },
-    /** Operator commands, based on the current registry. Unlike `client`, this checks no queue and starts nothing. */
+    /**
+     * Operator commands, based on the current registry. Unlike `client`, this checks no queue and
+     * starts nothing.
+     */
     async commands() {
       const parts = await services();
-      const [resolved, { location }] = await Promise.all([context.resolvedSettings(), context.store()]);
+      const [resolved, { location }] = await Promise.all([
+        context.resolvedSettings(),
+        context.store(),
+      ]);
       return createDelayCommands(parts, resolved, (release) =>
         release === config.delays.release ? parts.scheduler : schedulerOf(release, location),
       );
     },
-    /** For reading and cancelling, which need no queue and no release service. Opening it sends no request. */
+    /**
+     * For reading and cancelling, which need no queue and no release service. Opening it sends no
+     * request.
+     */
     entries: async () => createDelays(await services()),
     client: async () => (await open()).client,
-    /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release service would not find the message */
+    /**
+     * Call it before a message is delayed.
+     * @throws INVALID_SETTINGS if the release service would not find the message
+     */
     checkRelease,
     async transactional() {
       await checkRelease();
       return (await open()).transactional;
     },
-    /** On an emulator any process releases the delayed messages of publishers that have ended. No call waits for that. */
+    /**
+     * On an emulator any process releases the delayed messages of publishers that have ended. No
+     * call waits for that.
+     */
     standBy(): void {
       if (!config.isLocal || !config.delays.hasQueue || isClosed) return;
       standby ??= serve(true).catch((error: unknown) => {
-        log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
+        log.warn(
+          { reason: textOf(error) },
+          'this process does not release the delayed messages of other processes',
+        );
         return undefined;
       });
     },
@@ -187,19 +276,32 @@ export function createRuntimeDelays<Transaction>(context: RuntimeContext<Transac
 }
 
 /**
- * On an emulator, programs with different ledgers share a queue by default. So each ledger but the default one gets an App Engine service of its own: a
- * release service that does not have a task's entry would make the task a dead letter.
+ * On an emulator, programs with different ledgers share a queue by default. So each ledger but the
+ * default one gets an App Engine service of its own: a release service that does not have a task's
+ * entry would make the task a dead letter.
  */
-function releaseTargetOf({ delays: { release }, isLocal }: Config, location: string): ReleaseTarget {
+function releaseTargetOf(
+  { delays: { release }, isLocal }: Config,
+  location: string,
+): ReleaseTarget {
   if (!isLocal || 'url' in release || release.service || location === '(default)/') return release;
   return { service: `ptk-${hash(location).slice(0, 12)}` };
 }
 
-/** Authenticates callers of the release service: by token at a URL, and by task headers on App Engine or its emulator. */
-function verifierOf({ delays: { release, isOnAppEngine, certsUrl }, isLocal }: Config): TaskCallsParts['verify'] {
-  if ('url' in release) return oidcVerifier({ audience: release.url, account: release.account, certsUrl });
+/**
+ * Authenticates callers of the release service: by token at a URL, and by task headers on App
+ * Engine or its emulator.
+ */
+function verifierOf({
+  delays: { release, isOnAppEngine, certsUrl },
+  isLocal,
+}: Config): TaskCallsParts['verify'] {
+  if ('url' in release)
+    return oidcVerifier({ audience: release.url, account: release.account, certsUrl });
   if (isLocal || isOnAppEngine) return undefined;
   return async () => {
-    throw new Error('outside App Engine, the release service must authenticate its callers: pass release: { url, account } to connect');
+    throw new Error(
+      'outside App Engine, the release service must authenticate its callers: pass release: { url, account } to connect',
+    );
   };
 }

@@ -10,19 +10,35 @@ const renewEveryMs = 2_000;
 
 export type ReleaseServer = { close(): Promise<void> };
 
-/** Releases delayed messages for an emulator, which has no App Engine. A server on standby takes only the tasks that no other server takes. */
+/**
+ * Releases delayed messages for an emulator, which has no App Engine. A server on standby takes
+ * only the tasks that no other server takes.
+ */
 export async function serveReleases(
-  { config, emulator, log, restore }: Pick<RuntimeContext, 'config' | 'emulator' | 'log' | 'restore'>,
+  {
+    config,
+    emulator,
+    log,
+    restore,
+  }: Pick<RuntimeContext, 'config' | 'emulator' | 'log' | 'restore'>,
   listener: HttpHandler,
   scope: ReleaseScope,
 ): Promise<ReleaseServer> {
   const { url, close } = await serveOnLoopback(listener, scope.standby);
   const register = async (method: 'PUT' | 'DELETE', renew = false): Promise<void> => {
-    if (emulator) return method === 'PUT' ? emulator.tasks.serveAppEngine(url, scope) : emulator.tasks.leaveAppEngine(url);
-    const request = { method, body: JSON.stringify({ url, ...scope, renew }), signal: AbortSignal.timeout(registerTimeoutMs) };
+    if (emulator)
+      return method === 'PUT'
+        ? emulator.tasks.serveAppEngine(url, scope)
+        : emulator.tasks.leaveAppEngine(url);
+    const request = {
+      method,
+      body: JSON.stringify({ url, ...scope, renew }),
+      signal: AbortSignal.timeout(registerTimeoutMs),
+    };
     const response = await fetch(`http://${config.emulators.tasks}/app-engine`, request);
     const answer = await response.text();
-    if (!response.ok) throw new Error(`it responded with ${response.status}: ${answer.slice(0, 300).trim()}`);
+    if (!response.ok)
+      throw new Error(`it responded with ${response.status}: ${answer.slice(0, 300).trim()}`);
     if (renew && JSON.parse(answer).isNew === true) await restore();
   };
   await register('PUT').catch((error: unknown) =>
@@ -35,7 +51,9 @@ export async function serveReleases(
   let renewing: Promise<unknown> | undefined;
   const renew = () => {
     renewing ??= register('PUT', true)
-      .catch((error: unknown) => log.debug({ reason: textOf(error) }, 'could not renew the registration with the emulator'))
+      .catch((error: unknown) =>
+        log.debug({ reason: textOf(error) }, 'could not renew the registration with the emulator'),
+      )
       .finally(() => (renewing = undefined));
   };
   const renewal = emulator ? undefined : setInterval(renew, renewEveryMs).unref();

@@ -9,41 +9,68 @@ import { bearerTokenOf, type HttpCall, type HttpReply, textOfBody } from '../con
 export type TaskCallsParts = {
   /** The function that `createRelease` returns. */
   readonly release: (task: DispatchedTask) => Promise<Released>;
-  /** Handles the wake-up of a receiver; `undefined` if this process has none for that subscription. */
+  /**
+   * Handles the wake-up of a receiver; `undefined` if this process has none for that subscription.
+   */
   readonly wake?: ((wakeUp: WakeUp) => Promise<HttpReply | undefined>) | undefined;
   /** Full names of the accepted queues. Tasks from other queues are rejected. */
   readonly queues: readonly string[];
-  /** Verifies a task's OIDC token and rejects if it is invalid. If absent, only App Engine's own header authenticates a request. */
+  /**
+   * Verifies a task's OIDC token and rejects if it is invalid. If absent, only App Engine's own
+   * header authenticates a request.
+   */
   readonly verify?: ((token: string) => Promise<void>) | undefined;
   readonly log: Log;
   readonly meter?: Meter | undefined;
 };
 
-/** After this many attempts a task waits for its queue's maximum back-off, so the failure is logged as an error, which raises the alert. */
+/**
+ * After this many attempts a task waits for its queue's maximum back-off, so the failure is logged
+ * as an error, which raises the alert.
+ */
 const alertAfterAttempts = 10;
 
 /** Larger than any task. */
 const maxBodyBytes = 2_000_000;
 
-type TaskHeaders = { readonly queue: string | undefined; readonly task: string; readonly retries: string | undefined };
+type TaskHeaders = {
+  readonly queue: string | undefined;
+  readonly task: string;
+  readonly retries: string | undefined;
+};
 
 /** The header prefix depends on the task's target type. */
 const headersOf = ({ headers }: HttpCall, kind: 'appengine' | 'cloudtasks'): TaskHeaders => {
   const header = (name: string) => headers[`x-${kind}-${name}`]?.toString();
-  return { queue: header('queuename'), task: header('taskname') ?? '', retries: header('taskretrycount') };
+  return {
+    queue: header('queuename'),
+    task: header('taskname') ?? '',
+    retries: header('taskretrycount'),
+  };
 };
 
 /**
- * Handles requests from Cloud Tasks. App Engine strips `X-AppEngine-*` from external requests, so there the queue header authenticates a request; elsewhere an
- * OIDC token does. 200 completes the task, and any other status retries it. 503 means a service is down and also slows the whole queue; 500 means only this
- * task failed. If another dispatch holds the task, the status is 409 or 429, whichever does not slow the queue (`docs/internals/facts.md` C.5).
+ * Handles requests from Cloud Tasks. App Engine strips `X-AppEngine-*` from external requests, so
+ * there the queue header authenticates a request; elsewhere an OIDC token does. 200 completes the
+ * task, and any other status retries it. 503 means a service is down and also slows the whole
+ * queue; 500 means only this task failed. If another dispatch holds the task, the status is 409 or
+ * 429, whichever does not slow the queue (`docs/internals/facts.md` C.5).
  */
-export function createTaskCalls({ release, wake, queues, verify, log, meter }: TaskCallsParts): (call: HttpCall) => Promise<HttpReply> {
+export function createTaskCalls({
+  release,
+  wake,
+  queues,
+  verify,
+  log,
+  meter,
+}: TaskCallsParts): (call: HttpCall) => Promise<HttpReply> {
   const busy = verify ? 409 : 429;
   const names = new Set(queues.map(shortName));
 
   /** The task's headers, or the reason for refusing the request. */
-  const authenticate = async (call: HttpCall): Promise<TaskHeaders | 'header' | 'queue' | 'token'> => {
+  const authenticate = async (
+    call: HttpCall,
+  ): Promise<TaskHeaders | 'header' | 'queue' | 'token'> => {
     const token = bearerTokenOf(call);
     const headers = headersOf(call, verify && token ? 'cloudtasks' : 'appengine');
     if (headers.queue === undefined) return 'header';
@@ -55,14 +82,22 @@ export function createTaskCalls({ release, wake, queues, verify, log, meter }: T
       return 'token';
     }
     if (names.has(headers.queue)) return headers;
-    // External requests never get this far, so a real message is waiting in a queue that is no longer configured.
-    log.warn({ queue: headers.queue, task: headers.task }, 'task refused: its queue is not in TASK_QUEUES');
+    // External requests never get this far, so a real message is waiting in a queue that is no
+    // longer configured.
+    log.warn(
+      { queue: headers.queue, task: headers.task },
+      'task refused: its queue is not in TASK_QUEUES',
+    );
     return 'queue';
   };
 
   const notReceivedHere = (subscription: string): HttpReply => {
-    const fix = 'pass the endpoint option to its receive call; until then its retries run at the next tick';
-    log.warn({ subscription }, `a wake-up came for a subscription that this service does not receive: ${fix}`);
+    const fix =
+      'pass the endpoint option to its receive call; until then its retries run at the next tick';
+    log.warn(
+      { subscription },
+      `a wake-up came for a subscription that this service does not receive: ${fix}`,
+    );
     return { status: 200 };
   };
 
@@ -83,21 +118,36 @@ export function createTaskCalls({ release, wake, queues, verify, log, meter }: T
     const logFields = { task: id, queue, attempt };
     try {
       const released = await release({ id, queue, body, attempt });
-      log[released.kind === 'deadLettered' ? 'warn' : 'debug']({ ...logFields, ...released }, 'released');
+      log[released.kind === 'deadLettered' ? 'warn' : 'debug'](
+        { ...logFields, ...released },
+        'released',
+      );
       return { status: released.kind === 'busy' ? busy : 200 };
     } catch (error) {
-      if (attempt < alertAfterAttempts) log.warn({ ...logFields, reason: textOf(error) }, 'not released');
+      if (attempt < alertAfterAttempts)
+        log.warn({ ...logFields, reason: textOf(error) }, 'not released');
       else log.error({ ...logFields, reason: textOf(error) }, 'still not released');
       return { status: isDown(error) ? 503 : 500 };
     }
   };
 }
 
-/** gRPC codes that concern a single topic or queue: not found, permission denied, or blocked by its own configuration. */
-const singleResourceCodes: readonly unknown[] = [grpcCode.notFound, grpcCode.permissionDenied, grpcCode.failedPrecondition];
+/**
+ * gRPC codes that concern a single topic or queue: not found, permission denied, or blocked by its
+ * own configuration.
+ */
+const singleResourceCodes: readonly unknown[] = [
+  grpcCode.notFound,
+  grpcCode.permissionDenied,
+  grpcCode.failedPrecondition,
+];
 
 /** Whether other tasks would fail too. */
 function isDown(error: unknown): boolean {
   const code = errorCodeOf(error);
-  return code === 'STORE_UNAVAILABLE' || (code === 'SERVICE_UNAVAILABLE' && !singleResourceCodes.includes(codeOf((error as Error).cause)));
+  return (
+    code === 'STORE_UNAVAILABLE' ||
+    (code === 'SERVICE_UNAVAILABLE' &&
+      !singleResourceCodes.includes(codeOf((error as Error).cause)))
+  );
 }

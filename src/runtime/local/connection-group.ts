@@ -4,10 +4,22 @@ import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import type { Log } from '../../shared/core/ports.ts';
 
 /** Unfinished work. `id` stays the same across retries. */
-export type UnfinishedWork = { readonly id: string; readonly what: string; readonly isHandler?: boolean };
+export type UnfinishedWork = {
+  readonly id: string;
+  readonly what: string;
+  readonly isHandler?: boolean;
+};
 
-/** Runs what is due in a store. `run` resolves to whether something is left. One job of an owner runs at a time. */
-type Job = { readonly owner: object; readonly what: string; run(): Promise<boolean>; isPaused?(): boolean };
+/**
+ * Runs what is due in a store. `run` resolves to whether something is left. One job of an owner
+ * runs at a time.
+ */
+type Job = {
+  readonly owner: object;
+  readonly what: string;
+  run(): Promise<boolean>;
+  isPaused?(): boolean;
+};
 
 /** One connection. */
 export type GroupConnection = {
@@ -28,20 +40,31 @@ export type GroupConnection = {
 };
 
 type Step = 'start' | 'timers' | 'end';
-type JobRun = UnfinishedWork & Pick<Job, 'isPaused'> & { readonly ended: Promise<void>; isOver: boolean; left?: string | undefined };
+type JobRun = UnfinishedWork &
+  Pick<Job, 'isPaused'> & {
+    readonly ended: Promise<void>;
+    isOver: boolean;
+    left?: string | undefined;
+  };
 
 const pollMs = 2;
 /** After this long without progress, no more messages are expected for a batch. */
 const flushAfterMs = 50;
 /** An advance stops waiting after this long without progress. */
 const patienceMs = 2_000;
-/** The shorter limit if all handlers were already running when the advance began: the test is blocking them, or one of them called the advance. */
+/**
+ * The shorter limit if all handlers were already running when the advance began: the test is
+ * blocking them, or one of them called the advance.
+ */
 const heldPatienceMs = 250;
 const longestStepMs = 60_000;
 /** A process that is never idle counts this share of its busy time. */
 const busyShare = 1 / 40;
 
-/** Measures how long the event loop has been idle, so that a loaded machine does not cut a wait short. */
+/**
+ * Measures how long the event loop has been idle, so that a loaded machine does not cut a wait
+ * short.
+ */
 function idleWatch(): () => number {
   const start = performance.eventLoopUtilization();
   return () => {
@@ -53,31 +76,42 @@ function idleWatch(): () => number {
 /** A job of a paused subscription waits for its slot until the resume. */
 const isRunning = ({ isOver, isPaused }: JobRun): boolean => !isOver && !isPaused?.();
 
-const namesOf = (busy: readonly UnfinishedWork[]): string => [...new Set(busy.map(({ what }) => what))].slice(0, 10).join('; ');
+const namesOf = (busy: readonly UnfinishedWork[]): string =>
+  [...new Set(busy.map(({ what }) => what))].slice(0, 10).join('; ');
 
 export type ConnectionGroup = ReturnType<typeof createConnectionGroup>;
 
 /**
- * Waits until the connections to one emulator have nothing to do. That is the case when their jobs have found nothing left in the stores, no handler has
- * run since those jobs began, and neither the emulator nor a connection is busy.
+ * Waits until the connections to one emulator have nothing to do. That is the case when their jobs
+ * have found nothing left in the stores, no handler has run since those jobs began, and neither the
+ * emulator nor a connection is busy.
  */
 export function createConnectionGroup() {
   const members = new Set<GroupConnection>();
   /** The members that an advance of manual time calls. The first member waits for all of them. */
   const advancing = new Set<GroupConnection>();
   const jobRuns = new Map<object, JobRun>();
-  /** Work that an advance gave up waiting for. Later advances skip it until the connections are idle again. */
+  /**
+   * Work that an advance gave up waiting for. Later advances skip it until the connections are idle
+   * again.
+   */
   const givenUp = new Set<string>();
   /** `runs()` when the jobs last found nothing. */
   let cleanAtRuns = -1;
   /** The same for the writes. An advance needs no jobs after runs that have written nothing. */
   let cleanAtWrites = -1;
-  /** What an advance last saw of the store. While that is unchanged and nothing waits there, an advance reads nothing. */
+  /**
+   * What an advance last saw of the store. While that is unchanged and nothing waits there, an
+   * advance reads nothing.
+   */
   let lastSeen = { writes: -1, hasWaiting: false };
 
   const runs = () => [...members].reduce((sum, member) => sum + member.runs(), 0);
   const writes = () => Math.max(0, ...[...members].map((member) => member.writes()));
-  const busyHere = () => [...[...members].flatMap((member) => member.busy()), ...[...jobRuns.values()].filter(isRunning)];
+  const busyHere = () => [
+    ...[...members].flatMap((member) => member.busy()),
+    ...[...jobRuns.values()].filter(isRunning),
+  ];
 
   const start = ({ owner, run, ...job }: Job): JobRun => {
     const { what } = job;
@@ -106,7 +140,9 @@ export function createConnectionGroup() {
     const counted = (busy: readonly UnfinishedWork[]) => busy.filter(({ id }) => !skipped.has(id));
     const look = async (): Promise<readonly UnfinishedWork[]> => {
       const before = counted(busyHere());
-      const unfinished = (await Promise.all([...members].map((member) => member.unfinished()))).flat();
+      const unfinished = (
+        await Promise.all([...members].map((member) => member.unfinished()))
+      ).flat();
       return [...before, ...counted([...unfinished, ...busyHere()])];
     };
     let needsJobs = mustRunJobs;
@@ -114,14 +150,17 @@ export function createConnectionGroup() {
       if (caller) await caller.runTimers();
       const busy = await look();
       if (busy.length > 0) yield busy;
-      else if (!needsJobs && (runs() === cleanAtRuns || (!caller && writes() === cleanAtWrites))) return;
+      else if (!needsJobs && (runs() === cleanAtRuns || (!caller && writes() === cleanAtWrites)))
+        return;
       else {
         const [atRuns, atWrites] = [runs(), writes()];
         const jobs = [...members].flatMap((member) => member.jobs(member === caller));
         const started = jobs.filter(({ owner }) => !jobRuns.has(owner)).map(start);
         const unended = () => counted(started.filter(isRunning));
         while (unended().length > 0) yield [...unended(), ...counted(busyHere())];
-        const left = counted(started.flatMap(({ id, left }) => (left === undefined ? [] : [{ id, what: left }])));
+        const left = counted(
+          started.flatMap(({ id, left }) => (left === undefined ? [] : [{ id, what: left }])),
+        );
         needsJobs = left.length > 0;
         [cleanAtRuns, cleanAtWrites] = [atRuns, atWrites];
         // A handler that is skipped may fail and run again indefinitely.
@@ -142,7 +181,10 @@ export function createConnectionGroup() {
     let stalledMs = idleWatch();
     for await (const busy of all) {
       if (performance.now() > untilMs)
-        throw new ToolkitError('SERVICE_UNAVAILABLE', `${call} has waited ${timeoutMs} ms, and still waits for: ${namesOf(busy)}`);
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `${call} has waited ${timeoutMs} ms, and still waits for: ${namesOf(busy)}`,
+        );
       const count = seen.size;
       for (const { id } of busy) seen.add(id);
       if (seen.size > count) stalledMs = idleWatch();
@@ -156,23 +198,34 @@ export function createConnectionGroup() {
     const here = busyHere();
     if (here.length === 0) givenUp.clear();
     const held = new Set(here.filter(({ isHandler }) => isHandler).map(({ id }) => id));
-    // A copy: the advance that started a handler still waits for it when that handler's own advance does not.
+    // A copy: the advance that started a handler still waits for it when that handler's own advance
+    // does not.
     const skipped = new Set(givenUp);
     const waitOnce = (mustRunJobs: boolean): Promise<void> =>
-      wait(looks(undefined, skipped, mustRunJobs), { call: 'time.advance', timeoutMs: longestStepMs }, (busy, stalledMs) => {
-        const handlers = busyHere().filter(({ isHandler }) => isHandler);
-        const isHeld = handlers.length > 0 && handlers.every(({ id }) => held.has(id));
-        if (stalledMs < (isHeld ? heldPatienceMs : patienceMs)) return;
-        if (!isHeld) log.warn({ busy: namesOf(busy) }, `time.advance continues after ${patienceMs} ms without progress`);
-        for (const { id } of busy) for (const ids of [skipped, givenUp]) ids.add(id);
-      });
+      wait(
+        looks(undefined, skipped, mustRunJobs),
+        { call: 'time.advance', timeoutMs: longestStepMs },
+        (busy, stalledMs) => {
+          const handlers = busyHere().filter(({ isHandler }) => isHandler);
+          const isHeld = handlers.length > 0 && handlers.every(({ id }) => held.has(id));
+          if (stalledMs < (isHeld ? heldPatienceMs : patienceMs)) return;
+          if (!isHeld)
+            log.warn(
+              { busy: namesOf(busy) },
+              `time.advance continues after ${patienceMs} ms without progress`,
+            );
+          for (const { id } of busy) for (const ids of [skipped, givenUp]) ids.add(id);
+        },
+      );
     return async (step: Step): Promise<void> => {
       if (step === 'timers') return waitOnce(false);
       const count = writes();
       const isChanged = count !== lastSeen.writes;
       await waitOnce(isChanged || (step === 'end' && lastSeen.hasWaiting));
       if (!isChanged) return;
-      const answers = await Promise.all([...members].map((member) => member.hasWaiting().catch(() => true)));
+      const answers = await Promise.all(
+        [...members].map((member) => member.hasWaiting().catch(() => true)),
+      );
       lastSeen = { writes: count, hasWaiting: answers.includes(true) };
     };
   };
@@ -187,7 +240,8 @@ export function createConnectionGroup() {
       await jobRuns.get(member)?.ended;
     },
     isEmpty: () => members.size === 0,
-    settled: (caller: GroupConnection, timeoutMs: number) => wait(looks(caller, new Set(), true), { call: 'settled', timeoutMs }),
+    settled: (caller: GroupConnection, timeoutMs: number) =>
+      wait(looks(caller, new Set(), true), { call: 'settled', timeoutMs }),
     /** @returns the function that manual time waits for */
     advanceWaits(member: GroupConnection): () => (step: Step) => Promise<void> {
       advancing.add(member);

@@ -3,10 +3,19 @@ import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { SubscriptionWork } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { type ConnectionGroup, createConnectionGroup, type GroupConnection, type UnfinishedWork } from './connection-group.ts';
+import {
+  type ConnectionGroup,
+  createConnectionGroup,
+  type GroupConnection,
+  type UnfinishedWork,
+} from './connection-group.ts';
 
 type Parts = {
-  readonly subscriptions: ReadonlySet<{ readonly name: string; readonly consumer: string; readonly work?: SubscriptionWork }>;
+  readonly subscriptions: ReadonlySet<{
+    readonly name: string;
+    readonly consumer: string;
+    readonly work?: SubscriptionWork;
+  }>;
   /** Counts the calls in flight, such as a hook or a publish that was not awaited. */
   calls(): number;
   /** Does the background work that is due. @returns whether some is left */
@@ -19,10 +28,16 @@ const askTimeoutMs = 30_000;
 const horizonMs = 400 * 86_400_000;
 const instead = 'wait for the effect of the handler instead';
 
-/** The connections of this process, by the address of their Pub/Sub emulator: what one publishes, another may handle. */
+/**
+ * The connections of this process, by the address of their Pub/Sub emulator: what one publishes,
+ * another may handle.
+ */
 const groups = new Map<string, ConnectionGroup>();
 
-/** A connection's part in `settled` and in the advance of manual time. It does nothing without an emulator. */
+/**
+ * A connection's part in `settled` and in the advance of manual time. It does nothing without an
+ * emulator.
+ */
 export function createSettling<Transaction>(
   { config, emulator, log, registration, store, system }: RuntimeContext<Transaction>,
   { subscriptions, calls, runDue }: Parts,
@@ -33,10 +48,14 @@ export function createSettling<Transaction>(
   let group: ConnectionGroup | undefined;
   let stopWaiting: (() => void) | undefined;
 
-  const active = () => [...subscriptions].flatMap(({ name, work }) => (work && !work.isPaused() ? [{ name: fullName(name), work }] : []));
+  const active = () =>
+    [...subscriptions].flatMap(({ name, work }) =>
+      work && !work.isPaused() ? [{ name: fullName(name), work }] : [],
+    );
   const member: GroupConnection = {
     log,
-    runs: () => [...subscriptions].reduce((sum, { work }) => sum + (work?.calls.endedCount ?? 0), 0),
+    runs: () =>
+      [...subscriptions].reduce((sum, { work }) => sum + (work?.calls.endedCount ?? 0), 0),
     busy: () => [
       ...[...subscriptions].flatMap(({ name, work }) =>
         [...(work?.calls.running ?? [])].map(({ messageId }) => ({
@@ -46,9 +65,13 @@ export function createSettling<Transaction>(
         })),
       ),
       ...[...subscriptions].flatMap(({ name, work }) =>
-        work?.isIdle() === false ? [{ id: `work ${name}`, what: `messages in process on ${name}` }] : [],
+        work?.isIdle() === false
+          ? [{ id: `work ${name}`, what: `messages in process on ${name}` }]
+          : [],
       ),
-      ...(calls() > 0 ? [{ id: `calls ${projectId} ${calls()}`, what: 'a call such as publish' }] : []),
+      ...(calls() > 0
+        ? [{ id: `calls ${projectId} ${calls()}`, what: 'a call such as publish' }]
+        : []),
     ],
     async unfinished() {
       const query = { project: projectId, subscriptions: active().map(({ name }) => name) };
@@ -68,7 +91,8 @@ export function createSettling<Transaction>(
     },
     writes: () =>
       Object.entries(emulator?.firestore.usage() ?? {}).reduce(
-        (sum, [name, { writes, deletes }]) => sum + (/ptk-(dedup|lateness|services)$/.test(name) ? 0 : writes + deletes),
+        (sum, [name, { writes, deletes }]) =>
+          sum + (/ptk-(dedup|lateness|services)$/.test(name) ? 0 : writes + deletes),
         store.current()?.writeCount?.() ?? 0,
       ),
     async hasWaiting() {
@@ -95,7 +119,8 @@ export function createSettling<Transaction>(
       stopWaiting = emulator?.time.waitFor?.(() => {
         const waitAt = beginAdvance();
         // Its timer runs in real time, and a service must not look stopped after an advance.
-        return (step) => (step === 'end' ? registration.renewed().then(() => waitAt(step)) : waitAt(step));
+        return (step) =>
+          step === 'end' ? registration.renewed().then(() => waitAt(step)) : waitAt(step);
       });
     },
     /** Resolves once the outbox work that a wait has started is over. */
@@ -107,9 +132,14 @@ export function createSettling<Transaction>(
       if (left?.isEmpty()) groups.delete(String(host));
       await ended;
     },
-    /** @throws INVALID_SETTINGS without the toolkit's emulator; SERVICE_UNAVAILABLE after the timeout, or once closed */
+    /**
+     * @throws INVALID_SETTINGS without the toolkit's emulator; SERVICE_UNAVAILABLE after the
+     * timeout, or once closed
+     */
     async settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void> {
-      const { timeoutMs = defaultTimeoutMs } = checkedOptions('settled', options, { timeoutMs: is.integer(1, 3_600_000) });
+      const { timeoutMs = defaultTimeoutMs } = checkedOptions('settled', options, {
+        timeoutMs: is.integer(1, 3_600_000),
+      });
       if (host === undefined)
         throw invalid(
           `settled works only on the toolkit's emulator, because Google Cloud does not report what is due: connect with emulator: true, or ${instead}`,
@@ -121,8 +151,15 @@ export function createSettling<Transaction>(
 }
 
 /** Asks an emulator in another process. @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE */
-async function askEmulator(host: string | undefined, query: object): Promise<readonly UnfinishedWork[]> {
-  const request = { method: 'POST', body: JSON.stringify(query), signal: AbortSignal.timeout(askTimeoutMs) };
+async function askEmulator(
+  host: string | undefined,
+  query: object,
+): Promise<readonly UnfinishedWork[]> {
+  const request = {
+    method: 'POST',
+    body: JSON.stringify(query),
+    signal: AbortSignal.timeout(askTimeoutMs),
+  };
   const response = await fetch(`http://${host}/unfinished`, request).catch((error: unknown) => {
     const reason = `settled got no response from the emulator at ${host}, which must be started with "pubsub-toolkit emulator": ${textOf(error)}`;
     throw new ToolkitError('SERVICE_UNAVAILABLE', reason, error);

@@ -6,11 +6,20 @@ import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
 
 type CommitParts = {
-  /** Publishes outbox entries, and creates the tasks of delayed messages. It gives up after `stallMs` without progress. */
+  /**
+   * Publishes outbox entries, and creates the tasks of delayed messages. It gives up after
+   * `stallMs` without progress.
+   */
   finish(writes: OwnWrites, stallMs: number): Promise<void>;
-  /** Whether the process may have no CPU for its relay after a commit; `certain` if it is known to work within requests. */
+  /**
+   * Whether the process may have no CPU for its relay after a commit; `certain` if it is known to
+   * work within requests.
+   */
   mayLoseCpu(): 'certain' | 'possible' | false;
-  /** Schedules a wake-up to look for unfinished work soon if there is a receiver to wake. It never rejects. */
+  /**
+   * Schedules a wake-up to look for unfinished work soon if there is a receiver to wake. It never
+   * rejects.
+   */
   check(): Promise<void>;
   readonly standby?: Standby | undefined;
 };
@@ -20,7 +29,10 @@ const transactionStallMs = 45_000;
 /** The longest that a Pub/Sub outage can delay a transaction that the user runs. */
 const afterCommitMs = 5_000;
 
-/** Publishes the messages of a transaction directly after its commit if the process may lose its CPU or its relay is on standby. */
+/**
+ * Publishes the messages of a transaction directly after its commit if the process may lose its CPU
+ * or its relay is on standby.
+ */
 export function createCommitPublisher<Transaction>(
   context: RuntimeContext<Transaction>,
   { finish, mayLoseCpu, check, standby }: CommitParts,
@@ -39,9 +51,18 @@ export function createCommitPublisher<Transaction>(
 
   const publishAfterCommit = (transaction: Transaction): Promise<void> => {
     const finishing = finish(ownWrites.of(transaction), afterCommitMs);
-    const publishing = withTimeout(system.clock, afterCommitMs, 'SERVICE_UNAVAILABLE', 'the outbox', finishing)
+    const publishing = withTimeout(
+      system.clock,
+      afterCommitMs,
+      'SERVICE_UNAVAILABLE',
+      'the outbox',
+      finishing,
+    )
       .catch((error: unknown) => {
-        log.warn({ reason: textOf(error) }, 'the messages of a transaction are not published yet; a relay publishes them');
+        log.warn(
+          { reason: textOf(error) },
+          'the messages of a transaction are not published yet; a relay publishes them',
+        );
         // Protection: a commit with unpublished messages schedules a wake-up.
         return check();
       })
@@ -50,7 +71,10 @@ export function createCommitPublisher<Transaction>(
     return publishing;
   };
 
-  /** @throws the error of `work` or of the database's client; SERVICE_UNAVAILABLE or REFUSED with `committed: true` */
+  /**
+   * @throws the error of `work` or of the database's client; SERVICE_UNAVAILABLE or REFUSED with
+   * `committed: true`
+   */
   const run = async <T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T> => {
     const store = await context.store();
     let writes: OwnWrites | undefined;
@@ -71,9 +95,14 @@ export function createCommitPublisher<Transaction>(
     } catch (error) {
       await check();
       const isRefused = errorCodeOf(error) === 'REFUSED';
-      const state = isRefused ? 'a message was rejected' : 'its messages are not published yet, and a relay will publish them';
+      const state = isRefused
+        ? 'a message was rejected'
+        : 'its messages are not published yet, and a relay will publish them';
       const text = `the transaction is committed, so do not run it again; ${state}: ${textOf(error)}`;
-      throw Object.assign(new ToolkitError(isRefused ? 'REFUSED' : 'SERVICE_UNAVAILABLE', text, error), { committed: true, result });
+      throw Object.assign(
+        new ToolkitError(isRefused ? 'REFUSED' : 'SERVICE_UNAVAILABLE', text, error),
+        { committed: true, result },
+      );
     }
   };
 
@@ -101,7 +130,8 @@ export function createCommitPublisher<Transaction>(
     },
     /** Waits for the transactions that are open now, for a limited time. */
     async transactionsEnded(timeoutMs: number): Promise<void> {
-      if (transactions.size > 0) await waitAtMost(system.clock, timeoutMs, Promise.allSettled(transactions));
+      if (transactions.size > 0)
+        await waitAtMost(system.clock, timeoutMs, Promise.allSettled(transactions));
     },
   };
 }

@@ -1,6 +1,11 @@
 import { lazy } from '../../shared/core/lazy.ts';
 import { withStoreTimeouts, withTimeout } from '../../shared/core/time.ts';
-import { type Entry, orderedEntry, orderingStreamOf, type Unnumbered } from '../../shared/outbox/decide.ts';
+import {
+  type Entry,
+  orderedEntry,
+  orderingStreamOf,
+  type Unnumbered,
+} from '../../shared/outbox/decide.ts';
 import { createOutboxFlush } from '../../shared/outbox/flush.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
@@ -12,7 +17,9 @@ const flushMs = 45_000;
 
 export type OrderingKeys = ReturnType<typeof createOrderingKeys>;
 
-/** Keeps the order of Pub/Sub's ordering keys for messages that wait in the outbox (protocol 3.10). */
+/**
+ * Keeps the order of Pub/Sub's ordering keys for messages that wait in the outbox (protocol 3.10).
+ */
 export function createOrderingKeys<Transaction>(context: RuntimeContext<Transaction>) {
   const { publisher, ownWrites, system, log } = context;
   const warned = new Set<string>();
@@ -26,7 +33,13 @@ export function createOrderingKeys<Transaction>(context: RuntimeContext<Transact
     const ended = new AbortController();
     const work = streamFlush().then((flushStream) => flushStream(stream, ended.signal));
     try {
-      await withTimeout(system.clock, flushMs, 'SERVICE_UNAVAILABLE', 'the earlier messages of an ordering key', work);
+      await withTimeout(
+        system.clock,
+        flushMs,
+        'SERVICE_UNAVAILABLE',
+        'the earlier messages of an ordering key',
+        work,
+      );
     } catch (error) {
       // An earlier message that was permanently rejected does not block later messages.
       if (!isPermanentPublishError(error)) throw error;
@@ -35,7 +48,10 @@ export function createOrderingKeys<Transaction>(context: RuntimeContext<Transact
     }
   };
 
-  /** Calls share a flush only if it has not started, because a running flush may have missed their transaction. */
+  /**
+   * Calls share a flush only if it has not started, because a running flush may have missed their
+   * transaction.
+   */
   const flushes = new Map<string, { readonly done: Promise<void>; hasBegun: boolean }>();
   const sharedFlush = (stream: string): Promise<void> => {
     const before = flushes.get(stream);
@@ -44,30 +60,48 @@ export function createOrderingKeys<Transaction>(context: RuntimeContext<Transact
       next.hasBegun = true;
       return flush(stream).finally(() => flushes.get(stream) === next && flushes.delete(stream));
     };
-    const next: NonNullable<typeof before> = { done: Promise.resolve(before?.done).then(begin, begin), hasBegun: false };
+    const next: NonNullable<typeof before> = {
+      done: Promise.resolve(before?.done).then(begin, begin),
+      hasBegun: false,
+    };
     flushes.set(stream, next);
     return next.done;
   };
 
   return {
     /** Warns once for each topic where an ordering key cannot keep its order. */
-    check({ unnumbered: { topic, stream, message }, delay, isForwarded }: Prepared, isInTransaction: boolean): void {
-      if (message.orderingKey === undefined || message.orderingKey === stream || isForwarded) return;
-      const which = delay ? 'delayed messages' : isInTransaction && stream !== '' && 'messages of different streams in a transaction';
+    check(
+      { unnumbered: { topic, stream, message }, delay, isForwarded }: Prepared,
+      isInTransaction: boolean,
+    ): void {
+      if (message.orderingKey === undefined || message.orderingKey === stream || isForwarded)
+        return;
+      const which = delay
+        ? 'delayed messages'
+        : isInTransaction && stream !== '' && 'messages of different streams in a transaction';
       if (!which || warned.has(`${topic} ${which}`)) return;
       warned.add(`${topic} ${which}`);
-      log.warn({ topic }, `orderingKey does not order ${which}; give the messages that must stay in order the same stream`);
+      log.warn(
+        { topic },
+        `orderingKey does not order ${which}; give the messages that must stay in order the same stream`,
+      );
     },
 
     /**
-     * Creates outbox entries for messages with an ordering key and no stream. They sort after all entries committed, or created by this process,
-     * earlier.
+     * Creates outbox entries for messages with an ordering key and no stream. They sort after all
+     * entries committed, or created by this process, earlier.
      */
     async entriesOf(group: readonly Unnumbered[]): Promise<Map<Unnumbered, Entry>> {
-      const ordered = group.filter(({ stream, message }) => stream === '' && message.orderingKey !== undefined);
+      const ordered = group.filter(
+        ({ stream, message }) => stream === '' && message.orderingKey !== undefined,
+      );
       if (ordered.length === 0) return new Map();
       const { streams } = await context.store();
-      const nowMs = await withStoreTimeouts(streams, system.clock, outboxOptions.storeTimeoutMs.default).readClock?.();
+      const nowMs = await withStoreTimeouts(
+        streams,
+        system.clock,
+        outboxOptions.storeTimeoutMs.default,
+      ).readClock?.();
       if (nowMs === undefined) return new Map();
       return new Map(
         ordered.map((one) => {
@@ -78,10 +112,15 @@ export function createOrderingKeys<Transaction>(context: RuntimeContext<Transact
       );
     },
 
-    /** Publishes what this process has committed under the ordering keys of these messages. @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE */
+    /**
+     * Publishes what this process has committed under the ordering keys of these messages.
+     * @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE
+     */
     async publishEarlier(group: readonly Prepared[]): Promise<void> {
       if (last.seq === 0) return;
-      const streams = new Set(group.flatMap(({ unnumbered }) => orderingStreamOf(unnumbered) ?? []));
+      const streams = new Set(
+        group.flatMap(({ unnumbered }) => orderingStreamOf(unnumbered) ?? []),
+      );
       await Promise.all([...streams].filter(ownWrites.entries.lastOf).map(sharedFlush));
     },
   };

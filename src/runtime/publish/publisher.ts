@@ -26,8 +26,10 @@ const transactionMs = 15_000;
 const transactionsAtOnce = 50;
 
 /**
- * Routes each message: straight to its topic, through its stream's sequencer, through the delay ledger, or into the user's transaction.
- * @param startRelay starts the relay, which publishes what a transaction or a failed publish leaves in the outbox
+ * Routes each message: straight to its topic, through its stream's sequencer, through the delay
+ * ledger, or into the user's transaction.
+ * @param startRelay starts the relay, which publishes what a transaction or a failed publish leaves
+ * in the outbox
  * @param delays called at the first delayed message
  * @param onWritten called after each write into a transaction of the user or of a handler
  */
@@ -70,33 +72,62 @@ export function createPublishing<Transaction>(
   });
   const orderingKeys = createOrderingKeys(context);
   const checkSchema = createSchemaCheck(context);
-  const writer = createTransactionWriter(context, { startRelay: outbox, delays, onWritten, orderingKeys, checkSchema });
+  const writer = createTransactionWriter(context, {
+    startRelay: outbox,
+    delays,
+    onWritten,
+    orderingKeys,
+    checkSchema,
+  });
   const inOrder = createCallOrder();
   const inStartOrder = createStartOrder();
   const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
 
-  /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
-  const commitDelayed = async (group: readonly Prepared[], calledAtMs: number): Promise<Published[]> => {
+  /**
+   * Writes delayed messages in a transaction of the toolkit's own. After its commit they are
+   * delivered even if this process dies.
+   */
+  const commitDelayed = async (
+    group: readonly Prepared[],
+    calledAtMs: number,
+  ): Promise<Published[]> => {
     const { store } = await outbox();
     const later = await delays();
     const untilMs = clock.monotonicMs() + transactionMs;
     const work = store.transaction(async (transaction) => {
-      // A frozen process retries too. By then another process may have published the message, and moved or cancelled it.
-      if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-      return writer.writeOwn(transaction, group, (entries) => refuseOvertaken(entries, clock.monotonicMs() - calledAtMs));
+      // A frozen process retries too. By then another process may have published the message, and
+      // moved or cancelled it.
+      if (clock.monotonicMs() >= untilMs)
+        throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
+      return writer.writeOwn(transaction, group, (entries) =>
+        refuseOvertaken(entries, clock.monotonicMs() - calledAtMs),
+      );
     });
-    const { published, written } = await withTimeout(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
+    const { published, written } = await withTimeout(
+      clock,
+      transactionMs,
+      'STORE_UNAVAILABLE',
+      store.name,
+      work,
+    );
     const haveTasks = await Promise.all(written.map((entry) => later.makeTask(entry)));
     if (haveTasks.includes(false)) leftCount += 1;
     return published;
   };
 
-  /** A transaction that is rejected permanently is bisected, so that only the message at fault fails. */
-  const publishLater = async (group: readonly Prepared[], calledAtMs: number): Promise<Outcome[]> => {
+  /**
+   * A transaction that is rejected permanently is bisected, so that only the message at fault
+   * fails.
+   */
+  const publishLater = async (
+    group: readonly Prepared[],
+    calledAtMs: number,
+  ): Promise<Outcome[]> => {
     const outcomes: Outcome[] = [];
     await bisect(group, async (part) => {
       try {
-        for (const value of await limited(() => commitDelayed(part, calledAtMs))) outcomes.push({ status: 'fulfilled', value });
+        for (const value of await limited(() => commitDelayed(part, calledAtMs)))
+          outcomes.push({ status: 'fulfilled', value });
       } catch (reason) {
         if (!isPermanentPublishError(reason)) {
           while (outcomes.length < group.length) outcomes.push({ status: 'rejected', reason });
@@ -110,7 +141,10 @@ export function createPublishing<Transaction>(
     return outcomes;
   };
 
-  /** A message without a stream blocks no other message, and the schema may change before it is due. So it is accepted, with a warning. */
+  /**
+   * A message without a stream blocks no other message, and the schema may change before it is due.
+   * So it is accepted, with a warning.
+   */
   const refusalsOfDelayed = async (group: readonly Prepared[]) => {
     const refusals = [...(await checkSchema(group.map(({ unnumbered }) => unnumbered)))];
     for (const [{ topic, key, stream }] of refusals)
@@ -123,7 +157,10 @@ export function createPublishing<Transaction>(
   };
 
   /** Opens what a route needs. */
-  const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<PublishRun<Published>>> = {
+  const routes: Record<
+    Route,
+    (group: readonly Prepared[], calledAtMs: number) => Promise<PublishRun<Published>>
+  > = {
     async atOnce(group) {
       await orderingKeys.publishEarlier(group);
       return () => group.map(({ unnumbered }) => publishAtOnce(unnumbered));
@@ -132,10 +169,12 @@ export function createPublishing<Transaction>(
       const { sequencer } = await outbox();
       await orderingKeys.publishEarlier(group);
       const publishOne = async ({ unnumbered, isForwarded }: Prepared): Promise<Published> => {
-        const { epoch: _, ...published } = await sequencer.enqueue(unnumbered).catch((error: unknown) => {
-          if (!isForwarded || errorCodeOf(error) !== 'KEY_CONFLICT') throw error;
-          return sequencer.enqueue(keyedByData(unnumbered));
-        });
+        const { epoch: _, ...published } = await sequencer
+          .enqueue(unnumbered)
+          .catch((error: unknown) => {
+            if (!isForwarded || errorCodeOf(error) !== 'KEY_CONFLICT') throw error;
+            return sequencer.enqueue(keyedByData(unnumbered));
+          });
         return { ...published, key: unnumbered.key };
       };
       return () => group.map(publishOne);
@@ -153,7 +192,10 @@ export function createPublishing<Transaction>(
     },
   };
 
-  const publishOutside = async (topic: string, messages: readonly Prepared[]): Promise<Published[]> => {
+  const publishOutside = async (
+    topic: string,
+    messages: readonly Prepared[],
+  ): Promise<Published[]> => {
     refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
     for (const one of messages) orderingKeys.check(one, false);
     const calledAtMs = clock.monotonicMs();
@@ -162,12 +204,15 @@ export function createPublishing<Transaction>(
     // Before the first await: each step is queued behind the steps of earlier calls.
     const steps = publishStepsOf(messages).map(async ({ route, group, ...place }) => {
       const ready = checked.then(() => routes[route](group, calledAtMs));
-      const settled = await inOrder(ready, place).catch((reason: unknown) => group.map((): Outcome => ({ status: 'rejected', reason })));
+      const settled = await inOrder(ready, place).catch((reason: unknown) =>
+        group.map((): Outcome => ({ status: 'rejected', reason })),
+      );
       group.forEach((one, index) => void outcomes.set(one, settled[index]));
     });
     await Promise.all([checked, ...steps]);
     const inList = messages.map((one) => outcomes.get(one));
-    // A retryable error takes precedence: after any other error, the caller may assume that the rest was published.
+    // A retryable error takes precedence: after any other error, the caller may assume that the
+    // rest was published.
     const failure = inList.find(isRetryable);
     return (failure ? [failure] : inList).map(publishedOf);
   };
@@ -185,7 +230,10 @@ export function createPublishing<Transaction>(
     return one;
   };
 
-  /** @param given a promise while the messages are being validated; the call keeps its place among the others meanwhile */
+  /**
+   * @param given a promise while the messages are being validated; the call keeps its place among
+   * the others meanwhile
+   */
   const publish = async (
     topic: string,
     given: readonly Outgoing[] | Promise<readonly Outgoing[]>,
@@ -194,7 +242,8 @@ export function createPublishing<Transaction>(
     checkTopicName(topic);
     const prepare = (list: readonly Outgoing[]) =>
       list.map((one) => warnIfOwnCopy(prepareMessage(context, topic, one, Boolean(transaction))));
-    // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
+    // Before the first await: the caller may reuse its buffers and objects as soon as the call
+    // returns.
     // Protection: publish copies its messages before it returns.
     const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
     if (transaction) return writer.publish(transaction, topic, messages);
@@ -214,15 +263,25 @@ export function createPublishing<Transaction>(
 
 type Outcome = PromiseSettledResult<Published>;
 
-const isRetryable = (outcome: Outcome | undefined): boolean => outcome?.status === 'rejected' && !isPermanentPublishError(outcome.reason);
+const isRetryable = (outcome: Outcome | undefined): boolean =>
+  outcome?.status === 'rejected' && !isPermanentPublishError(outcome.reason);
 
 function publishedOf(outcome: Outcome | undefined): Published {
   if (outcome?.status !== 'fulfilled') throw outcome?.reason;
   return outcome.value;
 }
 
-/** The caller of a publish that stalled before its transaction may have retried elsewhere, and then moved or cancelled the message. */
+/**
+ * The caller of a publish that stalled before its transaction may have retried elsewhere, and then
+ * moved or cancelled the message.
+ */
 function refuseOvertaken(entries: readonly LookedUp[], elapsedMs: number): void {
-  if (elapsedMs >= transactionMs && entries.some(({ nowMs, stored }) => stored && nowMs - stored.writtenAtMs < elapsedMs))
-    throw new ToolkitError('STORE_UNAVAILABLE', 'the publish took too long, and its delayed message was changed meanwhile');
+  if (
+    elapsedMs >= transactionMs &&
+    entries.some(({ nowMs, stored }) => stored && nowMs - stored.writtenAtMs < elapsedMs)
+  )
+    throw new ToolkitError(
+      'STORE_UNAVAILABLE',
+      'the publish took too long, and its delayed message was changed meanwhile',
+    );
 }

@@ -6,7 +6,10 @@ import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { allowedRevisions, type Unnumbered } from '../../shared/outbox/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
-/** The calls count towards the project's quota of administrator operations, which a busy publisher must not use up. */
+/**
+ * The calls count towards the project's quota of administrator operations, which a busy publisher
+ * must not use up.
+ */
 const callsPerMinute = 1_200;
 const messagesAtOnce = 20;
 /** An oversized request fails with the same status as data that does not match the schema. */
@@ -21,12 +24,18 @@ type Accepted = { readonly encoding: string; readonly revisions: readonly Schema
 export type SchemaCheck = ReturnType<typeof createSchemaCheck>;
 
 /**
- * Asks Pub/Sub whether messages fit their topic's schema, for those that are stored before they are published. A message that cannot be checked passes:
- * the topic still decides when it is published.
+ * Asks Pub/Sub whether messages fit their topic's schema, for those that are stored before they are
+ * published. A message that cannot be checked passes: the topic still decides when it is published.
  *
- * @returns the error of each message that does not fit. All must be of one topic, which `resources.topic` has looked up.
+ * @returns the error of each message that does not fit. All must be of one topic, which
+ * `resources.topic` has looked up.
  */
-export function createSchemaCheck({ broker, resources, system, log }: Pick<RuntimeContext, 'broker' | 'resources' | 'system' | 'log'>) {
+export function createSchemaCheck({
+  broker,
+  resources,
+  system,
+  log,
+}: Pick<RuntimeContext, 'broker' | 'resources' | 'system' | 'log'>) {
   const { clock } = system;
   const accepted = new Map<string, Promise<Accepted>>();
   const pausedUntilMs = new Map<string, number>();
@@ -34,8 +43,10 @@ export function createSchemaCheck({ broker, resources, system, log }: Pick<Runti
   let minute = { endMs: 0, calls: 0 };
 
   const ask = async <T>(call: () => Promise<T>): Promise<T> => {
-    if (clock.monotonicMs() >= minute.endMs) minute = { endMs: clock.monotonicMs() + 60_000, calls: 0 };
-    if (minute.calls >= callsPerMinute) throw new Error(`a process makes at most ${callsPerMinute} such calls a minute`);
+    if (clock.monotonicMs() >= minute.endMs)
+      minute = { endMs: clock.monotonicMs() + 60_000, calls: 0 };
+    if (minute.calls >= callsPerMinute)
+      throw new Error(`a process makes at most ${callsPerMinute} such calls a minute`);
     minute.calls += 1;
     return withTimeout(clock, answerMs, 'SERVICE_UNAVAILABLE', 'the schema service', call());
   };
@@ -44,7 +55,10 @@ export function createSchemaCheck({ broker, resources, system, log }: Pick<Runti
     const { schemas } = broker;
     const settings = schemaSettingsOf(await ask(() => broker.getTopic(topic)));
     if (!settings || !schemas) return { encoding: '', revisions: [] };
-    return { encoding: settings.encoding, revisions: allowedRevisions(await ask(() => schemas.revisions(settings.schema)), settings) };
+    return {
+      encoding: settings.encoding,
+      revisions: allowedRevisions(await ask(() => schemas.revisions(settings.schema)), settings),
+    };
   };
   const acceptedBy = (topic: string): Promise<Accepted> => {
     const known = accepted.get(topic) ?? lookUp(topic);
@@ -67,12 +81,24 @@ export function createSchemaCheck({ broker, resources, system, log }: Pick<Runti
     return fault;
   };
 
-  /** The topic or its schema may have changed, so a rejection counts only after a look-up that began during this check. */
-  const refusalOf = async (topic: string, data: Uint8Array, old: Promise<Accepted> | undefined): Promise<ToolkitError | undefined> => {
+  /**
+   * The topic or its schema may have changed, so a rejection counts only after a look-up that began
+   * during this check.
+   */
+  const refusalOf = async (
+    topic: string,
+    data: Uint8Array,
+    old: Promise<Accepted> | undefined,
+  ): Promise<ToolkitError | undefined> => {
     const known = acceptedBy(topic);
     const fault = await faultOf(await known, data);
     if (fault === undefined) return undefined;
-    if (known !== old) return new ToolkitError('REFUSED', `topic ${topic} rejects the message: ${textOf(fault)}`, fault);
+    if (known !== old)
+      return new ToolkitError(
+        'REFUSED',
+        `topic ${topic} rejects the message: ${textOf(fault)}`,
+        fault,
+      );
     if (accepted.get(topic) === old) accepted.delete(topic);
     return refusalOf(topic, data, old);
   };
@@ -95,10 +121,16 @@ export function createSchemaCheck({ broker, resources, system, log }: Pick<Runti
     const old = accepted.get(topic);
     const check = async (one: Unnumbered) => {
       if (one.message.data.length > maxBytes) return;
-      const refusal = await refusalOf(topic, one.message.data, old).catch((error: unknown) => pause(topic, error));
+      const refusal = await refusalOf(topic, one.message.data, old).catch((error: unknown) =>
+        pause(topic, error),
+      );
       if (refusal) refusals.set(one, refusal);
     };
-    for (let from = 0; from < group.length && clock.monotonicMs() >= (pausedUntilMs.get(topic) ?? 0); from += messagesAtOnce)
+    for (
+      let from = 0;
+      from < group.length && clock.monotonicMs() >= (pausedUntilMs.get(topic) ?? 0);
+      from += messagesAtOnce
+    )
       await Promise.all(group.slice(from, from + messagesAtOnce).map(check));
     return refusals;
   };

@@ -11,21 +11,31 @@ import { type Outgoing, withoutExtraFields } from '../context/message.ts';
 import { type Prepared, prepareMessage } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
 
-/** The argument of a handler's `send`: a message as for `publish`, with a `topic`. Without a `key`, one is derived from the incoming key. */
+/**
+ * The argument of a handler's `send`: a message as for `publish`, with a `topic`. Without a `key`,
+ * one is derived from the incoming key.
+ */
 export type SentMessage = Outgoing & {
   readonly topic: string;
   /** @deprecated Use `deliverAt`. */
   readonly deliverAtMs?: number | undefined;
 };
 
-/** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
-export function createSentMessages(context: Pick<RuntimeContext, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>) {
+/**
+ * @returns a function that validates and copies a handler's message, as `prepared` does for
+ * `publish`. It also accepts the drafts of the low-level inbox.
+ */
+export function createSentMessages(
+  context: Pick<RuntimeContext, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>,
+) {
   const prepare = (given: SentMessage, derivedKey: string, consumer: string): Prepared => {
-    if (typeof given !== 'object' || given === null) throw malformed('send takes one object: the message with its topic');
+    if (typeof given !== 'object' || given === null)
+      throw malformed('send takes one object: the message with its topic');
     const { topic, deliverAtMs, delayMs, ...rest } = given;
     checkTopicName(topic);
     const key = rest.key === undefined ? derivedKey : rest.key;
-    if (deliverAtMs !== undefined && rest.deliverAt !== undefined) throw malformed('deliverAtMs and deliverAt are both set');
+    if (deliverAtMs !== undefined && rest.deliverAt !== undefined)
+      throw malformed('deliverAtMs and deliverAt are both set');
     const isNumeral = typeof delayMs === 'string' && /^\d/.test(delayMs);
     // Protection: send numbers the messages of a stream.
     const message = {
@@ -37,13 +47,19 @@ export function createSentMessages(context: Pick<RuntimeContext, 'config' | 'sys
     const one = prepareMessage(context, topic, message, true);
     const { delay } = one;
     if (!delay || message.id !== undefined) return one;
-    // These attributes are instructions for a delay function, and the release service would remove them.
-    const isForFunction = [attribute.target, attribute.delayId].some((name) => rest.attributes?.[name] !== undefined);
+    // These attributes are instructions for a delay function, and the release service would remove
+    // them.
+    const isForFunction = [attribute.target, attribute.delayId].some(
+      (name) => rest.attributes?.[name] !== undefined,
+    );
     // Protection: send delays its message.
     if (!isForFunction) {
-      // Two consumers of one message derive the same key. Under one id, the message of the second would replace that of the first.
+      // Two consumers of one message derive the same key. Under one id, the message of the second
+      // would replace that of the first.
       if (context.config.delays.queues.length > 0 || releasesWithoutQueue(context))
-        return rest.key === undefined ? { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } } : one;
+        return rest.key === undefined
+          ? { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } }
+          : one;
       warnOnce(
         context.log,
         'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; pass queues to connect',
@@ -57,30 +73,52 @@ export function createSentMessages(context: Pick<RuntimeContext, 'config' | 'sys
       true,
     );
     const dueAt = new Date(dueTimestampOf(delay.when, context.system.clock.nowMs(), delay.name));
-    return withAttributes(now, { ...now.unnumbered.message.attributes, [attribute.deliverAt]: dueAt.toISOString() });
+    return withAttributes(now, {
+      ...now.unnumbered.message.attributes,
+      [attribute.deliverAt]: dueAt.toISOString(),
+    });
   };
 
-  return (given: SentMessage, consumer: string, { message, idempotencyKey, sentBefore }: SendSource): Prepared => {
+  return (
+    given: SentMessage,
+    consumer: string,
+    { message, idempotencyKey, sentBefore }: SendSource,
+  ): Prepared => {
     const one = prepare(given, sentKeyOf(idempotencyKey, sentBefore), consumer);
-    return given.key === undefined ? { ...one, unnumbered: withSender(one.unnumbered, senderNameOf(consumer, message)) } : one;
+    return given.key === undefined
+      ? { ...one, unnumbered: withSender(one.unnumbered, senderNameOf(consumer, message)) }
+      : one;
   };
 }
 
-const withAttributes = ({ unnumbered, ...one }: Prepared, attributes: Readonly<Record<string, string>>): Prepared => ({
+const withAttributes = (
+  { unnumbered, ...one }: Prepared,
+  attributes: Readonly<Record<string, string>>,
+): Prepared => ({
   ...one,
   unnumbered: { ...unnumbered, message: { ...unnumbered.message, attributes } },
 });
 
 /**
- * Adapts a sent message to a stream that has rejected it, if possible. Handlers may rely on two things that `publish` does not offer: a stream that
- * began without sequence numbers continues without them, and a stream that `send` began may span topics.
+ * Adapts a sent message to a stream that has rejected it, if possible. Handlers may rely on two
+ * things that `publish` does not offer: a stream that began without sequence numbers continues
+ * without them, and a stream that `send` began may span topics.
  */
 export function fittedTo(counter: Counter, one: Prepared): Prepared | undefined {
   const { unnumbered, delay } = one;
   if (counter.isPlain) {
     const { [attribute.numberedOnce]: _, ...attributes } = unnumbered.message.attributes;
-    return withAttributes({ ...one, unnumbered: { ...unnumbered, plain: true, ...(delay && { stream: '' }) } }, attributes);
+    return withAttributes(
+      { ...one, unnumbered: { ...unnumbered, plain: true, ...(delay && { stream: '' }) } },
+      attributes,
+    );
   }
   if (!counter.bySend || counter.topic === unnumbered.topic) return undefined;
-  return { ...one, unnumbered: { ...unnumbered, stream: fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`) } };
+  return {
+    ...one,
+    unnumbered: {
+      ...unnumbered,
+      stream: fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`),
+    },
+  };
 }

@@ -4,7 +4,10 @@ import type { Prepared } from '../context/prepare.ts';
 /** Straight to the topic, through the stream's sequencer, or through the delay ledger. */
 export type Route = 'atOnce' | 'numbered' | 'later';
 
-/** Messages of one call that take one route together. `queues` names what they must not overtake: streams, ordering keys and delay ids. */
+/**
+ * Messages of one call that take one route together. `queues` names what they must not overtake:
+ * streams, ordering keys and delay ids.
+ */
 type PublishStep = {
   readonly route: Route;
   readonly group: readonly Prepared[];
@@ -12,13 +15,20 @@ type PublishStep = {
   readonly pipeline: string | undefined;
 };
 
-/** A delayed message takes up to four writes, and a commit holds 500 writes in older clients and 10 MiB (`docs/internals/facts.md` B.8). */
+/**
+ * A delayed message takes up to four writes, and a commit holds 500 writes in older clients and 10
+ * MiB (`docs/internals/facts.md` B.8).
+ */
 const transactionMessages = 100;
 const transactionBytes = 4_000_000;
 
-/** Splits the messages of a call into steps. When a stream switches between delayed and other messages, a new step begins. */
+/**
+ * Splits the messages of a call into steps. When a stream switches between delayed and other
+ * messages, a new step begins.
+ */
 export function publishStepsOf(messages: readonly Prepared[]): PublishStep[] {
-  // Even phases hold the messages that are not delayed, odd ones the delayed messages of all streams.
+  // Even phases hold the messages that are not delayed, odd ones the delayed messages of all
+  // streams.
   const phases: Prepared[][] = [[], []];
   const phaseOfQueue = new Map<string, number>();
   for (const one of messages) {
@@ -31,10 +41,13 @@ export function publishStepsOf(messages: readonly Prepared[]): PublishStep[] {
     phases[phase].push(one);
   }
   const call = Symbol('the transactions of one call');
-  return phases.flatMap((phase, index) => (index % 2 === 0 ? immediateSteps(phase) : delayedSteps(phase, call)));
+  return phases.flatMap((phase, index) =>
+    index % 2 === 0 ? immediateSteps(phase) : delayedSteps(phase, call),
+  );
 }
 
-const streamQueueOf = ({ unnumbered: { stream } }: Prepared): string[] => (stream === '' ? [] : [`stream ${stream}`]);
+const streamQueueOf = ({ unnumbered: { stream } }: Prepared): string[] =>
+  stream === '' ? [] : [`stream ${stream}`];
 
 /** The first is the message's pipeline. An ordering key does not order delayed messages. */
 const queuesOf = (one: Prepared): string[] =>
@@ -51,7 +64,10 @@ function immediateSteps(messages: readonly Prepared[]): PublishStep[] {
     const queues = queuesOf(one);
     const [pipeline] = queues;
     const last = lastOfPipeline.get(pipeline);
-    const index = last !== undefined && queues.every((name) => (lastOfQueue.get(name) ?? 0) <= last) ? last : steps.length;
+    const index =
+      last !== undefined && queues.every((name) => (lastOfQueue.get(name) ?? 0) <= last)
+        ? last
+        : steps.length;
     const step = steps[index] ?? { pipeline, group: [], queues: new Set() };
     steps[index] = step;
     step.group.push(one);
@@ -61,7 +77,11 @@ function immediateSteps(messages: readonly Prepared[]): PublishStep[] {
       lastOfQueue.set(name, index);
     }
   }
-  return steps.map((step) => ({ ...step, route: step.group[0]?.unnumbered.stream ? 'numbered' : 'atOnce', queues: [...step.queues] }));
+  return steps.map((step) => ({
+    ...step,
+    route: step.group[0]?.unnumbered.stream ? 'numbered' : 'atOnce',
+    queues: [...step.queues],
+  }));
 }
 
 function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[] {
@@ -70,7 +90,11 @@ function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[
     const next = messages.slice(from, from + transactionMessages);
     const count = countThatFits(next, ({ unnumbered }) => unnumbered.message, transactionBytes);
     const group = next.slice(0, count);
-    const queues = [call, ...group.flatMap(queuesOf), ...group.map(({ delay }) => `id ${delay?.id}`)];
+    const queues = [
+      call,
+      ...group.flatMap(queuesOf),
+      ...group.map(({ delay }) => `id ${delay?.id}`),
+    ];
     steps.push({ route: 'later', group, queues, pipeline: undefined });
     from += count;
   }

@@ -3,7 +3,13 @@ import { errorCodeOf, failOwnCall } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { keptSequenceOf } from '../../shared/delay/decide.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../../shared/delay/transactional.ts';
-import { type Entry, keptAttributesOf, keyedBy, numbered, type Unnumbered } from '../../shared/outbox/decide.ts';
+import {
+  type Entry,
+  keptAttributesOf,
+  keyedBy,
+  numbered,
+  type Unnumbered,
+} from '../../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../../shared/outbox/outbox.ts';
 import { delayedIdOf } from '../../shared/outbox/store.ts';
 import { callsIn } from '../../shared/outbox/transaction-calls.ts';
@@ -18,10 +24,24 @@ import { fittedTo } from './send.ts';
 /** Sees the ledger entries that a transaction is about to replace, and may reject by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
 
-/** The entry for a delayed message that keeps the sequence number of the message it replaces. Their attributes may differ. */
-const keptEntryOf = (unnumbered: Unnumbered, { epoch, sequence: seq }: SequenceRef, nowMs: number): Entry => ({
+/**
+ * The entry for a delayed message that keeps the sequence number of the message it replaces. Their
+ * attributes may differ.
+ */
+const keptEntryOf = (
+  unnumbered: Unnumbered,
+  { epoch, sequence: seq }: SequenceRef,
+  nowMs: number,
+): Entry => ({
   ...unnumbered,
-  ...{ v: 1, state: 'published', epoch, seq, message: null, messageId: null, attempts: 0, nextAttemptAtMs: nowMs },
+  v: 1,
+  state: 'published',
+  epoch,
+  seq,
+  message: null,
+  messageId: null,
+  attempts: 0,
+  nextAttemptAtMs: nowMs,
   attributes: keptAttributesOf(unnumbered) ?? {},
 });
 
@@ -36,12 +56,20 @@ type WriterParts<Transaction> = {
 };
 
 /** Writes prepared messages into a transaction. */
-export function createTransactionWriter<Transaction>(context: RuntimeContext<Transaction>, parts: WriterParts<Transaction>) {
+export function createTransactionWriter<Transaction>(
+  context: RuntimeContext<Transaction>,
+  parts: WriterParts<Transaction>,
+) {
   const { startRelay, delays, orderingKeys, checkSchema } = parts;
   const { resources, system, tracing } = context;
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
-  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], checkOwn?: CheckEntries, sender = '') => {
+  const publishWithin = async (
+    transaction: Transaction,
+    group: readonly Prepared[],
+    checkOwn?: CheckEntries,
+    sender = '',
+  ) => {
     const { streams } = await context.store();
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
@@ -54,9 +82,19 @@ export function createTransactionWriter<Transaction>(context: RuntimeContext<Tra
       const found = delay && lookedUp.get(delay);
       if (!delay || !found) return { unnumbered };
       const { key, topic: target, stream, message } = unnumbered;
-      const request = { id: delay.id, dueAtMs: dueTimestampOf(delay.when, found.nowMs, delay.name), target, key };
+      const request = {
+        id: delay.id,
+        dueAtMs: dueTimestampOf(delay.when, found.nowMs, delay.name),
+        target,
+        key,
+      };
       // Protection: a delayed message that is published again keeps its sequence number.
-      return { unnumbered, found, request, kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs) };
+      return {
+        unnumbered,
+        found,
+        request,
+        kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs),
+      };
     });
     const inOutbox = planned.flatMap(({ unnumbered, request, kept }) =>
       !request || (unnumbered.stream !== '' && !kept) ? unnumbered : [],
@@ -82,86 +120,130 @@ export function createTransactionWriter<Transaction>(context: RuntimeContext<Tra
         const keptEntry = keptEntryOf(unnumbered, kept, found.nowMs);
         await streams.setWithin(transaction, delayedIdOf(keptEntry), keptEntry);
       }
-      const message = place ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs) : unnumbered.message;
+      const message = place
+        ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs)
+        : unnumbered.message;
       if (found.stored?.record.recurrence && found.stored.record.state === 'pending')
         context.log.warn(
           { delayId: request.id },
           'a delayed message replaces the schedule with the same id; to keep both, give each an id',
         );
-      written.push(await later.write(transaction, found, { ...request, message }, checkOwn !== undefined));
+      written.push(
+        await later.write(transaction, found, { ...request, message }, checkOwn !== undefined),
+      );
       published.push({ ...one, dueAt: new Date(request.dueAtMs) });
     }
     return { published, written };
   };
 
-  /** Queues the call at once if the store is open, so that the commit waits for it even if the caller does not. */
+  /**
+   * Queues the call at once if the store is open, so that the commit waits for it even if the
+   * caller does not.
+   */
   const inTurn = <T>(transaction: Transaction, call: () => Promise<T>): Promise<T> => {
     const store = context.store.current();
-    return store ? callsIn(store.streams, transaction).run(call) : context.store().then(() => inTurn(transaction, call));
+    return store
+      ? callsIn(store.streams, transaction).run(call)
+      : context.store().then(() => inTurn(transaction, call));
   };
 
-  const write = async (transaction: Transaction, topic: string, group: readonly Prepared[], sender?: string): Promise<Published[]> => {
+  const write = async (
+    transaction: Transaction,
+    topic: string,
+    group: readonly Prepared[],
+    sender?: string,
+  ): Promise<Published[]> => {
     for (const one of group) orderingKeys.check(one, true);
     await resources.topic(topic);
     const [refusal] = (await checkSchema(group.map(({ unnumbered }) => unnumbered))).values();
     if (refusal) throw refusal;
     await startRelay();
     // A delayed message without a stream does not pass through the outbox.
-    if (group.some(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay)) await context.storeSetup.requireRelay();
+    if (group.some(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay))
+      await context.storeSetup.requireRelay();
     for (;;) {
       try {
         const { published } = await publishWithin(transaction, group, undefined, sender);
         parts.onWritten(transaction);
         return published;
       } catch (error) {
-        // A call through another object for this transaction took the sequence numbers. Each such call wins once, so the loop ends.
+        // A call through another object for this transaction took the sequence numbers. Each such
+        // call wins once, so the loop ends.
         if (errorCodeOf(error) !== 'STREAM_CONTENDED') throw error;
       }
     }
   };
 
-  /** A forwarded message may reuse a key with other data, like any message that is published without a stream. */
+  /**
+   * A forwarded message may reuse a key with other data, like any message that is published without
+   * a stream.
+   */
   const writeForwarding: typeof write = (transaction, topic, group, sender) =>
     write(transaction, topic, group, sender).catch(async (error: unknown) => {
-      if (errorCodeOf(error) !== 'KEY_CONFLICT' || !group.some(({ isForwarded }) => isForwarded)) throw error;
-      const rekeyed = group.map((one) => (one.isForwarded ? { ...one, unnumbered: keyedByData(one.unnumbered) } : one));
+      if (errorCodeOf(error) !== 'KEY_CONFLICT' || !group.some(({ isForwarded }) => isForwarded))
+        throw error;
+      const rekeyed = group.map((one) =>
+        one.isForwarded ? { ...one, unnumbered: keyedByData(one.unnumbered) } : one,
+      );
       const published = await write(transaction, topic, rekeyed, sender);
       return group.map(({ unnumbered: { key } }, index) => ({ ...published[index], key }));
     });
 
-  const writeSent = async (transaction: Transaction, sender: string, one: Prepared): Promise<Published> => {
+  const writeSent = async (
+    transaction: Transaction,
+    sender: string,
+    one: Prepared,
+  ): Promise<Published> => {
     const { topic, stream, key } = one.unnumbered;
     const writeOne = one.unnumbered.sender === undefined ? writeForwarding : write;
-    const [published = { key }] = await writeOne(transaction, topic, [one], sender).catch(async (error: unknown) => {
-      // In a replayed stream, the handler may derive the same key for other data.
-      if (errorCodeOf(error) === 'KEY_CONFLICT' && one.unnumbered.sender !== undefined)
-        return write(transaction, topic, [{ ...one, unnumbered: keyedBy(sender, one.unnumbered) }], sender);
-      if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
-      const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
-      const fitted = 'counter' in state && fittedTo(state.counter, one);
-      if (!fitted) throw error;
-      const written = await write(transaction, topic, [fitted], sender);
-      return fitted.unnumbered.plain ? written.map(({ sequence: _, ...rest }) => rest) : written;
-    });
+    const [published = { key }] = await writeOne(transaction, topic, [one], sender).catch(
+      async (error: unknown) => {
+        // In a replayed stream, the handler may derive the same key for other data.
+        if (errorCodeOf(error) === 'KEY_CONFLICT' && one.unnumbered.sender !== undefined)
+          return write(
+            transaction,
+            topic,
+            [{ ...one, unnumbered: keyedBy(sender, one.unnumbered) }],
+            sender,
+          );
+        if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
+        const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
+        const fitted = 'counter' in state && fittedTo(state.counter, one);
+        if (!fitted) throw error;
+        const written = await write(transaction, topic, [fitted], sender);
+        return fitted.unnumbered.plain ? written.map(({ sequence: _, ...rest }) => rest) : written;
+      },
+    );
     return published;
   };
 
   return {
-    /** For the toolkit's own transaction, whose caller creates the tasks of `written` after the commit. */
+    /**
+     * For the toolkit's own transaction, whose caller creates the tasks of `written` after the
+     * commit.
+     */
     writeOwn: publishWithin,
     /** For a transaction of the user or of a handler. */
-    publish(transaction: Transaction, topic: string, group: readonly Prepared[] | Promise<readonly Prepared[]>): Promise<Published[]> {
+    publish(
+      transaction: Transaction,
+      topic: string,
+      group: readonly Prepared[] | Promise<readonly Prepared[]>,
+    ): Promise<Published[]> {
       const preparing = Promise.resolve(group);
       preparing.catch(() => undefined);
-      return inTurn(transaction, async () => tracing.sending(await preparing, (traced) => writeForwarding(transaction, topic, traced)));
+      return inTurn(transaction, async () =>
+        tracing.sending(await preparing, (traced) => writeForwarding(transaction, topic, traced)),
+      );
     },
     /** For a handler's `send`. */
     send(transaction: Transaction, sender: string, prepare: () => Prepared): Promise<Published> {
       // The executor runs at once, so the message is copied before the call returns.
       const preparing = new Promise<Prepared>((resolve) => resolve(prepare()));
       preparing.catch(() => undefined);
-      const writeAll = (group: readonly Prepared[]) => Promise.all(group.map((one) => writeSent(transaction, sender, one)));
-      const traced = async (one: Prepared) => (await tracing.sending([one], writeAll))[0] as Published;
+      const writeAll = (group: readonly Prepared[]) =>
+        Promise.all(group.map((one) => writeSent(transaction, sender, one)));
+      const traced = async (one: Prepared) =>
+        (await tracing.sending([one], writeAll))[0] as Published;
       return inTurn(transaction, () => preparing.then(traced).catch(failOwnCall));
     },
   };

@@ -4,7 +4,10 @@ import { oidcVerifier } from '../../shared/google/oidc.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { bearerTokenOf, type CallerCheck, type HttpCall, type HttpReply } from '../context/http.ts';
 
-/** Who may call an HTTP handler: the bearer of an OIDC token, or (`'platform'`) any caller that the platform admits. */
+/**
+ * Who may call an HTTP handler: the bearer of an OIDC token, or (`'platform'`) any caller that the
+ * platform admits.
+ */
 export type Callers = CallerToken | 'platform';
 
 const fix =
@@ -26,10 +29,15 @@ export function createCallers({ config, log }: Pick<RuntimeContext, 'config' | '
   if ('url' in release) verifierOf({ audience: release.url, account: release.account });
   if (ofEnvironment) verifierOf(ofEnvironment);
 
-  const check = async (call: Pick<HttpCall, 'headers'>, any: readonly ((token: string) => Promise<void>)[]) => {
+  const check = async (
+    call: Pick<HttpCall, 'headers'>,
+    any: readonly ((token: string) => Promise<void>)[],
+  ) => {
     const token = bearerTokenOf(call);
     const reason = token
-      ? await Promise.any(any.map((verify) => verify(token))).catch((error: AggregateError) => textOf(error.errors[0]))
+      ? await Promise.any(any.map((verify) => verify(token))).catch((error: AggregateError) =>
+          textOf(error.errors[0]),
+        )
       : 'it has no bearer token';
     if (reason === undefined) return undefined;
     log.warn({ reason }, 'request rejected: the caller could not be verified');
@@ -38,20 +46,33 @@ export function createCallers({ config, log }: Pick<RuntimeContext, 'config' | '
 
   return {
     /** @throws INVALID_SETTINGS outside an emulator, if no allowed caller is configured */
-    ofReceiver(given: Callers | undefined): { readonly token: CallerToken | undefined; readonly check: CallerCheck } {
+    ofReceiver(given: Callers | undefined): {
+      readonly token: CallerToken | undefined;
+      readonly check: CallerCheck;
+    } {
       const callers = given ?? ofEnvironment;
-      if (!callers && !config.isLocal) throw invalid(`receive does not know who may push messages to it: ${fix}`);
+      if (!callers && !config.isLocal)
+        throw invalid(`receive does not know who may push messages to it: ${fix}`);
       trustsPlatform ||= callers === 'platform';
       if (typeof callers !== 'object') return { token: undefined, check: async () => undefined };
       const verify = verifierOf(callers);
       return { token: callers, check: (call) => check(call, [verify]) };
     },
-    /** `work` runs only what is due anyway, so it accepts every caller that the release service or a receiver accepts. */
+    /**
+     * `work` runs only what is due anyway, so it accepts every caller that the release service or a
+     * receiver accepts.
+     */
     async checkWork(call: Pick<HttpCall, 'headers'>): Promise<HttpReply | undefined> {
       if (trustsPlatform || config.isLocal) return undefined;
       if (verifiers.size > 0) return check(call, [...verifiers.values()]);
-      log.error({}, 'work does not know who may call it: set PUSH_AUDIENCE and PUSH_ACCOUNT, or call ptk.tick() from your own handler');
-      return { status: 403, text: 'no allowed caller is configured; see the log for how to set one' };
+      log.error(
+        {},
+        'work does not know who may call it: set PUSH_AUDIENCE and PUSH_ACCOUNT, or call ptk.tick() from your own handler',
+      );
+      return {
+        status: 403,
+        text: 'no allowed caller is configured; see the log for how to set one',
+      };
     },
   };
 }

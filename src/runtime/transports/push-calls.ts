@@ -9,24 +9,37 @@ const maxPushBytes = 16_000_000;
 
 /**
  * Parses a request to a receiver, or returns an error response if its body cannot be read.
- * @throws MALFORMED_MESSAGE for a body that is not a push; INVALID_SETTINGS if a parser has changed the data
+ * @throws MALFORMED_MESSAGE for a body that is not a push; INVALID_SETTINGS if a parser has changed
+ * the data
  */
-export async function readPush(call: HttpCall): Promise<{ readonly message: Message } | { readonly wakeUp: WakeUp } | HttpReply> {
+export async function readPush(
+  call: HttpCall,
+): Promise<{ readonly message: Message } | { readonly wakeUp: WakeUp } | HttpReply> {
   const bytes = (await call.readBody?.(maxPushBytes)) ?? call.rawBody;
   if (bytes && 'status' in bytes) return bytes;
   const { headers } = call;
   const body = call.readBody ? undefined : call.body;
   // An unwrapped message has its attributes as headers, and any body.
   const hasMessageId = headers['x-goog-pubsub-message-id'] !== undefined;
-  const wakeUp = !hasMessageId && headers['x-cloudtasks-taskname'] !== undefined && wakeUpOf(textOfBody(body ?? bytes));
+  const wakeUp =
+    !hasMessageId &&
+    headers['x-cloudtasks-taskname'] !== undefined &&
+    wakeUpOf(textOfBody(body ?? bytes));
   if (wakeUp) return { wakeUp };
-  const isWrapped = typeof body === 'string' ? body.includes('"messageId"') : typeof Object(body).message === 'object';
+  const isWrapped =
+    typeof body === 'string'
+      ? body.includes('"messageId"')
+      : typeof Object(body).message === 'object';
   if (hasMessageId && !bytes && !isWrapped && !isUnchanged(body, headers['content-length']))
-    throw invalid('a body parser has changed the data of an unwrapped push: mount the listener before the parser, or use express.raw()');
+    throw invalid(
+      'a body parser has changed the data of an unwrapped push: mount the listener before the parser, or use express.raw()',
+    );
   return { message: messageOf({ headers, body, rawBody: bytes }) };
 }
 
 const isUnchanged = (body: unknown, length: unknown): boolean =>
   body instanceof Uint8Array ||
   Number(length) === 0 ||
-  (typeof body === 'string' && !body.includes('\uFFFD') && (length === undefined || Buffer.byteLength(body) === Number(length)));
+  (typeof body === 'string' &&
+    !body.includes('\uFFFD') &&
+    (length === undefined || Buffer.byteLength(body) === Number(length)));

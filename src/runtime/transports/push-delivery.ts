@@ -10,7 +10,11 @@ import { createRequestPasses, type SharedWork } from '../background/request-pass
 import type { WakeUps } from '../background/wake-ups.ts';
 import type { createControls } from '../consume/controls.ts';
 import { defaultPolicyOf } from '../consume/retries.ts';
-import { openSubscriptionConsumer, type SubscriptionConfig, type SubscriptionConsumerParts } from '../consume/subscription.ts';
+import {
+  openSubscriptionConsumer,
+  type SubscriptionConfig,
+  type SubscriptionConsumerParts,
+} from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 
@@ -21,7 +25,10 @@ type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
   readonly wakes: WakeUps;
 };
 
-/** The layers of a receiver, based on its subscription's known settings. @throws INVALID_SETTINGS, NOT_FOUND */
+/**
+ * The layers of a receiver, based on its subscription's known settings.
+ * @throws INVALID_SETTINGS, NOT_FOUND
+ */
 export async function openPushDelivery<Transaction>(
   context: RuntimeContext<Transaction>,
   config: SubscriptionConfig,
@@ -31,27 +38,42 @@ export async function openPushDelivery<Transaction>(
   const { log, storeSetup } = context;
   const { name, consumer } = config;
   const { controls, slots, wakes, shared } = parts;
-  // A request that waits for an earlier message costs money, and that message may be at another instance.
-  const fifo = consumer.fifo && { ...consumer.fifo, options: { holdMs: 0, ...consumer.fifo.options } };
-  const consuming = await openSubscriptionConsumer(context, { ...config, consumer: { ...consumer, fifo } }, parts, {
-    ...{ known, controls, isPushed: true },
-    // Pub/Sub pushes one message of an ordering key at a time.
-    isOrdered: () => known?.facts.ordering ?? true,
-    // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.
-    defaultPolicy: context.config.delays.hasQueue ? defaultPolicyOf(context, known) : undefined,
-  });
+  // A request that waits for an earlier message costs money, and that message may be at another
+  // instance.
+  const fifo = consumer.fifo && {
+    ...consumer.fifo,
+    options: { holdMs: 0, ...consumer.fifo.options },
+  };
+  const consuming = await openSubscriptionConsumer(
+    context,
+    { ...config, consumer: { ...consumer, fifo } },
+    parts,
+    {
+      known,
+      controls,
+      isPushed: true,
+      // Pub/Sub pushes one message of an ordering key at a time.
+      isOrdered: () => known?.facts.ordering ?? true,
+      // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.
+      defaultPolicy: context.config.delays.hasQueue ? defaultPolicyOf(context, known) : undefined,
+    },
+  );
   const { deliver, deadLetters } = consuming;
 
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const handle: VerdictHandler = async (message, given) => {
     const verdict = await deliver(message, given);
-    if (!needsCheck(verdict) || !(context.config.hasDatabase || (await storeSetup.exists()))) return verdict;
+    if (!needsCheck(verdict) || !(context.config.hasDatabase || (await storeSetup.exists())))
+      return verdict;
     try {
       await wakes.check();
       return verdict;
     } catch (error) {
       // After a rejection every redelivery would end the same way.
-      const mayPass = errorCodeOf(error) !== 'REFUSED' && errorCodeOf(error) !== 'NOT_FOUND' && !isPermissionDenied(error);
+      const mayPass =
+        errorCodeOf(error) !== 'REFUSED' &&
+        errorCodeOf(error) !== 'NOT_FOUND' &&
+        !isPermissionDenied(error);
       const instead = mayPass ? 'the message is nacked' : 'the next tick finishes what is left';
       log.error({ subscription: name, reason: textOf(error) }, `wake-up not created; ${instead}`);
       return mayPass ? nack('storeUnavailable') : verdict;

@@ -15,15 +15,20 @@ type PushedSubscription = {
   readonly token: CallerToken | undefined;
 };
 
-/** Marks the endpoint of a server that a receiver has started itself, so that the next run of the program may replace it. */
+/**
+ * Marks the endpoint of a server that a receiver has started itself, so that the next run of the
+ * program may replace it.
+ */
 const localPath = '/ptk-local-push';
 /** A push endpoint changes rarely. */
 const lookUpEveryMs = 60_000;
 
 /**
- * Checks the subscription that pushes to a receiver. A missing subscription is not an error: Terraform may create it after the service, and Eventarc
- * names its own. On an emulator, with a topic and no endpoint, it is created with a server in this process.
- * @param listener for that server; it verifies no token, since tokens of manual time are not valid by the real clock
+ * Checks the subscription that pushes to a receiver. A missing subscription is not an error:
+ * Terraform may create it after the service, and Eventarc names its own. On an emulator, with a
+ * topic and no endpoint, it is created with a server in this process.
+ * @param listener for that server; it verifies no token, since tokens of manual time are not valid
+ * by the real clock
  * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
  */
 export async function openPushSubscription<Transaction>(
@@ -36,23 +41,35 @@ export async function openPushSubscription<Transaction>(
   const close = async () => (await server.opened())?.close();
   const localConfig = async () => ({ url: `${(await server()).url}${localPath}` });
   const servesItself = config.isLocal && topic !== undefined && endpoint === undefined;
-  const create = servesItself ? localConfig : endpoint === undefined ? undefined : async () => ({ url: endpoint, token });
+  const create = servesItself
+    ? localConfig
+    : endpoint === undefined
+      ? undefined
+      : async () => ({ url: endpoint, token });
 
-  const checked = async (found: KnownSubscription | undefined): Promise<KnownSubscription | undefined> => {
+  const checked = async (
+    found: KnownSubscription | undefined,
+  ): Promise<KnownSubscription | undefined> => {
     if (!found) return undefined;
     if (found.push?.isAnonymous)
       throw invalid(
         `subscription ${name} pushes bodies without message ids and attributes, so neither duplicates nor streams can be recognised; \`gcloud pubsub subscriptions update ${name} --push-endpoint=URL --push-no-wrapper --push-no-wrapper-write-metadata\` adds them`,
       );
     const replacement = config.isLocal && found.push?.url.endsWith(localPath) ? create : undefined;
-    const mismatches = replacement ? [] : [mismatchOf(found.push, token), endpointMismatchOf(found.push, endpoint)];
+    const mismatches = replacement
+      ? []
+      : [mismatchOf(found.push, token), endpointMismatchOf(found.push, endpoint)];
     for (const mismatch of mismatches) if (mismatch) log.warn({ subscription: name }, mismatch);
     if (servesItself && found.push && !replacement)
       log.info(
         { subscription: name, endpoint: routeOf(found.push.url) },
         'the existing subscription keeps its push endpoint: serve the receiver there, or start the emulator with empty state',
       );
-    if (found.push && found.facts.ackDeadlineSeconds < pushDeadline.fields.ackDeadlineSeconds && !config.isLocal)
+    if (
+      found.push &&
+      found.facts.ackDeadlineSeconds < pushDeadline.fields.ackDeadlineSeconds &&
+      !config.isLocal
+    )
       log.warn(
         { subscription: name, ackDeadlineSeconds: found.facts.ackDeadlineSeconds },
         `Pub/Sub ends a push at the ack deadline, and its handler may then lose the CPU; \`gcloud pubsub subscriptions update ${name} ${pushDeadline.flags}\` raises it`,
@@ -62,14 +79,29 @@ export async function openPushSubscription<Transaction>(
     await broker.setPushEndpoint?.(name, own);
     return { ...found, push: { ...found.push, ...own } };
   };
-  const open = async () => checked(await resources.subscription(name, topic, () => storeTimeOf(context), { create, isQuiet: false }));
+  const open = async () =>
+    checked(
+      await resources.subscription(name, topic, () => storeTimeOf(context), {
+        create,
+        isQuiet: false,
+      }),
+    );
   const known = await open().catch(async (error: unknown) => {
     await close();
     throw error;
   });
 
-  let seen = { push: known?.push, atMs: known?.push ? system.clock.monotonicMs() : Number.NEGATIVE_INFINITY };
-  let lookUp: { readonly atMs: number; readonly isNamed: boolean; readonly found: Promise<KnownSubscription | undefined> } | undefined;
+  let seen = {
+    push: known?.push,
+    atMs: known?.push ? system.clock.monotonicMs() : Number.NEGATIVE_INFINITY,
+  };
+  let lookUp:
+    | {
+        readonly atMs: number;
+        readonly isNamed: boolean;
+        readonly found: Promise<KnownSubscription | undefined>;
+      }
+    | undefined;
   let late: KnownSubscription | undefined;
   return {
     known,
@@ -80,8 +112,13 @@ export async function openPushSubscription<Transaction>(
      */
     async appeared(isNamed = false): Promise<KnownSubscription | undefined> {
       const atMs = system.clock.monotonicMs();
-      if (!late && (!lookUp || atMs - lookUp.atMs >= lookUpEveryMs || (isNamed && !lookUp.isNamed))) {
-        const found = resources.subscription(name, topic, undefined, { create: undefined, isQuiet: true }).then(checked);
+      if (
+        !late &&
+        (!lookUp || atMs - lookUp.atMs >= lookUpEveryMs || (isNamed && !lookUp.isNamed))
+      ) {
+        const found = resources
+          .subscription(name, topic, undefined, { create: undefined, isQuiet: true })
+          .then(checked);
         lookUp = { atMs, isNamed, found };
         found.catch(() => (lookUp = undefined));
       }
@@ -93,7 +130,9 @@ export async function openPushSubscription<Transaction>(
     async endpoint(): Promise<TaskEndpoint | undefined> {
       if (endpoint !== undefined) return { url: endpoint, token: token ?? known?.push?.token };
       if (system.clock.monotonicMs() - seen.atMs >= lookUpEveryMs) {
-        const push = await resources.pushConfig(name).catch((error: unknown) => seen.push ?? Promise.reject(error));
+        const push = await resources
+          .pushConfig(name)
+          .catch((error: unknown) => seen.push ?? Promise.reject(error));
         seen = { push, atMs: system.clock.monotonicMs() };
       }
       return seen.push && endpointOf(seen.push);
@@ -111,14 +150,33 @@ const routeOf = (url: string): string => {
   return parsed ? `${parsed.origin}${parsed.pathname}` : 'an invalid URL';
 };
 
-function endpointMismatchOf(push: PushConfig | undefined, endpoint: string | undefined): string | undefined {
-  if (!push || endpoint === undefined || !endpointOf(push) || routeOf(push.url) === routeOf(endpoint)) return undefined;
+function endpointMismatchOf(
+  push: PushConfig | undefined,
+  endpoint: string | undefined,
+): string | undefined {
+  if (
+    !push ||
+    endpoint === undefined ||
+    !endpointOf(push) ||
+    routeOf(push.url) === routeOf(endpoint)
+  )
+    return undefined;
   return `the subscription pushes to ${routeOf(push.url)}, but endpoint is ${routeOf(endpoint)}, which gets only wake-up tasks: update the subscription's --push-endpoint (on an emulator, start with empty state), or correct the option`;
 }
 
-function mismatchOf(push: PushConfig | undefined, expected: CallerToken | undefined): string | undefined {
-  if (!push) return 'this is a pull subscription, so nothing is pushed to receive: give it a push endpoint, or use subscribe';
-  if (!expected || (push.token?.account === expected.account && push.token.audience === expected.audience)) return undefined;
-  const sent = push.token ? `a token of ${push.token.account} for ${push.token.audience.replace(/\?.*/s, '?…')}` : 'no token';
+function mismatchOf(
+  push: PushConfig | undefined,
+  expected: CallerToken | undefined,
+): string | undefined {
+  if (!push)
+    return 'this is a pull subscription, so nothing is pushed to receive: give it a push endpoint, or use subscribe';
+  if (
+    !expected ||
+    (push.token?.account === expected.account && push.token.audience === expected.audience)
+  )
+    return undefined;
+  const sent = push.token
+    ? `a token of ${push.token.account} for ${push.token.audience.replace(/\?.*/s, '?…')}`
+    : 'no token';
   return `the subscription pushes with ${sent}, so receive will reject its messages: change the token option, or the subscription's --push-auth-service-account and --push-auth-token-audience`;
 }

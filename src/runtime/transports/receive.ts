@@ -10,7 +10,11 @@ import type { SharedWork } from '../background/request-passes.ts';
 import { startWakeTimers } from '../background/wake-timers.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
 import { createControls } from '../consume/controls.ts';
-import type { RunningSubscription, SubscriptionConfig, SubscriptionConsumerParts } from '../consume/subscription.ts';
+import type {
+  RunningSubscription,
+  SubscriptionConfig,
+  SubscriptionConsumerParts,
+} from '../consume/subscription.ts';
 import { noSweep } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type HttpCall, type HttpHandler, type HttpReply, httpHandlerOf } from '../context/http.ts';
@@ -20,7 +24,10 @@ import { readPush } from './push-calls.ts';
 import { openPushDelivery } from './push-delivery.ts';
 import { openPushSubscription } from './push-subscription.ts';
 
-export type ReceiverConfig = SubscriptionConfig & { readonly token?: Callers | undefined; readonly endpoint?: string | undefined };
+export type ReceiverConfig = SubscriptionConfig & {
+  readonly token?: Callers | undefined;
+  readonly endpoint?: string | undefined;
+};
 
 type ReceiverParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
   readonly callers: ReturnType<typeof createCallers>;
@@ -41,7 +48,8 @@ export type RunningReceiver = RunningSubscription & {
 const notNow: HttpReply = { status: 429, text: 'the receiver is busy, paused or closing' };
 
 /**
- * Handles the pushed messages of a subscription. All work happens within requests, and later work is scheduled as a separate request.
+ * Handles the pushed messages of a subscription. All work happens within requests, and later work
+ * is scheduled as a separate request.
  * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
  */
 export async function receive<Transaction>(
@@ -51,31 +59,60 @@ export async function receive<Transaction>(
 ): Promise<RunningReceiver> {
   const { name, topic, endpoint, batch } = config;
   const controls = createControls(context, name, config.perSecond);
-  const { concurrency = pullOptions.concurrency.default, closeTimeoutMs = pullOptions.closeTimeoutMs.default } = config.pull;
+  const {
+    concurrency = pullOptions.concurrency.default,
+    closeTimeoutMs = pullOptions.closeTimeoutMs.default,
+  } = config.pull;
   const { log, system } = context;
   const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
   const ownName = fullSubscriptionName(name, context.config.projectId);
   // The server of an emulator's subscription listens before the layers are open.
   const opened = Promise.withResolvers<(call: HttpCall) => Promise<HttpReply>>();
-  const failing = { log, logText: 'push not handled', answerText: 'the message was not handled; see the log' };
+  const failing = {
+    log,
+    logText: 'push not handled',
+    answerText: 'the message was not handled; see the log',
+  };
   const answer = async (call: HttpCall) => (await opened.promise)(call);
-  const subscription = await openPushSubscription(context, { name, topic, endpoint, token }, httpHandlerOf(answer, failing));
+  const subscription = await openPushSubscription(
+    context,
+    { name, topic, endpoint, token },
+    httpHandlerOf(answer, failing),
+  );
 
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
   const slots = createPushSlots(concurrency, system.clock, batch ? undefined : controls.pace);
-  const timers = context.config.platform.cpu === 'always' ? startWakeTimers(context, () => wake(undefined)) : undefined;
-  const wakes = createWakeUps(context, { subscription: shortName(name), endpoint: subscription.endpoint, delays: parts.delays, timers });
-  const receivingParts = { ...parts, controls, slots, wakes };
-  const first = await openPushDelivery(context, config, receivingParts, subscription.known).catch(async (error: unknown) => {
-    timers?.stop();
-    await subscription.close();
-    throw error;
+  const timers =
+    context.config.platform.cpu === 'always'
+      ? startWakeTimers(context, () => wake(undefined))
+      : undefined;
+  const wakes = createWakeUps(context, {
+    subscription: shortName(name),
+    endpoint: subscription.endpoint,
+    delays: parts.delays,
+    timers,
   });
+  const receivingParts = { ...parts, controls, slots, wakes };
+  const first = await openPushDelivery(context, config, receivingParts, subscription.known).catch(
+    async (error: unknown) => {
+      timers?.stop();
+      await subscription.close();
+      throw error;
+    },
+  );
   let current = first;
 
-  /** A subscription that is created after the service may have a filter, ordering and a longer retention. */
+  /**
+   * A subscription that is created after the service may have a filter, ordering and a longer
+   * retention.
+   */
   const reopen = lazy(async () => {
-    current = await openPushDelivery(context, config, receivingParts, await subscription.appeared());
+    current = await openPushDelivery(
+      context,
+      config,
+      receivingParts,
+      await subscription.appeared(),
+    );
   });
   const refresh = async (isNamed: boolean) => {
     if (!current.known && (await subscription.appeared(isNamed))) await reopen();
@@ -84,8 +121,10 @@ export async function receive<Transaction>(
   const take = (pushed: Message): Promise<HttpReply> =>
     slots.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
-      if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name)) current.forgetRetention();
-      // Parked messages and dead letters belong to the name that `receive` was given, whatever Eventarc calls its subscription.
+      if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name))
+        current.forgetRetention();
+      // Parked messages and dead letters belong to the name that `receive` was given, whatever
+      // Eventarc calls its subscription.
       const message = { ...pushed, subscription: ownName };
       let result = notNow;
       await inPlace(async () => {
@@ -119,7 +158,9 @@ export async function receive<Transaction>(
     await refresh(from === shortName(name));
     // The handler of the other subscription would never see a message that is acked here.
     if (current.known?.push && from !== '' && from !== shortName(name))
-      return refused(`this endpoint receives ${shortName(name)}; give each subscription its own path and its own receive call`);
+      return refused(
+        `this endpoint receives ${shortName(name)}; give each subscription its own path and its own receive call`,
+      );
     return take(read.message);
   });
 
@@ -129,10 +170,12 @@ export async function receive<Transaction>(
     timers?.stop();
     const ending = [...new Set([first, current])].map(({ passes }) => passes.stop());
     const [left] = await Promise.all([slots.close(timeoutMs), ...ending]);
-    if (left > 0) log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
+    if (left > 0)
+      log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
     await subscription.close();
   };
-  const close = (atMostMs = closeTimeoutMs) => (closing ??= shutDown(Math.min(atMostMs, closeTimeoutMs)));
+  const close = (atMostMs = closeTimeoutMs) =>
+    (closing ??= shutDown(Math.min(atMostMs, closeTimeoutMs)));
   if (parts.closing.aborted) await close();
   timers?.begin();
 
@@ -152,16 +195,24 @@ export async function receive<Transaction>(
     check: wakes.check,
     async event(event, eventContext) {
       // The Functions Framework passes the body of a request that is not a CloudEvent.
-      const wakeUp = Object(event).ptkWake === undefined ? undefined : wakeUpOf(JSON.stringify(event));
-      const { status, text = 'see the log' } = await (wakeUp ? wake(wakeUp) : take(messageOfEvent(event, eventContext)));
+      const wakeUp =
+        Object(event).ptkWake === undefined ? undefined : wakeUpOf(JSON.stringify(event));
+      const { status, text = 'see the log' } = await (wakeUp
+        ? wake(wakeUp)
+        : take(messageOfEvent(event, eventContext)));
       // Protection: an event that is not handled is rejected.
       if (status !== 204)
-        throw new ToolkitError('SERVICE_UNAVAILABLE', `the message is not handled yet, and must be retried (${status}): ${text}`);
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `the message is not handled yet, and must be retried (${status}): ${text}`,
+        );
     },
     ...(first.sweep && {
       async sweep(stream) {
         // The caller may be the handler that holds the last concurrency slot.
-        const found = slots.hasFreeSlot() && (await slots.inRequest(async (scope) => current.sweep?.(stream, scope)));
+        const found =
+          slots.hasFreeSlot() &&
+          (await slots.inRequest(async (scope) => current.sweep?.(stream, scope)));
         await wakes.orNextTick(wakes.check());
         return found || noSweep;
       },

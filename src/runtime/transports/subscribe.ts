@@ -28,16 +28,26 @@ export async function subscribe<Transaction>(
   const { broker, resources, log, meter } = context;
   const { closing } = parts;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
-  const rules = { known, controls, isOrdered: (): boolean => pull.isOrdered(), defaultPolicy: defaultPolicyOf(context, known) };
+  const rules = {
+    known,
+    controls,
+    isOrdered: (): boolean => pull.isOrdered(),
+    defaultPolicy: defaultPolicyOf(context, known),
+  };
   const consuming = await openSubscriptionConsumer(context, config, parts, rules);
   const { described, deliver: handle, sweep, deadLetters } = consuming;
   const client = await broker.pull(name);
   // Protection: a subscription does not start after close.
-  if (closing.aborted) return { ...described, controls: noControls, tick: async () => [], async close() {} };
+  if (closing.aborted)
+    return { ...described, controls: noControls, tick: async () => [], async close() {} };
   // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
   const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
-  const pullRules = { ordering: known?.facts.ordering ?? 'unknown', pace: batch ? undefined : controls.pace, ackDelayMs } as const;
+  const pullRules = {
+    ordering: known?.facts.ordering ?? 'unknown',
+    pace: batch ? undefined : controls.pace,
+    ackDelayMs,
+  } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options }, pullRules);
   const { slots } = pull;
@@ -46,19 +56,33 @@ export async function subscribe<Transaction>(
     timers: { scope: slots, alarm: alarmOf(context, controls.unlessPaused) },
     startSweeps: pull.startSweeps,
     // During a pause or close there is no slot, and `run` only hands the message over.
-    listenerOf: ({ begin, run, expect }) => ({ expect, offer: (id) => (slots.mayBegin() ? begin : run)(id, slots) }),
+    listenerOf: ({ begin, run, expect }) => ({
+      expect,
+      offer: (id) => (slots.mayBegin() ? begin : run)(id, slots),
+    }),
   });
   const runDue = (except?: DueSource) =>
-    controls.unlessPaused(sources.list().then((all) => settleSources(all.filter((source) => source !== except))));
+    controls.unlessPaused(
+      sources.list().then((all) => settleSources(all.filter((source) => source !== except))),
+    );
   return {
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
     controls: controls.of(pull, consuming.slotLimits, consuming.shadowCounts),
     // Timers run retried dead letters, of which there may be too many for one request to wait for.
     tick: () => runDue(sources.deadLetters).then(() => []),
-    work: { calls: controls.admission.calls, isIdle: pull.isIdle, isPaused: pull.isPaused, flush: consuming.flush, runDue },
+    work: {
+      calls: controls.admission.calls,
+      isIdle: pull.isIdle,
+      isPaused: pull.isPaused,
+      flush: consuming.flush,
+      runDue,
+    },
     async close(atMostMs = Number.POSITIVE_INFINITY) {
-      const timeoutMs = Math.min(atMostMs, options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default);
+      const timeoutMs = Math.min(
+        atMostMs,
+        options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default,
+      );
       await Promise.all([controls.close(timeoutMs), sources.stop(), pull.close({ timeoutMs })]);
     },
   };

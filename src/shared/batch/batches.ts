@@ -17,7 +17,9 @@ type Entry = {
   readonly line: Line | undefined;
   isAlone: boolean;
   isEnded: boolean;
-  /** Known from a transaction that was rolled back. It waits for the earlier messages of its stream. */
+  /**
+   * Known from a transaction that was rolled back. It waits for the earlier messages of its stream.
+   */
   outcome?: Outcome;
   /** Resolves once it is known whether the message's stream continues. */
   end(outcome: Outcome): Promise<void> | void;
@@ -26,11 +28,16 @@ type Entry = {
 export type Batches = ReturnType<typeof createBatches>;
 
 /**
- * Collects claimed messages into batches. A batch that fails is split, down to single messages: only these can fail. Each message records its own
- * outcome, as it does without batches.
+ * Collects claimed messages into batches. A batch that fails is split, down to single messages:
+ * only these can fail. Each message records its own outcome, as it does without batches.
  * @param inTransaction replaces the direct call of the executor
  */
-export function createBatches({ consumer, system, log }: LayerParts, limits: BatchLimits, executor: Executor, inTransaction?: RunJobs) {
+export function createBatches(
+  { consumer, system, log }: LayerParts,
+  limits: BatchLimits,
+  executor: Executor,
+  inTransaction?: RunJobs,
+) {
   const isLeft = (entry: Entry): boolean => {
     if (entry.isEnded) return false;
     // Protection: a split batch does not continue a stream after a failure.
@@ -45,7 +52,10 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
     const entries = [first, ...rest];
     const jobs = [first.job, ...rest.map(({ job }) => job)] as const;
     const outcomes = await (inTransaction ?? executor.execute)(jobs).catch((error: unknown) => {
-      log.warn({ consumer, messages: jobs.length, reason: textOf(error) }, 'batch not committed; its messages are nacked');
+      log.warn(
+        { consumer, messages: jobs.length, reason: textOf(error) },
+        'batch not committed; its messages are nacked',
+      );
       return jobs.map(() => outcomeOf(verdictOfError(error)));
     });
     // After a timeout, external effects are reconciled instead of repeated.
@@ -55,10 +65,15 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
       executor.report(outcomes[0], 'retry', jobs);
       return 'split';
     }
-    const results = entries.map((entry, index) => ({ ...entry, entry, outcome: outcomes[index] ?? notStarted }));
+    const results = entries.map((entry, index) => ({
+      ...entry,
+      entry,
+      outcome: outcomes[index] ?? notStarted,
+    }));
     const unsuccessful = results.filter(({ outcome }) => outcome.kind !== 'done');
     if (inTransaction && rest.length > 0 && unsuccessful.length > 0) {
-      // A failure or dead letter is confirmed alone, because the rolled-back work of another message may have caused it.
+      // A failure or dead letter is confirmed alone, because the rolled-back work of another
+      // message may have caused it.
       for (const { entry, outcome } of headsOf(unsuccessful))
         Object.assign(entry, { isAlone: true }, outcome.kind === 'deferred' && { outcome });
       return 'done';
@@ -113,7 +128,10 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
             return outcome.kind === 'done' ? undefined : gate?.decided;
           },
         };
-        collector.add(entry, gate ? limits.waitMs : batchWaitMs(job.message, limits.waitMs, system.clock.nowMs()));
+        collector.add(
+          entry,
+          gate ? limits.waitMs : batchWaitMs(job.message, limits.waitMs, system.clock.nowMs()),
+        );
         gate?.onJoined(isSuspect);
       });
     },
@@ -125,7 +143,8 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
     hurry: collector.hurry,
     /** Nacks the messages of a stream that wait for a batch, or those of all. */
     withdraw(line?: Line): void {
-      for (const entry of line ? collector.withdraw(line) : collector.withdrawAll()) void entry.end(notStarted);
+      for (const entry of line ? collector.withdraw(line) : collector.withdrawAll())
+        void entry.end(notStarted);
     },
   };
 }

@@ -13,14 +13,22 @@ type Collector<Entry> = {
   hurry(line: object): void;
   /** Removes the waiting messages of a stream, and returns them. */
   withdraw(line: object): readonly Entry[];
-  /** Ends the wait of all messages that are here now. Their batches start at once, as far as the concurrency allows. */
+  /**
+   * Ends the wait of all messages that are here now. Their batches start at once, as far as the
+   * concurrency allows.
+   */
   flush(): void;
   /** Removes all waiting messages, and returns them. */
   withdrawAll(): readonly Entry[];
 };
 
 /** `lastClaim`: set when the wait expires, to the last claim that the batch still waits for. */
-type Queued<Entry> = { readonly entries: Entry[]; isDue: boolean; lastClaim?: number; cancel(): void };
+type Queued<Entry> = {
+  readonly entries: Entry[];
+  isDue: boolean;
+  lastClaim?: number;
+  cancel(): void;
+};
 
 /** How long a slow store may keep a batch waiting beyond `waitMs`. */
 const longestClaimMs = 10_000;
@@ -121,7 +129,8 @@ export function createCollector<Entry extends Sortable>(
       claims.add(claim);
       return () => {
         const [oldest] = claims;
-        // After a timer, so that the message has passed the steps in front of the handler, unless they wait.
+        // After a timer, so that the message has passed the steps in front of the handler, unless
+        // they wait.
         if (claims.delete(claim) && claim === oldest) clock.after(0, start);
       };
     },

@@ -1,17 +1,27 @@
 import type { Message } from '../core/message.ts';
 import type { Outcome } from '../execution/job.ts';
 
-/** `isAlone`: it is handled in a call of its own. `line`: the same object for consecutive messages of one stream. */
+/**
+ * `isAlone`: it is handled in a call of its own. `line`: the same object for consecutive messages
+ * of one stream.
+ */
 export type Sortable = { readonly isAlone: boolean; readonly line?: object | undefined };
 
-/** Consecutive messages of one stream, or one message without a stream. `isDue`: they wait no longer for a full batch. */
+/**
+ * Consecutive messages of one stream, or one message without a stream. `isDue`: they wait no longer
+ * for a full batch.
+ */
 export type Waiting<Entry> = { readonly entries: readonly Entry[]; readonly isDue: boolean };
 
 /**
- * The next batch; empty if it should fill further. Messages of one stream stay together and in order.
+ * The next batch; empty if it should fill further. Messages of one stream stay together and in
+ * order.
  * @param waiting the oldest first, and none of a stream that has messages in a running batch
  */
-export function decideBatch<Entry extends Sortable>(waiting: readonly Waiting<Entry>[], size: number): Entry[] {
+export function decideBatch<Entry extends Sortable>(
+  waiting: readonly Waiting<Entry>[],
+  size: number,
+): Entry[] {
   const batch: Entry[] = [];
   let isDue = false;
   for (const { entries, isDue: isLate } of waiting) {
@@ -35,8 +45,13 @@ export function isOvertaking(entries: readonly Sortable[], outcomes: readonly Ou
   });
 }
 
-/** The entries that can share a call now. Excludes entries that must run alone and any that follow them in a stream. */
-export function entriesSharingTransaction<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
+/**
+ * The entries that can share a call now. Excludes entries that must run alone and any that follow
+ * them in a stream.
+ */
+export function entriesSharingTransaction<Entry extends Sortable>(
+  entries: readonly Entry[],
+): Entry[] {
   const held = new Set<object>();
   return entries.filter((entry) => {
     if (entry.isAlone) held.add(entry.line ?? entry);
@@ -47,7 +62,8 @@ export function entriesSharingTransaction<Entry extends Sortable>(entries: reado
 /** The entries that have no earlier one in their stream. */
 export function headsOf<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
   const heads = new Map<object, Entry>();
-  for (const entry of entries) if (!heads.has(entry.line ?? entry)) heads.set(entry.line ?? entry, entry);
+  for (const entry of entries)
+    if (!heads.has(entry.line ?? entry)) heads.set(entry.line ?? entry, entry);
   return [...heads.values()];
 }
 
@@ -55,8 +71,15 @@ export function headsOf<Entry extends Sortable>(entries: readonly Entry[]): Entr
 const shortestWaitMs = 10;
 
 /**
- * How long a message waits for its batch to fill. The next message of an ordering key arrives only after its predecessor is acked, so its wait counts
- * from its publish time. Otherwise a backlog would move by one message per `waitMs`.
+ * How long a message waits for its batch to fill. The next message of an ordering key arrives only
+ * after its predecessor is acked, so its wait counts from its publish time. Otherwise a backlog
+ * would move by one message per `waitMs`.
  */
-export const batchWaitMs = ({ orderingKey, publishTimeMs }: Message, waitMs: number, nowMs: number): number =>
-  orderingKey === '' || publishTimeMs === undefined ? waitMs : Math.min(Math.max(publishTimeMs + waitMs - nowMs, shortestWaitMs), waitMs);
+export const batchWaitMs = (
+  { orderingKey, publishTimeMs }: Message,
+  waitMs: number,
+  nowMs: number,
+): number =>
+  orderingKey === '' || publishTimeMs === undefined
+    ? waitMs
+    : Math.min(Math.max(publishTimeMs + waitMs - nowMs, shortestWaitMs), waitMs);

@@ -22,15 +22,19 @@ import type { Batches } from './batches.ts';
 type LineParts = {
   readonly layer: FifoLayer;
   readonly group: Group;
-  /** Starts a message. @returns resolves once the next message may join a batch or must be nacked */
+  /**
+   * Starts a message.
+   * @returns resolves once the next message may join a batch or must be nacked
+   */
   start(item: StreamItem, earlier: Promise<unknown>): Promise<unknown>;
   /** Called once the line is closed and all its messages have joined a batch or ended. */
   onComplete(): void;
 };
 
 /**
- * Starts the group's messages in order, as they arrive, until the line is closed or has `group.size` of them. It also closes before a key that it
- * has already: whether that message is a duplicate depends on the result of the first.
+ * Starts the group's messages in order, as they arrive, until the line is closed or has
+ * `group.size` of them. It also closes before a key that it has already: whether that message is a
+ * duplicate depends on the result of the first.
  */
 function fillLine({ layer, group, start, onComplete }: LineParts): Line['close'] {
   const keys = new Set<string>();
@@ -59,13 +63,22 @@ function fillLine({ layer, group, start, onComplete }: LineParts): Line['close']
 }
 
 /**
- * Runs a group as a line. Its messages claim their keys concurrently and join batches in order. A message is never batched or handled after one at
- * which the stream might still stop. The cursor advances with each transaction, and otherwise once per line.
+ * Runs a group as a line. Its messages claim their keys concurrently and join batches in order. A
+ * message is never batched or handled after one at which the stream might still stop. The cursor
+ * advances with each transaction, and otherwise once per line.
  */
-async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSuspect: () => void): Promise<GroupEnd> {
+async function commitLine(
+  layer: FifoLayer,
+  batches: Batches,
+  group: Group,
+  onSuspect: () => void,
+): Promise<GroupEnd> {
   const started = new Map<StreamItem, { readonly outcome: Promise<Outcome>; decide(): void }>();
   const line: Line = { isStopped: false, close: async () => {} };
-  /** The last cursor write that was part of a transaction, and how many messages the cursor has passed with it. */
+  /**
+   * The last cursor write that was part of a transaction, and how many messages the cursor has
+   * passed with it.
+   */
   let moved: { readonly end: GroupEnd; readonly count: number } | undefined;
   let isUnsettled = false;
   const rest = (): Group => {
@@ -78,7 +91,11 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
     if (isUnsettled) return undefined;
     const items = [...started.keys()];
     const count = items.indexOf(last) + 1;
-    const passes: SequenceDone = { kind: 'passes', verdict: ack('processed'), blocked: group.blocked };
+    const passes: SequenceDone = {
+      kind: 'passes',
+      verdict: ack('processed'),
+      blocked: group.blocked,
+    };
     const move = await planCursorMove(
       layer,
       rest(),
@@ -106,7 +123,13 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
       if (isSuspect) onSuspect();
       joined.resolve();
     };
-    const batch = { line, earlier, decided: decided.promise, onJoined, moveCursor: () => moveCursorPast(item) };
+    const batch = {
+      line,
+      earlier,
+      decided: decided.promise,
+      onJoined,
+      moveCursor: () => moveCursorPast(item),
+    };
     const outcome = isPlaceholder(group, item)
       ? Promise.resolve(outcomeOf(ack('tombstone')))
       : layer.dedup.runInStream(item.message, context, { ...turn, batch });
@@ -115,7 +138,8 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
     return earlier.then(async () => {
       const early = await Promise.race([joined.promise, outcome]);
       if (!early || early.kind === 'done') return;
-      // It did not reach the handler. Whether the stream passes it is decided after the messages before it.
+      // It did not reach the handler. Whether the stream passes it is decided after the messages
+      // before it.
       batches.hurry(line);
       await decided.promise;
     });
@@ -146,26 +170,40 @@ async function commitLine(layer: FifoLayer, batches: Batches, group: Group, onSu
 
   const { passed, stops } = await performing;
   const count = moved?.count ?? 0;
-  // The cursor may be ahead of what the stream has seen, so it must only be released. The redeliveries are then duplicates.
-  if (passed.length < count || isUnsettled) throw new ToolkitError('IN_PROGRESS', 'the position of the stream after a batch is unknown');
+  // The cursor may be ahead of what the stream has seen, so it must only be released. The
+  // redeliveries are then duplicates.
+  if (passed.length < count || isUnsettled)
+    throw new ToolkitError('IN_PROGRESS', 'the position of the stream after a batch is unknown');
   if (moved && passed.length === count && !stops) return { ...moved.end, passed };
   return { ...(await commitCursor(layer, rest(), { passed: passed.slice(count), stops })), passed };
 }
 
-/** The next messages of a stream wait in memory for a batch that takes up to this long. After that they are parked. */
+/**
+ * The next messages of a stream wait in memory for a batch that takes up to this long. After that
+ * they are parked.
+ */
 const longestBatchMs = 60_000;
 
-/** Runs a stream in groups of up to the batch size. A message that has failed or is a suspect is a group of its own, and the groups after it double. */
+/**
+ * Runs a stream in groups of up to the batch size. A message that has failed or is a suspect is a
+ * group of its own, and the groups after it double.
+ */
 export const createLineRun =
   (layer: FifoLayer, batches: Batches): RunStream =>
   (turn, guard) => {
     let size = batches.size;
     /** The next message may have been in the same crash. */
     let followsSuspect = false;
-    // The message that closes a gap shares its batch with those that this process has parked behind it.
-    const isParked = turn.isParked || layer.deliveries.mayHaveParked({ ...turn.place, seq: turn.place.seq + 1 });
+    // The message that closes a gap shares its batch with those that this process has parked behind
+    // it.
+    const isParked =
+      turn.isParked || layer.deliveries.mayHaveParked({ ...turn.place, seq: turn.place.seq + 1 });
     return createRunBy(layer, (group) => {
-      const isAlone = followsSuspect || group.hold.phase === 'suspect' || group.attempts > 0 || group.blocked?.lane !== undefined;
+      const isAlone =
+        followsSuspect ||
+        group.hold.phase === 'suspect' ||
+        group.attempts > 0 ||
+        group.blocked?.lane !== undefined;
       size = isAlone ? 1 : Math.min(2 * size, batches.size);
       followsSuspect = false;
       const ended = commitLine(layer, batches, { ...group, size }, () => {

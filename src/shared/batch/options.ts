@@ -8,19 +8,26 @@ export type BatchOptions = {
   readonly waitMs?: number | undefined;
 };
 
-export const batchShape: Shape<BatchOptions> = { size: is.integer(1, 5_000), waitMs: is.integer(0, 600_000) };
+export const batchShape: Shape<BatchOptions> = {
+  size: is.integer(1, 5_000),
+  waitMs: is.integer(0, 600_000),
+};
 
 export type BatchLimits = {
   readonly size: number;
   readonly waitMs: number;
   /** How many calls of the handler run at once. */
   readonly concurrency: number;
-  /** How many deliveries the transport must hand over at once: those of the running batches, and of one that fills meanwhile. */
+  /**
+   * How many deliveries the transport must hand over at once: those of the running batches, and of
+   * one that fills meanwhile.
+   */
   readonly deliveries: number;
 };
 
 /**
- * @param concurrency by default two calls, or as many as hold the messages that the transport handles at once without batches
+ * @param concurrency by default two calls, or as many as hold the messages that the transport
+ * handles at once without batches
  * @param transport the default and the maximum of the transport's own concurrency
  */
 export function batchLimitsOf(
@@ -29,5 +36,10 @@ export function batchLimitsOf(
   transport: { readonly default: number; readonly max: number },
 ): BatchLimits {
   const calls = concurrency ?? Math.max(Math.ceil(transport.default / size), 2);
-  return { size, waitMs, concurrency: calls, deliveries: Math.min((calls + 1) * size, transport.max) };
+  return {
+    size,
+    waitMs,
+    concurrency: calls,
+    deliveries: Math.min((calls + 1) * size, transport.max),
+  };
 }

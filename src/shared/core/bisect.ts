@@ -1,7 +1,13 @@
-/** `split`: attempt each half of this part, unless it is a single item. `stop`: skip the parts that follow in sequence. */
+/**
+ * `split`: attempt each half of this part, unless it is a single item. `stop`: skip the parts that
+ * follow in sequence.
+ */
 export type BisectStep = 'done' | 'split' | 'stop';
 
-/** Isolates the items that make a group fail: attempts the whole group, then the halves of every part that asks for a split. */
+/**
+ * Isolates the items that make a group fail: attempts the whole group, then the halves of every
+ * part that asks for a split.
+ */
 export async function bisect<Item>(
   items: readonly Item[],
   attempt: (part: readonly Item[]) => Promise<BisectStep>,

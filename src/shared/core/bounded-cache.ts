@@ -1,4 +1,6 @@
-/** A Map of at most `capacity` keys. When it is full, it evicts those that were least recently set. */
+/**
+ * A Map of at most `capacity` keys. When it is full, it evicts those that were least recently set.
+ */
 export class BoundedCache<Key, Value> extends Map<Key, Value> {
   readonly #capacity: number;
   hasEvicted = false;

@@ -8,6 +8,13 @@ export function logDeadLetter(
   message: Message,
   verdict: DeadLetter,
 ): void {
-  const { key = parts.deadLetters.storedKeyOf?.(message) ?? keyOrIdOf(message), reason, detail } = verdict;
-  parts.log.warn({ key, messageId: message.messageId, traceId: traceIdOf(message), reason, detail }, 'dead letter');
+  const {
+    key = parts.deadLetters.storedKeyOf?.(message) ?? keyOrIdOf(message),
+    reason,
+    detail,
+  } = verdict;
+  parts.log.warn(
+    { key, messageId: message.messageId, traceId: traceIdOf(message), reason, detail },
+    'dead letter',
+  );
 }

@@ -1,4 +1,6 @@
-/** `key`: the dedup key, if one was computed. `attempts`: how often a handler ran, if that is known. */
+/**
+ * `key`: the dedup key, if one was computed. `attempts`: how often a handler ran, if that is known.
+ */
 export type DeadLetter = {
   readonly kind: 'deadLetter';
   readonly reason: DeadLetterReason;

@@ -1,6 +1,15 @@
 import type { AsyncResource } from 'node:async_hooks';
 import type { DeadLetter, DeadLetterReason } from './dead-letter.ts';
-import { type ErrorCode, errorCodeOf, type Failure, failureLine, failureOf, isHandlerFailure, keptFailureOf, textOf } from './errors.ts';
+import {
+  type ErrorCode,
+  errorCodeOf,
+  type Failure,
+  failureLine,
+  failureOf,
+  isHandlerFailure,
+  keptFailureOf,
+  textOf,
+} from './errors.ts';
 import { attribute, type Message, traceIdOf } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
@@ -10,28 +19,47 @@ export type { DeadLetter, DeadLetterReason };
 
 /** The second argument of a handler. */
 export type Context = {
-  /** Aborts when the handler must stop, for example because its lease expired or another run took over. */
+  /**
+   * Aborts when the handler must stop, for example because its lease expired or another run took
+   * over.
+   */
   readonly signal: AbortSignal;
-  /** The same for every delivery of a message. It is the dedup key, or a derived key if an operator let this message replace another. */
+  /**
+   * The same for every delivery of a message. It is the dedup key, or a derived key if an operator
+   * let this message replace another.
+   */
   readonly idempotencyKey?: string;
   /**
-   * A fencing token that increases with every run of the key. Store the highest value for each key to reject writes from stale runs. The retry of a
-   * dead letter runs outside its stream, so its token may be below those of the stream's later messages.
+   * A fencing token that increases with every run of the key. Store the highest value for each key
+   * to reject writes from stale runs. The retry of a dead letter runs outside its stream, so its
+   * token may be below those of the stream's later messages.
    */
   readonly fence?: number;
-  /** The transport's concurrency, if known. Layers that make deliveries wait use it to leave slots free for other messages. */
+  /**
+   * The transport's concurrency, if known. Layers that make deliveries wait use it to leave slots
+   * free for other messages.
+   */
   readonly places?: number;
-  /** Lets a layer release the delivery's concurrency slot while it waits, if the transport supports that. */
+  /**
+   * Lets a layer release the delivery's concurrency slot while it waits, if the transport supports
+   * that.
+   */
   readonly aside?: () => ReleasableSlot;
   /** Increases each time an operator replays the stream. Dedup keys are scoped to one round. */
   readonly round?: number;
-  /** The attempt number, starting at 1. Failures and crashes increase it; a retry delay requested by the handler does not. */
+  /**
+   * The attempt number, starting at 1. Failures and crashes increase it; a retry delay requested by
+   * the handler does not.
+   */
   readonly attempt?: number;
   /** Used by the layers: the number of known failures of a stored message. */
   readonly failures?: number;
 };
 
-/** Releases and reacquires a delivery's concurrency slot. After `leave`, do no work until `back` resolves or `inherit` is called. */
+/**
+ * Releases and reacquires a delivery's concurrency slot. After `leave`, do no work until `back`
+ * resolves or `inherit` is called.
+ */
 export type ReleasableSlot = {
   hasRoom(): boolean;
   leave(): void;
@@ -41,21 +69,50 @@ export type ReleasableSlot = {
   inherit(): void;
 };
 
-/** A message handler. Throwing fails the attempt. Return a `Verdict` to choose the outcome; any other value acks the message. */
-export type Handler<C extends Context = Context> = (message: Message, context: C) => Promise<unknown>;
+/**
+ * A message handler. Throwing fails the attempt. Return a `Verdict` to choose the outcome; any
+ * other value acks the message.
+ */
+export type Handler<C extends Context = Context> = (
+  message: Message,
+  context: C,
+) => Promise<unknown>;
 /** A handler that always returns a verdict and never throws. */
 export type VerdictHandler = (message: Message, context: Context) => Promise<Verdict>;
 
 /** The outcome of a delivery (ack, nack or dead letter), with its reason. */
 export type Verdict =
   | { readonly kind: 'ack'; readonly reason: AckReason }
-  | { readonly kind: 'nack'; readonly reason: NackReason; readonly retryAfterMs?: number; readonly wait?: Wait }
+  | {
+      readonly kind: 'nack';
+      readonly reason: NackReason;
+      readonly retryAfterMs?: number;
+      readonly wait?: Wait;
+    }
   | DeadLetter;
 
-type AckReason = 'processed' | 'duplicate' | 'old' | 'parked' | 'tombstone' | 'scheduled' | 'superseded' | 'skipped';
-type NackReason = 'inProgress' | 'early' | 'blocked' | 'failed' | 'storeUnavailable' | 'leaseLost' | 'retry';
+type AckReason =
+  | 'processed'
+  | 'duplicate'
+  | 'old'
+  | 'parked'
+  | 'tombstone'
+  | 'scheduled'
+  | 'superseded'
+  | 'skipped';
+type NackReason =
+  | 'inProgress'
+  | 'early'
+  | 'blocked'
+  | 'failed'
+  | 'storeUnavailable'
+  | 'leaseLost'
+  | 'retry';
 
-/** A global symbol, so that verdicts from another copy of this package are recognised. Its value is the underlying failure, if any. */
+/**
+ * A global symbol, so that verdicts from another copy of this package are recognised. Its value is
+ * the underlying failure, if any.
+ */
 const brand = Symbol.for('pubsub-toolkit.verdict');
 
 const branded = (verdict: Verdict, failure?: Failure): Verdict =>
@@ -68,7 +125,9 @@ export function failureOfVerdict(verdict: Verdict): Failure | undefined {
 }
 
 /** Caches one verdict per reason, because most messages end in one of a few verdicts. */
-function each<Reason extends string>(make: (reason: Reason) => Verdict): (reason: Reason) => Verdict {
+function each<Reason extends string>(
+  make: (reason: Reason) => Verdict,
+): (reason: Reason) => Verdict {
   const made = new Map<Reason, Verdict>();
   return (reason) => {
     const verdict = made.get(reason) ?? make(reason);
@@ -78,22 +137,39 @@ function each<Reason extends string>(make: (reason: Reason) => Verdict): (reason
 }
 
 /** Creates a verdict that acks the message: `return ack('processed')`. */
-export const ack: (reason: AckReason) => Verdict = each<AckReason>((reason) => branded({ kind: 'ack', reason }));
+export const ack: (reason: AckReason) => Verdict = each<AckReason>((reason) =>
+  branded({ kind: 'ack', reason }),
+);
 const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }));
-/** Creates a verdict that nacks the message without counting a failed attempt: `return nack('inProgress', 5_000)`. */
+/**
+ * Creates a verdict that nacks the message without counting a failed attempt:
+ * `return nack('inProgress', 5_000)`.
+ */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
   retryAfterMs === undefined ? nackAtOnce(reason) : branded({ kind: 'nack', reason, retryAfterMs });
 /**
- * A nack that prevents every delivery of the message from running until the wait ends. A transport that cannot store the message holds it
- * for as long as possible.
+ * A nack that prevents every delivery of the message from running until the wait ends. A transport
+ * that cannot store the message holds it for as long as possible.
  */
-export const nackWithWait = (wait: Wait, reason: NackReason = 'retry', failure?: Failure): Verdict =>
-  branded({ kind: 'nack', reason, retryAfterMs: wait.untilMs > 0 ? 1_000 : wait.forMs, wait }, failure);
-export const waitOf = (verdict: Verdict): Wait | undefined => (verdict.kind === 'nack' ? verdict.wait : undefined);
+export const nackWithWait = (
+  wait: Wait,
+  reason: NackReason = 'retry',
+  failure?: Failure,
+): Verdict =>
+  branded(
+    { kind: 'nack', reason, retryAfterMs: wait.untilMs > 0 ? 1_000 : wait.forMs, wait },
+    failure,
+  );
+export const waitOf = (verdict: Verdict): Wait | undefined =>
+  verdict.kind === 'nack' ? verdict.wait : undefined;
 
-export const verdictOfFailure = (failure: Failure | undefined): Verdict => branded({ kind: 'nack', reason: 'failed' }, failure);
+export const verdictOfFailure = (failure: Failure | undefined): Verdict =>
+  branded({ kind: 'nack', reason: 'failed' }, failure);
 
-/** Creates a verdict that dead-letters the message: `` return deadLetter('refused', `no account ${id}`) ``. */
+/**
+ * Creates a verdict that dead-letters the message: `` return deadLetter('refused',
+ * `no account ${id}`) ``.
+ */
 export function deadLetter(reason: DeadLetterReason, detail: string, key?: string): Verdict {
   // JavaScript callers pass an error, or nothing. An error's message may quote the payload.
   const hasReason = typeof reason === 'string' && reason.length > 0;
@@ -107,21 +183,40 @@ export function deadLetter(reason: DeadLetterReason, detail: string, key?: strin
         .replace(/\p{Cc}/gu, ' ')
         .toWellFormed()
     : 'refused';
-  return branded({ kind: 'deadLetter', reason: name, detail: text, ...(typeof key === 'string' && { key }) }, failure);
+  return branded(
+    { kind: 'deadLetter', reason: name, detail: text, ...(typeof key === 'string' && { key }) },
+    failure,
+  );
 }
 
-type LetterFacts = { readonly key?: string | undefined; readonly attempts?: number | undefined; readonly failure?: Failure | undefined };
+type LetterFacts = {
+  readonly key?: string | undefined;
+  readonly attempts?: number | undefined;
+  readonly failure?: Failure | undefined;
+};
 
-/** A dead letter with the dedup key of its message, the number of attempts that it had, or the failure of the last attempt. */
+/**
+ * A dead letter with the dedup key of its message, the number of attempts that it had, or the
+ * failure of the last attempt.
+ */
 export function deadLetterWith(verdict: DeadLetter, facts: LetterFacts): DeadLetter {
   const { key, attempts = verdict.attempts, failure = failureOfVerdict(verdict) } = facts;
-  const letter = Object.defineProperty({ ...verdict, ...(key !== undefined && { key }) }, 'attempts', { value: attempts });
+  const letter = Object.defineProperty(
+    { ...verdict, ...(key !== undefined && { key }) },
+    'attempts',
+    { value: attempts },
+  );
   return branded(letter, failure) as DeadLetter;
 }
 
-/** Converts a handler's return value to a verdict. Any value other than a verdict means that the message was processed. */
+/**
+ * Converts a handler's return value to a verdict. Any value other than a verdict means that the
+ * message was processed.
+ */
 export function verdictOf(returned: unknown): Verdict {
-  return typeof returned === 'object' && returned !== null && brand in returned ? (returned as unknown as Verdict) : ack('processed');
+  return typeof returned === 'object' && returned !== null && brand in returned
+    ? (returned as unknown as Verdict)
+    : ack('processed');
 }
 
 const kinds: readonly unknown[] = ['ack', 'nack', 'deadLetter'] satisfies Verdict['kind'][];
@@ -160,12 +255,19 @@ export function verdictOfError(error: unknown, failure = keptFailureOf(error)): 
 
 /** Logs an error that did not come from a handler, and maps it by its code. */
 export function notHandled(log: Log, message: Message, error: unknown): Verdict {
-  const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: message.attributes[attribute.stream] };
+  const about = {
+    messageId: message.messageId,
+    traceId: traceIdOf(message),
+    stream: message.attributes[attribute.stream],
+  };
   log.warn({ ...about, ...failureOf(error) }, 'delivery not handled');
   return verdictOfError(error);
 }
 
-/** Wraps a layer so that it always returns a verdict. A thrown error is logged and mapped by its code. */
+/**
+ * Wraps a layer so that it always returns a verdict. A thrown error is logged and mapped by its
+ * code.
+ */
 export const neverThrowing =
   (log: Log, deliver: VerdictHandler): VerdictHandler =>
   (message, context) => {
@@ -181,20 +283,29 @@ export const neverThrowing =
 export type DeliveryContext = Context & {
   /** Only find out whether the message is a duplicate. A message that would run is nacked. */
   readonly checkOnly?: boolean;
-  /** Set for a stored retry: the time from which its age counts against the subscription's retention. */
+  /**
+   * Set for a stored retry: the time from which its age counts against the subscription's
+   * retention.
+   */
   readonly agedFromMs?: number;
-  /** Set for the retry of a dead letter: the message for the handler. The layers get it without its sequence number. */
+  /**
+   * Set for the retry of a dead letter: the message for the handler. The layers get it without its
+   * sequence number.
+   */
   readonly original?: Message;
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;
 };
 
-type Known = { readonly [Name in Exclude<keyof DeliveryContext, 'signal'>]?: DeliveryContext[Name] | undefined };
+type Known = {
+  readonly [Name in Exclude<keyof DeliveryContext, 'signal'>]?: DeliveryContext[Name] | undefined;
+};
 
 /**
- * A context that creates its signal on first access, because signals are expensive and most handlers never read them. `signal` is an own
- * property, so that `{ ...context }` keeps it. All instances share one getter: V8 gives each object literal with a getter a new hidden
- * class, which retains the getter's closure until the next full garbage collection.
+ * A context that creates its signal on first access, because signals are expensive and most
+ * handlers never read them. `signal` is an own property, so that `{ ...context }` keeps it. All
+ * instances share one getter: V8 gives each object literal with a getter a new hidden class, which
+ * retains the getter's closure until the next full garbage collection.
  */
 class LazyContext implements Context {
   static readonly #signalProperty: PropertyDescriptor = {
@@ -219,19 +330,30 @@ class LazyContext implements Context {
   }
 }
 
-export const lazyContext = (makeSignal: () => AbortSignal, known: Known = {}): DeliveryContext => new LazyContext(makeSignal, known);
+export const lazyContext = (makeSignal: () => AbortSignal, known: Known = {}): DeliveryContext =>
+  new LazyContext(makeSignal, known);
 
 function fieldsOf(context: Context, omitted: readonly string[]): Known {
   const fields: Record<string, unknown> = {};
-  for (const name of Object.keys(context)) if (!omitted.includes(name)) fields[name] = Reflect.get(context, name);
+  for (const name of Object.keys(context))
+    if (!omitted.includes(name)) fields[name] = Reflect.get(context, name);
   return fields;
 }
 
 /** `{ ...context, ...more }`, without creating the signal. */
-export const extendContext = (context: Context, more: Known, signal = () => context.signal): DeliveryContext =>
-  lazyContext(signal, Object.assign(fieldsOf(context, ['signal']), more));
+export const extendContext = (
+  context: Context,
+  more: Known,
+  signal = () => context.signal,
+): DeliveryContext => lazyContext(signal, Object.assign(fieldsOf(context, ['signal']), more));
 
-const internalFields = ['signal', 'checkOnly', 'agedFromMs', 'original', 'scope'] satisfies (keyof DeliveryContext)[];
+const internalFields = [
+  'signal',
+  'checkOnly',
+  'agedFromMs',
+  'original',
+  'scope',
+] satisfies (keyof DeliveryContext)[];
 
 /** The part of a delivery's context that its handler sees. */
 export const handlerContextOf = (context: DeliveryContext, signal: () => AbortSignal): Context =>
@@ -241,8 +363,9 @@ const { aborted, reason } = Object.getOwnPropertyDescriptors(AbortSignal.prototy
 const { throwIfAborted } = AbortSignal.prototype;
 
 /**
- * Makes a signal re-check its abort condition on every read. A process that was frozen handles pending I/O before its timers, so a signal
- * that depends only on a timer would let the handler continue.
+ * Makes a signal re-check its abort condition on every read. A process that was frozen handles
+ * pending I/O before its timers, so a signal that depends only on a timer would let the handler
+ * continue.
  */
 export const recheckOnRead = (signal: AbortSignal, look: () => void): AbortSignal =>
   Object.defineProperties(signal, {
@@ -279,9 +402,16 @@ export type LayerParts = {
 };
 
 /** The log of a consumer's layers, and their counters, which carry the consumer's name. */
-export type Telemetry = { readonly log: Log; count(name: MetricName, attributes?: Readonly<Record<string, string>>): void };
+export type Telemetry = {
+  readonly log: Log;
+  count(name: MetricName, attributes?: Readonly<Record<string, string>>): void;
+};
 
-export const telemetry = ({ consumer, log, meter }: Pick<LayerParts, 'consumer' | 'log' | 'meter'>): Telemetry => ({
+export const telemetry = ({
+  consumer,
+  log,
+  meter,
+}: Pick<LayerParts, 'consumer' | 'log' | 'meter'>): Telemetry => ({
   log,
   count: meter ? (name, attributes) => meter.record(name, { consumer, ...attributes }) : () => {},
 });

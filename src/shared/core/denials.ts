@@ -1,6 +1,9 @@
 import type { Clock } from './ports.ts';
 
-/** How long a process avoids a topic or queue after a permission error. A new grant takes minutes to apply. */
+/**
+ * How long a process avoids a topic or queue after a permission error. A new grant takes minutes to
+ * apply.
+ */
 export const deniedMs = 300_000;
 
 const permissionDenied = 7;
@@ -13,10 +16,14 @@ export function isPermissionDenied(error: unknown): boolean {
 
 export type Denials = ReturnType<typeof createDenials>;
 
-/** The topics or queues that this process was denied. Their work belongs to another service that shares the database. */
+/**
+ * The topics or queues that this process was denied. Their work belongs to another service that
+ * shares the database.
+ */
 export function createDenials(clock: Pick<Clock, 'monotonicMs'>) {
   const untilMs = new Map<string, number>();
-  const has = (name: string) => clock.monotonicMs() < (untilMs.get(name) ?? Number.NEGATIVE_INFINITY);
+  const has = (name: string) =>
+    clock.monotonicMs() < (untilMs.get(name) ?? Number.NEGATIVE_INFINITY);
   return {
     has,
     hasAny: () => [...untilMs.keys()].some(has),

@@ -12,7 +12,17 @@ import type { QueueState } from './ports.ts';
  * - `hung`: its handler has run for too long, or its process died.
  * - `dead`: it is a dead letter.
  */
-export type WaitState = 'running' | 'retrying' | 'delayed' | 'pending' | 'missing' | 'blocked' | 'hung' | 'dead' | 'done' | 'unknown';
+export type WaitState =
+  | 'running'
+  | 'retrying'
+  | 'delayed'
+  | 'pending'
+  | 'missing'
+  | 'blocked'
+  | 'hung'
+  | 'dead'
+  | 'done'
+  | 'unknown';
 
 /** Every cause, with its state. */
 export const stateOfCause = {
@@ -49,7 +59,8 @@ export type Cause = keyof typeof stateOfCause;
 
 /**
  * What an operator can do.
- * - `retry`: runs the message now: `resume` for a stream, the retry of a dead letter, or "Retry now".
+ * - `retry`: runs the message now: `resume` for a stream, the retry of a dead letter, or "Retry
+ *   now".
  * - `skip`, `reset`: the stream commands.
  * - `relay`: publishes what is due in the outbox.
  * - `release`: publishes a delayed message now.
@@ -57,9 +68,20 @@ export type Cause = keyof typeof stateOfCause;
  * - `resume-queue`: resumes or creates the Cloud Tasks queue.
  * - `restart`: ends the process whose handler hangs. No tool of the toolkit can do that.
  */
-export type SafeAction = 'retry' | 'skip' | 'reset' | 'relay' | 'release' | 'repair' | 'resume-queue' | 'restart';
+export type SafeAction =
+  | 'retry'
+  | 'skip'
+  | 'reset'
+  | 'relay'
+  | 'release'
+  | 'repair'
+  | 'resume-queue'
+  | 'restart';
 
-/** Why a message or a stream is waiting, and what is safe to do about it. Times are by the database's clock. */
+/**
+ * Why a message or a stream is waiting, and what is safe to do about it. Times are by the
+ * database's clock.
+ */
 export type Diagnosis = {
   readonly state: WaitState;
   readonly cause: Cause;
@@ -93,7 +115,10 @@ export type Diagnosis = {
   readonly queue?: string;
   /** For `resume-queue`: a missing queue must be created. */
   readonly queueState?: QueueState;
-  /** For a stream or a message: what could not be read, such as a queue that this account may not see. */
+  /**
+   * For a stream or a message: what could not be read, such as a queue that this account may not
+   * see.
+   */
   readonly notChecked?: readonly { readonly what: string; readonly why: string }[];
 };
 
@@ -109,4 +134,8 @@ export type Subject = {
 export type Problem = Subject & { readonly diagnosis: Diagnosis };
 
 /** The problems that share a cause, oldest first. `isMore` is true if the list is truncated. */
-export type ProblemGroup = { readonly cause: Cause; readonly problems: readonly Problem[]; readonly isMore: boolean };
+export type ProblemGroup = {
+  readonly cause: Cause;
+  readonly problems: readonly Problem[];
+  readonly isMore: boolean;
+};

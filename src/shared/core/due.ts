@@ -1,32 +1,51 @@
 import { malformed } from './errors.ts';
 import { attribute, type Message } from './message.ts';
 
-/** A message's due time and the instruction it came from. A publisher's retry has the same instruction but a different publish time. */
+/**
+ * A message's due time and the instruction it came from. A publisher's retry has the same
+ * instruction but a different publish time.
+ */
 export type Due = { readonly dueAtMs: number; readonly instruction: string };
 
-/** When to deliver a message: `at` a time (ms since the Unix epoch, a `Date` or an RFC 3339 string), or `inMs` from now. */
+/**
+ * When to deliver a message: `at` a time (ms since the Unix epoch, a `Date` or an RFC 3339 string),
+ * or `inMs` from now.
+ */
 export type When = { readonly at: number | Date | string } | { readonly inMs: number };
 
 /** The last instant of the year 9999, the latest that RFC 3339 can write. */
 const latestMs = 253_402_300_799_999;
-/** The Unix epoch. Any past due time means now, and some services cannot store the year 1, which many languages use for "no date". */
+/**
+ * The Unix epoch. Any past due time means now, and some services cannot store the year 1, which
+ * many languages use for "no date".
+ */
 const earliestMs = 0;
 /** March 1973: a smaller number is most likely an instant in seconds. */
 const fewestMs = 100_000_000_000;
 
 /**
- * Returns a message's due time from its attributes, falling back to a delay of `defaultMs`. Returns `undefined` if it has no delay.
- * @throws MALFORMED_MESSAGE if the timestamp is invalid, if the delay is neither a non-negative integer in ms nor an ISO 8601 duration, or
- * if both are set
+ * Returns a message's due time from its attributes, falling back to a delay of `defaultMs`. Returns
+ * `undefined` if it has no delay.
+ * @throws MALFORMED_MESSAGE if the timestamp is invalid, if the delay is neither a non-negative
+ * integer in ms nor an ISO 8601 duration, or if both are set
  * @example
  * const due = dueOf(message);
  * if (due && due.dueAtMs > system.clock.nowMs()) return nack('early');
  */
-export function dueOf({ attributes, publishTimeMs }: Pick<Message, 'attributes' | 'publishTimeMs'>, defaultMs = 0): Due | undefined {
-  const { [attribute.deliverAt]: deliverAt, [attribute.delayMs]: delay, [attribute.delayFrom]: countedFrom } = attributes;
-  if (deliverAt !== undefined && delay !== undefined) throw malformed(`${attribute.deliverAt} and ${attribute.delayMs} are both set`);
+export function dueOf(
+  { attributes, publishTimeMs }: Pick<Message, 'attributes' | 'publishTimeMs'>,
+  defaultMs = 0,
+): Due | undefined {
+  const {
+    [attribute.deliverAt]: deliverAt,
+    [attribute.delayMs]: delay,
+    [attribute.delayFrom]: countedFrom,
+  } = attributes;
+  if (deliverAt !== undefined && delay !== undefined)
+    throw malformed(`${attribute.deliverAt} and ${attribute.delayMs} are both set`);
   const after = (waitMs: number): number => {
-    if (publishTimeMs === undefined) throw malformed(`a delay of ${waitMs} ms counts from the publish time, which is missing`);
+    if (publishTimeMs === undefined)
+      throw malformed(`a delay of ${waitMs} ms counts from the publish time, which is missing`);
     return checked(publishTimeMs + waitMs, `${waitMs} ms after the publish time`);
   };
   if (deliverAt !== undefined) {
@@ -36,24 +55,34 @@ export function dueOf({ attributes, publishTimeMs }: Pick<Message, 'attributes' 
     const dueAtMs = instantMs(attribute.deliverAt, deliverAt);
     // The publisher computed the due time with its own clock, which may be wrong.
     if (countedFrom === undefined || publishTimeMs === undefined) return { dueAtMs, instruction };
-    return { dueAtMs: after(Math.max(dueAtMs - instantMs(attribute.delayFrom, countedFrom), 0)), instruction };
+    return {
+      dueAtMs: after(Math.max(dueAtMs - instantMs(attribute.delayFrom, countedFrom), 0)),
+      instruction,
+    };
   }
-  if (delay === undefined) return defaultMs === 0 ? undefined : { dueAtMs: after(defaultMs), instruction: `after ${defaultMs}` };
+  if (delay === undefined)
+    return defaultMs === 0
+      ? undefined
+      : { dueAtMs: after(defaultMs), instruction: `after ${defaultMs}` };
   const waitMs = /^\d{1,15}$/.test(delay) ? Number(delay) : durationMs(delay);
   if (waitMs === undefined)
-    throw malformed(`${attribute.delayMs} is ${shown(delay)}; it must be a whole number of ms from 0, or a duration such as PT15M`);
+    throw malformed(
+      `${attribute.delayMs} is ${shown(delay)}; it must be a whole number of ms from 0, or a duration such as PT15M`,
+    );
   return { dueAtMs: after(waitMs), instruction: `after ${delay}` };
 }
 
 /**
  * Converts `when` to a timestamp in ms, rounded up so that nothing is delivered early.
  * @param name the option name to use in error messages
- * @throws MALFORMED_MESSAGE for an invalid time, a timestamp in seconds, a negative or infinite delay, or a year after 9999
+ * @throws MALFORMED_MESSAGE for an invalid time, a timestamp in seconds, a negative or infinite
+ * delay, or a year after 9999
  */
 export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
   if ('inMs' in when) {
     const { inMs } = when;
-    if (!(typeof inMs === 'number' && inMs >= 0)) throw malformed(`inMs is ${shown(String(inMs))}; it must be a number of ms from 0`);
+    if (!(typeof inMs === 'number' && inMs >= 0))
+      throw malformed(`inMs is ${shown(String(inMs))}; it must be a number of ms from 0`);
     return checked(Math.ceil(nowMs + inMs), `${inMs} ms from now`);
   }
   const { at } = when;
@@ -62,7 +91,8 @@ export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
     return waitMs === undefined ? instantMs(name, at) : checked(nowMs + waitMs, at);
   }
   const atMs = at instanceof Date ? at.getTime() : at;
-  if (typeof atMs !== 'number' || Number.isNaN(atMs)) throw malformed(`${name} is ${shown(String(at))}, which is not a valid time`);
+  if (typeof atMs !== 'number' || Number.isNaN(atMs))
+    throw malformed(`${name} is ${shown(String(at))}, which is not a valid time`);
   if (atMs < fewestMs)
     throw malformed(
       `${name} is ${atMs}; it must be an instant in ms since 1970, and an instant before March 1973 is most likely in seconds`,
@@ -80,30 +110,44 @@ function instantMs(what: string, text: string): number {
   const minuteMs = Date.parse(`${day}T${time}Z`);
   // V8 reads 30 February as 2 March.
   if (Number.isNaN(minuteMs) || !new Date(minuteMs).toISOString().startsWith(day))
-    throw malformed(`${what} is ${shown(text)}; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z`);
+    throw malformed(
+      `${what} is ${shown(text)}; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z`,
+    );
   if (zone === undefined)
-    throw malformed(`${what} is ${shown(text)}, which has no time zone; it must end in Z or an offset such as +01:00`);
+    throw malformed(
+      `${what} is ${shown(text)}, which has no time zone; it must end in Z or an offset such as +01:00`,
+    );
   const [, sign = '', hours = '0', minutes = '0'] = /([+-])(\d{2}):?(\d{2})?/.exec(zone) ?? [];
-  const utcMinuteMs = minuteMs - Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  const utcMinuteMs =
+    minuteMs - Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   // A leap second ends a day of UTC, and counts as the second after it.
   if (seconds === '60' && (utcMinuteMs + 60_000) % 86_400_000 !== 0)
     throw malformed(`${what} is ${shown(text)}, which is not a valid leap second`);
   return checked(Math.max(utcMinuteMs + millisecondsOf(seconds, fraction), earliestMs), text);
 }
 
-const duration = /^P(?=\d|T\d)(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?=\d)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,12})(?:[.,](\d{1,9}))?S)?)?$/i;
+const duration =
+  /^P(?=\d|T\d)(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?=\d)(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,12})(?:[.,](\d{1,9}))?S)?)?$/i;
 
-/** Parses an ISO 8601 duration with 24-hour days. Months and years vary in length and are not accepted. */
+/**
+ * Parses an ISO 8601 duration with 24-hour days. Months and years vary in length and are not
+ * accepted.
+ */
 function durationMs(text: string): number | undefined {
   const parts = duration.exec(text);
   if (!parts) return undefined;
   const [, weeks = 0, days = 0, hours = 0, minutes = 0, seconds = '0', fraction = ''] = parts;
-  return (((Number(weeks) * 7 + Number(days)) * 24 + Number(hours)) * 60 + Number(minutes)) * 60_000 + millisecondsOf(seconds, fraction);
+  return (
+    (((Number(weeks) * 7 + Number(days)) * 24 + Number(hours)) * 60 + Number(minutes)) * 60_000 +
+    millisecondsOf(seconds, fraction)
+  );
 }
 
 /** Rounded up, so that nothing is early. */
 const millisecondsOf = (seconds: string, fraction: string): number =>
-  Number(seconds) * 1_000 + Number(fraction.slice(0, 3).padEnd(3, '0')) + (/[1-9]/.test(fraction.slice(3)) ? 1 : 0);
+  Number(seconds) * 1_000 +
+  Number(fraction.slice(0, 3).padEnd(3, '0')) +
+  (/[1-9]/.test(fraction.slice(3)) ? 1 : 0);
 
 function checked(dueAtMs: number, text: string): number {
   if (dueAtMs > latestMs) throw malformed(`the due time ${shown(text)} is after the year 9999`);

@@ -1,6 +1,14 @@
 import { verdictOfError } from './delivery.ts';
 import { textOf } from './errors.ts';
-import { attribute, fittingKey, keyOrIdOf, type Message, type OutgoingMessage, type SequenceRef, sequenceRefOf } from './message.ts';
+import {
+  attribute,
+  fittingKey,
+  keyOrIdOf,
+  type Message,
+  type OutgoingMessage,
+  type SequenceRef,
+  sequenceRefOf,
+} from './message.ts';
 import { checkedAttributes, refuseUnpublishable } from './message-limits.ts';
 import type { Log, Publisher } from './ports.ts';
 import { forwardedTraceAttributes } from './trace-context.ts';
@@ -9,8 +17,8 @@ import { forwardedTraceAttributes } from './trace-context.ts';
 const inPlace = /~[\da-f]{16}$/;
 
 /**
- * Keeps the originally stamped key. A replacement message also keeps its suffix, so that downstream consumers do not mistake it for the
- * message it replaced.
+ * Keeps the originally stamped key. A replacement message also keeps its suffix, so that downstream
+ * consumers do not mistake it for the message it replaced.
  * @param key the idempotency key
  */
 export function forwardedKeyOf(stamped: string, key: string): string {
@@ -21,16 +29,28 @@ export function forwardedKeyOf(stamped: string, key: string): string {
 /** The prefix of Google's attributes that describe a single publish attempt or a topic's schema. */
 const ofOnePublish = 'googclient_';
 
-/** The attributes for republishing a received message. Keeps the trace context and drops attributes specific to the last publish. */
+/**
+ * The attributes for republishing a received message. Keeps the trace context and drops attributes
+ * specific to the last publish.
+ */
 export function forwardedAttributes(attributes: Message['attributes']): Record<string, string> {
   const onward: Record<string, string> = { ...forwardedTraceAttributes(attributes) };
   for (const [name, value] of Object.entries(attributes))
-    if (!name.startsWith(ofOnePublish) && name !== attribute.numberedOnce && name !== attribute.formerSequence) onward[name] = value;
+    if (
+      !name.startsWith(ofOnePublish) &&
+      name !== attribute.numberedOnce &&
+      name !== attribute.formerSequence
+    )
+      onward[name] = value;
   return onward;
 }
 
 /** The message for its next hop: key and origin are stamped once and then stay. */
-export function forwarded(message: Message, key: string, extra: Readonly<Record<string, string>> = {}): OutgoingMessage {
+export function forwarded(
+  message: Message,
+  key: string,
+  extra: Readonly<Record<string, string>> = {},
+): OutgoingMessage {
   const { attributes } = message;
   const origin: Record<string, string> = { [attribute.originId]: message.messageId };
   const stamped = attributes[attribute.key] ?? key;
@@ -51,8 +71,14 @@ export function forwarded(message: Message, key: string, extra: Readonly<Record<
 export const userAttributesOf = (attributes: Message['attributes']): Message['attributes'] =>
   Object.fromEntries(Object.entries(attributes).filter(([name]) => !/^(ptk-|goog)/i.test(name)));
 
-/** A tombstone copies its message's attributes to pass the same filters, unless they would exceed Pub/Sub's limits. */
-function withUserAttributes(ours: Message['attributes'], ofMessage: unknown): Message['attributes'] {
+/**
+ * A tombstone copies its message's attributes to pass the same filters, unless they would exceed
+ * Pub/Sub's limits.
+ */
+function withUserAttributes(
+  ours: Message['attributes'],
+  ofMessage: unknown,
+): Message['attributes'] {
   try {
     const attributes = { ...userAttributesOf(checkedAttributes(ofMessage)), ...ours };
     refuseUnpublishable({ attributes });
@@ -63,17 +89,30 @@ function withUserAttributes(ours: Message['attributes'], ofMessage: unknown): Me
 }
 
 /**
- * Creates the tombstone that fills the sequence number of a message that is not forwarded (protocol 0.12). Without it, the stream's
- * consumer would wait forever.
+ * Creates the tombstone that fills the sequence number of a message that is not forwarded (protocol
+ * 0.12). Without it, the stream's consumer would wait forever.
  */
 export function tombstoneOf(message: Message, key: string, reason: string): OutgoingMessage {
   const { attributes, orderingKey } = forwarded(message, key, { [attribute.tombstone]: reason });
-  const ours = Object.fromEntries(Object.entries(attributes).filter(([name]) => name.startsWith('ptk-')));
-  return { data: new Uint8Array(), attributes: withUserAttributes(ours, attributes), ...(orderingKey !== undefined && { orderingKey }) };
+  const ours = Object.fromEntries(
+    Object.entries(attributes).filter(([name]) => name.startsWith('ptk-')),
+  );
+  return {
+    data: new Uint8Array(),
+    attributes: withUserAttributes(ours, attributes),
+    ...(orderingKey !== undefined && { orderingKey }),
+  };
 }
 
-/** The tombstone for a received message, or `undefined` if its sequence number is missing or invalid. */
-export function tombstoneOfReceived(message: Message, reason: string, key = keyOrIdOf(message)): OutgoingMessage | undefined {
+/**
+ * The tombstone for a received message, or `undefined` if its sequence number is missing or
+ * invalid.
+ */
+export function tombstoneOfReceived(
+  message: Message,
+  reason: string,
+  key = keyOrIdOf(message),
+): OutgoingMessage | undefined {
   try {
     return sequenceRefOf(message) && tombstoneOf(message, key, reason);
   } catch {
@@ -102,8 +141,8 @@ export const tombstoneFor = (
 });
 
 /**
- * Publishes a tombstone. A topic with a schema always rejects tombstones. The rejection is logged, and the sequence number stays missing
- * until the consumer's sweep skips it.
+ * Publishes a tombstone. A topic with a schema always rejects tombstones. The rejection is logged,
+ * and the sequence number stays missing until the consumer's sweep skips it.
  * @throws SERVICE_UNAVAILABLE
  */
 export async function publishTombstone(
@@ -116,6 +155,9 @@ export async function publishTombstone(
   } catch (error) {
     if (verdictOfError(error).kind !== 'deadLetter') throw error;
     const { [attribute.stream]: stream, [attribute.sequence]: seq } = tombstone.attributes;
-    log.error({ topic, stream, seq, reason: textOf(error) }, 'a number was not given back to its stream');
+    log.error(
+      { topic, stream, seq, reason: textOf(error) },
+      'a number was not given back to its stream',
+    );
   }
 }

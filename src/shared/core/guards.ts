@@ -3,50 +3,86 @@ import { hasKnownMembers, warnOfIgnored } from './ignored-members.ts';
 
 /** The members that each dependency must have, and how to create it. */
 const kinds = {
-  records: { members: ['get', 'put'], from: 'a record store, created by firestoreRecordStore or redisRecordStore' },
+  records: {
+    members: ['get', 'put'],
+    from: 'a record store, created by firestoreRecordStore or redisRecordStore',
+  },
   inbox: { members: ['get', 'transact'], from: 'an inbox store, created by firestoreInbox' },
   fifo: { members: ['look', 'park', 'put'], from: 'a FIFO store, created by firestoreFifoStore' },
   streams: { members: ['look', 'append'], from: 'a stream store, created by firestoreStreamStore' },
-  documents: { members: ['load', 'save'], from: 'versioned documents, created by firestoreVersionedDocuments' },
-  ledger: { members: ['get', 'put', 'look'], from: 'a delay ledger, created by firestoreDelayLedger' },
-  scheduler: { members: ['schedule', 'remove'], from: 'a scheduler, created by cloudTasksScheduler' },
+  documents: {
+    members: ['load', 'save'],
+    from: 'versioned documents, created by firestoreVersionedDocuments',
+  },
+  ledger: {
+    members: ['get', 'put', 'look'],
+    from: 'a delay ledger, created by firestoreDelayLedger',
+  },
+  scheduler: {
+    members: ['schedule', 'remove'],
+    from: 'a scheduler, created by cloudTasksScheduler',
+  },
   system: { members: ['clock', 'randomId', 'random'], from: '`system` of this package' },
-  log: { members: ['debug', 'info', 'warn', 'error'], from: 'a log with debug, info, warn and error, such as pino or console' },
-  deadLetters: { members: ['publish'], from: 'dead letters, created by deadLetterTopic or rejectedDeadLetters' },
+  log: {
+    members: ['debug', 'info', 'warn', 'error'],
+    from: 'a log with debug, info, warn and error, such as pino or console',
+  },
+  deadLetters: {
+    members: ['publish'],
+    from: 'dead letters, created by deadLetterTopic or rejectedDeadLetters',
+  },
   publisher: { members: ['publish'], from: 'a publisher, created by pubsubPublisher' },
   firestore: { members: ['collection'], from: 'a Firestore client, created by firestoreClient' },
   doneCache: { members: ['get', 'keep'], from: 'a fast tier, created by redisDoneCache' },
   name: { members: ['trim'], from: 'a name' },
-  subscription: { members: ['on', 'off', 'close', 'setOptions'], from: 'a Subscription of @google-cloud/pubsub' },
+  subscription: {
+    members: ['on', 'off', 'close', 'setOptions'],
+    from: 'a Subscription of @google-cloud/pubsub',
+  },
 } as const;
 
 type Kind = keyof typeof kinds | { readonly members: readonly string[]; readonly from: string };
 
-export const describeType = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
+export const describeType = (value: unknown): string =>
+  value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value;
 
 /**
- * Validates dependencies at startup for JavaScript callers; otherwise a missing one would fail every message. Warns about ignored members.
- * @throws INVALID_SETTINGS with the dependency's name, the value received and how to create a valid one
+ * Validates dependencies at startup for JavaScript callers; otherwise a missing one would fail
+ * every message. Warns about ignored members.
+ * @throws INVALID_SETTINGS with the dependency's name, the value received and how to create a valid
+ * one
  */
-export function checkParts(taker: string, parts: unknown, wanted: Readonly<Record<string, Kind>>): void {
+export function checkParts(
+  taker: string,
+  parts: unknown,
+  wanted: Readonly<Record<string, Kind>>,
+): void {
   if (typeof parts !== 'object' || parts === null)
     throw invalid(`${taker} takes an object with its parts, and was given ${describeType(parts)}`);
   if (hasKnownMembers(taker)) warnOfIgnored(taker, parts);
   for (const [name, kind] of Object.entries(wanted)) {
     const part: unknown = Reflect.get(parts, name);
     const { members, from } = typeof kind === 'string' ? kinds[kind] : kind;
-    if (part === undefined || part === null) throw invalid(`${taker} was given no ${name}; it needs ${from}`);
+    if (part === undefined || part === null)
+      throw invalid(`${taker} was given no ${name}; it needs ${from}`);
     const missing = members.find((member) => Reflect.get(Object(part), member) === undefined);
-    if (missing !== undefined) throw invalid(`${taker} was given ${describeType(part)} without ${missing} as ${name}; it needs ${from}`);
+    if (missing !== undefined)
+      throw invalid(
+        `${taker} was given ${describeType(part)} without ${missing} as ${name}; it needs ${from}`,
+      );
   }
 }
 
 /**
  * @param inner whether the handler is being wrapped in a dedup layer
- * @throws INVALID_SETTINGS if the handler is not a function, or is a fifo layer inside dedup, which would stall its streams
+ * @throws INVALID_SETTINGS if the handler is not a function, or is a fifo layer inside dedup, which
+ * would stall its streams
  */
 export function checkHandler(taker: string, handle: unknown, inner = false): void {
-  if (typeof handle !== 'function') throw invalid(`${taker} takes a handler function, and was given ${describeType(handle)}`);
+  if (typeof handle !== 'function')
+    throw invalid(`${taker} takes a handler function, and was given ${describeType(handle)}`);
   if (inner && 'sweep' in handle)
-    throw invalid(`${taker} was given a fifo layer; it belongs outside: fifo(dedup(handle)), never dedup(fifo(handle))`);
+    throw invalid(
+      `${taker} was given a fifo layer; it belongs outside: fifo(dedup(handle)), never dedup(fifo(handle))`,
+    );
 }

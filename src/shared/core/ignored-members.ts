@@ -2,21 +2,45 @@ import { nearestName } from './nearest-name.ts';
 import type { Log } from './ports.ts';
 import { warnOnce } from './warn-once.ts';
 
-// The low-level API accepts unknown members for compatibility, so it warns in cases that `connect` rejects.
+// The low-level API accepts unknown members for compatibility, so it warns in cases that `connect`
+// rejects.
 
 const layer = ['consumer', 'system', 'log', 'meter', 'options'] as const;
 const keyRules = ['keyOf', 'fingerprintOf', 'formerFingerprintsOf'] as const;
 const effects = ['effects', 'reconcile'] as const;
 const fifo = [
   ...layer,
-  ...(['store', 'deadLetters', 'blocksOnDeadLetter', 'isExpiring', 'early', 'bursts', 'onPoison', 'onNewEpoch', 'startAt'] as const),
+  ...([
+    'store',
+    'deadLetters',
+    'blocksOnDeadLetter',
+    'isExpiring',
+    'early',
+    'bursts',
+    'onPoison',
+    'onNewEpoch',
+    'startAt',
+  ] as const),
   ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'retryFacts', 'wake', 'onHolds'] as const),
 ] as const;
 const inboxFifo = [...fifo, ...keyRules, 'transactions', 'inbox', 'outbox', 'dedup'] as const;
-const delay = ['ledger', 'payloads', 'scheduler', 'queues', 'publisher', 'system', 'log', 'options', 'finalTopic'] as const;
+const delay = [
+  'ledger',
+  'payloads',
+  'scheduler',
+  'queues',
+  'publisher',
+  'system',
+  'log',
+  'options',
+  'finalTopic',
+] as const;
 const relay = ['streams', 'leases', 'publisher', 'system', 'log', 'options'] as const;
 
-/** The members that each call reads. `test/unit/core/ignored-members.test.ts` checks them against the types. */
+/**
+ * The members that each call reads. `test/unit/core/ignored-members.test.ts` checks them against
+ * the types.
+ */
 export const knownMembers = {
   createDedup: [
     ...layer,
@@ -42,7 +66,17 @@ export const knownMembers = {
   redisRecordStore: ['clock', 'patienceMs'],
   idempotencyKey: ['idempotent', 'log', 'scopeOf', 'maxBodyBytes', 'requiredOn'],
   createPush: ['handle', 'deadLetters', 'log', 'strays', 'system', 'subscription'],
-  startPull: ['subscription', 'extraStream', 'handle', 'sweepsAtStart', 'deadLetters', 'system', 'log', 'meter', 'options'],
+  startPull: [
+    'subscription',
+    'extraStream',
+    'handle',
+    'sweepsAtStart',
+    'deadLetters',
+    'system',
+    'log',
+    'meter',
+    'options',
+  ],
   checkedSubscription: ['options', 'log'],
   checkedFifoSubscription: ['early', 'leaseMs', 'log'],
   createPublisher: ['publisher', 'topic', 'system'],
@@ -76,32 +110,53 @@ export const knownMembers = {
 
 type Taker = keyof typeof knownMembers;
 
-export const hasKnownMembers = (taker: string): taker is Taker => Object.hasOwn(knownMembers, taker);
+export const hasKnownMembers = (taker: string): taker is Taker =>
+  Object.hasOwn(knownMembers, taker);
 
 /** Parts that programs put into one object and spread into several factories. */
 const sharedParts = new Set<string>([
   ...layer,
   ...delay,
   ...relay,
-  ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished', 'queueOf'],
+  'store',
+  'deadLetters',
+  'targets',
+  'calendar',
+  'lateness',
+  'release',
+  'onPublished',
+  'queueOf',
 ]);
 
 /**
  * Warns once about each ignored member and suggests the closest known name.
  * @param log defaults to the `log` member, or to a Node process warning
  */
-export function warnOfIgnored(taker: Taker, given: unknown, log: Pick<Log, 'warn'> | undefined = Object(given).log): void {
+export function warnOfIgnored(
+  taker: Taker,
+  given: unknown,
+  log: Pick<Log, 'warn'> | undefined = Object(given).log,
+): void {
   const known: readonly string[] = knownMembers[taker];
   const isFactory = taker !== 'a draft' && taker !== 'a schedule';
   for (const name of Object.keys(Object(given))) {
-    if (known.includes(name) || (isFactory && sharedParts.has(name)) || Reflect.get(Object(given), name) === undefined) continue;
-    warnOnce(log, `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored. ${adviceOn(name, given, known)}`);
+    if (
+      known.includes(name) ||
+      (isFactory && sharedParts.has(name)) ||
+      Reflect.get(Object(given), name) === undefined
+    )
+      continue;
+    warnOnce(
+      log,
+      `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored. ${adviceOn(name, given, known)}`,
+    );
   }
 }
 
 function adviceOn(name: string, given: unknown, known: readonly string[]): string {
   const nearest = nearestName(name, known);
   if (nearest !== undefined) return `Did you mean ${nearest}?`;
-  const isNumeric = typeof Reflect.get(Object(given), name) === 'number' && known.includes('options');
+  const isNumeric =
+    typeof Reflect.get(Object(given), name) === 'number' && known.includes('options');
   return isNumeric ? 'Numeric options belong in options' : `It has ${known.join(', ')}`;
 }

@@ -22,11 +22,16 @@ export function lazy<T>(open: () => Promise<T>): Lazy<T> {
     );
     return opening;
   };
-  return Object.assign(get, { opened: async () => opening?.catch(() => undefined), current: () => current });
+  return Object.assign(get, {
+    opened: async () => opening?.catch(() => undefined),
+    current: () => current,
+  });
 }
 
 /** Remembers the result for each list of arguments. */
-export function memoized<Given extends readonly string[], T>(find: (...given: Given) => T): (...given: Given) => T {
+export function memoized<Given extends readonly string[], T>(
+  find: (...given: Given) => T,
+): (...given: Given) => T {
   const known = new Map<string, T>();
   return (...given) => {
     const key = JSON.stringify(given);

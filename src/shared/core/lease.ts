@@ -9,18 +9,30 @@ export type ClaimedRecord<R> = {
   readonly key: string;
   readonly record: R;
   readonly version: Version;
-  /** The monotonic time just before the claim was sent, which is the earliest possible start of the lease. */
+  /**
+   * The monotonic time just before the claim was sent, which is the earliest possible start of the
+   * lease.
+   */
   readonly sentAtMs: number;
   readonly keepMs: number | 'forever';
 };
 
-/** A run that exceeds `runMs` is abandoned: its signal aborts and renewals stop. If it finishes anyway, its outcome is still recorded. */
+/**
+ * A run that exceeds `runMs` is abandoned: its signal aborts and renewals stop. If it finishes
+ * anyway, its outcome is still recorded.
+ */
 export type RunTimeLimit<R> = { readonly runMs: number; over(record: R): void };
 
-/** `recordLost`: written, but the store had lost the claim, so another run may have had the key meanwhile. */
+/**
+ * `recordLost`: written, but the store had lost the claim, so another run may have had the key
+ * meanwhile.
+ */
 export type LeaseEnd = 'applied' | 'recordLost' | 'lost';
 
-/** A lease whose next write is part of the caller's transaction. Exactly one of `release` and `settle` ends the lock. */
+/**
+ * A lease whose next write is part of the caller's transaction. Exactly one of `release` and
+ * `settle` ends the lock.
+ */
 export type LeaseLock<R> = {
   /** The record, with the revision for that write. */
   readonly record: R;
@@ -28,7 +40,8 @@ export type LeaseLock<R> = {
   /** For a write that was not sent. */
   release(): void;
   /**
-   * Finds out what became of the write. `changed`: a late renewal has changed the version, so the write can be sent again.
+   * Finds out what became of the write. `changed`: a late renewal has changed the version, so the
+   * write can be sent again.
    * @param isFinal the write is known to be committed and ends the lease, so nothing is read
    * @throws STORE_UNAVAILABLE
    */
@@ -41,10 +54,11 @@ class LeaseLoss extends Error {}
 export const hasLostLease = (signal: AbortSignal): boolean => signal.reason instanceof LeaseLoss;
 
 /**
- * Keeps a claim alive while its handler runs, by renewing the lease after each third of its duration. Writes are serialized, and each uses
- * the version returned by the previous write.
+ * Keeps a claim alive while its handler runs, by renewing the lease after each third of its
+ * duration. Writes are serialized, and each uses the version returned by the previous write.
  *
- * This is a class because every message needs an instance, and allocating a dozen closures would dominate the cost per message.
+ * This is a class because every message needs an instance, and allocating a dozen closures would
+ * dominate the cost per message.
  */
 export class Lease<R extends Leased> {
   readonly #parts: StoreParts<R>;
@@ -54,7 +68,10 @@ export class Lease<R extends Leased> {
   /** The revision of the claim: grows with every run of the key. */
   readonly fence: number;
   #record: R;
-  /** The highest revision sent so far. A timed-out write may still be applied and must not be mistaken for a later one (protocol 0.2). */
+  /**
+   * The highest revision sent so far. A timed-out write may still be applied and must not be
+   * mistaken for a later one (protocol 0.2).
+   */
   #sentRev: number;
   #version: Version;
   #sentAtMs: number;
@@ -70,7 +87,12 @@ export class Lease<R extends Leased> {
   #stopBeat: () => void;
   #stopDeadline: (() => void) | undefined;
 
-  constructor(parts: StoreParts<R>, log: Log, { key, record, version, sentAtMs, keepMs }: ClaimedRecord<R>, longest?: RunTimeLimit<R>) {
+  constructor(
+    parts: StoreParts<R>,
+    log: Log,
+    { key, record, version, sentAtMs, keepMs }: ClaimedRecord<R>,
+    longest?: RunTimeLimit<R>,
+  ) {
     this.#parts = parts;
     this.#log = log;
     this.#key = key;
@@ -83,7 +105,10 @@ export class Lease<R extends Leased> {
     this.#longest = longest;
     const { clock } = parts.system;
     this.#beganAtMs = clock.monotonicMs();
-    this.#stopBeat = clock.after(Math.max(sentAtMs + record.leaseMs / 3 - clock.monotonicMs(), 0), () => this.#beat());
+    this.#stopBeat = clock.after(
+      Math.max(sentAtMs + record.leaseMs / 3 - clock.monotonicMs(), 0),
+      () => this.#beat(),
+    );
   }
 
   /** The record as last written. */
@@ -109,13 +134,20 @@ export class Lease<R extends Leased> {
     return this.#abort.signal;
   }
 
-  /** Whether the lease has expired by the local clock, for example after a freeze. If so, renew it before starting any work. */
+  /**
+   * Whether the lease has expired by the local clock, for example after a freeze. If so, renew it
+   * before starting any work.
+   */
   isOver(): boolean {
-    return this.#state === 'held' && this.#parts.system.clock.monotonicMs() >= this.#sentAtMs + this.#record.leaseMs;
+    return (
+      this.#state === 'held' &&
+      this.#parts.system.clock.monotonicMs() >= this.#sentAtMs + this.#record.leaseMs
+    );
   }
 
   /**
-   * Renews an expired lease, repeating if it expires again before the response arrives. Returns false if another run has taken over.
+   * Renews an expired lease, repeating if it expires again before the response arrives. Returns
+   * false if another run has taken over.
    * @throws STORE_UNAVAILABLE
    */
   async regain(): Promise<boolean> {
@@ -136,7 +168,8 @@ export class Lease<R extends Leased> {
   }
 
   /**
-   * Updates the record and keeps the lease. On return, either the write is confirmed or another run has taken over.
+   * Updates the record and keeps the lease. On return, either the write is confirmed or another run
+   * has taken over.
    * @param store see `end`
    * @throws STORE_UNAVAILABLE, after which renewals stop
    */
@@ -160,7 +193,11 @@ export class Lease<R extends Leased> {
    * Stops renewing and writes this run's final record, unless another run now holds the key.
    * @param store an alternative store that commits other writes together with the record
    */
-  async end(last: (record: R) => R, keepMs: number | 'forever', store?: RecordStore<R>): Promise<LeaseEnd> {
+  async end(
+    last: (record: R) => R,
+    keepMs: number | 'forever',
+    store?: RecordStore<R>,
+  ): Promise<LeaseEnd> {
     await this.drop();
     return this.#state === 'taken' ? 'lost' : this.#settle(last, keepMs, store);
   }
@@ -173,7 +210,10 @@ export class Lease<R extends Leased> {
     return write;
   }
 
-  /** Pauses renewals, so that the caller can write the record itself, until `release`. `undefined` when another run has taken over. */
+  /**
+   * Pauses renewals, so that the caller can write the record itself, until `release`. `undefined`
+   * when another run has taken over.
+   */
   async lock(): Promise<LeaseLock<R> | undefined> {
     while (this.#renewing !== undefined) await this.#renewing;
     if (this.#state !== 'held') return undefined;
@@ -190,13 +230,17 @@ export class Lease<R extends Leased> {
       if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
     };
     const readBack: LeaseLock<R>['settle'] = async (sent, isFinal) => {
-      const found = isFinal ? { record: sent, version: '' } : await getWithRetries(this.#parts, this.#key);
+      const found = isFinal
+        ? { record: sent, version: '' }
+        : await getWithRetries(this.#parts, this.#key);
       if ((found?.version ?? 'absent') === version) return 'unchanged';
       // Protection: the cursor shows whether a transaction committed.
       const isApplied = found !== undefined && isWrite(sent, found.record);
       const isOwn = found?.record.runId === this.#record.runId;
-      // A queued renewal must not write under another run's id, because that run would mistake the write for its own.
-      if (isOwn && !isFinal) this.#written(found.record, { version: found.version, sentAtMs }, 'applied');
+      // A queued renewal must not write under another run's id, because that run would mistake the
+      // write for its own.
+      if (isOwn && !isFinal)
+        this.#written(found.record, { version: found.version, sentAtMs }, 'applied');
       else if (isApplied) void this.drop();
       else this.#taken();
       return isApplied ? 'applied' : isOwn ? 'changed' : 'lost';
@@ -209,7 +253,10 @@ export class Lease<R extends Leased> {
     };
   }
 
-  /** Stops renewing without writing. The lease then expires, unless the caller's own write has released it. */
+  /**
+   * Stops renewing without writing. The lease then expires, unless the caller's own write has
+   * released it.
+   */
   async drop(): Promise<void> {
     this.#stopBeat();
     if (this.#state === 'held') this.#state = 'ended';
@@ -217,8 +264,16 @@ export class Lease<R extends Leased> {
     this.#stopDeadline?.();
   }
 
-  /** Writes on top of this run's last write, which may be a renewal with a late response. With `revives`, a lost record is recreated. */
-  async #settle(change: (record: R) => R, keepMs: number | 'forever', store?: RecordStore<R>, revives = true): Promise<LeaseEnd> {
+  /**
+   * Writes on top of this run's last write, which may be a renewal with a late response. With
+   * `revives`, a lost record is recreated.
+   */
+  async #settle(
+    change: (record: R) => R,
+    keepMs: number | 'forever',
+    store?: RecordStore<R>,
+    revives = true,
+  ): Promise<LeaseEnd> {
     const parts = store ? { ...this.#parts, store } : this.#parts;
     for (;;) {
       const next = change({ ...this.#record, rev: this.#nextRev() });
@@ -244,7 +299,11 @@ export class Lease<R extends Leased> {
     return this.#sentRev;
   }
 
-  #written(record: R, { version, sentAtMs }: { readonly version: Version; readonly sentAtMs: number }, end: LeaseEnd): LeaseEnd {
+  #written(
+    record: R,
+    { version, sentAtMs }: { readonly version: Version; readonly sentAtMs: number },
+    end: LeaseEnd,
+  ): LeaseEnd {
     this.#record = record;
     this.#version = version;
     this.#sentAtMs = sentAtMs;
@@ -257,7 +316,8 @@ export class Lease<R extends Leased> {
   }
 
   async #renew(): Promise<boolean> {
-    // A lost record is not a takeover. The end of the run recreates the record and reports the loss.
+    // A lost record is not a takeover. The end of the run recreates the record and reports the
+    // loss.
     const end = await this.#settle((record) => record, this.#keepMs, undefined, false);
     if (end === 'lost') this.#taken();
     else if (end === 'applied') this.#watchDeadline();
@@ -280,14 +340,19 @@ export class Lease<R extends Leased> {
 
   /** The first renewal also starts the expiry timer, because the lease cannot expire earlier. */
   #beat(): void {
-    if (this.#longest && this.#parts.system.clock.monotonicMs() - this.#beganAtMs >= this.#longest.runMs) {
+    if (
+      this.#longest &&
+      this.#parts.system.clock.monotonicMs() - this.#beganAtMs >= this.#longest.runMs
+    ) {
       this.#giveUp(this.#longest);
       return;
     }
     this.#watchDeadline();
     // Protection: a lease is renewed while its handler runs.
     this.renew()
-      .catch((error: unknown) => this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'))
+      .catch((error: unknown) =>
+        this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'),
+      )
       .finally(() => {
         // Protection: a lease that has ended is not renewed.
         if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);

@@ -1,6 +1,9 @@
 /** The first rows of a list. */
 export type LimitedRows<Row> = { readonly rows: readonly Row[]; readonly isMore: boolean };
-/** Pass the opaque `next` as `after` to get the following page. Rows added in the meantime do not shift other rows between pages. */
+/**
+ * Pass the opaque `next` as `after` to get the following page. Rows added in the meantime do not
+ * shift other rows between pages.
+ */
 export type RowPage<Row> = LimitedRows<Row> & { readonly next: string | undefined };
 /** A count that stops at its limit. */
 export type Count = { readonly count: number; readonly isMore: boolean };

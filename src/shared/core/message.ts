@@ -15,7 +15,9 @@ export type Message = {
   readonly publishTimeMs: number | undefined;
   /** Full name, `projects/P/subscriptions/S`. */
   readonly subscription: string;
-  /** Pub/Sub's delivery count, starting at 1. Set only if the subscription has a dead-letter policy. */
+  /**
+   * Pub/Sub's delivery count, starting at 1. Set only if the subscription has a dead-letter policy.
+   */
   readonly deliveryAttempt: number | undefined;
 };
 
@@ -51,16 +53,23 @@ export const attribute = {
   acceptedAt: 'ptk-accepted-at',
 } as const;
 
-/** Returns a message's dedup key, or `undefined` to use the default key. @throws KEY_MISSING if a required key is absent */
+/**
+ * Returns a message's dedup key, or `undefined` to use the default key.
+ * @throws KEY_MISSING if a required key is absent
+ */
 export type KeyOf = (message: Message) => string | undefined;
 
-/** A key is put on the message's next hop as an attribute, and an attribute value holds 1,024 bytes (`docs/internals/facts.md` A.3). */
+/**
+ * A key is put on the message's next hop as an attribute, and an attribute value holds 1,024 bytes
+ * (`docs/internals/facts.md` A.3).
+ */
 const keyBytes = 1_024;
 
 /**
- * Returns the key that identifies duplicates of a message: `dedupKeyOf(message)`. It uses the first available of: the result of `keyOf`,
- * the `ptk-key` attribute, the CloudEvents source and id, and the subscription plus message id (ids are unique only within a topic). A key
- * longer than 1,024 bytes is replaced by its digest.
+ * Returns the key that identifies duplicates of a message: `dedupKeyOf(message)`. It uses the first
+ * available of: the result of `keyOf`, the `ptk-key` attribute, the CloudEvents source and id, and
+ * the subscription plus message id (ids are unique only within a topic). A key longer than 1,024
+ * bytes is replaced by its digest.
  * @throws MALFORMED_MESSAGE if the key is empty or not a well-formed string
  */
 export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
@@ -72,17 +81,25 @@ export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
   const source = attributes['ce-source'];
   const id = attributes['ce-id'];
   // A source is a URI reference and so holds no space: the pair cannot be mistaken for another one.
-  if (source !== undefined && id !== undefined) return checkedKey(`${source} ${id}`, 'ce-source with ce-id');
+  if (source !== undefined && id !== undefined)
+    return checkedKey(`${source} ${id}`, 'ce-source with ce-id');
   return `${message.subscription}/${checkedKey(message.messageId, 'messageId')}`;
 }
 
-export const hasDueTime = ({ attributes }: Message): boolean => attribute.deliverAt in attributes || attribute.delayMs in attributes;
+export const hasDueTime = ({ attributes }: Message): boolean =>
+  attribute.deliverAt in attributes || attribute.delayMs in attributes;
 
 /** A key that `send` derived: `KEY>0`, or its digest if it was too long. */
 const derivedKey = />\d+$|^sha256:/;
 
-/** The consumer that derived this key for the message; `undefined` if a publisher or a key rule chose the key. */
-export function senderOf({ attributes }: Pick<Message, 'attributes'>, key: string): string | undefined {
+/**
+ * The consumer that derived this key for the message; `undefined` if a publisher or a key rule
+ * chose the key.
+ */
+export function senderOf(
+  { attributes }: Pick<Message, 'attributes'>,
+  key: string,
+): string | undefined {
   const sender = attributes[attribute.sender];
   return sender && attributes[attribute.key] === key && derivedKey.test(key) ? sender : undefined;
 }
@@ -96,13 +113,22 @@ export function keyOrIdOf(message: Message): string {
   }
 }
 
-/** Calls a user function. If it throws, only the error's name is reported, because the error message may quote the payload. */
-export function callUserFunction<T>(name: string, own: (message: Message) => T, message: Message): T {
+/**
+ * Calls a user function. If it throws, only the error's name is reported, because the error message
+ * may quote the payload.
+ */
+export function callUserFunction<T>(
+  name: string,
+  own: (message: Message) => T,
+  message: Message,
+): T {
   try {
     return own(message);
   } catch (error) {
     if (errorCodeOf(error)) throw error;
-    throw new Error(`${name} threw ${error instanceof Error ? error.name : 'no error'}`, { cause: error });
+    throw new Error(`${name} threw ${error instanceof Error ? error.name : 'no error'}`, {
+      cause: error,
+    });
   }
 }
 
@@ -115,19 +141,29 @@ export function checkedKey(key: string, what: string): string {
 }
 
 export const fittingKey = (key: string): string =>
-  key.length * 3 > keyBytes && Buffer.byteLength(key) > keyBytes ? `sha256:${digest('sha256', key)}` : key;
+  key.length * 3 > keyBytes && Buffer.byteLength(key) > keyBytes
+    ? `sha256:${digest('sha256', key)}`
+    : key;
 
 /** A message's position in its stream. */
-export type SequenceRef = { readonly stream: string; readonly epoch: number; readonly sequence: number };
+export type SequenceRef = {
+  readonly stream: string;
+  readonly epoch: number;
+  readonly sequence: number;
+};
 
 /**
- * Returns a message's position in its stream, or `undefined` if it has no stream: `sequenceRefOf(message)?.sequence`.
+ * Returns a message's position in its stream, or `undefined` if it has no stream:
+ * `sequenceRefOf(message)?.sequence`.
  * @throws MALFORMED_MESSAGE if the stream, sequence number or epoch is invalid
  */
-export function sequenceRefOf({ attributes }: Pick<Message, 'attributes'>): SequenceRef | undefined {
+export function sequenceRefOf({
+  attributes,
+}: Pick<Message, 'attributes'>): SequenceRef | undefined {
   const stream = attributes[attribute.stream];
   if (stream === undefined) {
-    if (attributes[attribute.sequence] !== undefined) throw malformed(`${attribute.sequence} is set without ${attribute.stream}`);
+    if (attributes[attribute.sequence] !== undefined)
+      throw malformed(`${attribute.sequence} is set without ${attribute.stream}`);
     return undefined;
   }
   if (stream === '') throw malformed(`${attribute.stream} is empty`);
@@ -136,26 +172,38 @@ export function sequenceRefOf({ attributes }: Pick<Message, 'attributes'>): Sequ
   return { stream, epoch: wholeNumber(attributes, attribute.epoch), sequence };
 }
 
-/** A message's stream and sequence number. Both are `undefined` if they are invalid, as they may be in a dead letter. */
-export function positionOf(message: Pick<Message, 'attributes'>): { stream: string | undefined; sequence: number | undefined } {
+/**
+ * A message's stream and sequence number. Both are `undefined` if they are invalid, as they may be
+ * in a dead letter.
+ */
+export function positionOf(message: Pick<Message, 'attributes'>): {
+  stream: string | undefined;
+  sequence: number | undefined;
+} {
   const ref = validSequenceRefOf(message);
   return { stream: ref?.stream, sequence: ref?.sequence };
 }
 
 /**
- * Whether a message is a tombstone: a placeholder for the sequence number of a message that will not arrive. Handlers never see it.
+ * Whether a message is a tombstone: a placeholder for the sequence number of a message that will
+ * not arrive. Handlers never see it.
  * @throws MALFORMED_MESSAGE in the same cases as `sequenceRefOf`
  */
 export const isTombstone = (message: Pick<Message, 'attributes'>): boolean =>
   message.attributes[attribute.tombstone] !== undefined && sequenceRefOf(message) !== undefined;
 
-/** Decimal, without sign or leading zero, at most 2^53-1: `"1e3"`, `"+1"` and `"01"` are refused. */
+/**
+ * Decimal, without sign or leading zero, at most 2^53-1: `"1e3"`, `"+1"` and `"01"` are refused.
+ */
 function wholeNumber(attributes: Message['attributes'], name: string): number {
   const text = attributes[name];
-  if (text === undefined) throw malformed(`${name} is missing; it is required with ${attribute.stream}`);
+  if (text === undefined)
+    throw malformed(`${name} is missing; it is required with ${attribute.stream}`);
   const value = /^(0|[1-9]\d{0,15})$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(value))
-    throw malformed(`${name} is ${JSON.stringify(text.slice(0, 40))}; it must be a decimal number up to 2^53-1`);
+    throw malformed(
+      `${name} is ${JSON.stringify(text.slice(0, 40))}; it must be a decimal number up to 2^53-1`,
+    );
   return value;
 }
 
@@ -165,30 +213,42 @@ const notTheUsers = /^(ptk-|CloudPubSubDeadLetter|googclient_|traceparent$|trace
 const textBytes = 1_024;
 
 /** A digest of the data only. It equals `fingerprintOf` for a message without user attributes. */
-export const dataFingerprintOf = ({ data }: Pick<Message, 'data'>): string => fingerprintOf({ data, attributes: {} });
+export const dataFingerprintOf = ({ data }: Pick<Message, 'data'>): string =>
+  fingerprintOf({ data, attributes: {} });
 
-/** Returns a digest of a message's data and user attributes: `createDedup({ fingerprintOf: (message) => fingerprintOf(message), … })`. */
+/**
+ * Returns a digest of a message's data and user attributes:
+ * `createDedup({ fingerprintOf: (message) => fingerprintOf(message), … })`.
+ */
 export function fingerprintOf({ data, attributes }: Pick<Message, 'data' | 'attributes'>): string {
   const own: [string, string][] = [];
   for (const entry of Object.entries(attributes)) if (!notTheUsers.test(entry[0])) own.push(entry);
   if (own.length > 1) own.sort(([a], [b]) => (a < b ? -1 : 1));
   const body = data.length > textBytes ? `#${digest('sha256', data)}` : `=${latin1(data)}`;
-  // Attributes come first, because the end of their JSON array is unambiguous whatever the data contains.
+  // Attributes come first, because the end of their JSON array is unambiguous whatever the data
+  // contains.
   return digest('sha256', `${own.length === 0 ? '[]' : JSON.stringify(own)}${body}`);
 }
 
 /** A character for each byte. */
 const latin1 = (data: Uint8Array): string =>
-  (Buffer.isBuffer(data) ? data : Buffer.from(data.buffer, data.byteOffset, data.byteLength)).toString('latin1');
+  (Buffer.isBuffer(data)
+    ? data
+    : Buffer.from(data.buffer, data.byteOffset, data.byteLength)
+  ).toString('latin1');
 
-/** Parses RFC 3339 to ms since the Unix epoch. Returns `undefined` for invalid input and for zero, which services use for "unknown". */
+/**
+ * Parses RFC 3339 to ms since the Unix epoch. Returns `undefined` for invalid input and for zero,
+ * which services use for "unknown".
+ */
 export function instantMsOf(value: unknown): number | undefined {
   const atMs = typeof value === 'string' ? Date.parse(value) : Number.NaN;
   return atMs > 0 ? atMs : undefined;
 }
 
 /** The id of the first publication, kept over every hop. */
-export const originIdOf = ({ messageId, attributes }: Message): string => attributes[attribute.originId] ?? messageId;
+export const originIdOf = ({ messageId, attributes }: Message): string =>
+  attributes[attribute.originId] ?? messageId;
 
 /** From the trace context that the publisher's tracing put into the message; for logs. */
 export function traceIdOf({ attributes }: Pick<Message, 'attributes'>): string | undefined {
@@ -205,21 +265,26 @@ export const fullTopicName = (topic: string, projectId: string): string =>
 /** Lower-case hex SHA-256 of the UTF-8 text (**wire**: document ids are made of it). */
 export const hash = (text: string): string => digest('sha256', text);
 
-/** The indexed form of a key (**wire**). Indexing sequential keys directly would create a hotspot. */
+/**
+ * The indexed form of a key (**wire**). Indexing sequential keys directly would create a hotspot.
+ */
 export const keyHashOf = (key: string): string => hash(key).slice(0, 16);
 
 /** Firestore's limit for a document id, in bytes (`docs/internals/facts.md` B.8). */
 const documentIdBytes = 1_500;
 
 /**
- * A name as part of a document id (**wire**): `encodeURIComponent`, with `.`, `~` and `_` encoded too, so that `~` can
- * separate parts and no id is reserved.
+ * A name as part of a document id (**wire**): `encodeURIComponent`, with `.`, `~` and `_` encoded
+ * too, so that `~` can separate parts and no id is reserved.
  * @throws MALFORMED_MESSAGE for an empty name or a lone surrogate
  */
 export function encodeName(name: string, what: string): string {
   if (name === '') throw malformed(`${what} is empty`);
   if (!name.isWellFormed()) throw malformed(`${what} holds a lone surrogate`);
-  return encodeURIComponent(name).replace(/[.~_]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+  return encodeURIComponent(name).replace(
+    /[.~_]/g,
+    (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
 }
 
 /** `undefined` for a string that `encodeName` did not produce. */
@@ -232,7 +297,8 @@ export function decodeName(encoded: string): string | undefined {
 }
 
 /** The consumer whose encoded name is the first part of an id. */
-export const consumerIn = (id: string): string | undefined => (id.includes('~') ? decodeName(id.slice(0, id.indexOf('~'))) : undefined);
+export const consumerIn = (id: string): string | undefined =>
+  id.includes('~') ? decodeName(id.slice(0, id.indexOf('~'))) : undefined;
 
 /**
  * A document id of encoded parts.
@@ -240,13 +306,17 @@ export const consumerIn = (id: string): string | undefined => (id.includes('~') 
  */
 export function documentId(...parts: readonly string[]): string {
   const id = parts.join('~');
-  if (id.length > documentIdBytes) throw malformed(`a document id of ${id.length} bytes is needed; at most ${documentIdBytes} are allowed`);
+  if (id.length > documentIdBytes)
+    throw malformed(
+      `a document id of ${id.length} bytes is needed; at most ${documentIdBytes} are allowed`,
+    );
   return id;
 }
 
 export const shards = 16;
 /** Queries of many processes can be spread over these (**wire**). */
-export const shardOf = (name: string): number => Number.parseInt(hash(name).slice(0, 2), 16) % shards;
+export const shardOf = (name: string): number =>
+  Number.parseInt(hash(name).slice(0, 2), 16) % shards;
 
 /** Pub/Sub's delivery count, which is available only with a dead-letter policy (**wire**). */
 export const deadAttempts = 'ptk-dead-attempts';

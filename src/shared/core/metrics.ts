@@ -6,51 +6,98 @@ export type Metric = {
   readonly bounds?: readonly number[];
 };
 
-/** Upper bounds of the buckets of `ptk.delay.lateness`: a message belongs to the first bound that is not below its lateness. */
+/**
+ * Upper bounds of the buckets of `ptk.delay.lateness`: a message belongs to the first bound that is
+ * not below its lateness.
+ */
 export const latenessBoundsMs: readonly number[] = [
-  ...[1, 2, 5, 10, 20, 50, 100, 200, 500],
-  ...[1_000, 2_000, 5_000, 10_000, 20_000, 30_000],
-  ...[60_000, 120_000, 300_000, 600_000, 1_800_000],
-  ...[3_600_000, 7_200_000, 21_600_000, 43_200_000, 86_400_000],
+  1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 60_000, 120_000,
+  300_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 21_600_000, 43_200_000, 86_400_000,
 ];
 
 /** Every metric of the toolkit; attributes hold names and reasons, never a key or a payload. */
 export const metrics = {
-  'ptk.dedup.handled': { kind: 'counter', about: 'Finished attempts, by `outcome`: processed, failed' },
+  'ptk.dedup.handled': {
+    kind: 'counter',
+    about: 'Finished attempts, by `outcome`: processed, failed',
+  },
   'ptk.dedup.duplicates': {
     kind: 'counter',
     about:
       'Duplicates, by `kind`: redelivery (by Pub/Sub), publisher_retry, hop (through a delay or dead letter), zombie (an attempt that outlived its lease)',
   },
-  'ptk.dedup.in_progress': { kind: 'counter', about: 'Deliveries that arrived while another attempt held their key' },
-  'ptk.dedup.conflicts': { kind: 'counter', about: 'Messages that reused a completed key with different content' },
-  'ptk.dedup.lease_lost': { kind: 'counter', about: 'Attempts whose key was taken over by another attempt' },
+  'ptk.dedup.in_progress': {
+    kind: 'counter',
+    about: 'Deliveries that arrived while another attempt held their key',
+  },
+  'ptk.dedup.conflicts': {
+    kind: 'counter',
+    about: 'Messages that reused a completed key with different content',
+  },
+  'ptk.dedup.lease_lost': {
+    kind: 'counter',
+    about: 'Attempts whose key was taken over by another attempt',
+  },
   'ptk.dedup.given_up': { kind: 'counter', about: 'Handlers that exceeded `maxRunMs`' },
-  'ptk.dedup.record_lost': { kind: 'counter', about: 'Records that the store lost while their handler was running' },
-  'ptk.dedup.abandoned': { kind: 'counter', about: 'Crashed attempts with external effects, by `decision`: done, run_again, escalated' },
+  'ptk.dedup.record_lost': {
+    kind: 'counter',
+    about: 'Records that the store lost while their handler was running',
+  },
+  'ptk.dedup.abandoned': {
+    kind: 'counter',
+    about: 'Crashed attempts with external effects, by `decision`: done, run_again, escalated',
+  },
   'ptk.dedup.unguarded': {
     kind: 'counter',
-    about: 'Messages handled without deduplication, because the store was down (`open`) or the key was missing',
+    about:
+      'Messages handled without deduplication, because the store was down (`open`) or the key was missing',
   },
-  'ptk.dedup.shadowed': { kind: 'counter', about: 'Messages that ran only because of shadow mode, by `reason`' },
-  'ptk.dedup.results_dropped': { kind: 'counter', about: 'Results that were not stored, by `reason`: size, form' },
-  'ptk.fifo.parked': { kind: 'counter', about: 'Messages parked until their turn, by `reason`: early, busy, blocked, epoch' },
-  'ptk.fifo.not_parked': { kind: 'counter', about: 'Messages that were nacked because they were too large to park' },
+  'ptk.dedup.shadowed': {
+    kind: 'counter',
+    about: 'Messages that ran only because of shadow mode, by `reason`',
+  },
+  'ptk.dedup.results_dropped': {
+    kind: 'counter',
+    about: 'Results that were not stored, by `reason`: size, form',
+  },
+  'ptk.fifo.parked': {
+    kind: 'counter',
+    about: 'Messages parked until their turn, by `reason`: early, busy, blocked, epoch',
+  },
+  'ptk.fifo.not_parked': {
+    kind: 'counter',
+    about: 'Messages that were nacked because they were too large to park',
+  },
   'ptk.fifo.blocked': {
     kind: 'counter',
-    about: 'Streams that became blocked, by `reason`: attempts (exhausted), epoch (a newer epoch arrived)',
+    about:
+      'Streams that became blocked, by `reason`: attempts (exhausted), epoch (a newer epoch arrived)',
   },
-  'ptk.fifo.lease_lost': { kind: 'counter', about: 'Messages whose stream was taken over while their handler was running' },
-  'ptk.fifo.gaps': { kind: 'counter', about: 'Times a sweep found a stream waiting for a missing sequence number' },
+  'ptk.fifo.lease_lost': {
+    kind: 'counter',
+    about: 'Messages whose stream was taken over while their handler was running',
+  },
+  'ptk.fifo.gaps': {
+    kind: 'counter',
+    about: 'Times a sweep found a stream waiting for a missing sequence number',
+  },
   'ptk.retries.stored': {
     kind: 'counter',
-    about: 'Deliveries stored for a later attempt and acked, by `reason`: failed, retry, queued (behind their ordering key)',
+    about:
+      'Deliveries stored for a later attempt and acked, by `reason`: failed, retry, queued (behind their ordering key)',
   },
-  'ptk.fifo.stuck': { kind: 'counter', about: 'Times a sweep found a stream whose next message has been retrying for too long' },
-  'ptk.fifo.skipped': { kind: 'counter', about: 'Gaps that a sweep skipped because their sequence numbers had no outbox entry' },
+  'ptk.fifo.stuck': {
+    kind: 'counter',
+    about: 'Times a sweep found a stream whose next message has been retrying for too long',
+  },
+  'ptk.fifo.skipped': {
+    kind: 'counter',
+    about: 'Gaps that a sweep skipped because their sequence numbers had no outbox entry',
+  },
   'ptk.dead_letters': {
     kind: 'counter',
-    about: 'Messages that became dead letters, by `reason`; `consumer` is empty for the release service',
+    about:
+      'Messages that became dead letters, by `reason`; `consumer` is empty for the release service',
   },
   'ptk.delay.lateness': {
     kind: 'histogram',
@@ -61,14 +108,22 @@ export const metrics = {
   },
   'ptk.delay.forged': {
     kind: 'counter',
-    about: 'Requests to the release service that did not come from a configured queue, by `reason`: header, queue, token',
+    about:
+      'Requests to the release service that did not come from a configured queue, by `reason`: header, queue, token',
   },
   'ptk.pull.extension_ended': {
     kind: 'counter',
     about: 'Deliveries whose ack deadline could no longer be extended, by `why`: time, refused',
   },
-  'ptk.pull.ack_failed': { kind: 'counter', about: 'Acks that an exactly-once subscription rejected' },
-  'ptk.store.duration': { kind: 'histogram', unit: 'ms', about: 'Duration of record store calls, by `call` and `outcome`' },
+  'ptk.pull.ack_failed': {
+    kind: 'counter',
+    about: 'Acks that an exactly-once subscription rejected',
+  },
+  'ptk.store.duration': {
+    kind: 'histogram',
+    unit: 'ms',
+    about: 'Duration of record store calls, by `call` and `outcome`',
+  },
 } as const satisfies Readonly<Record<string, Metric>>;
 
 export type MetricName = keyof typeof metrics;

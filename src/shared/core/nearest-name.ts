@@ -5,13 +5,23 @@ export function nearestName(name: string, known: readonly string[]): string | un
   const scored = known.map((candidate) => {
     const other = plain(candidate);
     const distance = editDistance(given, other);
-    const overlaps = Math.min(given.length, other.length) >= 3 && (other.includes(given) || given.includes(other));
-    return { candidate, distance, isNear: overlaps || distance <= Math.floor((Math.max(given.length, other.length) + 1) / 3) };
+    const overlaps =
+      Math.min(given.length, other.length) >= 3 && (other.includes(given) || given.includes(other));
+    return {
+      candidate,
+      distance,
+      isNear: overlaps || distance <= Math.floor((Math.max(given.length, other.length) + 1) / 3),
+    };
   });
-  return scored.filter(({ isNear }) => isNear).sort((one, other) => one.distance - other.distance)[0]?.candidate;
+  return scored
+    .filter(({ isNear }) => isNear)
+    .sort((one, other) => one.distance - other.distance)[0]?.candidate;
 }
 
-/** The names that an object does not set. Only these can have been misspelled: `topicOwner` next to `topic` is not a typo. */
+/**
+ * The names that an object does not set. Only these can have been misspelled: `topicOwner` next to
+ * `topic` is not a typo.
+ */
 export const unsetNames = (given: object, names: readonly string[]): string[] =>
   names.filter((name) => Reflect.get(given, name) === undefined);
 
@@ -21,7 +31,13 @@ function editDistance(from: string, to: string): number {
   for (let i = 0; i < from.length; i += 1) {
     const next = [i + 1];
     for (let j = 0; j < to.length; j += 1)
-      next.push(Math.min((row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1, (row[j] ?? 0) + (from[i] === to[j] ? 0 : 1)));
+      next.push(
+        Math.min(
+          (row[j + 1] ?? 0) + 1,
+          (next[j] ?? 0) + 1,
+          (row[j] ?? 0) + (from[i] === to[j] ? 0 : 1),
+        ),
+      );
     row = next;
   }
   return row[to.length] ?? 0;

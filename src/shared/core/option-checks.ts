@@ -5,13 +5,24 @@ import type { OptionTable } from './options.ts';
 import type { Warn } from './warn-once.ts';
 
 /** What one option may be. `must` completes "it must be …". */
-export type Rule = { readonly must: string; readonly accepts: (value: unknown) => boolean; readonly shape?: Shape };
-/** The options of a call. Declare one as `Shape<TheOptions>`, so that the compiler demands a rule for each new option. */
+export type Rule = {
+  readonly must: string;
+  readonly accepts: (value: unknown) => boolean;
+  readonly shape?: Shape;
+};
+/**
+ * The options of a call. Declare one as `Shape<TheOptions>`, so that the compiler demands a rule
+ * for each new option.
+ */
 export type Shape<Given = Record<string, unknown>> = { readonly [Name in keyof Given]-?: Rule };
-/** A sentence for each name or dotted path that is often tried here, but is spelled differently or belongs to another call. */
+/**
+ * A sentence for each name or dotted path that is often tried here, but is spelled differently or
+ * belongs to another call.
+ */
 export type Hints = Readonly<Record<string, string>>;
 
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null && !Array.isArray(value);
+const isObject = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
 const rule = (must: string, accepts: Rule['accepts']): Rule => ({ must, accepts });
 
 export const is = {
@@ -21,8 +32,10 @@ export const is = {
   boolean: rule('true or false', (value) => typeof value === 'boolean'),
   string: rule('a string', (value) => typeof value === 'string'),
   function: rule('a function', (value) => typeof value === 'function'),
-  matching: (pattern: RegExp, must: string) => rule(must, (value) => typeof value === 'string' && pattern.test(value)),
-  oneOf: (...values: readonly string[]) => rule(values.join(' or '), (value) => values.includes(value as string)),
+  matching: (pattern: RegExp, must: string) =>
+    rule(must, (value) => typeof value === 'string' && pattern.test(value)),
+  oneOf: (...values: readonly string[]) =>
+    rule(values.join(' or '), (value) => values.includes(value as string)),
   integer: (min: number, max = Number.MAX_SAFE_INTEGER) =>
     rule(
       `a whole number from ${min}${max < Number.MAX_SAFE_INTEGER ? ` to ${max}` : ''}`,
@@ -30,24 +43,42 @@ export const is = {
     ),
   /** A client, store or log, recognised by its members. */
   having: (must: string, ...members: readonly string[]) =>
-    rule(must, (value) => Object(value) === value && members.every((member) => Reflect.get(Object(value), member) !== undefined)),
-  listOf: (item: Rule) => rule(`an array, each item ${item.must}`, (value) => Array.isArray(value) && value.every(item.accepts)),
+    rule(
+      must,
+      (value) =>
+        Object(value) === value &&
+        members.every((member) => Reflect.get(Object(value), member) !== undefined),
+    ),
+  listOf: (item: Rule) =>
+    rule(
+      `an array, each item ${item.must}`,
+      (value) => Array.isArray(value) && value.every(item.accepts),
+    ),
   either: (...rules: readonly Rule[]) =>
-    rule(rules.map(({ must }) => must).join(', or '), (value) => rules.some(({ accepts }) => accepts(value))),
+    rule(rules.map(({ must }) => must).join(', or '), (value) =>
+      rules.some(({ accepts }) => accepts(value)),
+    ),
   /** Nested options. */
-  object: (shape: Shape): Rule => ({ must: `an object with any of ${Object.keys(shape).join(', ')}`, accepts: isObject, shape }),
+  object: (shape: Shape): Rule => ({
+    must: `an object with any of ${Object.keys(shape).join(', ')}`,
+    accepts: isObject,
+    shape,
+  }),
 };
 
 /** The rules of a table of numeric options. */
 export const shapeOf = (table: OptionTable): Shape =>
-  Object.fromEntries(Object.entries(table).map(([name, { min, max }]) => [name, is.integer(min, max)]));
+  Object.fromEntries(
+    Object.entries(table).map(([name, { min, max }]) => [name, is.integer(min, max)]),
+  );
 
 /**
  * Validates the options of a public call.
  * @param warn if given, an unknown name is only a warning, unless it looks misspelled or misplaced
  * @param lenientPath where `warn` applies, such as `release.`; by default at the top level
  * @returns a copy without the options that are `undefined` or `null`: both mean the default
- * @throws INVALID_SETTINGS for an unknown name, with the nearest known name or the place where it belongs; for a wrong value, with its limits
+ * @throws INVALID_SETTINGS for an unknown name, with the nearest known name or the place where it
+ * belongs; for a wrong value, with its limits
  * @example
  * const { force } = checkedOptions('streams.skip', how, { force: is.boolean });
  */
@@ -64,7 +95,13 @@ export function checkedOptions<Given extends object>(
       const isLenient = warn !== undefined && path === lenientPath;
       if (isLenient && Reflect.get(options, unknown) === undefined) continue;
       const known = Object.keys(rules);
-      const advice = adviceOn(path, unknown, isLenient ? unsetNames(options, known) : known, shape, hints);
+      const advice = adviceOn(
+        path,
+        unknown,
+        isLenient ? unsetNames(options, known) : known,
+        shape,
+        hints,
+      );
       const text = `${call} has no option ${path}${unknown.slice(0, 60)}; there are ${known.join(', ')}`;
       if (!isLenient || advice !== '') throw invalid(`${text}${advice}`);
       warn(`${text}. It is ignored; remove it`);
@@ -79,12 +116,19 @@ export function checkedOptions<Given extends object>(
   };
   if (given === undefined || given === null) return {} as Given;
   if (!isObject(given) || given instanceof Promise || given instanceof Date || given instanceof Map)
-    throw invalid(`${call} was given ${shown(given)} as its options; it must be ${is.object(shape).must}`);
+    throw invalid(
+      `${call} was given ${shown(given)} as its options; it must be ${is.object(shape).must}`,
+    );
   return copy(given, shape, '') as Given;
 }
 
 /** Validates one argument or option. @throws INVALID_SETTINGS with its name, value and limits */
-export function checkValue(call: string, name: string, value: unknown, { accepts, must }: Rule): void {
+export function checkValue(
+  call: string,
+  name: string,
+  value: unknown,
+  { accepts, must }: Rule,
+): void {
   if (!accepts(value)) throw invalid(`${call}: ${name} is ${shown(value)}; it must be ${must}`);
 }
 
@@ -97,14 +141,21 @@ function shown(value: unknown): string {
         .replace(/\?.+/s, '?…')
         .slice(0, 100),
     );
-  if (Array.isArray(value)) return `[${value.slice(0, 3).map((item) => (Array.isArray(item) ? describeType(item) : shown(item)))}]`;
+  if (Array.isArray(value))
+    return `[${value.slice(0, 3).map((item) => (Array.isArray(item) ? describeType(item) : shown(item)))}]`;
   if (typeof value === 'function') return 'a function';
   if (!isObject(value)) return String(value);
   const className: unknown = Object.getPrototypeOf(value)?.constructor?.name;
   return className && className !== 'Object' ? `an instance of ${className}` : 'an object';
 }
 
-function adviceOn(path: string, name: string, candidates: readonly string[], root: Shape, hints: Hints): string {
+function adviceOn(
+  path: string,
+  name: string,
+  candidates: readonly string[],
+  root: Shape,
+  hints: Hints,
+): string {
   if (path !== '' && Object.hasOwn(hints, path + name)) return `. ${hints[path + name]}`;
   const places = optionPathsOf(name, root);
   if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
@@ -115,5 +166,7 @@ function adviceOn(path: string, name: string, candidates: readonly string[], roo
 
 const optionPathsOf = (name: string, root: Shape): string[] => [
   ...(Object.hasOwn(root, name) ? [`the top level, { ${name} }`] : []),
-  ...Object.entries(root).flatMap(([outer, { shape }]) => (shape && Object.hasOwn(shape, name) ? [`${outer}.${name}`] : [])),
+  ...Object.entries(root).flatMap(([outer, { shape }]) =>
+    shape && Object.hasOwn(shape, name) ? [`${outer}.${name}`] : [],
+  ),
 ];

@@ -10,7 +10,9 @@ export type NumberOption = {
   readonly min: number;
   readonly max: number;
   readonly env: string;
-  /** A variable that sets this option for all features. The feature's own `env` takes precedence. */
+  /**
+   * A variable that sets this option for all features. The feature's own `env` takes precedence.
+   */
   readonly everyEnv?: string;
   readonly about: string;
 };
@@ -28,7 +30,9 @@ export const storeTimeout = (env: string) => ({
     'How long to wait for the store to respond or confirm a write before the message is nacked. Large payloads get this much time per 4 MB.',
 });
 
-/** Strips surrounding whitespace and one pair of quotes, as added by `echo`, editors or env files. */
+/**
+ * Strips surrounding whitespace and one pair of quotes, as added by `echo`, editors or env files.
+ */
 export function trimAndUnquote(text: string): string {
   const trimmed = text.trim();
   return (/^(["'])(.*)\1$/s.exec(trimmed)?.[2] ?? trimmed).trim();
@@ -45,20 +49,29 @@ export function readOptions<Table extends OptionTable>(
 ): Options<Table> {
   const values: Record<string, number> = {};
   for (const [name, option] of Object.entries(table)) {
-    const env = environment[option.env] === undefined && option.everyEnv ? option.everyEnv : option.env;
+    const env =
+      environment[option.env] === undefined && option.everyEnv ? option.everyEnv : option.env;
     const text = environment[env];
     const [source, value] =
-      explicit[name] !== undefined ? [name, explicit[name]] : text !== undefined ? [env, wholeNumber(text)] : [name, option.default];
+      explicit[name] !== undefined
+        ? [name, explicit[name]]
+        : text !== undefined
+          ? [env, wholeNumber(text)]
+          : [name, option.default];
     if (!Number.isInteger(value) || value < option.min || value > option.max) {
       const shown = explicit[name] ?? JSON.stringify(text);
-      throw invalid(`${source} is ${shown}; it must be a whole number from ${option.min} to ${option.max}`);
+      throw invalid(
+        `${source} is ${shown}; it must be a whole number from ${option.min} to ${option.max}`,
+      );
     }
     values[name] = value;
   }
   for (const name of Object.keys(explicit)) {
-    if (!Object.hasOwn(table, name)) throw invalid(`there is no option ${name}; there are ${Object.keys(table).join(', ')}`);
+    if (!Object.hasOwn(table, name))
+      throw invalid(`there is no option ${name}; there are ${Object.keys(table).join(', ')}`);
   }
   return values as Options<Table>;
 }
 
-const wholeNumber = (text: string): number => (/^\d{1,15}$/.test(trimAndUnquote(text)) ? Number(trimAndUnquote(text)) : Number.NaN);
+const wholeNumber = (text: string): number =>
+  /^\d{1,15}$/.test(trimAndUnquote(text)) ? Number(trimAndUnquote(text)) : Number.NaN;

@@ -4,13 +4,19 @@ import type { MetricName } from './metrics.ts';
 
 /** The toolkit's source of time. `system.clock` is the real clock. */
 export type Clock = {
-  /** Wall-clock time in ms since the Unix epoch. It is never compared with timestamps written by a store. */
+  /**
+   * Wall-clock time in ms since the Unix epoch. It is never compared with timestamps written by a
+   * store.
+   */
   nowMs(): number;
   /** Monotonic time in ms, used to track lease expiry locally. */
   monotonicMs(): number;
   /** Calls `run` once after the delay. Returns a function that cancels the timer. */
   after(delayMs: number, run: () => void): () => void;
-  /** Runs once the event loop has handled the input that is ready now. Without it, only requests of one microtask checkpoint share a call. */
+  /**
+   * Runs once the event loop has handled the input that is ready now. Without it, only requests of
+   * one microtask checkpoint share a call.
+   */
   afterTurn?(run: () => void): void;
 };
 
@@ -33,7 +39,10 @@ export type Log = {
 
 export type MetricAttributes = Readonly<Record<string, string>>;
 
-/** Receives metrics. As in OpenTelemetry, a counter adds `value` (1 by default) and a histogram records it. */
+/**
+ * Receives metrics. As in OpenTelemetry, a counter adds `value` (1 by default) and a histogram
+ * records it.
+ */
 export interface Meter {
   record(name: MetricName, attributes: MetricAttributes, value?: number): void;
 }
@@ -41,7 +50,10 @@ export interface Meter {
 /** An opaque record version. Two versions are equal only if they come from the same write. */
 export type Version = string;
 
-/** The fields that identify a write. Each write increases `rev`, so it always changes the record and `rev` works as a fencing token. */
+/**
+ * The fields that identify a write. Each write increases `rev`, so it always changes the record and
+ * `rev` works as a fencing token.
+ */
 export type Revised = {
   readonly rev: number;
   /** Empty if no run holds the key. `opId` then identifies the writer. */
@@ -49,29 +61,48 @@ export type Revised = {
   readonly opId?: string;
 };
 
-/** A stored record. `writtenAtMs` is the time of its last write and `nowMs` the time of this read, both by the store's clock. */
-export type Stored<R> = { readonly record: R; readonly version: Version; readonly writtenAtMs: number; readonly nowMs: number };
+/**
+ * A stored record. `writtenAtMs` is the time of its last write and `nowMs` the time of this read,
+ * both by the store's clock.
+ */
+export type Stored<R> = {
+  readonly record: R;
+  readonly version: Version;
+  readonly writtenAtMs: number;
+  readonly nowMs: number;
+};
 
-export type PutResult<R> = { readonly version: Version } | { readonly conflict: Stored<R> | undefined };
+export type PutResult<R> =
+  | { readonly version: Version }
+  | { readonly conflict: Stored<R> | undefined };
 
 /** Stores one record per key, with compare-and-set writes. */
 export interface RecordStore<R extends Revised> {
   /** Returns the stored record, even if it has expired. @throws STORE_UNAVAILABLE */
   get(key: string): Promise<Stored<R> | undefined>;
   /**
-   * Writes atomically if the stored version equals `expected`; `'absent'` requires that no record exists, not even an expired one. The
-   * record is retained for at least `keepMs`. A conflict returns the current record, or `undefined` if it has disappeared (eviction,
-   * failover), so that a run can distinguish data loss from a takeover.
-   * @throws STORE_UNAVAILABLE if the outcome is unknown: the write may have been applied, or may be applied later
+   * Writes atomically if the stored version equals `expected`; `'absent'` requires that no record
+   * exists, not even an expired one. The record is retained for at least `keepMs`. A conflict
+   * returns the current record, or `undefined` if it has disappeared (eviction, failover), so that
+   * a run can distinguish data loss from a takeover.
+   * @throws STORE_UNAVAILABLE if the outcome is unknown: the write may have been applied, or may be
+   * applied later
    */
-  put(key: string, record: R, expected: Version | 'absent', keepMs: number | 'forever'): Promise<PutResult<R>>;
+  put(
+    key: string,
+    record: R,
+    expected: Version | 'absent',
+    keepMs: number | 'forever',
+  ): Promise<PutResult<R>>;
 }
 
 /** Publishes to a topic, given by its short or full name. */
 export interface Publisher {
   /**
-   * Publishes the messages atomically and in order, in one request. Resolves to their ids once Pub/Sub has stored them.
-   * @throws REFUSED if the request can never succeed; SERVICE_UNAVAILABLE if the messages may or may not have been stored
+   * Publishes the messages atomically and in order, in one request. Resolves to their ids once
+   * Pub/Sub has stored them.
+   * @throws REFUSED if the request can never succeed; SERVICE_UNAVAILABLE if the messages may or
+   * may not have been stored
    */
   publish(topic: string, messages: readonly OutgoingMessage[]): Promise<readonly string[]>;
 }
@@ -84,7 +115,10 @@ export type CallerToken = { readonly audience: string; readonly account: string 
 /** A URL that takes POST requests. */
 export type TaskEndpoint = { readonly url: string; readonly token?: CallerToken | undefined };
 
-/** A task that posts its body to the release service, to another endpoint (`callTo`), or directly to a topic (`publishTo`). */
+/**
+ * A task that posts its body to the release service, to another endpoint (`callTo`), or directly to
+ * a topic (`publishTo`).
+ */
 export type Task = TaskName & {
   readonly scheduledForMs: number;
   readonly body: Uint8Array;
@@ -99,8 +133,8 @@ export type QueueState = 'running' | 'paused' | 'disabled' | 'missing';
 /** Dispatches tasks at their scheduled time, according to its own clock. */
 export interface Scheduler {
   /**
-   * The ledger's location, as `PROJECT/DATABASE/PREFIX`. Tasks carry it so that a release service with another ledger can report the
-   * mismatch.
+   * The ledger's location, as `PROJECT/DATABASE/PREFIX`. Tasks carry it so that a release service
+   * with another ledger can report the mismatch.
    */
   readonly ledgerLocation?: string;
   /**
@@ -127,35 +161,51 @@ export type PayloadRef = {
   readonly sha256: string;
 };
 
-/** Stores payloads that are too large for a task or document, for example in a Firestore collection or a bucket. */
+/**
+ * Stores payloads that are too large for a task or document, for example in a Firestore collection
+ * or a bucket.
+ */
 export interface PayloadStore {
   /**
-   * Stores a payload for at least `keepMs` and resolves once all of it is written. The call is idempotent.
+   * Stores a payload for at least `keepMs` and resolves once all of it is written. The call is
+   * idempotent.
    * @throws STORE_UNAVAILABLE, possibly after a partial write
    */
   put(ref: PayloadRef, bytes: Uint8Array, keepMs: number): Promise<void>;
-  /** Returns the payload, or `undefined` if it is missing or does not match the reference. @throws STORE_UNAVAILABLE */
+  /**
+   * Returns the payload, or `undefined` if it is missing or does not match the reference.
+   * @throws STORE_UNAVAILABLE
+   */
   get(ref: PayloadRef): Promise<Uint8Array | undefined>;
   /** Deletes the payload if it exists. @throws STORE_UNAVAILABLE */
   remove(ref: PayloadRef): Promise<void>;
 }
 
 /** A recurring schedule: a fixed interval or a cron pattern. */
-export type Recurrence = { readonly everyMs: number } | { readonly cron: string; readonly timeZone: string };
+export type Recurrence =
+  | { readonly everyMs: number }
+  | { readonly cron: string; readonly timeZone: string };
 
 /** Computes the occurrences of a recurring schedule. */
 export interface Calendar {
   /**
-   * Returns the first occurrence after `afterMs`, or `undefined` if there is none. Intervals (`everyMs`) are counted from `anchorMs`.
+   * Returns the first occurrence after `afterMs`, or `undefined` if there is none. Intervals
+   * (`everyMs`) are counted from `anchorMs`.
    * @throws MALFORMED_MESSAGE if the recurrence is invalid
    */
   next(recurrence: Recurrence, afterMs: number, anchorMs: number): number | undefined;
 }
 
-/** A destination for messages that cannot be handled. `publish` resolves once the dead letter is stored. */
+/**
+ * A destination for messages that cannot be handled. `publish` resolves once the dead letter is
+ * stored.
+ */
 export interface DeadLetters {
   publish(message: Message, verdict: DeadLetter): Promise<void>;
-  /** The key under which a message is stored if its verdict has none; `undefined` for the default key. */
+  /**
+   * The key under which a message is stored if its verdict has none; `undefined` for the default
+   * key.
+   */
   storedKeyOf?(message: Message): string | undefined;
 }
 
@@ -165,6 +215,9 @@ export type SweepPlaces = {
   readonly signal: AbortSignal;
   /** Runs the work once a slot is free. Skips it if the transport is closing. */
   inPlace(work: () => Promise<unknown>): Promise<void>;
-  /** False while the transport is paused or closing, and once a request is too old to start more work. */
+  /**
+   * False while the transport is paused or closing, and once a request is too old to start more
+   * work.
+   */
   mayBegin?(): boolean;
 };

@@ -3,7 +3,13 @@ import { errorCodeOf, malformed } from './errors.ts';
 import { checkParts } from './guards.ts';
 import { warnOfIgnored } from './ignored-members.ts';
 import { attribute, type OutgoingMessage } from './message.ts';
-import { bytesOf, checkedAttributes, checkedOrderingKey, refuseUnpublishable, typeNameOf } from './message-limits.ts';
+import {
+  bytesOf,
+  checkedAttributes,
+  checkedOrderingKey,
+  refuseUnpublishable,
+  typeNameOf,
+} from './message-limits.ts';
 import type { Publisher, System } from './ports.ts';
 
 /** A JSON-serializable value, including objects with a `toJSON` method. */
@@ -15,23 +21,35 @@ export type Draft = {
   readonly json?: undefined;
   readonly attributes?: Readonly<Record<string, string>>;
   readonly orderingKey?: string;
-  /** The idempotency key; random by default. Set it, for example to an order id, if you might publish again after an error. */
+  /**
+   * The idempotency key; random by default. Set it, for example to an order id, if you might
+   * publish again after an error.
+   */
   readonly key?: string;
-  /** The delivery time in ms since the Unix epoch. Retrying with the same time and `key` does not create a second delayed message. */
+  /**
+   * The delivery time in ms since the Unix epoch. Retrying with the same time and `key` does not
+   * create a second delayed message.
+   */
   readonly deliverAtMs?: number;
-  /** The delay in ms from when Pub/Sub accepts the message, regardless of the local clock. Each call creates a new delayed message. */
+  /**
+   * The delay in ms from when Pub/Sub accepts the message, regardless of the local clock. Each call
+   * creates a new delayed message.
+   */
   readonly delayMs?: number;
 };
 
 /** A draft whose payload is either `data` or `json`. */
-export type WithBody<D extends Draft> = D | (Omit<D, 'data' | 'json'> & { readonly data?: undefined; readonly json: Json });
+export type WithBody<D extends Draft> =
+  | D
+  | (Omit<D, 'data' | 'json'> & { readonly data?: undefined; readonly json: Json });
 
 /** Pub/Sub allows 100 attributes; the toolkit needs room for its own on every hop. */
 export const ownAttributes = 85;
 
 /**
- * Builds a message from a draft and assigns its key and due time. Call it once, before the first publish attempt, so that retries carry the
- * same values. Later changes to the draft have no effect.
+ * Builds a message from a draft and assigns its key and due time. Call it once, before the first
+ * publish attempt, so that retries carry the same values. Later changes to the draft have no
+ * effect.
  * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE
  * @example
  * const message = stamped({ key: 'order-17', json: { id: 17 } }, system);
@@ -42,25 +60,42 @@ export function stamped(draft: WithBody<Draft>, system: System): OutgoingMessage
   const nowMs = system.clock.nowMs();
   const message = drafted(draft, system, nowMs);
   const { [attribute.delayMs]: delay, [attribute.deliverAt]: deliverAt } = draft.attributes ?? {};
-  if (draft.delayMs === undefined && delay === undefined && !/^p/i.test(deliverAt ?? '')) return message;
-  return { ...message, attributes: { ...message.attributes, [attribute.delayFrom]: new Date(nowMs).toISOString() } };
+  if (draft.delayMs === undefined && delay === undefined && !/^p/i.test(deliverAt ?? ''))
+    return message;
+  return {
+    ...message,
+    attributes: { ...message.attributes, [attribute.delayFrom]: new Date(nowMs).toISOString() },
+  };
 }
 
-/** Like `stamped`, for a message that is stored now and published later. Its delay counts from now. */
-export function drafted(draft: WithBody<Draft>, { clock, randomId }: System, nowMs = clock.nowMs()): OutgoingMessage {
+/**
+ * Like `stamped`, for a message that is stored now and published later. Its delay counts from now.
+ */
+export function drafted(
+  draft: WithBody<Draft>,
+  { clock, randomId }: System,
+  nowMs = clock.nowMs(),
+): OutgoingMessage {
   const data = bodyOf(draft);
   const own = checkedAttributes(draft.attributes);
   const count = Object.keys(own).length;
-  if (count > ownAttributes) throw malformed(`the message has ${count} attributes; at most ${ownAttributes} are allowed`);
+  if (count > ownAttributes)
+    throw malformed(`the message has ${count} attributes; at most ${ownAttributes} are allowed`);
   const given = { ...own, ...dueAttributes(draft, nowMs) };
   const key = draft.key === undefined ? (given[attribute.key] ?? randomId()) : draft.key;
-  if (typeof key !== 'string') throw malformed(`key is of type ${typeNameOf(key)}; it must be a string`);
-  if (key.trim() === '' || !key.isWellFormed()) throw malformed('the key of the message is empty or not a well-formed string');
+  if (typeof key !== 'string')
+    throw malformed(`key is of type ${typeNameOf(key)}; it must be a string`);
+  if (key.trim() === '' || !key.isWellFormed())
+    throw malformed('the key of the message is empty or not a well-formed string');
   const due = dueOf({ attributes: given, publishTimeMs: nowMs });
   const { [attribute.delayMs]: _, [attribute.numberedOnce]: __, ...attributes } = given;
   const message = {
     data,
-    attributes: { ...attributes, [attribute.key]: key, ...(due && { [attribute.deliverAt]: new Date(due.dueAtMs).toISOString() }) },
+    attributes: {
+      ...attributes,
+      [attribute.key]: key,
+      ...(due && { [attribute.deliverAt]: new Date(due.dueAtMs).toISOString() }),
+    },
     ...checkedOrderingKey(draft.orderingKey),
   };
   refuseUnpublishable(message);
@@ -73,21 +108,31 @@ function bodyOf({ data, json }: WithBody<Draft>): Uint8Array {
   return bytesOf(jsonTextOf(json));
 }
 
-function dueAttributes({ deliverAtMs, delayMs }: Pick<Draft, 'deliverAtMs' | 'delayMs'>, nowMs: number): Record<string, string> {
-  if (deliverAtMs !== undefined && delayMs !== undefined) throw malformed('deliverAtMs and delayMs are both set');
+function dueAttributes(
+  { deliverAtMs, delayMs }: Pick<Draft, 'deliverAtMs' | 'delayMs'>,
+  nowMs: number,
+): Record<string, string> {
+  if (deliverAtMs !== undefined && delayMs !== undefined)
+    throw malformed('deliverAtMs and delayMs are both set');
   if (delayMs !== undefined) {
     // Also accept a numeric string, such as the value of an environment variable.
-    const isNumber = typeof delayMs === 'number' || (typeof delayMs === 'string' && /^\d/.test(delayMs));
-    if (!isNumber) throw malformed(`delayMs is of type ${typeNameOf(delayMs)}; it must be a number`);
+    const isNumber =
+      typeof delayMs === 'number' || (typeof delayMs === 'string' && /^\d/.test(delayMs));
+    if (!isNumber)
+      throw malformed(`delayMs is of type ${typeNameOf(delayMs)}; it must be a number`);
     return { [attribute.delayMs]: String(Math.ceil(delayMs)) };
   }
   if (deliverAtMs === undefined) return {};
-  return { [attribute.deliverAt]: new Date(dueTimestampOf({ at: deliverAtMs }, nowMs, 'deliverAtMs')).toISOString() };
+  return {
+    [attribute.deliverAt]: new Date(
+      dueTimestampOf({ at: deliverAtMs }, nowMs, 'deliverAtMs'),
+    ).toISOString(),
+  };
 }
 
 /**
- * Creates a function that publishes to one topic. `dedup` treats copies as one message, whether they come from the client's retries or from
- * your own retries with the same `key`.
+ * Creates a function that publishes to one topic. `dedup` treats copies as one message, whether
+ * they come from the client's retries or from your own retries with the same `key`.
  * @example
  * const publish = createPublisher({ publisher: pubsubPublisher(new PubSub(keepalive)), topic: 'orders', system });
  * await publish({ key: 'order-17', json: { id: 17 } });
@@ -105,31 +150,42 @@ export function createPublisher(parts: {
   };
 }
 
-/** Other object types lose their contents in JSON (a `Map`, a promise) or change their type (binary data). */
+/**
+ * Other object types lose their contents in JSON (a `Map`, a promise) or change their type (binary
+ * data).
+ */
 export const plainTypes = new Set(['Object', 'Array', 'Number', 'String', 'Boolean']);
 
 /**
- * Serializes a value, omitting `undefined` properties. Rejects anything else that JSON would silently drop or change.
+ * Serializes a value, omitting `undefined` properties. Rejects anything else that JSON would
+ * silently drop or change.
  * @throws MALFORMED_MESSAGE, without quoting the value
  */
 export function jsonTextOf(value: unknown): string {
   try {
-    return JSON.stringify(value, function (this: Readonly<Record<string, unknown>>, name, shown: unknown) {
-      const fault = faultOf(this[name], shown, Array.isArray(this));
-      if (fault !== undefined) throw malformed(`json holds ${fault}, which JSON cannot represent`);
-      return shown;
-    });
+    return JSON.stringify(
+      value,
+      function (this: Readonly<Record<string, unknown>>, name, shown: unknown) {
+        const fault = faultOf(this[name], shown, Array.isArray(this));
+        if (fault !== undefined)
+          throw malformed(`json holds ${fault}, which JSON cannot represent`);
+        return shown;
+      },
+    );
   } catch (error) {
     if (errorCodeOf(error)) throw error;
     // The original error message would reveal property names from the payload.
-    throw malformed('json cannot be serialized: it has a circular reference, is nested too deeply, or has a toJSON that throws');
+    throw malformed(
+      'json cannot be serialized: it has a circular reference, is nested too deeply, or has a toJSON that throws',
+    );
   }
 }
 
 /** @param shown the value after its `toJSON` method, if any, was applied */
 function faultOf(value: unknown, shown: unknown, isInList: boolean): string | undefined {
   if (shown === undefined) return isInList ? 'a list with undefined in it' : undefined;
-  if (typeof shown === 'number') return Number.isFinite(shown) ? undefined : 'a number that is not finite';
+  if (typeof shown === 'number')
+    return Number.isFinite(shown) ? undefined : 'a number that is not finite';
   if (shown === null) return typeNameOf(value) === 'Date' ? 'an invalid Date' : undefined;
   if (typeof shown === 'string' || typeof shown === 'boolean') return undefined;
   const type = ArrayBuffer.isView(value) ? typeNameOf(value) : typeNameOf(shown);

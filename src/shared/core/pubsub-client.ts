@@ -1,6 +1,7 @@
 /**
- * The members of a `@google-cloud/pubsub` `Subscription` that the toolkit uses. The type is structural because the class has private
- * members, which would exclude other versions or copies of the package.
+ * The members of a `@google-cloud/pubsub` `Subscription` that the toolkit uses. The type is
+ * structural because the class has private members, which would exclude other versions or copies of
+ * the package.
  */
 export type PulledSubscription = {
   readonly name: string;
@@ -13,7 +14,10 @@ export type PulledSubscription = {
 };
 
 /** The members of a `Subscription` that are needed to read its settings. */
-export type ReadSubscription = { readonly name: string; getMetadata(): Promise<readonly [SubscriptionMetadata, ...unknown[]]> };
+export type ReadSubscription = {
+  readonly name: string;
+  getMetadata(): Promise<readonly [SubscriptionMetadata, ...unknown[]]>;
+};
 
 type Maybe<T> = T | null | undefined;
 
@@ -24,13 +28,22 @@ export type SubscriptionMetadata = {
   readonly messageRetentionDuration?: unknown;
   readonly topicMessageRetentionDuration?: unknown;
   readonly retainAckedMessages?: Maybe<boolean>;
-  readonly deadLetterPolicy?: Maybe<{ readonly maxDeliveryAttempts?: Maybe<number>; readonly deadLetterTopic?: Maybe<string> }>;
-  readonly retryPolicy?: Maybe<{ readonly minimumBackoff?: unknown; readonly maximumBackoff?: unknown }>;
+  readonly deadLetterPolicy?: Maybe<{
+    readonly maxDeliveryAttempts?: Maybe<number>;
+    readonly deadLetterTopic?: Maybe<string>;
+  }>;
+  readonly retryPolicy?: Maybe<{
+    readonly minimumBackoff?: unknown;
+    readonly maximumBackoff?: unknown;
+  }>;
   readonly enableExactlyOnceDelivery?: Maybe<boolean>;
   readonly enableMessageOrdering?: Maybe<boolean>;
   readonly pushConfig?: Maybe<{
     readonly pushEndpoint?: Maybe<string>;
-    readonly oidcToken?: Maybe<{ readonly serviceAccountEmail?: Maybe<string>; readonly audience?: Maybe<string> }>;
+    readonly oidcToken?: Maybe<{
+      readonly serviceAccountEmail?: Maybe<string>;
+      readonly audience?: Maybe<string>;
+    }>;
     readonly noWrapper?: Maybe<{ readonly writeMetadata?: Maybe<boolean> }>;
   }>;
 };

@@ -3,8 +3,14 @@ import { errorCodeOf, ToolkitError } from './errors.ts';
 import type { Meter, RecordStore, Revised, Stored, System, Version } from './ports.ts';
 import { jittered, pause, waitAtMost, withTimeout } from './time.ts';
 
-export type StoreParts<R extends Revised> = { readonly store: RecordStore<R>; readonly system: System; readonly storeTimeoutMs: number };
-export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> };
+export type StoreParts<R extends Revised> = {
+  readonly store: RecordStore<R>;
+  readonly system: System;
+  readonly storeTimeoutMs: number;
+};
+export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & {
+  readonly store: Pick<RecordStore<R>, 'get'>;
+};
 /** `sentAtMs`: monotonic, before the first try was sent. */
 export type Settled<R> = { readonly sentAtMs: number } & (
   | { readonly kind: 'applied'; readonly version: Version }
@@ -12,9 +18,10 @@ export type Settled<R> = { readonly sentAtMs: number } & (
 );
 
 /**
- * Writes a record and determines the outcome (protocol 0.2). After an error or conflict it checks the stored record. If that is this write,
- * the write was applied. If it still has the expected version, the identical write is resent; at most one copy can apply. Otherwise the
- * write can never apply, and the caller must decide again.
+ * Writes a record and determines the outcome (protocol 0.2). After an error or conflict it checks
+ * the stored record. If that is this write, the write was applied. If it still has the expected
+ * version, the identical write is resent; at most one copy can apply. Otherwise the write can never
+ * apply, and the caller must decide again.
  * @throws STORE_UNAVAILABLE after `storeTimeoutMs`; the write may still be applied
  */
 export async function settledPut<R extends Revised>(
@@ -28,19 +35,30 @@ export async function settledPut<R extends Revised>(
   const asked = patient(parts);
   for (;;) {
     const result = await asked('put', () => parts.store.put(key, record, expected, keepMs));
-    if (result !== none && 'version' in result) return { kind: 'applied', version: result.version, sentAtMs };
+    if (result !== none && 'version' in result)
+      return { kind: 'applied', version: result.version, sentAtMs };
     const current = result === none ? await answered(asked, parts.store, key) : result.conflict;
     // Protection: a write whose response was lost is recognized.
-    if (current && isWrite(record, current.record)) return { kind: 'applied', version: current.version, sentAtMs };
+    if (current && isWrite(record, current.record))
+      return { kind: 'applied', version: current.version, sentAtMs };
     if ((current?.version ?? 'absent') !== expected) return { kind: 'lost', current, sentAtMs };
   }
 }
 
-/** Reads a record, retrying during an outage with a back-off shared by all callers. @throws STORE_UNAVAILABLE after `storeTimeoutMs` */
-export const getWithRetries = <R extends Revised>(parts: ReadingParts<R>, key: string): Promise<Stored<R> | undefined> =>
-  answered(patient(parts), parts.store, key);
+/**
+ * Reads a record, retrying during an outage with a back-off shared by all callers.
+ * @throws STORE_UNAVAILABLE after `storeTimeoutMs`
+ */
+export const getWithRetries = <R extends Revised>(
+  parts: ReadingParts<R>,
+  key: string,
+): Promise<Stored<R> | undefined> => answered(patient(parts), parts.store, key);
 
-async function answered<R extends Revised>(asked: Asked, store: Pick<RecordStore<R>, 'get'>, key: string) {
+async function answered<R extends Revised>(
+  asked: Asked,
+  store: Pick<RecordStore<R>, 'get'>,
+  key: string,
+) {
   for (;;) {
     const current = await asked('get', () => store.get(key));
     if (current !== none) return current;
@@ -51,7 +69,11 @@ const none = Symbol('no answer');
 type Asked = ReturnType<typeof patient>;
 
 /** Gives a series of store calls one shared deadline of `storeTimeoutMs`. */
-function patient({ store, system, storeTimeoutMs }: { readonly store: object } & Omit<StoreParts<Revised>, 'store'>) {
+function patient({
+  store,
+  system,
+  storeTimeoutMs,
+}: { readonly store: object } & Omit<StoreParts<Revised>, 'store'>) {
   const { clock } = system;
   const untilMs = clock.monotonicMs() + storeTimeoutMs;
   let unclear: unknown;
@@ -61,7 +83,13 @@ function patient({ store, system, storeTimeoutMs }: { readonly store: object } &
     const leftMs = untilMs - clock.monotonicMs();
     if (leftMs <= 0 && leads) recoveryOf(store).left();
     if (leftMs <= 0)
-      throw unclear ?? new ToolkitError('STORE_UNAVAILABLE', `the outcome of a write was still unknown after ${storeTimeoutMs} ms`);
+      throw (
+        unclear ??
+        new ToolkitError(
+          'STORE_UNAVAILABLE',
+          `the outcome of a write was still unknown after ${storeTimeoutMs} ms`,
+        )
+      );
     try {
       const answer = await withTimeout(clock, leftMs, 'STORE_UNAVAILABLE', what, call());
       recoveries.get(store)?.answered();
@@ -72,7 +100,11 @@ function patient({ store, system, storeTimeoutMs }: { readonly store: object } &
         throw error;
       }
       unclear ??= error;
-      leads = await recoveryOf(store).turn(system, Math.max(untilMs - clock.monotonicMs(), 0), leads);
+      leads = await recoveryOf(store).turn(
+        system,
+        Math.max(untilMs - clock.monotonicMs(), 0),
+        leads,
+      );
       return none;
     }
   };
@@ -83,13 +115,21 @@ function patient({ store, system, storeTimeoutMs }: { readonly store: object } &
 export const isWrite = ({ rev, runId, opId }: Revised, stored: Revised): boolean =>
   stored.rev === rev && stored.runId === runId && stored.opId === opId;
 
-/** Retries a failed write for up to one lease duration. @returns the last error if the write never succeeds */
-export async function retryFailedWrite(system: System, leaseMs: number, write: () => Promise<unknown>): Promise<unknown> {
+/**
+ * Retries a failed write for up to one lease duration.
+ * @returns the last error if the write never succeeds
+ */
+export async function retryFailedWrite(
+  system: System,
+  leaseMs: number,
+  write: () => Promise<unknown>,
+): Promise<unknown> {
   const untilMs = system.clock.monotonicMs() + leaseMs;
   for (;;) {
     await pause(system.clock, jittered(system, laterPauseMs));
     const [{ reason: error }] = (await Promise.allSettled([write()])) as [PromiseRejectedResult];
-    if (errorCodeOf(error) !== 'STORE_UNAVAILABLE' || system.clock.monotonicMs() >= untilMs) return error;
+    if (errorCodeOf(error) !== 'STORE_UNAVAILABLE' || system.clock.monotonicMs() >= untilMs)
+      return error;
   }
 }
 
@@ -99,11 +139,15 @@ const laterPauseMs = 500;
 export const settledGet = <R extends Revised>(
   { store, system, storeTimeoutMs }: ReadingParts<R>,
   key: string,
-): Promise<Stored<R> | undefined> => withTimeout(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'get', store.get(key));
+): Promise<Stored<R> | undefined> =>
+  withTimeout(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'get', store.get(key));
 
 const firstPauseMs = 50;
 const longestPauseMs = 2_000;
-/** How long a caller waits for another caller's probe before retrying itself, because the probe may hang. */
+/**
+ * How long a caller waits for another caller's probe before retrying itself, because the probe may
+ * hang.
+ */
 const patienceMs = 5_000;
 
 type Recovery = ReturnType<typeof createRecovery>;
@@ -117,13 +161,20 @@ function recoveryOf(store: object): Recovery {
   return known;
 }
 
-/** Coordinates retries after a store failure. One caller, the leader, probes with exponential back-off; a response wakes the others. */
+/**
+ * Coordinates retries after a store failure. One caller, the leader, probes with exponential
+ * back-off; a response wakes the others.
+ */
 function createRecovery() {
   let back = Promise.withResolvers<void>();
   let waits = 0;
   let isLed = false;
   return {
-    /** Resolves when the caller may retry. @param leads whether the caller is the leader @returns whether it is the leader from now on */
+    /**
+     * Resolves when the caller may retry.
+     * @param leads whether the caller is the leader
+     * @returns whether it is the leader from now on
+     */
     async turn(system: System, leftMs: number, leads: boolean): Promise<boolean> {
       if (isLed && !leads) {
         const waitMs = jittered(system, Math.min(patienceMs, leftMs));
@@ -149,15 +200,19 @@ function createRecovery() {
 }
 
 /**
- * A record's first revision: the time in microseconds since the Unix epoch. It exceeds every revision of a lost or deleted record with the
- * same key, because no record is written a million times per second. Handlers receive revisions as `fence`.
+ * A record's first revision: the time in microseconds since the Unix epoch. It exceeds every
+ * revision of a lost or deleted record with the same key, because no record is written a million
+ * times per second. Handlers receive revisions as `fence`.
  */
 export const firstRev = (nowMs: number): number => Math.max(Math.floor(nowMs * 1_000), 1);
 
 /** The format version of a stored record (**wire**). A missing field means format 1. */
 export type Formatted = { readonly v?: unknown };
 
-/** Records in other formats come from a newer version of the toolkit and must not be read, changed or deleted. */
+/**
+ * Records in other formats come from a newer version of the toolkit and must not be read, changed
+ * or deleted.
+ */
 export const isReadable = ({ v = 1 }: Formatted): boolean => v === 1;
 
 /** The error for a record in an unsupported format, or `undefined`. */
@@ -182,7 +237,11 @@ export function meteredStore<R extends Revised>(
   { clock }: Pick<System, 'clock'>,
 ): RecordStore<R> {
   if (!meter) return store;
-  const measured = async <T>(call: string, work: Promise<T>, outcomeOf: (result: T) => string): Promise<T> => {
+  const measured = async <T>(
+    call: string,
+    work: Promise<T>,
+    outcomeOf: (result: T) => string,
+  ): Promise<T> => {
     const startMs = clock.monotonicMs();
     let outcome = 'error';
     try {
@@ -196,6 +255,8 @@ export function meteredStore<R extends Revised>(
   return {
     get: (key) => measured('get', store.get(key), () => 'ok'),
     put: (key, record, expected, keepMs) =>
-      measured('put', store.put(key, record, expected, keepMs), (result) => ('version' in result ? 'ok' : 'conflict')),
+      measured('put', store.put(key, record, expected, keepMs), (result) =>
+        'version' in result ? 'ok' : 'conflict',
+      ),
   };
 }

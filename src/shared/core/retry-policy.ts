@@ -14,10 +14,15 @@ export const defaultBackOff: RetryPolicy = { attempts: 0, minMs: 1_000, maxMs: 6
 const jitter = 1.25;
 
 /**
- * Exponential back-off: `minMs`, doubled after each failure, plus up to 25% jitter, within the policy's limits.
+ * Exponential back-off: `minMs`, doubled after each failure, plus up to 25% jitter, within the
+ * policy's limits.
  * @param random from 0 to 1
  */
-export function backOffAfter({ minMs, maxMs }: RetryPolicy, failures: number, random: number): number {
+export function backOffAfter(
+  { minMs, maxMs }: RetryPolicy,
+  failures: number,
+  random: number,
+): number {
   // A policy that starts at 0 still grows.
   // Protection: the back-off doubles.
   const doubledMs = failures === 1 ? minMs : exponentialBackOff(failures - 1, Math.max(minMs, 1));
@@ -26,4 +31,5 @@ export function backOffAfter({ minMs, maxMs }: RetryPolicy, failures: number, ra
   return leastMs + (mostMs - leastMs) * random;
 }
 
-export const isFailure = (verdict: Verdict): boolean => verdict.kind === 'nack' && verdict.reason === 'failed';
+export const isFailure = (verdict: Verdict): boolean =>
+  verdict.kind === 'nack' && verdict.reason === 'failed';

@@ -1,11 +1,21 @@
 import { type BisectStep, bisect } from './bisect.ts';
 import type { Clock } from './ports.ts';
 
-/** The result of one request of a shared call. `alone`: it was not applied, and is to be sent in a call of its own. */
-export type SharedResult<Response> = { readonly response: Response } | { readonly error: unknown } | 'alone';
+/**
+ * The result of one request of a shared call. `alone`: it was not applied, and is to be sent in a
+ * call of its own.
+ */
+export type SharedResult<Response> =
+  | { readonly response: Response }
+  | { readonly error: unknown }
+  | 'alone';
 
 /** A request's share of a call's limits. Requests with a common id never share a call. */
-type RequestSize = { readonly items: number; readonly bytes: number; readonly ids?: readonly string[] };
+type RequestSize = {
+  readonly items: number;
+  readonly bytes: number;
+  readonly ids?: readonly string[];
+};
 
 export type SharingClock = Pick<Clock, 'nowMs'> & Partial<Pick<Clock, 'after' | 'afterTurn'>>;
 
@@ -16,24 +26,35 @@ export type SharedCallParts<Request, Response> = {
   sendAlone(request: Request): Promise<Response>;
   /** @returns one result for each request, in their order */
   sendTogether(requests: readonly Request[]): Promise<readonly SharedResult<Response>[]>;
-  /** Whether an error of a whole call may be due to one request, and nothing was applied. Such a call is bisected; any other error fails all requests. */
+  /**
+   * Whether an error of a whole call may be due to one request, and nothing was applied. Such a
+   * call is bisected; any other error fails all requests.
+   */
   isDueToOne(error: unknown): boolean;
-  /** Only for requests that may be applied twice: when a shared call takes this long, each request is also sent alone, so that a slow one holds up no other. */
+  /**
+   * Only for requests that may be applied twice: when a shared call takes this long, each request
+   * is also sent alone, so that a slow one holds up no other.
+   */
   readonly resendAfterMs?: number;
 };
 
 /**
- * Sends the requests of one turn of the event loop in as few calls as the limits allow. No request waits for a timer or for an earlier call: a lone
- * request is sent at once, and the busier the process is, the longer a turn takes and the more requests share a call.
+ * Sends the requests of one turn of the event loop in as few calls as the limits allow. No request
+ * waits for a timer or for an earlier call: a lone request is sent at once, and the busier the
+ * process is, the longer a turn takes and the more requests share a call.
  */
-export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Response>): (request: Request) => Promise<Response> {
+export function shareCalls<Request, Response>(
+  parts: SharedCallParts<Request, Response>,
+): (request: Request) => Promise<Response> {
   type Waiting = PromiseWithResolvers<Response> & { readonly request: Request };
   const { clock, resendAfterMs } = parts;
   let gathered: Waiting[] = [];
 
-  const afterTurn = (run: () => void) => (clock.afterTurn ? clock.afterTurn(run) : void Promise.resolve().then(run));
+  const afterTurn = (run: () => void) =>
+    clock.afterTurn ? clock.afterTurn(run) : void Promise.resolve().then(run);
   const callAlone = async ({ request }: Waiting) => parts.sendAlone(request);
-  const sendAlone = (waiting: Waiting): void => void callAlone(waiting).then(waiting.resolve, waiting.reject);
+  const sendAlone = (waiting: Waiting): void =>
+    void callAlone(waiting).then(waiting.resolve, waiting.reject);
 
   const send = async (call: readonly Waiting[]): Promise<BisectStep> => {
     if (call.length < 2) {
@@ -45,14 +66,20 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
     const resend = () => {
       if (state === 'ended') return;
       state = 'resent';
-      // A transient failure of the resent copy is not final, because the shared call may still succeed.
+      // A transient failure of the resent copy is not final, because the shared call may still
+      // succeed.
       for (const waiting of call)
         callAlone(waiting).then(waiting.resolve, (error: unknown) =>
-          parts.isDueToOne(error) ? waiting.reject(error) : ended.promise.then(() => waiting.reject(error)),
+          parts.isDueToOne(error)
+            ? waiting.reject(error)
+            : ended.promise.then(() => waiting.reject(error)),
         );
     };
     // After a pause of the process, the response may be ready when the timer fires.
-    const cancel = resendAfterMs === undefined ? undefined : clock.after?.(resendAfterMs, () => afterTurn(resend));
+    const cancel =
+      resendAfterMs === undefined
+        ? undefined
+        : clock.after?.(resendAfterMs, () => afterTurn(resend));
     try {
       const results = await parts.sendTogether(call.map(({ request }) => request));
       call.forEach((waiting, index) => {
@@ -78,8 +105,10 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
   const flush = () => {
     const all = gathered;
     gathered = [];
-    const calls = all.length === 1 ? [all] : callsOf(all, ({ request }) => parts.sizeOf(request), parts.limits);
-    for (const call of calls) void (call.length > 1 ? bisect(call, send, 'concurrent') : send(call));
+    const calls =
+      all.length === 1 ? [all] : callsOf(all, ({ request }) => parts.sizeOf(request), parts.limits);
+    for (const call of calls)
+      void (call.length > 1 ? bisect(call, send, 'concurrent') : send(call));
   };
 
   return (request) => {
@@ -90,13 +119,24 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
 }
 
 /** Cuts requests into calls, in their order. A request above the limits gets a call of its own. */
-function callsOf<T>(all: readonly T[], sizeOf: (one: T) => RequestSize, limits: Pick<RequestSize, 'items' | 'bytes'>): T[][] {
+function callsOf<T>(
+  all: readonly T[],
+  sizeOf: (one: T) => RequestSize,
+  limits: Pick<RequestSize, 'items' | 'bytes'>,
+): T[][] {
   const calls: T[][] = [];
-  let last: { readonly call: T[]; items: number; bytes: number; readonly ids: Set<string> } | undefined;
+  let last:
+    | { readonly call: T[]; items: number; bytes: number; readonly ids: Set<string> }
+    | undefined;
   for (const one of all) {
     const { items, bytes, ids = [] } = sizeOf(one);
     const taken = last?.ids;
-    if (!last || last.items + items > limits.items || last.bytes + bytes > limits.bytes || ids.some((id) => taken?.has(id))) {
+    if (
+      !last ||
+      last.items + items > limits.items ||
+      last.bytes + bytes > limits.bytes ||
+      ids.some((id) => taken?.has(id))
+    ) {
       last = { call: [], items: 0, bytes: 0, ids: new Set() };
       calls.push(last.call);
     }

@@ -3,7 +3,10 @@ import { clearImmediate, setImmediate } from 'node:timers';
 import { ToolkitError } from './errors.ts';
 import type { Clock, System } from './ports.ts';
 
-/** Ids are a lazily created per-process UUID plus a counter, which is as unique as a new UUID and cheaper. */
+/**
+ * Ids are a lazily created per-process UUID plus a counter, which is as unique as a new UUID and
+ * cheaper.
+ */
 let processId: string | undefined;
 let ids = 0;
 
@@ -32,8 +35,9 @@ export const system: System = {
 };
 
 /**
- * No new work starts in a request older than 30 s, because Cloud Functions ends requests after 60 s by default and freezes running code.
- * Otherwise a long backlog would interrupt and repeat one message every minute. Pull subscribers have no such limit.
+ * No new work starts in a request older than 30 s, because Cloud Functions ends requests after 60 s
+ * by default and freezes running code. Otherwise a long backlog would interrupt and repeat one
+ * message every minute. Pull subscribers have no such limit.
  */
 export const requestRunMs = 30_000;
 
@@ -43,23 +47,39 @@ export function requestTimeLimit(clock: Clock): () => boolean {
   return () => clock.monotonicMs() < untilMs;
 }
 
-/** Replaces the wall clock with the store's, if available. Timestamps that are compared across machines must come from one clock. */
-export function withStoreClock({ nowMs }: { readonly nowMs?: () => number }, system: System): System {
+/**
+ * Replaces the wall clock with the store's, if available. Timestamps that are compared across
+ * machines must come from one clock.
+ */
+export function withStoreClock(
+  { nowMs }: { readonly nowMs?: () => number },
+  system: System,
+): System {
   if (!nowMs) return system;
   const { clock } = system;
   return {
-    clock: { nowMs, monotonicMs: () => clock.monotonicMs(), after: (delayMs, run) => clock.after(delayMs, run) },
+    clock: {
+      nowMs,
+      monotonicMs: () => clock.monotonicMs(),
+      after: (delayMs, run) => clock.after(delayMs, run),
+    },
     randomId: () => system.randomId(),
     random: () => system.random(),
   };
 }
 
-export const pause = (clock: Clock, delayMs: number): Promise<void> => new Promise((resolve) => void clock.after(delayMs, resolve));
+export const pause = (clock: Clock, delayMs: number): Promise<void> =>
+  new Promise((resolve) => void clock.after(delayMs, resolve));
 
 /** A random delay from 50% to 100% of `delayMs`, so that competing callers do not collide again. */
-export const jittered = (system: Pick<System, 'random'>, delayMs: number): number => delayMs * (0.5 + system.random() / 2);
+export const jittered = (system: Pick<System, 'random'>, delayMs: number): number =>
+  delayMs * (0.5 + system.random() / 2);
 
-/** Applies a timeout to a promise. The work is not cancelled, so its outcome is unknown after a timeout. @throws the given code */
+/**
+ * Applies a timeout to a promise. The work is not cancelled, so its outcome is unknown after a
+ * timeout.
+ * @throws the given code
+ */
 export function withTimeout<T>(
   clock: Clock,
   timeoutMs: number,
@@ -76,11 +96,20 @@ export function withTimeout<T>(
 }
 
 /** Waits until the work has ended or the time is up. It never rejects. */
-export const waitAtMost = (clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<unknown> =>
+export const waitAtMost = (
+  clock: Clock,
+  timeoutMs: number,
+  work: Promise<unknown>,
+): Promise<unknown> =>
   withTimeout(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'the work', work).catch(() => {});
 
 /** Applies a timeout to each item of a store's async iterable. */
-async function* eachWithTimeout<T>(clock: Clock, timeoutMs: number, what: string, items: AsyncIterable<T>): AsyncGenerator<T, void> {
+async function* eachWithTimeout<T>(
+  clock: Clock,
+  timeoutMs: number,
+  what: string,
+  items: AsyncIterable<T>,
+): AsyncGenerator<T, void> {
   const iterator = items[Symbol.asyncIterator]();
   for (;;) {
     const next = await withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', what, iterator.next());
@@ -90,8 +119,8 @@ async function* eachWithTimeout<T>(clock: Clock, timeoutMs: number, what: string
 }
 
 /**
- * Wraps a store so that calls fail with STORE_UNAVAILABLE after a timeout, without being cancelled. `get` and `put` are exempt, because
- * `settledGet` and `settledPut` have their own timeouts.
+ * Wraps a store so that calls fail with STORE_UNAVAILABLE after a timeout, without being cancelled.
+ * `get` and `put` are exempt, because `settledGet` and `settledPut` have their own timeouts.
  */
 export function withStoreTimeouts<S extends object>(store: S, clock: Clock, timeoutMs: number): S {
   // The target is an empty object, because a proxy cannot override the properties of a frozen one.
@@ -105,16 +134,25 @@ export function withStoreTimeouts<S extends object>(store: S, clock: Clock, time
         if (name === 'get' || name === 'put') return answer;
         // A custom store may return a non-native promise.
         if (typeof Object(answer).then === 'function')
-          return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', String(name), Promise.resolve(answer));
+          return withTimeout(
+            clock,
+            timeoutMs,
+            'STORE_UNAVAILABLE',
+            String(name),
+            Promise.resolve(answer),
+          );
         const isList = Symbol.asyncIterator in Object(answer);
-        return isList ? eachWithTimeout(clock, timeoutMs, String(name), answer as AsyncIterable<unknown>) : answer;
+        return isList
+          ? eachWithTimeout(clock, timeoutMs, String(name), answer as AsyncIterable<unknown>)
+          : answer;
       };
     },
   });
 }
 
 /**
- * Processes up to `most` items concurrently. Starts no more after a failure or once `mayContinue` returns false.
+ * Processes up to `most` items concurrently. Starts no more after a failure or once `mayContinue`
+ * returns false.
  * @throws the first error
  */
 export async function forEachConcurrently<T>(
@@ -127,7 +165,8 @@ export async function forEachConcurrently<T>(
   const failures: unknown[] = [];
   for await (const item of items) {
     if (failures.length > 0 || !mayContinue()) break;
-    // Catch immediately: a rejection while the loop awaits the next item would be unhandled and end the process.
+    // Catch immediately: a rejection while the loop awaits the next item would be unhandled and end
+    // the process.
     const one = work(item)
       .catch((error: unknown) => void failures.push(error))
       .finally(() => atWork.delete(one));

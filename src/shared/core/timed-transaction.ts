@@ -2,8 +2,9 @@ import { ToolkitError } from './errors.ts';
 import type { Clock } from './ports.ts';
 
 /**
- * Applies a timeout to the store's part of a transaction, before and after `work`, but not to `work` itself. `work` never starts after a
- * timeout. The first timeout is extended while the store is busy with other handlers.
+ * Applies a timeout to the store's part of a transaction, before and after `work`, but not to
+ * `work` itself. `work` never starts after a timeout. The first timeout is extended while the store
+ * is busy with other handlers.
  * @throws STORE_UNAVAILABLE, in which case the commit may have been applied
  */
 export function timedTransaction<Given extends readonly unknown[], Writes, Outcome>(
@@ -23,7 +24,12 @@ export function timedTransaction<Given extends readonly unknown[], Writes, Outco
           return;
         }
         isOver = true;
-        reject(new ToolkitError('STORE_UNAVAILABLE', `the transaction gave no answer within ${timeoutMs} ms`));
+        reject(
+          new ToolkitError(
+            'STORE_UNAVAILABLE',
+            `the transaction gave no answer within ${timeoutMs} ms`,
+          ),
+        );
       });
     let cancel = watch();
     const inTime = async (...given: Given) => {

@@ -6,10 +6,16 @@ export type Warn = (text: string) => void;
 const maxWarnings = 100;
 const warnedByLog = new WeakMap<object, Set<string>>();
 
-const nodeWarnings: Pick<Log, 'warn'> = { warn: (_, text) => process.emitWarning(text, { code: 'PTK_IGNORED_OPTION' }) };
+const nodeWarnings: Pick<Log, 'warn'> = {
+  warn: (_, text) => process.emitWarning(text, { code: 'PTK_IGNORED_OPTION' }),
+};
 
 /** Logs each distinct text once per log. Without a log, it emits a Node process warning. */
-export function warnOnce(log: Pick<Log, 'warn'> | undefined, text: string, fields: Parameters<Log['warn']>[0] = {}): void {
+export function warnOnce(
+  log: Pick<Log, 'warn'> | undefined,
+  text: string,
+  fields: Parameters<Log['warn']>[0] = {},
+): void {
   const output = typeof log?.warn === 'function' ? log : nodeWarnings;
   const warned = warnedByLog.get(output) ?? new Set();
   warnedByLog.set(output, warned);

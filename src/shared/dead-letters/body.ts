@@ -6,7 +6,10 @@ import { isDeadLetterId } from './decide.ts';
 import { loadMessage } from './messages.ts';
 import type { DeadLetterStore } from './store.ts';
 
-/** The message of a dead letter; `undefined` if it is no longer stored. @throws STORE_UNAVAILABLE */
+/**
+ * The message of a dead letter; `undefined` if it is no longer stored.
+ * @throws STORE_UNAVAILABLE
+ */
 export async function readDeadLetterBody(
   store: { readonly deadLetters: DeadLetterStore; readonly payloads: PayloadStore },
   id: string,

@@ -21,7 +21,10 @@ export type StoredDeadLetter<M = Message> = {
   readonly id: string;
   /** The deduplication key. */
   readonly key: string;
-  /** `consumer` and `subscription` are empty for a delayed message that could not be published, or an import that does not name them. */
+  /**
+   * `consumer` and `subscription` are empty for a delayed message that could not be published, or
+   * an import that does not name them.
+   */
   readonly consumer: string;
   readonly subscription: string;
   readonly stream?: string;
@@ -31,7 +34,10 @@ export type StoredDeadLetter<M = Message> = {
   readonly detail: string;
   /** How many times the handler ran, including retries; 0 if it never ran. */
   readonly attempts: number;
-  /** The last error of its handler: class, code, the codes of its causes, and where it was thrown; with `errorDetails` also its message and stack. */
+  /**
+   * The last error of its handler: class, code, the codes of its causes, and where it was thrown;
+   * with `errorDetails` also its message and stack.
+   */
   readonly error?: Failure & { readonly causes: readonly string[] };
   /** When the message was first dead-lettered. */
   readonly firstDeadAt: Date;
@@ -45,10 +51,14 @@ export type StoredDeadLetter<M = Message> = {
 /** The state that one command keeps across dead letters. */
 export type Retrier = {
   /**
-   * The service that runs a retry, on the dead letter's subscription or its replacement; `undefined` if the message must be republished.
+   * The service that runs a retry, on the dead letter's subscription or its replacement;
+   * `undefined` if the message must be republished.
    */
   ownerOf(letter: DeadLetterRecord): Promise<RetryOwner | undefined>;
-  /** Republishes a dead letter as `redrive --as accept-new` does. @returns the reason if that is not possible */
+  /**
+   * Republishes a dead letter as `redrive --as accept-new` does.
+   * @returns the reason if that is not possible
+   */
   redrive(info: DeadLetterInfo, letter: DeadLetterRecord): Promise<string | undefined>;
 };
 
@@ -63,7 +73,8 @@ type CommandParts = DeadLetterParts & {
 export type DeadLetterAction = 'retry' | 'discard';
 
 /**
- * `requested`: its service will run it. `published`: it was republished. `left`: it is still a dead letter, or was claimed concurrently.
+ * `requested`: its service will run it. `published`: it was republished. `left`: it is still a dead
+ * letter, or was claimed concurrently.
  */
 export type DeadLetterCommandResult =
   | { readonly kind: 'requested' | 'published' | 'discarded' }
@@ -72,10 +83,15 @@ export type DeadLetterCommandResult =
 export type DeadLetterCommandWork = {
   /** With `rev`, only a record that still has this revision. */
   readonly of: (DeadLetterSelection & { readonly rev?: number | undefined }) | GroupRange;
-  /** Selects only dead letters last written by `untilMs` on the store's clock. Each is tagged with `id`, so a batch is safe to repeat. */
+  /**
+   * Selects only dead letters last written by `untilMs` on the store's clock. Each is tagged with
+   * `id`, so a batch is safe to repeat.
+   */
   readonly batch?: { readonly id: string; readonly untilMs: number } | undefined;
   readonly limit?: number | undefined;
-  readonly onResult?: ((letter: ListedDeadLetter, result: DeadLetterCommandResult) => void) | undefined;
+  readonly onResult?:
+    | ((letter: ListedDeadLetter, result: DeadLetterCommandResult) => void)
+    | undefined;
 };
 
 type Act = (seen: ListedDeadLetter, batch: string) => Promise<DeadLetterCommandResult>;
@@ -83,11 +99,18 @@ type Act = (seen: ListedDeadLetter, batch: string) => Promise<DeadLetterCommandR
 const writesAtOnce = 20;
 const taken: DeadLetterCommandResult = { kind: 'left', why: alreadyClaimedReason };
 
-/** Lists, counts, retries and discards dead letters. Every call throws STORE_UNAVAILABLE, and may then be repeated. */
+/**
+ * Lists, counts, retries and discards dead letters. Every call throws STORE_UNAVAILABLE, and may
+ * then be repeated.
+ */
 export function createDeadLetterCommands(parts: CommandParts) {
   const { store, payloads, log } = parts;
 
-  const publish = async (seen: ListedDeadLetter, batch: string, { redrive }: Retrier): Promise<DeadLetterCommandResult> => {
+  const publish = async (
+    seen: ListedDeadLetter,
+    batch: string,
+    { redrive }: Retrier,
+  ): Promise<DeadLetterCommandResult> => {
     const { id, record: letter } = seen;
     const endHold = await lockDeadLetter(parts, seen, batch);
     if (!endHold) return taken;
@@ -102,7 +125,10 @@ export function createDeadLetterCommands(parts: CommandParts) {
       await endHold(why === undefined);
     }
     if (why === undefined) return { kind: 'published' };
-    log.warn({ id, key: letter.key, reason: why }, 'dead letter not retried; it stays in the store');
+    log.warn(
+      { id, key: letter.key, reason: why },
+      'dead letter not retried; it stays in the store',
+    );
     return { kind: 'left', why };
   };
 
@@ -112,7 +138,14 @@ export function createDeadLetterCommands(parts: CommandParts) {
       await extendBody(payloads, seen.record);
       const owner = isOfRelease(seen.record) ? undefined : await retrier.ownerOf(seen.record);
       if (!owner) return publish(seen, batch, retrier);
-      if (!(await updateDeadLetter(parts, seen, (current) => ({ ...retryRequested(current), ...owner, batch })))) return taken;
+      if (
+        !(await updateDeadLetter(parts, seen, (current) => ({
+          ...retryRequested(current),
+          ...owner,
+          batch,
+        })))
+      )
+        return taken;
       await parts.onRequested(owner);
       return { kind: 'requested' };
     };
@@ -120,9 +153,15 @@ export function createDeadLetterCommands(parts: CommandParts) {
 
   // Protection: a discarded dead letter does not run.
   const discard: Act = async (seen, batch) =>
-    (await updateDeadLetter(parts, seen, ({ record }) => ({ ...closed(record), batch }))) ? { kind: 'discarded' } : taken;
+    (await updateDeadLetter(parts, seen, ({ record }) => ({ ...closed(record), batch })))
+      ? { kind: 'discarded' }
+      : taken;
 
-  async function* chosen({ of, batch, limit = Number.POSITIVE_INFINITY }: DeadLetterCommandWork): AsyncGenerator<ListedDeadLetter> {
+  async function* chosen({
+    of,
+    batch,
+    limit = Number.POSITIVE_INFINITY,
+  }: DeadLetterCommandWork): AsyncGenerator<ListedDeadLetter> {
     const all = 'group' in of ? ofGroup(parts, parts.inspect, of) : selected(parts, of);
     const rev = 'rev' in of ? of.rev : undefined;
     let count = 0;
@@ -136,13 +175,18 @@ export function createDeadLetterCommands(parts: CommandParts) {
   /** @returns how many it retried or discarded */
   const work = async (verb: DeadLetterAction, given: DeadLetterCommandWork): Promise<number> => {
     const act = verb === 'retry' ? retrying() : discard;
-    /** The last dead letter in progress per stream, ordering key or key. Retries must be requested in order. */
+    /**
+     * The last dead letter in progress per stream, ordering key or key. Retries must be requested
+     * in order.
+     */
     const turns = new Map<string, Promise<DeadLetterCommandResult>>();
     let count = 0;
     const one = async (seen: ListedDeadLetter) => {
       const { consumer, key } = seen.record;
       const queue = queueNameOf(seen.record) || key;
-      const turn = (turns.get(queue) ?? Promise.resolve()).then(() => act(seen, given.batch?.id ?? ''));
+      const turn = (turns.get(queue) ?? Promise.resolve()).then(() =>
+        act(seen, given.batch?.id ?? ''),
+      );
       turns.set(queue, turn);
       const result = await turn;
       if (turns.get(queue) === turn) turns.delete(queue);
@@ -155,25 +199,43 @@ export function createDeadLetterCommands(parts: CommandParts) {
         verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator',
       );
     };
-    await forEachConcurrently(writesAtOnce, verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given), one);
+    await forEachConcurrently(
+      writesAtOnce,
+      verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given),
+      one,
+    );
     return count;
   };
 
   return {
     async *list(selection: DeadLetterSelection): AsyncGenerator<StoredDeadLetter> {
       for await (const { id, record } of selected(parts, selection))
-        if (record.message) yield described(id, record, await loadMessage(payloads, record.message));
+        if (record.message)
+          yield described(id, record, await loadMessage(payloads, record.message));
     },
     count: async (selection: DeadLetterSelection): Promise<number> =>
-      selection.id === undefined ? store.count(selection.query) : Number(!(await selected(parts, selection).next()).done),
+      selection.id === undefined
+        ? store.count(selection.query)
+        : Number(!(await selected(parts, selection).next()).done),
     work,
   };
 }
 
-function described(id: string, record: DeadLetterRecord, { message, isWhole }: Loaded): StoredDeadLetter {
+function described(
+  id: string,
+  record: DeadLetterRecord,
+  { message, isWhole }: Loaded,
+): StoredDeadLetter {
   const { key, consumer, subscription, stream, seq, reason, detail, attempts, failure } = record;
   return {
-    ...{ id, key, consumer, subscription, reason, detail, attempts, message: asOriginal(record, message) },
+    id,
+    key,
+    consumer,
+    subscription,
+    reason,
+    detail,
+    attempts,
+    message: asOriginal(record, message),
     ...(stream !== '' && { stream, sequence: seq }),
     ...(failure && { error: { ...failure, causes: failure.causes ?? [] } }),
     firstDeadAt: new Date(record.firstDeadAtMs),

@@ -10,11 +10,19 @@ import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
 
 type Current = Stored<DeadLetterRecord>;
 
-/** The same for every copy of a message that one consumer receives on one subscription (**wire**). */
+/**
+ * The same for every copy of a message that one consumer receives on one subscription (**wire**).
+ */
 export function deadLetterIdOf({ consumer, subscription }: RetryOwner, message: Message): string {
-  const place = [attribute.stream, attribute.epoch, attribute.sequence, attribute.target].map((name) => message.attributes[name] ?? '');
+  const place = [attribute.stream, attribute.epoch, attribute.sequence, attribute.target].map(
+    (name) => message.attributes[name] ?? '',
+  );
   const sender = message.attributes[attribute.sender] ?? [];
-  return hash(JSON.stringify([consumer, subscription, keyOrIdOf(message), fingerprintOf(message), ...place].concat(sender))).slice(0, 32);
+  return hash(
+    JSON.stringify(
+      [consumer, subscription, keyOrIdOf(message), fingerprintOf(message), ...place].concat(sender),
+    ),
+  ).slice(0, 32);
 }
 
 export const isDeadLetterId = (id: string): boolean => /^[\da-f]{32}$/.test(id);
@@ -26,8 +34,10 @@ export type NewDeadLetter = Omit<
 >;
 
 /** A delayed message that could not be published. It has no service that could run a retry. */
-export const isOfRelease = ({ consumer, imported }: Pick<DeadLetterRecord, 'consumer' | 'imported'>): boolean =>
-  consumer === '' && !imported;
+export const isOfRelease = ({
+  consumer,
+  imported,
+}: Pick<DeadLetterRecord, 'consumer' | 'imported'>): boolean => consumer === '' && !imported;
 
 /** For how long a run still holds the record, by the store's clock. */
 export const retryLeaseRemainingMs = ({
@@ -38,12 +48,22 @@ export const retryLeaseRemainingMs = ({
   record.runId === '' ? 0 : Math.max(writtenAtMs + record.leaseMs - nowMs, 0);
 
 /**
- * What to write for a dead letter. A record that exists is written again, because it may be about to expire.
- * So is one that a command holds to publish it: it may have failed again already, and that command must not close it.
- * @returns `undefined` during a retry, which either handles the message or makes it a dead letter again
+ * What to write for a dead letter. A record that exists is written again, because it may be about
+ * to expire.
+ * So is one that a command holds to publish it: it may have failed again already, and that command
+ * must not close it.
+ * @returns `undefined` during a retry, which either handles the message or makes it a dead letter
+ * again
  */
-export function decideRecord(current: Current | undefined, letter: NewDeadLetter): DeadLetterRecord | undefined {
-  if (current && (current.record.state === 'retrying' || (isOfRelease(current.record) && retryLeaseRemainingMs(current) > 0)))
+export function decideRecord(
+  current: Current | undefined,
+  letter: NewDeadLetter,
+): DeadLetterRecord | undefined {
+  if (
+    current &&
+    (current.record.state === 'retrying' ||
+      (isOfRelease(current.record) && retryLeaseRemainingMs(current) > 0))
+  )
     return undefined;
   const before = current?.record;
   const earlier = before?.state === 'dead' ? before : undefined;
@@ -66,10 +86,15 @@ export function decideRecord(current: Current | undefined, letter: NewDeadLetter
 
 export function matches(record: DeadLetterRecord, query: DeadLetterQuery): boolean {
   const fields = { ...record, errorName: record.failure?.name, errorCode: record.failure?.code };
-  return Object.entries(query).every(([name, value]) => fields[name as keyof DeadLetterQuery] === value);
+  return Object.entries(query).every(
+    ([name, value]) => fields[name as keyof DeadLetterQuery] === value,
+  );
 }
 
-/** Whether a command may still act on a record that it selected as `seen`: no run holds it, and no other command came first. */
+/**
+ * Whether a command may still act on a record that it selected as `seen`: no run holds it, and no
+ * other command came first.
+ */
 export const isAvailable = (current: Current, seen: DeadLetterRecord): boolean =>
   current.record.state === seen.state &&
   current.record.retries === seen.retries &&
@@ -84,11 +109,20 @@ export const retryRequested = ({ record, nowMs }: Current): DeadLetterRecord => 
   dueAtMs: Math.floor(nowMs),
 });
 
-export const withoutRetryLease = (record: DeadLetterRecord): DeadLetterRecord => ({ ...record, runId: '' });
+export const withoutRetryLease = (record: DeadLetterRecord): DeadLetterRecord => ({
+  ...record,
+  runId: '',
+});
 
-/** A closed record stays for a while, so that a writer whose response was lost can see that its write was applied. */
+/**
+ * A closed record stays for a while, so that a writer whose response was lost can see that its
+ * write was applied.
+ */
 const closedKeepMs = 3_600_000;
-/** Outlives the copy on a topic, which Pub/Sub retains for at most 31 days. Otherwise an import would restore the dead letter. */
+/**
+ * Outlives the copy on a topic, which Pub/Sub retains for at most 31 days. Otherwise an import
+ * would restore the dead letter.
+ */
 const closedWithCopyKeepMs = 32 * 86_400_000;
 
 export const closed = (record: DeadLetterRecord): DeadLetterRecord => ({
@@ -100,14 +134,26 @@ export const closed = (record: DeadLetterRecord): DeadLetterRecord => ({
   keepMs: record.topic ? closedWithCopyKeepMs : closedKeepMs,
 });
 
-/** The dead-letter reasons that stream commands produce. These are stored regardless of how the consumer is implemented. */
+/**
+ * The dead-letter reasons that stream commands produce. These are stored regardless of how the
+ * consumer is implemented.
+ */
 const reasonsOfCommands: readonly Reason[] = ['skipped', 'beforeStart', 'oldEpoch'];
 
-/** What is known of the service that receives a dead letter's subscription. `stores`: it runs stored retries. `stopped`: it did, and is gone. */
+/**
+ * What is known of the service that receives a dead letter's subscription. `stores`: it runs stored
+ * retries. `stopped`: it did, and is gone.
+ */
 export type ServiceKind = 'stores' | 'stopped' | 'other';
 
-/** Whether a retry is left to the service. Otherwise the message is published again, which every service can receive. */
-export function isRunByService(record: Pick<DeadLetterRecord, 'imported' | 'reason' | 'stream' | 'detail'>, service: ServiceKind): boolean {
+/**
+ * Whether a retry is left to the service. Otherwise the message is published again, which every
+ * service can receive.
+ */
+export function isRunByService(
+  record: Pick<DeadLetterRecord, 'imported' | 'reason' | 'stream' | 'detail'>,
+  service: ServiceKind,
+): boolean {
   const { imported, reason, stream, detail } = record;
   if (!imported) return service !== 'other' || !reasonsOfCommands.includes(reason);
   // A stored retry runs outside its stream, which would keep waiting for the sequence number.
@@ -115,13 +161,25 @@ export function isRunByService(record: Pick<DeadLetterRecord, 'imported' | 'reas
   return service === 'stores' && !isAwaited && reason !== 'tooOld' && !detail.startsWith('cut, ');
 }
 
-/** Dead letters with the same name are retried in order. Empty for a message without a stream or ordering key. */
-export const queueNameOf = ({ stream, message }: DeadLetterRecord): string => stream || (message?.orderingKey ?? '');
+/**
+ * Dead letters with the same name are retried in order. Empty for a message without a stream or
+ * ordering key.
+ */
+export const queueNameOf = ({ stream, message }: DeadLetterRecord): string =>
+  stream || (message?.orderingKey ?? '');
 
 export type Position = readonly number[];
 
-/** Messages that were published together share a publish time, and became dead letters in the order of their delivery. */
-export const retryPositionOf = ({ epoch, seq, message, firstDeadAtMs }: DeadLetterRecord): Position => [
+/**
+ * Messages that were published together share a publish time, and became dead letters in the order
+ * of their delivery.
+ */
+export const retryPositionOf = ({
+  epoch,
+  seq,
+  message,
+  firstDeadAtMs,
+}: DeadLetterRecord): Position => [
   epoch,
   seq,
   message?.publishTimeMs ?? 0,
@@ -132,23 +190,50 @@ export const retryPositionOf = ({ epoch, seq, message, firstDeadAtMs }: DeadLett
 export const byPosition = (a: { readonly position: Position }, b: typeof a): number =>
   a.position.reduce((order, value, index) => order || value - (b.position[index] ?? 0), 0);
 
-/** A queued retry is started by the process that ends the one before it. Its own due time is the fallback. */
-export const dueBehind = ({ record, count }: { readonly record: DeadLetterRecord; readonly count: number }, nowMs: number): number =>
-  Math.ceil(Math.max(record.runId === '' ? record.dueAtMs : 0, nowMs)) + Math.min(count, 60) * 1_000;
+/**
+ * A queued retry is started by the process that ends the one before it. Its own due time is the
+ * fallback.
+ */
+export const dueBehind = (
+  { record, count }: { readonly record: DeadLetterRecord; readonly count: number },
+  nowMs: number,
+): number =>
+  Math.ceil(Math.max(record.runId === '' ? record.dueAtMs : 0, nowMs)) +
+  Math.min(count, 60) * 1_000;
 
-/** A retry is abandoned after this many starts without a result, because its message may be crashing the process. */
+/**
+ * A retry is abandoned after this many starts without a result, because its message may be crashing
+ * the process.
+ */
 export const maxStarts = 5;
 
-/** What a process writes when it finds a retry due: its claim, or that the retry is given up. `undefined` if it is not to be started. */
-export function decideStart(current: Current, runId: string, leaseMs: number, nowMs: number): DeadLetterRecord | undefined {
+/**
+ * What a process writes when it finds a retry due: its claim, or that the retry is given up.
+ * `undefined` if it is not to be started.
+ */
+export function decideStart(
+  current: Current,
+  runId: string,
+  leaseMs: number,
+  nowMs: number,
+): DeadLetterRecord | undefined {
   const { record } = current;
   if (record.state !== 'retrying' || retryLeaseRemainingMs(current) > 0) return undefined;
   const next = { ...record, rev: record.rev + 1 };
-  if (record.starts < maxStarts) return { ...next, runId, leaseMs, starts: record.starts + 1, dueAtMs: nowMs + leaseMs };
-  return deadAgain(next, { reason: 'attempts', detail: `its retry was started ${maxStarts} times, and never finished` }, nowMs);
+  if (record.starts < maxStarts)
+    return { ...next, runId, leaseMs, starts: record.starts + 1, dueAtMs: nowMs + leaseMs };
+  return deadAgain(
+    next,
+    { reason: 'attempts', detail: `its retry was started ${maxStarts} times, and never finished` },
+    nowMs,
+  );
 }
 
-const deadAgain = (record: DeadLetterRecord, { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>, nowMs: number) =>
+const deadAgain = (
+  record: DeadLetterRecord,
+  { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
+  nowMs: number,
+) =>
   ({
     ...withoutRetryLease(record),
     state: 'dead',
@@ -160,30 +245,58 @@ const deadAgain = (record: DeadLetterRecord, { reason, detail }: Pick<DeadLetter
 
 const firstBackOffMs = 1_000;
 
-/** The record after a retry has ended with this verdict. A failure is final; a retry that could not run is postponed. */
-export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: Failure | undefined, nowMs: number): DeadLetterRecord {
+/**
+ * The record after a retry has ended with this verdict. A failure is final; a retry that could not
+ * run is postponed.
+ */
+export function afterRetry(
+  record: DeadLetterRecord,
+  verdict: Verdict,
+  failure: Failure | undefined,
+  nowMs: number,
+): DeadLetterRecord {
   if (verdict.kind === 'ack') return closed(record);
   const failed = { ...record, attempts: record.attempts + 1, failure: failure ?? record.failure };
   // Protection: a dead letter whose retry fails is stored again.
   if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
-  if (verdict.reason === 'failed') return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
+  if (verdict.reason === 'failed')
+    return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
   // A wait that the handler requests does not count as a failed start.
-  if (verdict.wait) return { ...withoutRetryLease(record), starts: 0, dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)) };
-  const backOffMs = Math.max(verdict.retryAfterMs ?? 0, exponentialBackOff(record.starts - 1, firstBackOffMs, Number.POSITIVE_INFINITY, 4));
+  if (verdict.wait)
+    return {
+      ...withoutRetryLease(record),
+      starts: 0,
+      dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)),
+    };
+  const backOffMs = Math.max(
+    verdict.retryAfterMs ?? 0,
+    exponentialBackOff(record.starts - 1, firstBackOffMs, Number.POSITIVE_INFINITY, 4),
+  );
   return { ...withoutRetryLease(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
 }
 
 export const storedDetail = (detail = ''): string => String(detail).slice(0, 1_024).toWellFormed();
 
 /** How long a subscription keeps a message, and the limits of its back-off. */
-export type Retention = { readonly retentionMs: number; readonly minBackOffMs: number; readonly maxBackOffMs: number };
+export type Retention = {
+  readonly retentionMs: number;
+  readonly minBackOffMs: number;
+  readonly maxBackOffMs: number;
+};
 
 /** The shortest retention and the longest back-off that Pub/Sub allows. */
-export const shortestRetention: Retention = { retentionMs: 600_000, minBackOffMs: 0, maxBackOffMs: 600_000 };
+export const shortestRetention: Retention = {
+  retentionMs: 600_000,
+  minBackOffMs: 0,
+  maxBackOffMs: 600_000,
+};
 
 const dayMs = 86_400_000;
 
-/** Limits the retries if the retention is unknown. Eventarc keeps a message for a day and Pub/Sub for seven; an older message rules out the first. */
+/**
+ * Limits the retries if the retention is unknown. Eventarc keeps a message for a day and Pub/Sub
+ * for seven; an older message rules out the first.
+ */
 export const likelyRetention = (ageMs: number, isPushed: boolean): Retention => ({
   ...shortestRetention,
   retentionMs: isPushed && ageMs <= dayMs ? dayMs : 7 * dayMs,
@@ -198,7 +311,11 @@ const marginShare = 1 / 7;
  * Whether a nacked message is too close to the end of its retention to rely on another delivery.
  * @param hasFailed false if it only has to wait, and so gets as much time as possible
  */
-export function isNearExpiry({ retentionMs, minBackOffMs, maxBackOffMs }: Retention, ageMs: number, hasFailed: boolean): boolean {
+export function isNearExpiry(
+  { retentionMs, minBackOffMs, maxBackOffMs }: Retention,
+  ageMs: number,
+  hasFailed: boolean,
+): boolean {
   // An exponential back-off is about as long as all earlier ones together.
   const backOffMs = Math.min(maxBackOffMs, Math.max(minBackOffMs, ageMs));
   return ageMs + backOffMs + retentionMs * (hasFailed ? marginShare : slackShare) >= retentionMs;

@@ -22,7 +22,10 @@ export type DeadLetterFilter = {
   readonly state?: 'dead' | 'retrying' | undefined;
 };
 
-export type DeadLetterSelection = { readonly id: string | undefined; readonly query: DeadLetterQuery };
+export type DeadLetterSelection = {
+  readonly id: string | undefined;
+  readonly query: DeadLetterQuery;
+};
 
 const shape: Shape<DeadLetterFilter> = {
   id: is.string,
@@ -37,19 +40,32 @@ const shape: Shape<DeadLetterFilter> = {
 };
 
 /** Checks and copies the argument of `list` and `count`. @throws INVALID_SETTINGS */
-export function selectionOf(call: string, filter: DeadLetterFilter | undefined): DeadLetterSelection {
+export function selectionOf(
+  call: string,
+  filter: DeadLetterFilter | undefined,
+): DeadLetterSelection {
   const { id, subscription, ...query } = checkedOptions(call, filter, shape);
   const short = subscription !== undefined && { subscription: shortName(subscription) };
   return { id, query: { state: 'dead', ...query, ...short } as DeadLetterQuery };
 }
 
-/** Checks the argument of `retry` and `discard`, where a value that is missing by mistake must not select everything. @throws INVALID_SETTINGS */
-export function explicitSelectionOf(call: string, idOrFilter: string | DeadLetterFilter): DeadLetterSelection {
+/**
+ * Checks the argument of `retry` and `discard`, where a value that is missing by mistake must not
+ * select everything.
+ * @throws INVALID_SETTINGS
+ */
+export function explicitSelectionOf(
+  call: string,
+  idOrFilter: string | DeadLetterFilter,
+): DeadLetterSelection {
   const filter = typeof idOrFilter === 'string' ? { id: idOrFilter } : idOrFilter;
   // A set of ids, or the result of `list`, has no members and would pass for the empty filter.
-  if (typeNameOf(filter) !== 'Object') throw invalid(`${call} needs an id or a filter; the filter {} selects every dead letter`);
+  if (typeNameOf(filter) !== 'Object')
+    throw invalid(`${call} needs an id or a filter; the filter {} selects every dead letter`);
   const selection = selectionOf(call, filter);
-  const [name, value] = Object.entries(filter).find(([, member]) => typeof member !== 'string') ?? [];
-  if (name !== undefined) throw invalid(`${call}: ${name} is ${value}; give it a value, or leave it out`);
+  const [name, value] =
+    Object.entries(filter).find(([, member]) => typeof member !== 'string') ?? [];
+  if (name !== undefined)
+    throw invalid(`${call}: ${name} is ${value}; give it a value, or leave it out`);
   return selection;
 }

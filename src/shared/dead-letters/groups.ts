@@ -1,7 +1,12 @@
 import { type Failure, withoutDetails } from '../core/errors.ts';
 import type { Count, ReadSummary } from '../core/lists.ts';
 import { encodeGroup, groupOf, shortIdOf } from './group-key.ts';
-import type { DeadLetterInspection, DeadLetterQueries, DeadLetterRow, GroupKey } from './inspection.ts';
+import type {
+  DeadLetterInspection,
+  DeadLetterQueries,
+  DeadLetterRow,
+  GroupKey,
+} from './inspection.ts';
 
 /** Dead letters with the same subscription, consumer, reason, and class and code of the error. */
 export type DeadLetterGroup = GroupKey & {
@@ -22,11 +27,16 @@ export type DeadLetterGroup = GroupKey & {
 
 export type DeadLetterGroups = ReadSummary & {
   readonly total: Count;
-  /** Those whose retry was requested and has not finished. They are in neither `total` nor a group. */
+  /**
+   * Those whose retry was requested and has not finished. They are in neither `total` nor a group.
+   */
   readonly retrying: Count;
   /** The largest first. */
   readonly groups: readonly DeadLetterGroup[];
-  /** The list is incomplete: there are more groups, or ungrouped dead letters, for example because an index is missing (`lacksIndex`). */
+  /**
+   * The list is incomplete: there are more groups, or ungrouped dead letters, for example because
+   * an index is missing (`lacksIndex`).
+   */
   readonly isMore: boolean;
   /** The `after` of the following groups. */
   readonly next: GroupKey | undefined;
@@ -51,8 +61,8 @@ const countedPerRead = 1_000;
 const largeCountReads = 44;
 
 /**
- * Counts the stored dead letters, and groups them. It jumps from group to group, so a huge group hides no other. It costs 4 reads without dead
- * letters, and at most 68 + 4 for each group.
+ * Counts the stored dead letters, and groups them. It jumps from group to group, so a huge group
+ * hides no other. It costs 4 reads without dead letters, and at most 68 + 4 for each group.
  * @throws STORE_UNAVAILABLE
  */
 export async function readDeadLetterGroups(
@@ -62,20 +72,45 @@ export async function readDeadLetterGroups(
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
   const countOf = (state: 'dead' | 'retrying') =>
-    queries.countDeadLetters({ state, ...(subscription !== undefined && { subscription }) }, maxCountedLetters);
+    queries.countDeadLetters(
+      { state, ...(subscription !== undefined && { subscription }) },
+      maxCountedLetters,
+    );
   const [total, retrying] = await Promise.all([countOf('dead'), countOf('retrying')]);
   const found = await latestOfGroups(queries, mostGroups + 1, after, subscription);
   const latest = found.slice(0, mostGroups);
-  const counted = await countedFurther(queries, await Promise.all(latest.map((row) => described(queries, row))));
-  const groups = counted.filter(({ count }) => count.count > 0).sort((a, b) => b.count.count - a.count.count || (a.id < b.id ? -1 : 1));
+  const counted = await countedFurther(
+    queries,
+    await Promise.all(latest.map((row) => described(queries, row))),
+  );
+  const groups = counted
+    .filter(({ count }) => count.count > 0)
+    .sort((a, b) => b.count.count - a.count.count || (a.id < b.id ? -1 : 1));
   const last = found.length > mostGroups ? latest.at(-1) : undefined;
-  const grouped = groups.reduce((sum, { count }) => sum + (count.isMore ? Number.POSITIVE_INFINITY : count.count), 0);
+  const grouped = groups.reduce(
+    (sum, { count }) => sum + (count.isMore ? Number.POSITIVE_INFINITY : count.count),
+    0,
+  );
   const isMore = last !== undefined || (after === undefined && grouped < total.count);
-  return { ...queries.summary(), total, retrying, groups, isMore, next: last && groupOf(last), startedAtMs };
+  return {
+    ...queries.summary(),
+    total,
+    retrying,
+    groups,
+    isMore,
+    next: last && groupOf(last),
+    startedAtMs,
+  };
 }
 
-/** The group with this `shortIdOf`, if it has dead letters. One read for each group before it. @throws STORE_UNAVAILABLE */
-export async function findGroup(queries: DeadLetterQueries, shortId: string): Promise<GroupKey | undefined> {
+/**
+ * The group with this `shortIdOf`, if it has dead letters. One read for each group before it.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function findGroup(
+  queries: DeadLetterQueries,
+  shortId: string,
+): Promise<GroupKey | undefined> {
   for (let group: GroupKey | undefined; ; ) {
     const row = await queries.nextDeadLetterGroup(group);
     group = row && groupOf(row);
@@ -99,7 +134,10 @@ async function latestOfGroups(
   return rows;
 }
 
-async function described(queries: DeadLetterQueries, latest: DeadLetterRow): Promise<DeadLetterGroup> {
+async function described(
+  queries: DeadLetterQueries,
+  latest: DeadLetterRow,
+): Promise<DeadLetterGroup> {
   const range = { group: groupOf(latest), untilOrderMs: latest.orderMs };
   const [count, oldest] = await Promise.all([
     queries.countDeadLetterGroup(range, countedPerRead - 1),
@@ -111,17 +149,28 @@ async function described(queries: DeadLetterQueries, latest: DeadLetterRow): Pro
     count,
     failure: latest.failure ? withoutDetails(latest.failure) : undefined,
     detail: latest.detail,
-    ...{ oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs, latestAtMs: latest.deadAtMs, latestOrderMs: latest.orderMs },
+    oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs,
+    latestAtMs: latest.deadAtMs,
+    latestOrderMs: latest.orderMs,
     isImported: Boolean(latest.imported),
   };
 }
 
-function countedFurther(queries: DeadLetterQueries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
+function countedFurther(
+  queries: DeadLetterQueries,
+  groups: readonly DeadLetterGroup[],
+): Promise<DeadLetterGroup[]> {
   const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);
   const limit = Math.min(maxCountedLetters, (readsEach - 1) * countedPerRead);
   const further = async (group: DeadLetterGroup) =>
     group.count.isMore && limit >= countedPerRead
-      ? { ...group, count: await queries.countDeadLetterGroup({ group, untilOrderMs: group.latestOrderMs }, limit) }
+      ? {
+          ...group,
+          count: await queries.countDeadLetterGroup(
+            { group, untilOrderMs: group.latestOrderMs },
+            limit,
+          ),
+        }
       : group;
   return Promise.all(groups.map(further));
 }

@@ -4,15 +4,35 @@ import type { PayloadStore } from '../core/ports.ts';
 import { keepLonger, payloadRef } from '../delay/payloads.ts';
 import type { DeadLetterRecord, StoredMessage } from './store.ts';
 
-/** A larger body goes to the payload store, so that pages of records and lease renewals stay small. */
+/**
+ * A larger body goes to the payload store, so that pages of records and lease renewals stay small.
+ */
 const inlineBytes = 65_536;
 /** A body must outlive its record, whose expiry moves with each write and is applied late. */
 const outliveMs = 7 * 86_400_000;
 
 /** @throws STORE_UNAVAILABLE */
-export async function storeMessage(payloads: PayloadStore, payloadId: string, message: Message, keepMs: number): Promise<StoredMessage> {
-  const { messageId, subscription: source, publishTimeMs = 0, orderingKey, attributes, data } = message;
-  const head = { messageId, source, publishTimeMs, orderingKey, attributes: JSON.stringify(attributes) };
+export async function storeMessage(
+  payloads: PayloadStore,
+  payloadId: string,
+  message: Message,
+  keepMs: number,
+): Promise<StoredMessage> {
+  const {
+    messageId,
+    subscription: source,
+    publishTimeMs = 0,
+    orderingKey,
+    attributes,
+    data,
+  } = message;
+  const head = {
+    messageId,
+    source,
+    publishTimeMs,
+    orderingKey,
+    attributes: JSON.stringify(attributes),
+  };
   if (data.length <= inlineBytes) return { ...head, data: Buffer.from(data), payload: null };
   const payload = payloadRef(payloadId, data);
   await payloads.put(payload, data, keepMs + outliveMs);
@@ -21,16 +41,38 @@ export async function storeMessage(payloads: PayloadStore, payloadId: string, me
 
 export type Loaded = { readonly message: Message; readonly isWhole: boolean };
 
-/** `isWhole` is false, and the body empty, if the body is no longer in the payload store. @throws STORE_UNAVAILABLE */
+/**
+ * `isWhole` is false, and the body empty, if the body is no longer in the payload store.
+ * @throws STORE_UNAVAILABLE
+ */
 export async function loadMessage(payloads: PayloadStore, stored: StoredMessage): Promise<Loaded> {
-  const { messageId, source: subscription, publishTimeMs, orderingKey, attributes, payload } = stored;
+  const {
+    messageId,
+    source: subscription,
+    publishTimeMs,
+    orderingKey,
+    attributes,
+    payload,
+  } = stored;
   const data = payload ? await payloads.get(payload) : stored.data;
-  const head = { messageId, subscription, publishTimeMs: publishTimeMs || undefined, orderingKey, deliveryAttempt: undefined };
-  return { message: { ...head, attributes: JSON.parse(attributes), data: data ?? Buffer.alloc(0) }, isWhole: Boolean(data) };
+  const head = {
+    messageId,
+    subscription,
+    publishTimeMs: publishTimeMs || undefined,
+    orderingKey,
+    deliveryAttempt: undefined,
+  };
+  return {
+    message: { ...head, attributes: JSON.parse(attributes), data: data ?? Buffer.alloc(0) },
+    isWhole: Boolean(data),
+  };
 }
 
 /** Call it before a write that extends the record's life. @throws STORE_UNAVAILABLE */
-export async function extendBody(payloads: PayloadStore, { message, keepMs }: Pick<DeadLetterRecord, 'message' | 'keepMs'>): Promise<void> {
+export async function extendBody(
+  payloads: PayloadStore,
+  { message, keepMs }: Pick<DeadLetterRecord, 'message' | 'keepMs'>,
+): Promise<void> {
   try {
     if (message?.payload) await keepLonger(payloads, message.payload, keepMs + outliveMs);
   } catch (error) {

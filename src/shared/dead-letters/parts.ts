@@ -3,7 +3,10 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { DeadLetterStore } from './store.ts';
 
-/** The dependencies for recording, retrying and managing dead letters. Every `store` and `payloads` call must have a timeout. */
+/**
+ * The dependencies for recording, retrying and managing dead letters. Every `store` and `payloads`
+ * call must have a timeout.
+ */
 export type DeadLetterParts = {
   readonly store: DeadLetterStore;
   readonly payloads: PayloadStore;
@@ -16,5 +19,8 @@ export type DeadLetterParts = {
   readonly meter: Meter;
 };
 
-/** Enough to read and change dead letters. Opening the dedup records may need a write, which a viewer may not make. */
+/**
+ * Enough to read and change dead letters. Opening the dedup records may need a write, which a
+ * viewer may not make.
+ */
 export type LetterStoreParts = Omit<DeadLetterParts, 'records'>;

@@ -28,7 +28,14 @@ export async function recordDeadLetter(
   const key = verdict.key ?? keyOrIdOf(message);
   const { stream = '', epoch = 0, sequence: seq = 0 } = validSequenceRefOf(message) ?? {};
   const letter: NewDeadLetter = {
-    ...{ ...owner, key, stream, epoch, seq, keepMs, topic, imported: false },
+    ...owner,
+    key,
+    stream,
+    epoch,
+    seq,
+    keepMs,
+    topic,
+    imported: false,
     ...(await historyOf(parts, { consumer: owner.consumer, key, stream, epoch, seq }, verdict)),
     opId: system.randomId(),
     reason: verdict.reason,
@@ -50,14 +57,23 @@ type History = Pick<DeadLetterRecord, 'round' | 'attempts' | 'failure'>;
 type Identity = Pick<DeadLetterRecord, 'consumer' | 'key' | 'stream' | 'epoch' | 'seq'>;
 
 /** What the consumer's cursor and dedup record say about the earlier runs of a message. */
-async function historyOf(parts: DeadLetterParts, identity: Identity, verdict: DeadLetter): Promise<History> {
+async function historyOf(
+  parts: DeadLetterParts,
+  identity: Identity,
+  verdict: DeadLetter,
+): Promise<History> {
   if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
   const cursor = await cursorOf(parts, identity);
   const round = cursor?.round ?? 0;
   const last = failureOfVerdict(verdict);
-  const inStream = cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;
+  const inStream =
+    cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;
   const runs = await runsOf(parts, { ...identity, round });
-  return { round, attempts: verdict.attempts ?? Math.max(runs?.attempts ?? 0, inStream), failure: last ?? runs?.failure ?? null };
+  return {
+    round,
+    attempts: verdict.attempts ?? Math.max(runs?.attempts ?? 0, inStream),
+    failure: last ?? runs?.failure ?? null,
+  };
 }
 
 async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) {
@@ -73,10 +89,17 @@ async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) 
 
 type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly round?: number };
 
-export const dedupIdOf = ({ consumer, key, round }: Keyed): string => recordIdOf(consumerScope(consumer), hash(key), round);
+export const dedupIdOf = ({ consumer, key, round }: Keyed): string =>
+  recordIdOf(consumerScope(consumer), hash(key), round);
 
-/** The runs under a key that is not done; the record of a finished key describes another message. @throws STORE_UNAVAILABLE */
-export async function runsOf(parts: DeadLetterParts, keyed: Keyed): Promise<{ attempts: number; failure?: Failure } | undefined> {
+/**
+ * The runs under a key that is not done; the record of a finished key describes another message.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function runsOf(
+  parts: DeadLetterParts,
+  keyed: Keyed,
+): Promise<{ attempts: number; failure?: Failure } | undefined> {
   const { record } = (await settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed))) ?? {};
   if (!record || record.state === 'done') return undefined;
   const [{ attempts }, last] = [record, lastFailureOf(record)];

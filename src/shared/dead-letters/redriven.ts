@@ -3,7 +3,11 @@ import { shortName } from '../core/names.ts';
 import { isReadable, settledGet } from '../core/records.ts';
 import { type DeadLetterInfo, isSubscription } from '../redrive/parse.ts';
 import type { StoredLetters } from '../redrive/redrive.ts';
-import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
+import type {
+  AckHandle,
+  DeadLetterMessage,
+  DeadLetterSubscription,
+} from '../redrive/subscription.ts';
 import { alreadyClaimedReason, type EndHold, lockDeadLetter } from './changes.ts';
 import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from './copies.ts';
 import { loadMessage } from './messages.ts';
@@ -12,10 +16,14 @@ import { selected } from './selecting.ts';
 import type { ListedDeadLetter } from './store.ts';
 
 /**
- * Finds the record, in any state, for a dead letter on a topic: its stored original, or the record that an import wrote.
+ * Finds the record, in any state, for a dead letter on a topic: its stored original, or the record
+ * that an import wrote.
  * @throws STORE_UNAVAILABLE
  */
-export async function findRecord(parts: LetterStoreParts, letter: DeadLetterMessage): Promise<ListedDeadLetter | undefined> {
+export async function findRecord(
+  parts: LetterStoreParts,
+  letter: DeadLetterMessage,
+): Promise<ListedDeadLetter | undefined> {
   for (const id of [recordIdOfCopy(letter.message.attributes) ?? [], importIdOf(letter)].flat()) {
     const found = await settledGet(parts, id);
     if (found) return { ...found, id };
@@ -26,31 +34,41 @@ export async function findRecord(parts: LetterStoreParts, letter: DeadLetterMess
 /** Dead letters of one key on one subscription differ in their content, so there are few. */
 const maxPerKey = 100;
 
-/** The dead record of a copy that had no room for `ptk-dead-record`, by its key and content. @throws STORE_UNAVAILABLE */
+/**
+ * The dead record of a copy that had no room for `ptk-dead-record`, by its key and content.
+ * @throws STORE_UNAVAILABLE
+ */
 export async function findUnmarked(
   parts: LetterStoreParts,
   { key, source, deadLetter }: DeadLetterInfo,
 ): Promise<ListedDeadLetter | undefined> {
-  const subscription = isSubscription(source) ? { subscription: shortName(source) } : { consumer: '' };
+  const subscription = isSubscription(source)
+    ? { subscription: shortName(source) }
+    : { consumer: '' };
   for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, maxPerKey)) {
     if (!isReadable(found.record) || !found.record.message || found.record.imported) continue;
     const { data, attributes } = (await loadMessage(parts.payloads, found.record.message)).message;
-    const isSamePlace = attributes[attribute.sequence] === deadLetter.message.attributes[attribute.sequence];
+    const isSamePlace =
+      attributes[attribute.sequence] === deadLetter.message.attributes[attribute.sequence];
     if (isSamePlace && Buffer.compare(data, deadLetter.message.data) === 0) return found;
   }
   return undefined;
 }
 
 type StoreRules = {
-  /** This topic's stored dead letters are returned after the subscription's. If unset, only the subscription is read. */
+  /**
+   * This topic's stored dead letters are returned after the subscription's. If unset, only the
+   * subscription is read.
+   */
   readonly topic: string | undefined;
   /** Nothing is acked. */
   readonly isLooking: boolean;
 };
 
 /**
- * Merges a subscription's dead letters with the store, returning each once. Omits copies of retried or discarded dead letters, and includes
- * those that an import removed from the subscription. Call `release` at the end.
+ * Merges a subscription's dead letters with the store, returning each once. Omits copies of retried
+ * or discarded dead letters, and includes those that an import removed from the subscription. Call
+ * `release` at the end.
  */
 export function withStoredLetters(
   parts: LetterStoreParts,
@@ -74,11 +92,19 @@ export function withStoredLetters(
     return { ...letter, onceId: onceIdOf(id, record) };
   };
 
-  const shown = (letter: DeadLetterMessage, found: ListedDeadLetter | undefined): DeadLetterMessage[] => {
+  const shown = (
+    letter: DeadLetterMessage,
+    found: ListedDeadLetter | undefined,
+  ): DeadLetterMessage[] => {
     if (!found || !isReadable(found.record) || records.has(letter.messageId)) return [letter];
-    if (found.record.state === 'dead' && revisions.get(found.id) !== found.record.rev) return [remember(letter, found)];
+    if (found.record.state === 'dead' && revisions.get(found.id) !== found.record.rev)
+      return [remember(letter, found)];
     if (found.record.state === 'closed') closedIds.add(found.id);
-    hidden.set(letter.messageId, { ackId: letter.ackId, messageId: letter.messageId, id: found.id });
+    hidden.set(letter.messageId, {
+      ackId: letter.ackId,
+      messageId: letter.messageId,
+      id: found.id,
+    });
     return [];
   };
 
@@ -87,7 +113,9 @@ export function withStoredLetters(
     for (let repeats = 0; repeats <= hidden.size; ) {
       const pulled = await subscription.pull(maxMessages);
       if (pulled.length === 0) break;
-      repeats = pulled.every(({ messageId }) => hidden.has(messageId)) ? repeats + pulled.length : 0;
+      repeats = pulled.every(({ messageId }) => hidden.has(messageId))
+        ? repeats + pulled.length
+        : 0;
       const found = await Promise.all(pulled.map((letter) => findRecord(parts, letter)));
       const letters = pulled.flatMap((letter, index) => shown(letter, found[index]));
       if (letters.length > 0) return letters;
@@ -101,11 +129,17 @@ export function withStoredLetters(
       const { id, record } = found;
       // One at a time: a body may have 10 MB.
       if (record.message && record.topic === topic && !revisions.has(id))
-        yield [remember(asTopicLetter(id, record, await loadMessage(parts.payloads, record.message)), found)];
+        yield [
+          remember(
+            asTopicLetter(id, record, await loadMessage(parts.payloads, record.message)),
+            found,
+          ),
+        ];
     }
   }
 
-  const ofSubscription = (handles: readonly AckHandle[]) => handles.filter(({ ackId }) => ackId !== '');
+  const ofSubscription = (handles: readonly AckHandle[]) =>
+    handles.filter(({ ackId }) => ackId !== '');
 
   return {
     topicOf: subscription.topicOf,

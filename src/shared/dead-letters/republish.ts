@@ -15,12 +15,19 @@ export type Republish = (message: Message, deadLetterId: string) => Promise<stri
 export function createRepublish(parts: SendNextParts, finalTopic: string): Republish {
   const sendNext = createSendNext(parts);
   return async (letter, deadLetterId) => {
-    const { [attribute.target]: topic = finalTopic, [attribute.deliverAt]: deliverAt = '', ...own } = letter.attributes;
+    const {
+      [attribute.target]: topic = finalTopic,
+      [attribute.deliverAt]: deliverAt = '',
+      ...own
+    } = letter.attributes;
 
-    if (Object.keys(letter.attributes).length === 0) return 'it holds a task body instead of a message';
-    if (own[attribute.tombstone] !== undefined) return 'it is a tombstone for a sequence number, and holds no message';
+    if (Object.keys(letter.attributes).length === 0)
+      return 'it holds a task body instead of a message';
+    if (own[attribute.tombstone] !== undefined)
+      return 'it is a tombstone for a sequence number, and holds no message';
     if (topic === '') return 'it names no topic, and FINAL_TOPIC is not set';
-    if (Date.parse(deliverAt) > parts.system.clock.nowMs()) return `it is not due before ${deliverAt}`;
+    if (Date.parse(deliverAt) > parts.system.clock.nowMs())
+      return `it is not due before ${deliverAt}`;
     const { data, orderingKey } = letter;
     // The release service has published a tombstone for the original sequence number.
     const message = withoutSequence({

@@ -17,7 +17,15 @@ import { markingGivenUp } from '../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
 import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
-import { type Claimed, clockLagMs, isRefusal, type LeasedRecords, leaseOf, type Run, type RunEnd } from '../scheduling/leased-runner.ts';
+import {
+  type Claimed,
+  clockLagMs,
+  isRefusal,
+  type LeasedRecords,
+  leaseOf,
+  type Run,
+  type RunEnd,
+} from '../scheduling/leased-runner.ts';
 import { asOriginal } from './copies.ts';
 import { afterRetry, decideStart, dueBehind, withoutRetryLease } from './decide.ts';
 import { extendBody, loadMessage } from './messages.ts';
@@ -32,7 +40,9 @@ type RetryParts = DeadLetterParts & {
   readonly handle: VerdictHandler;
   readonly leaseMs: number;
   /** Called after a retried dead letter is stored as dead again. */
-  readonly onDeadLetter?: ((message: Message, letter: Pick<DeadLetterRecord, 'reason' | 'key'>) => unknown) | undefined;
+  readonly onDeadLetter?:
+    | ((message: Message, letter: Pick<DeadLetterRecord, 'reason' | 'key'>) => unknown)
+    | undefined;
 };
 
 type RunParts = RetryParts & Run & { readonly order: ReturnType<typeof createRetryOrder> };
@@ -56,7 +66,12 @@ export function deadLetterRetries(parts: RetryParts): LeasedRecords {
     claim: (id, run) => claim({ ...parts, ...run, order }, id),
     async handOver(id) {
       const current = await settledGet(parts, id);
-      if (current && isReadable(current.record) && current.record.state === 'retrying' && current.record.runId === '')
+      if (
+        current &&
+        isReadable(current.record) &&
+        current.record.state === 'retrying' &&
+        current.record.runId === ''
+      )
         await setDue(parts, id, current, Math.floor(current.nowMs));
     },
   };
@@ -84,12 +99,21 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
 
 /** Keeps the body for as long as its record. @returns how long that is */
 async function keep({ payloads, system }: RetryParts, record: DeadLetterRecord): Promise<number> {
-  const keepMs = record.keepMs + (record.state === 'retrying' ? Math.ceil(Math.max(record.dueAtMs - system.clock.nowMs(), 0)) : 0);
+  const keepMs =
+    record.keepMs +
+    (record.state === 'retrying'
+      ? Math.ceil(Math.max(record.dueAtMs - system.clock.nowMs(), 0))
+      : 0);
   await extendBody(payloads, { ...record, keepMs });
   return keepMs;
 }
 
-async function setDue(parts: RetryParts, id: string, { record, version }: Stored<DeadLetterRecord>, dueAtMs: number): Promise<true> {
+async function setDue(
+  parts: RetryParts,
+  id: string,
+  { record, version }: Stored<DeadLetterRecord>,
+  dueAtMs: number,
+): Promise<true> {
   const next = { ...withoutRetryLease(record), rev: record.rev + 1, dueAtMs };
   await settledPut(parts, id, next, version, await keep(parts, next));
   return true;
@@ -97,18 +121,31 @@ async function setDue(parts: RetryParts, id: string, { record, version }: Stored
 
 async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>): Promise<RunEnd> {
   const record = lease.record();
-  const verdict = await verdictOfRetry(parts, record, () => anySignal(parts.scope.signal, lease.signal()));
-  const failure = failureOfVerdict(verdict) ?? (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
+  const verdict = await verdictOfRetry(parts, record, () =>
+    anySignal(parts.scope.signal, lease.signal()),
+  );
+  const failure =
+    failureOfVerdict(verdict) ??
+    (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
   const nowMs = Math.floor(parts.system.clock.nowMs());
   let last = afterRetry(record, verdict, failure, nowMs);
-  if (isRefusal(verdict, parts.scope)) last = { ...last, starts: record.starts - 1, dueAtMs: nowMs };
-  else if (last.state === 'retrying') last = { ...last, dueAtMs: nowMs + parts.limitDelay(id, record.rev, last.dueAtMs - nowMs) };
+  if (isRefusal(verdict, parts.scope))
+    last = { ...last, starts: record.starts - 1, dueAtMs: nowMs };
+  else if (last.state === 'retrying')
+    last = { ...last, dueAtMs: nowMs + parts.limitDelay(id, record.rev, last.dueAtMs - nowMs) };
   const keepMs = await keep(parts, last);
   const end = () => lease.end(({ rev }) => ({ ...last, rev }), keepMs);
-  const ending = last.state === 'dead' ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end) : end();
+  const ending =
+    last.state === 'dead'
+      ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end)
+      : end();
   if ((await ending) === 'lost') return {};
   if (last.state === 'retrying') return { dueAtMs: last.dueAtMs };
-  if (last.state === 'closed') parts.log.info({ id, ...parts.owner, key: record.key, result: verdict.reason }, 'retry succeeded');
+  if (last.state === 'closed')
+    parts.log.info(
+      { id, ...parts.owner, key: record.key, result: verdict.reason },
+      'retry succeeded',
+    );
   return finish(parts, id, { ...last, message: record.message });
 }
 
@@ -117,50 +154,80 @@ async function finish(parts: RunParts, id: string, record: DeadLetterRecord): Pr
   if (state === 'dead' && message) {
     parts.meter.record('ptk.dead_letters', { consumer, reason });
     const traceId = traceIdOf({ attributes: JSON.parse(message.attributes) });
-    parts.log.warn({ id, key, messageId: message.messageId, traceId, reason, detail }, 'dead letter');
-    await parts.onDeadLetter?.(asOriginal(record, (await loadMessage(parts.payloads, message)).message), { reason, key });
+    parts.log.warn(
+      { id, key, messageId: message.messageId, traceId, reason, detail },
+      'dead letter',
+    );
+    await parts.onDeadLetter?.(
+      asOriginal(record, (await loadMessage(parts.payloads, message)).message),
+      { reason, key },
+    );
   }
   return { next: await parts.order.next(id, record) };
 }
 
-async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signal: () => AbortSignal): Promise<Verdict> {
+async function verdictOfRetry(
+  parts: RetryParts,
+  record: DeadLetterRecord,
+  signal: () => AbortSignal,
+): Promise<Verdict> {
   const loaded = record.message && (await loadMessage(parts.payloads, record.message));
   if (!loaded?.isWhole) return deadLetter('payloadMissing', 'its body is no longer stored');
   const message = asOriginal(record, loaded.message);
-  if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined) return ack('tombstone');
+  if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined)
+    return ack('tombstone');
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
   const handle = () =>
-    parts.handle(unnumbered, lazyContext(signal, { original: message, ...(record.round > 0 && { round: record.round }) }));
+    parts.handle(
+      unnumbered,
+      lazyContext(signal, { original: message, ...(record.round > 0 && { round: record.round }) }),
+    );
   // A reset would hide a crash from the attempt limit and from the isolation of suspects.
   if (record.starts > 1 && (await hasUnfinishedRun(parts, record))) return handle();
   // Protection: a retried dead letter gets a new attempt.
-  const attempt = async (key = record.key) => (await freeKey(parts, { ...record, key })) ?? handle();
+  const attempt = async (key = record.key) =>
+    (await freeKey(parts, { ...record, key })) ?? handle();
   const verdict = await attempt();
-  // A stream stores a dead letter before it commits the last attempt, so that commit may land after the reset. An imported dead letter
-  // lacks the key that its consumer derives.
+  // A stream stores a dead letter before it commits the last attempt, so that commit may land after
+  // the reset. An imported dead letter lacks the key that its consumer derives.
   return verdict.kind === 'deadLetter' && isExhausted(verdict) ? attempt(verdict.key) : verdict;
 }
 
 async function hasUnfinishedRun(parts: RetryParts, letter: DeadLetterRecord): Promise<boolean> {
-  const { record } = (await settledGet({ ...parts, store: parts.records }, dedupIdOf(letter))) ?? {};
+  const { record } =
+    (await settledGet({ ...parts, store: parts.records }, dedupIdOf(letter))) ?? {};
   return record?.state === 'running' && !record.givenUp;
 }
 
-/** Whether dedup found the attempts used up, and so did not call the handler. Only then does such a dead letter carry evidence. */
+/**
+ * Whether dedup found the attempts used up, and so did not call the handler. Only then does such a
+ * dead letter carry evidence.
+ */
 const isExhausted = (verdict: DeadLetter): boolean =>
   verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
 
-/** Resets the attempts of the message's key; after a conflict, lets it run in place of what is done. @returns why it cannot run now, if so */
+/**
+ * Resets the attempts of the message's key; after a conflict, lets it run in place of what is done.
+ * @returns why it cannot run now, if so
+ */
 async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Verdict | undefined> {
   const keyParts = { ...parts, store: parts.records };
   const id = dedupIdOf(record);
   const { fingerprint } = evidenceOf(record.reason, record.detail) ?? {};
   for (let current = await settledGet(keyParts, id); ; ) {
     const runId = parts.system.randomId();
-    const decision = fingerprint ? decideRedrive(current, { fingerprint, runId, as: 'accept-new' }) : decideResend(current, runId);
+    const decision = fingerprint
+      ? decideRedrive(current, { fingerprint, runId, as: 'accept-new' })
+      : decideResend(current, runId);
     if (decision.kind === 'busy') return nack('inProgress', decision.retryAfterMs);
     if (decision.kind !== 'write') return undefined;
-    const put = await settledPut(keyParts, id, decision.write, current?.version ?? 'absent', decision.write.ttlMs);
+    const put = await settledPut(
+      keyParts,
+      id,
+      decision.write,
+      current?.version ?? 'absent',
+      decision.write.ttlMs,
+    );
     if (put.kind === 'applied') return undefined;
     ({ current } = put);
   }

@@ -7,13 +7,25 @@ import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts'
 /** Further records are read again, so that memory holds only their positions. */
 const maxBuffered = 1_000;
 
-/** Yields the dead letters of streams and ordering keys last, and in order. One that has changed meanwhile may be left out. */
-export async function* inRetryOrder(parts: DeadLetterParts, letters: AsyncIterable<ListedDeadLetter>): AsyncGenerator<ListedDeadLetter> {
+/**
+ * Yields the dead letters of streams and ordering keys last, and in order. One that has changed
+ * meanwhile may be left out.
+ */
+export async function* inRetryOrder(
+  parts: DeadLetterParts,
+  letters: AsyncIterable<ListedDeadLetter>,
+): AsyncGenerator<ListedDeadLetter> {
   const queued = [];
   for await (const letter of letters) {
     const { id, record } = letter;
     if (queueNameOf(record) === '') yield letter;
-    else queued.push({ id, rev: record.rev, position: retryPositionOf(record), kept: queued.length < maxBuffered && letter });
+    else
+      queued.push({
+        id,
+        rev: record.rev,
+        position: retryPositionOf(record),
+        kept: queued.length < maxBuffered && letter,
+      });
   }
   for (const { id, rev, kept } of queued.sort(byPosition)) {
     const current = kept || (await settledGet(parts, id));
@@ -26,13 +38,19 @@ type Entry = {
   readonly retries: number;
   readonly queue: string;
   readonly position: Position;
-  /** It was requested before the listing began. Retries are requested in order, so the listing has all earlier ones. */
+  /**
+   * It was requested before the listing began. Retries are requested in order, so the listing has
+   * all earlier ones.
+   */
   readonly isComplete: boolean;
   hasEnded?: boolean;
   reading?: ReturnType<DeadLetterParts['store']['get']> | undefined;
 };
 
-/** Finds the first requested retry of a stream or ordering key. No index has that order, so all retries are listed and cached. */
+/**
+ * Finds the first requested retry of a stream or ordering key. No index has that order, so all
+ * retries are listed and cached.
+ */
 export function createRetryOrder(parts: DeadLetterParts, owner: RetryOwner) {
   let entries = new Map<string, Entry>();
   let queues = new Map<string, Entry[]>();
@@ -40,11 +58,20 @@ export function createRetryOrder(parts: DeadLetterParts, owner: RetryOwner) {
 
   const list = async () => {
     const found = new Map<string, Entry>();
-    for await (const { id, record } of selected(parts, { id: undefined, query: { state: 'retrying', ...owner } })) {
+    for await (const { id, record } of selected(parts, {
+      id: undefined,
+      query: { state: 'retrying', ...owner },
+    })) {
       const { retries, runId } = record;
       const isComplete = found.size < pageSize || entries.get(id)?.retries === retries;
       // A running retry stays ahead of an earlier message that was requested later.
-      found.set(id, { id, retries, isComplete, queue: queueNameOf(record), position: [Number(runId === ''), ...retryPositionOf(record)] });
+      found.set(id, {
+        id,
+        retries,
+        isComplete,
+        queue: queueNameOf(record),
+        position: [Number(runId === ''), ...retryPositionOf(record)],
+      });
     }
     entries = found;
     queues = Map.groupBy([...found.values()].sort(byPosition), ({ queue }) => queue);
@@ -56,7 +83,12 @@ export function createRetryOrder(parts: DeadLetterParts, owner: RetryOwner) {
       if (entry.hasEnded) continue;
       entry.reading ??= settledGet(parts, entry.id).finally(() => (entry.reading = undefined));
       const { record } = (await entry.reading) ?? {};
-      if (record && isReadable(record) && record.state === 'retrying' && record.retries === entry.retries)
+      if (
+        record &&
+        isReadable(record) &&
+        record.state === 'retrying' &&
+        record.retries === entry.retries
+      )
         return { id: entry.id, record, count: queue.length - index };
       entry.hasEnded = true;
     }
@@ -67,14 +99,17 @@ export function createRetryOrder(parts: DeadLetterParts, owner: RetryOwner) {
     /** The first of the `count` retries that must end before this one starts. */
     async ahead(id: string, record: DeadLetterRecord) {
       if (queueNameOf(record) === '') return undefined;
-      const isListed = (entry = entries.get(id)) => entry?.retries === record.retries && entry.isComplete;
+      const isListed = (entry = entries.get(id)) =>
+        entry?.retries === record.retries && entry.isComplete;
       // The first listing may have begun before the request.
       for (let tries = 0; tries < 2 && !isListed(); tries++) await refresh();
       const queue = queues.get(queueNameOf(record)) ?? [];
       const index = queue.findIndex((entry) => entry.id === id);
       return firstOf(queue.slice(0, index));
     },
-    /** The retry to start after this one has ended. One that this misses starts at its own due time. */
+    /**
+     * The retry to start after this one has ended. One that this misses starts at its own due time.
+     */
     async next(id: string, record: DeadLetterRecord): Promise<string | undefined> {
       const name = queueNameOf(record);
       if (name === '') return undefined;

@@ -10,7 +10,10 @@ export const pageSize = 100;
 const groupPageSize = 25;
 
 /** Records of a later format are left to the version that wrote them. */
-export async function* selected(parts: LetterStoreParts, { id, query }: DeadLetterSelection): AsyncGenerator<ListedDeadLetter> {
+export async function* selected(
+  parts: LetterStoreParts,
+  { id, query }: DeadLetterSelection,
+): AsyncGenerator<ListedDeadLetter> {
   if (id !== undefined) {
     const found = isDeadLetterId(id) ? await settledGet(parts, id) : undefined;
     if (found && isReadable(found.record) && matches(found.record, query)) yield { ...found, id };
@@ -24,23 +27,35 @@ export async function* selected(parts: LetterStoreParts, { id, query }: DeadLett
   }
 }
 
-/** The dead letters of a group, oldest first. One that changes while its page is read is left out. */
-export async function* ofGroup(parts: DeadLetterParts, inspect: DeadLetterInspection, range: GroupRange): AsyncGenerator<ListedDeadLetter> {
+/**
+ * The dead letters of a group, oldest first. One that changes while its page is read is left out.
+ */
+export async function* ofGroup(
+  parts: DeadLetterParts,
+  inspect: DeadLetterInspection,
+  range: GroupRange,
+): AsyncGenerator<ListedDeadLetter> {
   const queries = inspect.begin();
   for (let after: string | undefined; ; ) {
     const { rows, next } = await queries.deadLettersOfGroup(range, groupPageSize, after);
     const records = await Promise.all(rows.map(({ id }) => settledGet(parts, id)));
-    yield* rows.flatMap(({ id, rev }, index) => (records[index]?.record.rev === rev ? { ...records[index], id } : []));
+    yield* rows.flatMap(({ id, rev }, index) =>
+      records[index]?.record.rev === rev ? { ...records[index], id } : [],
+    );
     if (next === undefined) return;
     after = next;
   }
 }
 
-/** Without those that were written after `untilMs`, by the store's clock, or that this batch has changed before. */
+/**
+ * Without those that were written after `untilMs`, by the store's clock, or that this batch has
+ * changed before.
+ */
 export async function* skipRecentlyChanged(
   letters: AsyncIterable<ListedDeadLetter>,
   untilMs: number,
   batch: string,
 ): AsyncGenerator<ListedDeadLetter> {
-  for await (const letter of letters) if (letter.writtenAtMs <= untilMs && letter.record.batch !== batch) yield letter;
+  for await (const letter of letters)
+    if (letter.writtenAtMs <= untilMs && letter.record.batch !== batch) yield letter;
 }

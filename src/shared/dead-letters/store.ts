@@ -16,7 +16,10 @@ export type StoredMessage = {
   readonly payload: PayloadRef | null;
 };
 
-/** One dead letter (**wire**). Every write sets every field; the optional ones are missing from earlier records. */
+/**
+ * One dead letter (**wire**). Every write sets every field; the optional ones are missing from
+ * earlier records.
+ */
 export type DeadLetterRecord = {
   readonly v: 1;
   readonly rev: number;
@@ -28,7 +31,8 @@ export type DeadLetterRecord = {
   /** `retrying`: waits for its consumer, or is running there. `closed`: handled or discarded. */
   readonly state: 'dead' | 'retrying' | 'closed';
   /**
-   * Both are empty for a delayed message that could not be published, or an import that does not name them. `subscription` is a short name.
+   * Both are empty for a delayed message that could not be published, or an import that does not
+   * name them. `subscription` is a short name.
    */
   readonly consumer: string;
   readonly subscription: string;
@@ -54,18 +58,27 @@ export type DeadLetterRecord = {
   readonly keepMs: number;
   /** `null` once it is closed. */
   readonly message: StoredMessage | null;
-  /** The full name of the dead-letter topic that got a copy, or from which it was imported; empty if there is none. */
+  /**
+   * The full name of the dead-letter topic that got a copy, or from which it was imported; empty if
+   * there is none.
+   */
   readonly topic?: string;
-  /** The dead letter existed only on that topic. `message` is stored as it was received from there. */
+  /**
+   * The dead letter existed only on that topic. `message` is stored as it was received from there.
+   */
   readonly imported?: boolean;
   /** The "retry all" or "discard all" that last changed it; empty if there was none. */
   readonly batch?: string;
 };
 
-/** A record matches if it equals every member that is set. `errorName` and `errorCode` are those of its `failure`. */
+/**
+ * A record matches if it equals every member that is set. `errorName` and `errorCode` are those of
+ * its `failure`.
+ */
 export type DeadLetterQuery = Pick<DeadLetterRecord, 'state'> &
   Partial<
-    Pick<DeadLetterRecord, 'consumer' | 'subscription' | 'key' | 'stream' | 'reason' | 'batch'> & Record<'errorName' | 'errorCode', string>
+    Pick<DeadLetterRecord, 'consumer' | 'subscription' | 'key' | 'stream' | 'reason' | 'batch'> &
+      Record<'errorName' | 'errorCode', string>
   >;
 
 /** Who may run a retry. */
@@ -73,13 +86,25 @@ export type RetryOwner = Pick<DeadLetterRecord, 'consumer' | 'subscription'>;
 
 export type ListedDeadLetter = Stored<DeadLetterRecord> & { readonly id: string };
 
-/** Stores dead letters by id. Every call throws STORE_UNAVAILABLE if the database does not respond. */
+/**
+ * Stores dead letters by id. Every call throws STORE_UNAVAILABLE if the database does not respond.
+ */
 export interface DeadLetterStore extends RecordStore<DeadLetterRecord> {
   /** Up to `limit` matching records, ordered by id, starting after the id `after`. */
   page(query: DeadLetterQuery, limit: number, after?: string): Promise<readonly ListedDeadLetter[]>;
   count(query: DeadLetterQuery): Promise<number>;
-  /** The ids of up to `limit` of the owner's `retrying` records that are due at `nowMs`, earliest first. */
+  /**
+   * The ids of up to `limit` of the owner's `retrying` records that are due at `nowMs`, earliest
+   * first.
+   */
   due(owner: RetryOwner, nowMs: number, limit: number): Promise<readonly string[]>;
-  /** Reports when the owner's earliest `retrying` record is due, immediately and on each change. @returns a function that stops watching */
-  watch(owner: RetryOwner, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
+  /**
+   * Reports when the owner's earliest `retrying` record is due, immediately and on each change.
+   * @returns a function that stops watching
+   */
+  watch(
+    owner: RetryOwner,
+    onNext: (dueAtMs: number | undefined) => void,
+    onError: (error: unknown) => void,
+  ): () => void;
 }

@@ -17,14 +17,22 @@ export const contentionTries = 8;
 /** The client's own back-off makes two copies of one message take seconds. */
 export const contentionPauseMs = 200;
 
-/** Makes one handler call for jobs whose keys are claimed. @returns an outcome for each @throws STORE_UNAVAILABLE */
+/**
+ * Makes one handler call for jobs whose keys are claimed.
+ * @returns an outcome for each
+ * @throws STORE_UNAVAILABLE
+ */
 export type RunJobs = (jobs: Jobs<KeyJob>) => Promise<Outcome[]>;
 
-export const strategyOf = (run: RunJobs): Strategy => ({ commitsRecord: true, run: async (job) => (await run([job]))[0] ?? notStarted });
+export const strategyOf = (run: RunJobs): Strategy => ({
+  commitsRecord: true,
+  run: async (job) => (await run([job]))[0] ?? notStarted,
+});
 
 /**
- * Runs a handler in a transaction that also completes its dedup records, and the cursors of a batch's streams. The commit is conditional on the
- * version of every lease, so a run that was taken over commits nothing. Unless every outcome is `done`, nothing is committed.
+ * Runs a handler in a transaction that also completes its dedup records, and the cursors of a
+ * batch's streams. The commit is conditional on the version of every lease, so a run that was taken
+ * over commits nothing. Unless every outcome is `done`, nothing is committed.
  */
 export function createTransactionalRun<Transaction>(
   { system, consumer, meter, options }: LayerParts & Pick<DedupParts, 'options'>,
@@ -34,8 +42,15 @@ export function createTransactionalRun<Transaction>(
   const { storeTimeoutMs, ttlSeconds } = readOptions(dedupOptions, options);
   const keepMs = ttlSeconds * 1_000;
 
-  /** @param renews whether the leases are renewed while the handler runs; otherwise the transaction reads and locks their records */
-  const transactOnce = async (jobs: Jobs<KeyJob>, slot: Slot, renews: boolean): Promise<Outcome[] | 'contended' | 'lost'> => {
+  /**
+   * @param renews whether the leases are renewed while the handler runs; otherwise the transaction
+   * reads and locks their records
+   */
+  const transactOnce = async (
+    jobs: Jobs<KeyJob>,
+    slot: Slot,
+    renews: boolean,
+  ): Promise<Outcome[] | 'contended' | 'lost'> => {
     const locks = new Map<KeyJob, LeaseLock<DedupRecord>>();
     const sent = new Map<KeyJob, DedupRecord>();
     const moves: CursorMove[] = [];
@@ -56,15 +71,19 @@ export function createTransactionalRun<Transaction>(
     const work: HandlerWork<Transaction> = async (markers, transaction) => {
       for (const [index, job] of renews ? [] : jobs.entries()) {
         const [marker, lock] = [markers[index], locks.get(job)];
-        const isOwnClaim = marker?.record.state === 'running' && marker.record.runId === lock?.record.runId;
+        const isOwnClaim =
+          marker?.record.state === 'running' && marker.record.runId === lock?.record.runId;
         if (!lock || isOwnClaim || (marker?.version ?? 'absent') === lock.version) continue;
         job.found = marker;
         return undefined;
       }
       hasStarted = true;
       outcomes = await executor.run(jobs, slot, transaction);
-      if (outcomes.some(({ kind }) => kind !== 'done') || (renews && !(await lockAll()))) return undefined;
-      for (const gate of new Map(jobs.map(({ turn }) => [turn?.batch?.line, turn?.batch])).values()) {
+      if (outcomes.some(({ kind }) => kind !== 'done') || (renews && !(await lockAll())))
+        return undefined;
+      for (const gate of new Map(
+        jobs.map(({ turn }) => [turn?.batch?.line, turn?.batch]),
+      ).values()) {
         const move = await gate?.moveCursor();
         if (move) moves.push(move);
         else if (gate) return undefined;
@@ -73,10 +92,19 @@ export function createTransactionalRun<Transaction>(
       const records = jobs.flatMap((job, index) => {
         const [lock, outcome] = [locks.get(job), outcomes?.[index]];
         if (!lock || !outcome) return [];
-        const record: DedupRecord = { ...lock.record, state: 'done', result: job.resultOf(outcome) };
+        const record: DedupRecord = {
+          ...lock.record,
+          state: 'done',
+          result: job.resultOf(outcome),
+        };
         sent.set(job, record);
         // Protection: a transaction commits only if it still holds its key.
-        return { documentId: job.documentId, record, keepMs, ...(renews && { expected: lock.version }) };
+        return {
+          documentId: job.documentId,
+          record,
+          keepMs,
+          ...(renews && { expected: lock.version }),
+        };
       });
       isSent = true;
       return { records, cursors: moves.map(({ write }) => write) };
@@ -91,21 +119,31 @@ export function createTransactionalRun<Transaction>(
     };
     const answer =
       renews || (await lockAll())
-        ? await timedTransaction(system.clock, storeTimeoutMs, transact, tracked, transactions).catch((error: unknown) => ({ error }))
+        ? await timedTransaction(
+            system.clock,
+            storeTimeoutMs,
+            transact,
+            tracked,
+            transactions,
+          ).catch((error: unknown) => ({ error }))
         : 'nothing';
     const timedOut = outcomes?.[0]?.isAbandoned ? outcomes : undefined;
     // The database may end a transaction while its handler runs.
-    if (typeof answer === 'object') slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
+    if (typeof answer === 'object')
+      slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
     await working;
 
     const isCommitted = answer === 'committed';
     const readsOnRetry = answer === 'contended' && !renews && moves.length === 0;
-    // During an outage the read also holds the delivery back, which would otherwise be redelivered at once.
+    // During an outage the read also holds the delivery back, which would otherwise be redelivered
+    // at once.
     const readsBack = (isSent && !readsOnRetry) || typeof answer === 'object';
     if (!readsBack) for (const one of [...locks.values(), ...moves]) one.release();
     const settling = readsBack
       ? [
-          ...[...locks].map(([job, lock]) => lock.settle(sent.get(job) ?? lock.record, isCommitted)),
+          ...[...locks].map(([job, lock]) =>
+            lock.settle(sent.get(job) ?? lock.record, isCommitted),
+          ),
           ...moves.map((move) => move.settle(isCommitted)),
         ]
       : [];
@@ -117,7 +155,8 @@ export function createTransactionalRun<Transaction>(
     if (states.includes('lost')) return 'lost';
     // A late renewal fails the commit, through no fault of the handler.
     if (answer === 'contended' || states.includes('changed')) return 'contended';
-    if (typeof answer !== 'object') return outcomes?.some(({ kind }) => kind !== 'done') ? outcomes : 'lost';
+    if (typeof answer !== 'object')
+      return outcomes?.some(({ kind }) => kind !== 'done') ? outcomes : 'lost';
     if (!hasStarted) throw answer.error;
     return executor.commitFailed(jobs, answer.error);
   };
@@ -128,7 +167,11 @@ export function createTransactionalRun<Transaction>(
     const unfinished = (reason: 'inProgress' | 'leaseLost') =>
       jobs.map(() => ({ ...outcomeOf(nack(reason, 1_000)), needsSplit: jobs.length > 1 }));
     try {
-      for (let tries = 1, renews = transactions.allowsRenewals === true; tries <= contentionTries; tries++) {
+      for (
+        let tries = 1, renews = transactions.allowsRenewals === true;
+        tries <= contentionTries;
+        tries++
+      ) {
         const before = jobs.map(({ lease }) => lease?.record());
         const result = await transactOnce(jobs, slot, renews);
         if (result === 'lost') jobs[0].isOutdated = true;

@@ -3,10 +3,19 @@ import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
-import { crashCounts, mayHaveStarted, phaseOf, phaseOfRun, withPhase } from '../execution/decide.ts';
+import {
+  crashCounts,
+  mayHaveStarted,
+  phaseOf,
+  phaseOfRun,
+  withPhase,
+} from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 
-/** The dedup record of one message for one consumer (**wire**). Timestamps end in `Ms` here and are stored in the store's native form. */
+/**
+ * The dedup record of one message for one consumer (**wire**). Timestamps end in `Ms` here and are
+ * stored in the store's native form.
+ */
 export type DedupRecord = Phased & {
   /** The format version. */
   readonly v: 1;
@@ -19,31 +28,46 @@ export type DedupRecord = Phased & {
   readonly ttlMs: number;
   readonly key: string;
   readonly fingerprint: string;
-  /** The fingerprint of the message that an operator replaced with this one. Copies of the replaced message remain duplicates. */
+  /**
+   * The fingerprint of the message that an operator replaced with this one. Copies of the replaced
+   * message remain duplicates.
+   */
   readonly supersedes: string | null;
   readonly seqRef: SequenceRef | null;
   /** The message id of the latest run; empty for work without a message. */
   readonly messageId: string;
   /**
-   * The id from the first publish, before any forwarding. With `messageId` it shows whether a duplicate came from Pub/Sub, the publisher or
-   * a forwarding hop.
+   * The id from the first publish, before any forwarding. With `messageId` it shows whether a
+   * duplicate came from Pub/Sub, the publisher or a forwarding hop.
    */
   readonly originId: string;
   readonly firstSeenAtMs: number;
   /** The handler's return value, as encoded by `encodeResult`; `null` if it was not stored. */
   readonly result: string | null;
-  /** The latest failure. A failure before `firstSeenAtMs` is left over from an expired record with the same key. */
+  /**
+   * The latest failure. A failure before `firstSeenAtMs` is left over from an expired record with
+   * the same key.
+   */
   readonly failure?: Failure & { readonly failedAtMs: number };
-  /** A retry delay. It applies only while the record is at revision `rev`, so any later write cancels it. */
+  /**
+   * A retry delay. It applies only while the record is at revision `rev`, so any later write
+   * cancels it.
+   */
   readonly wait?: Wait & { readonly rev: number };
   /**
-   * Set when the message is dead-lettered (see `isGivenUp`). The next run resets it to `null`, because Firestore writes keep omitted
-   * fields.
+   * Set when the message is dead-lettered (see `isGivenUp`). The next run resets it to `null`,
+   * because Firestore writes keep omitted fields.
    */
   readonly givenUp?: true | null;
-  /** Written by a run that failed or asked for a wait; `null` if no attempt follows. See `isRetrying`. */
+  /**
+   * Written by a run that failed or asked for a wait; `null` if no attempt follows. See
+   * `isRetrying`.
+   */
   readonly retrying?: Retrying | null;
-  /** When the latest attempt began, by its worker's clock. Absent for the first one, which began at `firstSeenAtMs`. */
+  /**
+   * When the latest attempt began, by its worker's clock. Absent for the first one, which began at
+   * `firstSeenAtMs`.
+   */
   readonly startedAtMs?: number;
   /** The process of a long run, for an operator: host name and pid, and the Cloud Run revision. */
   readonly process?: string;
@@ -54,9 +78,15 @@ export type Retrying = {
   readonly consumer: string;
   /** Spreads the index on `untilAtMs`, whose values grow. */
   readonly shard: number;
-  /** The time by which the message should have run again, unless its service is down or Pub/Sub has dropped it. */
+  /**
+   * The time by which the message should have run again, unless its service is down or Pub/Sub has
+   * dropped it.
+   */
   readonly untilAtMs: number;
-  /** The short name of the subscription that can run it on request: from a stored retry, or else from `copy`. */
+  /**
+   * The short name of the subscription that can run it on request: from a stored retry, or else
+   * from `copy`.
+   */
   readonly subscription?: string;
   /** A copy of a message that waits in Pub/Sub's back-off. */
   readonly copy?: PayloadRef;
@@ -75,18 +105,27 @@ export type ClaimScope = {
 };
 
 /** A delivery's request to hold a key. */
-export type Claim = Pick<DedupRecord, 'runId' | 'key' | 'seqRef' | 'messageId' | 'originId' | 'leaseMs' | 'ttlMs'> &
+export type Claim = Pick<
+  DedupRecord,
+  'runId' | 'key' | 'seqRef' | 'messageId' | 'originId' | 'leaseMs' | 'ttlMs'
+> &
   Content & {
     /** 0: no limit. */
     readonly maxAttempts: number;
-    /** `external`: a crashed run may have had side effects that the toolkit can neither detect nor undo. */
+    /**
+     * `external`: a crashed run may have had side effects that the toolkit can neither detect nor
+     * undo.
+     */
     readonly effects: 'internal' | 'external';
     /** The worker's local time. Used for display and for a record's first revision. */
     readonly seenAtMs: number;
     /** The id of a run whose claim timed out and that never started. Its key can be taken. */
     readonly forsaken?: string;
     readonly scope?: ClaimScope;
-    /** Set if an executor runs the work, and so can isolate it after a crash. `phase`: see `phaseOfClaim`. */
+    /**
+     * Set if an executor runs the work, and so can isolate it after a crash. `phase`: see
+     * `phaseOfClaim`.
+     */
     readonly execution?: { readonly phase: Phase | undefined };
   };
 
@@ -106,8 +145,10 @@ export type ClaimDecision =
   | { readonly kind: 'unreadable'; readonly found: string };
 
 /**
- * Decides whether this delivery runs (protocol 1.2): `decideClaim(await store.get(id), claim).kind === 'run'`.
- * @param current the stored record; `writtenAtMs` and `nowMs` must come from the same read and use the store's clock
+ * Decides whether this delivery runs (protocol 1.2):
+ * `decideClaim(await store.get(id), claim).kind === 'run'`.
+ * @param current the stored record; `writtenAtMs` and `nowMs` must come from the same read and use
+ * the store's clock
  */
 export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Claim): ClaimDecision {
   if (!current) return { kind: 'run', write: running(claim, undefined, 1) };
@@ -119,35 +160,50 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
   // The failures of a dead letter say nothing about a corrected message under its key.
-  const isGivenUp = record.state === 'failed' ? record.givenUp || record.retrying === null : record.givenUp && record.leaseMs === 0;
+  const isGivenUp =
+    record.state === 'failed'
+      ? record.givenUp || record.retrying === null
+      : record.givenUp && record.leaseMs === 0;
   const isCorrected = isGivenUp && record.attempts > 0 && !isSameContent(record, claim);
   if (isCorrected && (record.state === 'failed' || claim.effects === 'internal'))
-    return { kind: 'run', write: running(claim, { ...leftBy(record), supersedes: record.supersedes }, 1) };
+    return {
+      kind: 'run',
+      write: running(claim, { ...leftBy(record), supersedes: record.supersedes }, 1),
+    };
   const isUsedUp = (attempts: number) => claim.maxAttempts > 0 && attempts >= claim.maxAttempts;
   if (record.state === 'running') {
-    if (record.runId === claim.forsaken) return { kind: 'run', write: running(claim, record, record.attempts) };
+    if (record.runId === claim.forsaken)
+      return { kind: 'run', write: running(claim, record, record.attempts) };
     const leaseEndsAtMs = writtenAtMs + record.leaseMs;
     // Protection: a key is held until its lease expires.
     if (nowMs >= leaseEndsAtMs) {
       const phase = phaseOfRun(record);
-      if (claim.effects === 'external' && mayHaveStarted(phase)) return { kind: 'abandoned', record };
-      const counts = !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
+      if (claim.effects === 'external' && mayHaveStarted(phase))
+        return { kind: 'abandoned', record };
+      const counts =
+        !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
       const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
       // Enforce the limit here, because a crashed process cannot record its own failure.
       // Protection: a crash counts as an attempt.
       if (isUsedUp(attempts)) return { kind: 'exhausted', record };
-      // A run that was only waiting is a suspect too, because its validation may have crashed the process.
+      // A run that was only waiting is a suspect too, because its validation may have crashed the
+      // process.
       return { kind: 'run', write: running(claim, record, attempts + 1, true) };
     }
-    return record.runId === claim.runId ? { kind: 'claimed', record, version } : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
+    return record.runId === claim.runId
+      ? { kind: 'claimed', record, version }
+      : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
   }
   // Protection: a finished key does not run again.
-  if (record.state === 'done') return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
+  if (record.state === 'done')
+    return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
   if (isUsedUp(record.attempts)) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 
-function waitingIn(current: Stored<DedupRecord>): Extract<ClaimDecision, { kind: 'waiting' }> | undefined {
+function waitingIn(
+  current: Stored<DedupRecord>,
+): Extract<ClaimDecision, { kind: 'waiting' }> | undefined {
   const { wait, rev } = current.record;
   // Protection: a duplicate waits for the retry of its message.
   const restMs = wait?.rev === rev ? restOfWait(wait, current) : 0;
@@ -166,7 +222,11 @@ export type Release = {
 };
 
 /** The record that frees a key. A wait extends the TTL, so that the attempt count survives. */
-export function releasedRecord(record: DedupRecord, { failure, wait, retrying, givenUp }: Release, nowMs: number): DedupRecord {
+export function releasedRecord(
+  record: DedupRecord,
+  { failure, wait, retrying, givenUp }: Release,
+  nowMs: number,
+): DedupRecord {
   // The run's transaction seemed to fail, but has committed.
   if (record.state === 'done') return record;
   return {
@@ -177,23 +237,32 @@ export function releasedRecord(record: DedupRecord, { failure, wait, retrying, g
     ...(failure && { failure: { ...failure, failedAtMs: nowMs } }),
     ...(retrying !== undefined && { retrying }),
     ...(givenUp && { givenUp, retrying: null }),
-    ...(wait && { wait: { ...wait, rev: record.rev }, ttlMs: record.ttlMs + Math.ceil(endOfWait(wait, nowMs) - nowMs) }),
+    ...(wait && {
+      wait: { ...wait, rev: record.rev },
+      ttlMs: record.ttlMs + Math.ceil(endOfWait(wait, nowMs) - nowMs),
+    }),
   };
 }
 
 /**
- * The write that makes a sender the owner of a derived key, or that renews the owner's record (protocol 1.10). That record must outlive the dedup
- * records of all senders, or a duplicate could get another key.
+ * The write that makes a sender the owner of a derived key, or that renews the owner's record
+ * (protocol 1.10). That record must outlive the dedup records of all senders, or a duplicate could
+ * get another key.
  * @throws RECORD_UNREADABLE
  */
-export function decideSender(current: Stored<DedupRecord> | undefined, claim: Claim): DedupRecord | undefined {
+export function decideSender(
+  current: Stored<DedupRecord> | undefined,
+  claim: Claim,
+): DedupRecord | undefined {
   const marginMs = Math.ceil(claim.ttlMs / 8);
   const ttlMs = claim.ttlMs + 2 * marginMs;
   if (!current) return { ...running(claim, undefined, 1), state: 'done', ttlMs };
   const { record, writtenAtMs, nowMs } = current;
   refuseUnreadable(record, 'the owner of a derived key');
   const lastsLongEnough = writtenAtMs + record.ttlMs >= nowMs + claim.ttlMs + marginMs;
-  return lastsLongEnough ? undefined : { ...record, rev: record.rev + 1, runId: claim.runId, ttlMs };
+  return lastsLongEnough
+    ? undefined
+    : { ...record, rev: record.rev + 1, runId: claim.runId, ttlMs };
 }
 
 /** What carries over from an expired record: the revision, and the markers that must be cleared. */
@@ -205,12 +274,18 @@ const leftBy = ({ rev, givenUp, retrying, phase }: DedupRecord): Partial<DedupRe
 });
 
 /** @param before the fields inherited from the key's previous record */
-function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempts: number, hasCrashed = false): DedupRecord {
+function running(
+  claim: Claim,
+  before: Partial<DedupRecord> | undefined,
+  attempts: number,
+  hasCrashed = false,
+): DedupRecord {
   const isSuspect = hasCrashed || (before !== undefined && phaseOf(before) === 'suspect');
   const { runId, key, seqRef, messageId, originId, leaseMs, ttlMs, seenAtMs } = claim;
   return {
     v: 1,
-    // The writer's clock gives the first revision: the store's would cost each key a round trip, or a script of its own.
+    // The writer's clock gives the first revision: the store's would cost each key a round trip, or
+    // a script of its own.
     // Protection: a fence grows even if the store has lost its record.
     rev: before?.rev === undefined ? firstRev(seenAtMs) : before.rev + 1,
     state: 'running',
@@ -231,7 +306,10 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
   };
 }
 
-const carriedOver = ({ runId, startedAtMs, failure, givenUp, retrying }: Partial<DedupRecord>, claim: Claim): Partial<DedupRecord> => ({
+const carriedOver = (
+  { runId, startedAtMs, failure, givenUp, retrying }: Partial<DedupRecord>,
+  claim: Claim,
+): Partial<DedupRecord> => ({
   ...((runId !== claim.runId || startedAtMs !== undefined) && { startedAtMs: claim.seenAtMs }),
   ...(failure && { failure }),
   ...(givenUp && { givenUp: null }),
@@ -239,8 +317,9 @@ const carriedOver = ({ runId, startedAtMs, failure, givenUp, retrying }: Partial
 });
 
 /**
- * The handler's idempotency key. It is the dedup key, unless `redrive --as accept-new` let this message replace another. A replacement gets
- * a new key, because other services have already seen the old one.
+ * The handler's idempotency key. It is the dedup key, unless `redrive --as accept-new` let this
+ * message replace another. A replacement gets a new key, because other services have already seen
+ * the old one.
  */
 export const effectKeyOf = ({ key, fingerprint, supersedes }: DedupRecord): string =>
   supersedes === null ? key : checkedKey(`${key}~${hash(fingerprint).slice(0, 16)}`, 'the key');
@@ -263,7 +342,10 @@ export function formatFault(record: DedupRecord): string | undefined {
 type DuplicateKind = 'redelivery' | 'publisher_retry' | 'hop';
 type Copy = Pick<DedupRecord, 'messageId' | 'originId'>;
 
-/** A redelivery has the same message id, a forwarded copy has the same origin id, and a publisher's retry has neither. */
+/**
+ * A redelivery has the same message id, a forwarded copy has the same origin id, and a publisher's
+ * retry has neither.
+ */
 export function duplicateKind(first: Copy, second: Copy): DuplicateKind {
   if (first.messageId === second.messageId) return 'redelivery';
   return first.originId === second.originId ? 'hop' : 'publisher_retry';
@@ -271,7 +353,10 @@ export function duplicateKind(first: Copy, second: Copy): DuplicateKind {
 
 /** Distinguishes different messages that share a key. */
 export type Content = Pick<DedupRecord, 'fingerprint'> & {
-  /** The message's fingerprints under earlier rules. Computed only if the stored fingerprint differs. */
+  /**
+   * The message's fingerprints under earlier rules. Computed only if the stored fingerprint
+   * differs.
+   */
   readonly formerFingerprints?: (() => readonly string[]) | undefined;
 };
 
@@ -281,19 +366,30 @@ export const anyContent = '0'.repeat(64);
 const isKnownBy = (stored: string, { fingerprint, formerFingerprints }: Content): boolean =>
   stored === fingerprint || formerFingerprints?.().includes(stored) === true;
 
-/** Whether a message matches the stored record, as opposed to being a different message with the same key. */
-export const isSameContent = ({ fingerprint: stored }: Pick<DedupRecord, 'fingerprint'>, content: Content): boolean =>
+/**
+ * Whether a message matches the stored record, as opposed to being a different message with the
+ * same key.
+ */
+export const isSameContent = (
+  { fingerprint: stored }: Pick<DedupRecord, 'fingerprint'>,
+  content: Content,
+): boolean =>
   stored === anyContent || content.fingerprint === anyContent || isKnownBy(stored, content);
 
 /** Whether an operator has replaced this message with another. */
-export const isReplaced = ({ supersedes }: Pick<DedupRecord, 'supersedes'>, content: Content): boolean =>
-  supersedes !== null && supersedes !== anyContent && isKnownBy(supersedes, content);
+export const isReplaced = (
+  { supersedes }: Pick<DedupRecord, 'supersedes'>,
+  content: Content,
+): boolean => supersedes !== null && supersedes !== anyContent && isKnownBy(supersedes, content);
 
 /**
- * The fingerprint to store. A matching stored fingerprint is kept, because operator decisions and the idempotency keys of replacement
- * messages refer to it.
+ * The fingerprint to store. A matching stored fingerprint is kept, because operator decisions and
+ * the idempotency keys of replacement messages refer to it.
  */
-export const keptFingerprint = (stored: Partial<DedupRecord> | undefined, content: Content): string =>
+export const keptFingerprint = (
+  stored: Partial<DedupRecord> | undefined,
+  content: Content,
+): string =>
   stored?.fingerprint !== undefined && isSameContent({ fingerprint: stored.fingerprint }, content)
     ? stored.fingerprint
     : content.fingerprint;

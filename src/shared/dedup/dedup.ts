@@ -1,5 +1,20 @@
-import type { Context, DeliveryContext, Handler, LayerParts, VerdictHandler } from '../core/delivery.ts';
-import { ack, anySignal, deadLetterWith, extendContext, nack, notHandled, telemetry, waitOf } from '../core/delivery.ts';
+import type {
+  Context,
+  DeliveryContext,
+  Handler,
+  LayerParts,
+  VerdictHandler,
+} from '../core/delivery.ts';
+import {
+  ack,
+  anySignal,
+  deadLetterWith,
+  extendContext,
+  nack,
+  notHandled,
+  telemetry,
+  waitOf,
+} from '../core/delivery.ts';
 import { errorCodeOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { hasLostLease } from '../core/lease.ts';
@@ -31,9 +46,24 @@ import { type DedupRecord, decideClaim, type Retrying } from './decide.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
 import type { DedupDelivery } from './outcomes.ts';
-import { encodeResult, type OutcomeParts, type Replay, tombstoneIfNotForwarded, verdictOfRefusal } from './outcomes.ts';
+import {
+  encodeResult,
+  type OutcomeParts,
+  type Replay,
+  tombstoneIfNotForwarded,
+  verdictOfRefusal,
+} from './outcomes.ts';
 import { type DedupRunEnd, retryingAfter } from './retrying.ts';
-import type { Effects, HeldKey, KeyedWork, Reconcile, RecordCompletionInCursor, RetryFacts, RunOutcome, WorkEnd } from './run.ts';
+import type {
+  Effects,
+  HeldKey,
+  KeyedWork,
+  Reconcile,
+  RecordCompletionInCursor,
+  RetryFacts,
+  RunOutcome,
+  WorkEnd,
+} from './run.ts';
 import { consumerScope, createClaims, createRunner } from './run.ts';
 import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
@@ -42,11 +72,15 @@ import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
 /** The rules that identify a message and its duplicates. */
 export type KeyRules = {
   readonly keyOf?: KeyOf;
-  /** Returns the content that messages with the same key must share. Only a digest is stored. Defaults to the exact bytes of the data. */
+  /**
+   * Returns the content that messages with the same key must share. Only a digest is stored.
+   * Defaults to the exact bytes of the data.
+   */
   readonly fingerprintOf?: (message: Message) => string;
   /**
-   * Returns the fingerprints under your previous rules, so that handled messages remain duplicates after you change `fingerprintOf`.
-   * Defaults to the rule of version 0.1.0: data plus user attributes. Called only if the stored fingerprint differs.
+   * Returns the fingerprints under your previous rules, so that handled messages remain duplicates
+   * after you change `fingerprintOf`. Defaults to the rule of version 0.1.0: data plus user
+   * attributes. Called only if the stored fingerprint differs.
    */
   readonly formerFingerprintsOf?: (message: Message) => readonly string[];
 };
@@ -56,16 +90,25 @@ export type DedupParts = LayerParts &
   RetryFacts &
   KeyRules & {
     readonly store: RecordStore<DedupRecord>;
-    /** What to do if `keyOf` throws KEY_MISSING: `deadLetter` (default), or `run` the handler without deduplication and log a warning. */
+    /**
+     * What to do if `keyOf` throws KEY_MISSING: `deadLetter` (default), or `run` the handler
+     * without deduplication and log a warning.
+     */
     readonly onMissingKey?: 'deadLetter' | 'run';
     /**
-     * What to do while the store is unavailable. `closed` (default) runs no handlers. `open` waits up to 3 s for the store, then runs the
-     * handler without deduplication and records a metric.
+     * What to do while the store is unavailable. `closed` (default) runs no handlers. `open` waits
+     * up to 3 s for the store, then runs the handler without deduplication and records a metric.
      */
     readonly onOutage?: 'closed' | 'open';
-    /** Shadow mode: runs every message, and counts those that deduplication would have stopped. Defaults to false. */
+    /**
+     * Shadow mode: runs every message, and counts those that deduplication would have stopped.
+     * Defaults to false.
+     */
     readonly shadow?: boolean;
-    /** Called for each duplicate with the first run's result. Results are stored only if this is set. */
+    /**
+     * Called for each duplicate with the first run's result. Results are stored only if this is
+     * set.
+     */
     readonly replay?: Replay;
     readonly tombstones?: NonNullable<OutcomeParts['tombstones']>;
     /** The back-off and attempt limit for messages outside a stream. */
@@ -73,20 +116,28 @@ export type DedupParts = LayerParts &
     readonly options?: Partial<Options<typeof dedupOptions>>;
   };
 
-/** The minimum ack deadline is 10 s. This leaves time for the handler even if both the claim and the final write time out. */
+/**
+ * The minimum ack deadline is 10 s. This leaves time for the handler even if both the claim and the
+ * final write time out.
+ */
 const openTimeoutMs = 3_000;
 
 /** What only the runtime sets. */
 export type KeyLayerOptions = {
   readonly strategy?: Strategy | undefined;
-  /** In shadow mode, a copy waits for the run before it, because only a finished run tells a duplicate from a conflict. */
+  /**
+   * In shadow mode, a copy waits for the run before it, because only a finished run tells a
+   * duplicate from a conflict.
+   */
   readonly comparesInShadow?: boolean;
   /** Receives the durations of store calls. */
   readonly storeMeter?: Meter | undefined;
   /** Replaces `retry` for a stored retry, which its subscription's policies no longer reach. */
   readonly storedRetry?: RetryPolicy | undefined;
   /** Returns a policy if the source of a failed message allows no further attempt. */
-  readonly finalPolicyOf?: ((message: Message, context: DeliveryContext) => Policy | undefined) | undefined;
+  readonly finalPolicyOf?:
+    | ((message: Message, context: DeliveryContext) => Policy | undefined)
+    | undefined;
 };
 
 type Begun = DedupDelivery & {
@@ -109,21 +160,31 @@ type DedupView = {
 export type KeyLayer = DedupView & {
   readonly executor: Executor;
   readonly deliver: VerdictHandler;
-  /** Runs a message that has its turn. Unless it is done, its stream decides and reports what follows. */
+  /**
+   * Runs a message that has its turn. Unless it is done, its stream decides and reports what
+   * follows.
+   */
   runInStream(message: Message, context: DeliveryContext, turn: StreamTurn): Promise<Outcome>;
 };
 
 /** Lets `createFifo` find the layer behind a handler, where users write `fifo(dedup(handle))`. */
 export const keyLayers = new WeakMap<Handler, KeyLayer>();
 
-/** Whether the message comes directly from a publisher that assigns each key only one sequence number. */
+/**
+ * Whether the message comes directly from a publisher that assigns each key only one sequence
+ * number.
+ */
 export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
-  attributes[attribute.numberedOnce] === 'true' && attributes[attribute.key] === key && attributes[attribute.originId] === undefined;
+  attributes[attribute.numberedOnce] === 'true' &&
+  attributes[attribute.key] === key &&
+  attributes[attribute.originId] === undefined;
 
 /**
- * Creates a layer that runs a handler once per message (protocol 1). It claims the message's key in the store, runs the handler and records
- * the outcome before the ack. A duplicate of a finished message is acked without running. A duplicate of a running message waits if the run
- * is in this process, and is nacked otherwise. If the handler fails, the key is released for the next delivery.
+ * Creates a layer that runs a handler once per message (protocol 1). It claims the message's key in
+ * the store, runs the handler and records the outcome before the ack. A duplicate of a finished
+ * message is acked without running. A duplicate of a running message waits if the run is in this
+ * process, and is nacked otherwise. If the handler fails, the key is released for the next
+ * delivery.
  *
  * ```ts
  * const dedup = createDedup({ consumer: 'billing', store: firestoreRecordStore(db, system.clock, 'ptk-dedup'), system, log });
@@ -137,51 +198,90 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
   const limit = runLimitOf(parts, parts.options);
   return (handle) => {
     checkHandler('dedup', handle, true);
-    const layer = createKeyLayer(parts, createExecutor(parts, handle, { limit }), { storeMeter: parts.meter });
+    const layer = createKeyLayer(parts, createExecutor(parts, handle, { limit }), {
+      storeMeter: parts.meter,
+    });
     const handler = inCallersScope(layer.deliver);
     keyLayers.set(handler, layer);
     return handler;
   };
 }
 
-/** The deadline that `maxRunMs` sets. @throws INVALID_SETTINGS if the consumer's name or an option is invalid */
-export function runLimitOf({ consumer }: Pick<LayerParts, 'consumer'>, options: DedupParts['options']) {
+/**
+ * The deadline that `maxRunMs` sets.
+ * @throws INVALID_SETTINGS if the consumer's name or an option is invalid
+ */
+export function runLimitOf(
+  { consumer }: Pick<LayerParts, 'consumer'>,
+  options: DedupParts['options'],
+) {
   consumerScope(consumer);
   const { maxRunMs, leaseMs } = readOptions(dedupOptions, options);
   return { ms: maxRunMs, graceMs: leaseMs, option: 'maxRunMs' };
 }
 
 /** Claims the key of each message, hands the message to a strategy, and records the outcome. */
-export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyLayerOptions = {}): KeyLayer {
+export function createKeyLayer(
+  parts: DedupParts,
+  executor: Executor,
+  more: KeyLayerOptions = {},
+): KeyLayer {
   const { system, log, consumer, replay, tombstones, shadow = false } = parts;
-  const { strategy = { run: async (job) => (await executor.execute([job]))[0] ?? notStarted } } = more;
-  const { maxResultBytes, storeTimeoutMs: givenTimeoutMs, ...options } = readOptions(dedupOptions, parts.options);
+  const { strategy = { run: async (job) => (await executor.execute([job]))[0] ?? notStarted } } =
+    more;
+  const {
+    maxResultBytes,
+    storeTimeoutMs: givenTimeoutMs,
+    ...options
+  } = readOptions(dedupOptions, parts.options);
   const survivesOutage = !strategy.commitsRecord && (shadow || parts.onOutage === 'open');
   const storeTimeoutMs = survivesOutage ? Math.min(givenTimeoutMs, openTimeoutMs) : givenTimeoutMs;
   const watched = telemetry(parts);
-  const outcomeParts: OutcomeParts = { consumer, telemetry: watched, maxResultBytes, replay, tombstones };
+  const outcomeParts: OutcomeParts = {
+    consumer,
+    telemetry: watched,
+    maxResultBytes,
+    replay,
+    tombstones,
+  };
   const store = meteredStore(parts.store, more.storeMeter, system);
   // Shadow mode stops no messages, so `reconcile` is not called either.
   const claimOf = createClaims({ ...parts, ...(shadow && { effects: 'internal' }) }, options);
   const senders = createSenderKeys({ store, system, storeTimeoutMs }, claimOf);
   /** These need a record of a crashed run, or of its result. */
-  const needsRecords = shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0;
+  const needsRecords =
+    shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0;
 
   /** A stream counts attempts and stores retry delays itself. */
   const retryOf = (context: Context) =>
-    isInStream(context) ? undefined : (context.failures !== undefined && more.storedRetry) || parts.retry;
+    isInStream(context)
+      ? undefined
+      : (context.failures !== undefined && more.storedRetry) || parts.retry;
 
   const policyOf = (message: Message, context: DeliveryContext): Policy => {
     const backOff = retryOf(context);
     const onExhausted = backOff?.attempts ? 'deadLetter' : 'leaveToRedelivery';
-    return more.finalPolicyOf?.(message, context) ?? { attempts: backOff?.attempts || options.maxAttempts, backOff, onExhausted };
+    return (
+      more.finalPolicyOf?.(message, context) ?? {
+        attempts: backOff?.attempts || options.maxAttempts,
+        backOff,
+        onExhausted,
+      }
+    );
   };
 
-  const deliveryOf = (work: KeyedWork, message: Message, context: DeliveryContext, turn: StreamTurn | undefined): Begun => {
+  const deliveryOf = (
+    work: KeyedWork,
+    message: Message,
+    context: DeliveryContext,
+    turn: StreamTurn | undefined,
+  ): Begun => {
     const { documentId, keyHash, claim: base } = claimOf(work, context.round);
     // The record enforces the limit too: a run that crashes leaves no process to apply the policy.
     const maxAttempts = turn?.runsOnce ? 1 : retryOf(context)?.attempts || base.maxAttempts;
-    const phase = context.checkOnly ? 'waiting' : executor.phaseOfClaim(maxAttempts === 1 || base.effects === 'external');
+    const phase = context.checkOnly
+      ? 'waiting'
+      : executor.phaseOfClaim(maxAttempts === 1 || base.effects === 'external');
     const claim = { ...base, maxAttempts, execution: { phase } };
     const delivery = {
       documentId,
@@ -193,10 +293,14 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
       isOptimistic: strategy.readsRecord === true && maxAttempts === 0,
     };
     if (!turn?.cursor || needsRecords) return delivery;
-    // A first attempt may leave no record, so the fences of all attempts start from the stream's timestamp, regardless of local clocks.
+    // A first attempt may leave no record, so the fences of all attempts start from the stream's
+    // timestamp, regardless of local clocks.
     const { sinceMs, recordInCursor } = turn.cursor;
-    if (!recordInCursor) return { ...delivery, claim: { ...claim, seenAtMs: Math.max(claim.seenAtMs, sinceMs + 1) } };
-    return isNumberedOnce(message, claim.key) ? { ...delivery, recordInCursor, claim: { ...claim, seenAtMs: sinceMs } } : delivery;
+    if (!recordInCursor)
+      return { ...delivery, claim: { ...claim, seenAtMs: Math.max(claim.seenAtMs, sinceMs + 1) } };
+    return isNumberedOnce(message, claim.key)
+      ? { ...delivery, recordInCursor, claim: { ...claim, seenAtMs: sinceMs } }
+      : delivery;
   };
 
   const jobOf = (
@@ -204,31 +308,45 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     lease: HeldKey | undefined,
     idempotencyKey: string | undefined,
   ): KeyJob => {
-    const attempt = context.attempt ?? Math.max(lease?.record().attempts ?? 1, (context.failures ?? 0) + 1);
+    const attempt =
+      context.attempt ?? Math.max(lease?.record().attempts ?? 1, (context.failures ?? 0) + 1);
     const signal = lease && (() => anySignal(context.signal, lease.signal()));
     const own = lease ? [holdOn(lease, claim.maxAttempts > 0, attempt === claim.maxAttempts)] : [];
     return {
       message: context.original ?? message,
       key: claim.key,
-      context: extendContext(context, { attempt, idempotencyKey, fence: lease?.fence ?? context.fence }, signal),
+      context: extendContext(
+        context,
+        { attempt, idempotencyKey, fence: lease?.fence ?? context.fence },
+        signal,
+      ),
       holds: turn ? [turn.hold, ...own] : own,
       documentId,
-      hasExternalEffects: lease !== undefined && claim.effects === 'external' && !strategy.commitsRecord,
+      hasExternalEffects:
+        lease !== undefined && claim.effects === 'external' && !strategy.commitsRecord,
       lease,
       turn,
-      resultOf: ({ returned }) => (replay && returned ? encodeResult(outcomeParts, returned.value, claim) : null),
+      resultOf: ({ returned }) =>
+        replay && returned ? encodeResult(outcomeParts, returned.value, claim) : null,
     };
   };
 
-  const attempt = async (delivery: Begun, lease: HeldKey | undefined, idempotencyKey: string | undefined): Promise<WorkEnd<Outcome>> => {
+  const attempt = async (
+    delivery: Begun,
+    lease: HeldKey | undefined,
+    idempotencyKey: string | undefined,
+  ): Promise<WorkEnd<Outcome>> => {
     const { message, context, claim, turn } = delivery;
     delivery.onClaimed?.();
     if (context.checkOnly) return { value: outcomeOf(nack('early')), state: 'released' };
     // The lease of an enclosing stream may have expired while the key was being claimed.
-    if (isInStream(context) && !turn && hasLostLease(context.signal)) return { value: notStarted, state: 'released' };
+    if (isInStream(context) && !turn && hasLostLease(context.signal))
+      return { value: notStarted, state: 'released' };
     const job = jobOf(delivery, lease, idempotencyKey);
     delivery.job = job;
-    const outcome = await strategy.run(job).catch((error: unknown) => outcomeOf(notHandled(log, message, error)));
+    const outcome = await strategy
+      .run(job)
+      .catch((error: unknown) => outcomeOf(notHandled(log, message, error)));
     if (outcome.kind === 'done') {
       executor.report(outcome, 'ack');
       return strategy.commitsRecord
@@ -237,36 +355,73 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     }
 
     const number = job.context.attempt ?? 1;
-    // The external effects of a handler that has not stopped are unknown, so the next claim decides, as after a crash.
+    // The external effects of a handler that has not stopped are unknown, so the next claim
+    // decides, as after a crash.
     const isUnknown = outcome.isAbandoned && job.hasExternalEffects;
-    const policy = turn ? undefined : { ...policyOf(message, context), ...(isUnknown && { attempts: 0 }) };
-    const next = policy && decideNext(outcome, number, policy, policy.backOff ? system.random() : 0);
+    const policy = turn
+      ? undefined
+      : { ...policyOf(message, context), ...(isUnknown && { attempts: 0 }) };
+    const next =
+      policy && decideNext(outcome, number, policy, policy.backOff ? system.random() : 0);
     if (next) executor.report(outcome, next.kind);
     const { verdict } = next ?? outcome;
-    const value = { ...outcome, verdict: verdict.kind === 'deadLetter' && lease ? deadLetterWith(verdict, { key: claim.key }) : verdict };
+    const value = {
+      ...outcome,
+      verdict:
+        verdict.kind === 'deadLetter' && lease
+          ? deadLetterWith(verdict, { key: claim.key })
+          : verdict,
+    };
     const { failure } = outcome.thrown ?? {};
     const wait = isInStream(context) ? undefined : waitOf(verdict);
-    if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait)) return { value, state: 'dropped' };
+    if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait))
+      return { value, state: 'dropped' };
     const givenUp = next?.kind === 'deadLetter' && policy?.onExhausted === 'leaveToBroker' && !wait;
-    const retrying = await nextAttemptOf(parts, delivery, { verdict, attempt: number, hasFailed: failure !== undefined });
+    const retrying = await nextAttemptOf(parts, delivery, {
+      verdict,
+      attempt: number,
+      hasFailed: failure !== undefined,
+    });
     return { value, state: 'released', failure, wait, retrying, givenUp };
   };
   /** Runs the handler at most once per delivery, with or without a claim. */
-  const attemptOnce = (delivery: Begun, lease: HeldKey | undefined, idempotencyKey: string | undefined) => {
+  const attemptOnce = (
+    delivery: Begun,
+    lease: HeldKey | undefined,
+    idempotencyKey: string | undefined,
+  ) => {
     delivery.running ??= attempt(delivery, lease, idempotencyKey);
     return delivery.running;
   };
   const reconcile: Reconcile = async (record) => {
-    const answer = Promise.resolve(parts.reconcile ? parts.reconcile(record) : ('escalate' as const));
-    return withTimeout(system.clock, executor.limit?.ms ?? options.maxRunMs, 'SERVICE_UNAVAILABLE', 'reconcile', answer);
+    const answer = Promise.resolve(
+      parts.reconcile ? parts.reconcile(record) : ('escalate' as const),
+    );
+    return withTimeout(
+      system.clock,
+      executor.limit?.ms ?? options.maxRunMs,
+      'SERVICE_UNAVAILABLE',
+      'reconcile',
+      answer,
+    );
   };
-  const runUnderKey = createRunner({ ...parts, reconcile, store, telemetry: watched, storeTimeoutMs }, attemptOnce);
+  const runUnderKey = createRunner(
+    { ...parts, reconcile, store, telemetry: watched, storeTimeoutMs },
+    attemptOnce,
+  );
 
-  const runWithoutDedup = async (delivery: Begun, reason: 'outage' | 'key missing', error: unknown): Promise<Outcome> => {
+  const runWithoutDedup = async (
+    delivery: Begun,
+    reason: 'outage' | 'key missing',
+    error: unknown,
+  ): Promise<Outcome> => {
     const { message } = delivery;
     const key = reason === 'outage' ? delivery.claim.key : undefined;
     watched.count('ptk.dedup.unguarded', { reason });
-    log.warn({ key, messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) }, 'run without dedup');
+    log.warn(
+      { key, messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) },
+      'run without dedup',
+    );
     return (await attemptOnce(delivery, undefined, key)).value;
   };
 
@@ -277,7 +432,8 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
   };
 
   const isDoneByDuplicate = async ({ documentId, claim }: DedupDelivery) =>
-    decideClaim(await getWithRetries({ store, system, storeTimeoutMs }, documentId), claim).kind === 'duplicate';
+    decideClaim(await getWithRetries({ store, system, storeTimeoutMs }, documentId), claim).kind ===
+    'duplicate';
 
   const claimAndRun = async (delivery: Begun, seen?: Stored<DedupRecord>): Promise<Outcome> => {
     let result: RunOutcome<Outcome>;
@@ -291,45 +447,83 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     }
     const { job } = delivery;
     if (job?.isOutdated && delivery.isOptimistic)
-      return claimAndRun({ ...delivery, running: undefined, job: undefined, isOptimistic: job.found !== undefined }, job.found);
+      return claimAndRun(
+        { ...delivery, running: undefined, job: undefined, isOptimistic: job.found !== undefined },
+        job.found,
+      );
     if (result.kind === 'threw') throw result.error;
     if (result.kind === 'ended') {
       const { value } = result.ended;
       // Without a claim, a duplicate may have committed while this run failed.
-      if (result.isOutlived && delivery.isOptimistic && (await isDoneByDuplicate(delivery))) return outcomeOf(ack('duplicate'));
-      // If another run now holds the key, that run decides the outcome, because this one may have been interrupted.
-      return result.isOutlived && value.verdict.kind === 'deadLetter' && !shadow ? outcomeOf(nack('leaseLost')) : value;
+      if (result.isOutlived && delivery.isOptimistic && (await isDoneByDuplicate(delivery)))
+        return outcomeOf(ack('duplicate'));
+      // If another run now holds the key, that run decides the outcome, because this one may have
+      // been interrupted.
+      return result.isOutlived && value.verdict.kind === 'deadLetter' && !shadow
+        ? outcomeOf(nack('leaseLost'))
+        : value;
     }
     if (shadow && (strategy.commitsRecord ? isCaught(result) : result.kind !== 'waiting')) {
       reportShadowed(watched, result.kind, delivery);
-      return (await attemptOnce(delivery, undefined, strategy.commitsRecord ? shadowKeyOf(delivery.claim) : delivery.claim.key)).value;
+      return (
+        await attemptOnce(
+          delivery,
+          undefined,
+          strategy.commitsRecord ? shadowKeyOf(delivery.claim) : delivery.claim.key,
+        )
+      ).value;
     }
     const outcome = outcomeOf(await verdictOfRefusal(outcomeParts, result, delivery));
-    return result.kind === 'exhausted' && delivery.turn?.runsOnce ? { ...outcome, kind: 'exhausted' } : outcome;
+    return result.kind === 'exhausted' && delivery.turn?.runsOnce
+      ? { ...outcome, kind: 'exhausted' }
+      : outcome;
   };
 
-  /** The runs of this process, by document id. A duplicate waits for such a run without calling the store (protocol 0.10). */
+  /**
+   * The runs of this process, by document id. A duplicate waits for such a run without calling the
+   * store (protocol 0.10).
+   */
   const runs = new Map<string, { readonly delivery: Begun; readonly outcome: Promise<Outcome> }>();
   const runOrJoin = (delivery: Begun): Promise<Outcome> => {
     const first = runs.get(delivery.documentId);
-    if (first && !shadow) return joinRun(outcomeParts, system.clock, first, delivery).then((outcome) => outcome ?? claimAndRun(delivery));
+    if (first && !shadow)
+      return joinRun(outcomeParts, system.clock, first, delivery).then(
+        (outcome) => outcome ?? claimAndRun(delivery),
+      );
     if (first && (delivery.turn || !more.comparesInShadow)) return claimAndRun(delivery);
-    if (first) return waitForRun(system.clock, delivery.context, first.outcome).then((ended) => (ended ? runOrJoin(delivery) : notStarted));
+    if (first)
+      return waitForRun(system.clock, delivery.context, first.outcome).then((ended) =>
+        ended ? runOrJoin(delivery) : notStarted,
+      );
     const outcome = claimAndRun(delivery).finally(() => runs.delete(delivery.documentId));
     runs.set(delivery.documentId, { delivery, outcome });
     return outcome;
   };
 
-  const identifyAndRun = async (message: Message, context: DeliveryContext, turn?: StreamTurn): Promise<Outcome> => {
+  const identifyAndRun = async (
+    message: Message,
+    context: DeliveryContext,
+    turn?: StreamTurn,
+  ): Promise<Outcome> => {
     if (isTombstone(message)) return outcomeOf(ack('tombstone'));
-    if (turn?.cursor && turn.cursor.busyMs > 0 && !needsRecords) return outcomeOf(nack('inProgress', turn.cursor.busyMs));
+    if (turn?.cursor && turn.cursor.busyMs > 0 && !needsRecords)
+      return outcomeOf(nack('inProgress', turn.cursor.busyMs));
     const begin = (work: KeyedWork) => deliveryOf(work, message, context, turn);
     let work: KeyedWork;
     try {
       work = turn?.work ?? claimedBy(message, parts, context.original);
     } catch (error) {
-      if (errorCodeOf(error) !== 'KEY_MISSING' || parts.onMissingKey !== 'run' || strategy.commitsRecord) throw error;
-      return runWithoutDedup(begin({ key: keyOrIdOf(message), fingerprint: '' }), 'key missing', error);
+      if (
+        errorCodeOf(error) !== 'KEY_MISSING' ||
+        parts.onMissingKey !== 'run' ||
+        strategy.commitsRecord
+      )
+        throw error;
+      return runWithoutDedup(
+        begin({ key: keyOrIdOf(message), fingerprint: '' }),
+        'key missing',
+        error,
+      );
     }
     if (senderOf(message, work.key) === undefined) return runOrJoin(begin(work));
     return senders.resolve(message, work).then(
@@ -342,7 +536,9 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     const failed = (error: unknown) => outcomeOf(notHandled(log, message, error));
     const running = identifyAndRun(message, context, turn).catch(failed);
     return tombstones
-      ? running.then((outcome) => tombstoneIfNotForwarded(tombstones, message, outcome.verdict).then(() => outcome, failed))
+      ? running.then((outcome) =>
+          tombstoneIfNotForwarded(tombstones, message, outcome.verdict).then(() => outcome, failed),
+        )
       : running;
   };
   return {
@@ -357,7 +553,8 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
 const isInStream = (context: Context): boolean => context.attempt !== undefined;
 
 /**
- * The next-attempt information to record after an unsuccessful run. A message that is nacked to Pub/Sub is copied first.
+ * The next-attempt information to record after an unsuccessful run. A message that is nacked to
+ * Pub/Sub is copied first.
  * @returns `undefined` for a nack that is neither a failure nor a retry delay
  */
 export async function nextAttemptOf(
@@ -368,7 +565,11 @@ export async function nextAttemptOf(
   const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
   if (isNacked && !end.hasFailed) return undefined;
   const copy = isNacked && !isInStream(context) ? await retryFacts?.keepCopy?.(message) : undefined;
-  return retryingAfter(claim, { ...end, isInStream: isInStream(context), copy }, system.clock.nowMs());
+  return retryingAfter(
+    claim,
+    { ...end, isInStream: isInStream(context), copy },
+    system.clock.nowMs(),
+  );
 }
 
 /**
@@ -383,15 +584,21 @@ export function claimedBy(
   return {
     key: dedupKeyOf(original, keyOf),
     // Protection: a publisher retry with different attributes is a duplicate.
-    fingerprint: own ? digestOf(callUserFunction('fingerprintOf', own, original)) : dataFingerprintOf(message),
-    formerFingerprints: () => callUserFunction('formerFingerprintsOf', formerFingerprintsOf, message).map(digestOf),
+    fingerprint: own
+      ? digestOf(callUserFunction('fingerprintOf', own, original))
+      : dataFingerprintOf(message),
+    formerFingerprints: () =>
+      callUserFunction('formerFingerprintsOf', formerFingerprintsOf, message).map(digestOf),
     seqRef: sequenceRefOf(message) ?? null,
     messageId: message.messageId,
     originId: originIdOf(message),
   };
 }
 
-/** `claimedBy`; `undefined` for a tombstone, and for a message that the rules reject, which is reported when it has its turn. */
+/**
+ * `claimedBy`; `undefined` for a tombstone, and for a message that the rules reject, which is
+ * reported when it has its turn.
+ */
 export function validWorkOf(message: Message, rules: KeyRules): KeyedWork | undefined {
   try {
     return isTombstone(message) ? undefined : claimedBy(message, rules);
@@ -406,6 +613,7 @@ const isDigest = /^[\da-f]{64}$/;
 
 /** Fingerprints appear in dead letters and logs, so they must not contain payload data. */
 function digestOf(fingerprint: string): string {
-  if (typeof fingerprint !== 'string') throw malformed('the fingerprint made by fingerprintOf is not a string');
+  if (typeof fingerprint !== 'string')
+    throw malformed('the fingerprint made by fingerprintOf is not a string');
   return isDigest.test(fingerprint) ? fingerprint : hash(fingerprint);
 }

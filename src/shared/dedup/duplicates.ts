@@ -3,8 +3,15 @@ import { encodeName } from '../core/message.ts';
 import type { Log, Meter, System } from '../core/ports.ts';
 import { withTimeout } from '../core/time.ts';
 
-/** One process's duplicate counts for an hour, by consumer and kind. Replaces what the same process wrote earlier for that hour. */
-export type DuplicatesHour = { readonly counter: string; readonly hourAtMs: number; readonly counts: Readonly<Record<string, number>> };
+/**
+ * One process's duplicate counts for an hour, by consumer and kind. Replaces what the same process
+ * wrote earlier for that hour.
+ */
+export type DuplicatesHour = {
+  readonly counter: string;
+  readonly hourAtMs: number;
+  readonly counts: Readonly<Record<string, number>>;
+};
 export type KeepDuplicates = (hour: DuplicatesHour) => Promise<void>;
 
 type DuplicatesParts = {
@@ -24,17 +31,22 @@ const hourMs = 3_600_000;
 
 /** How long hourly counts are retained. */
 export const duplicatesKeepMs = 8 * 24 * hourMs;
-export const hourNameOf = (hourAtMs: number): string => new Date(hourAtMs).toISOString().slice(0, 13);
+export const hourNameOf = (hourAtMs: number): string =>
+  new Date(hourAtMs).toISOString().slice(0, 13);
 
 /**
- * A meter that also stores duplicate counts for the console. The writes never delay or fail a message, and a process that sees no duplicates writes nothing.
+ * A meter that also stores duplicate counts for the console. The writes never delay or fail a
+ * message, and a process that sees no duplicates writes nothing.
  * @example
  * const meter = storedDuplicates({ keep: store.duplicates, system, log, meter: otelMeter() });
  */
 export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts): StoredDuplicates {
   const { clock } = system;
   const counter = encodeName(system.randomId(), 'the counter');
-  let hour: { readonly atMs: number; readonly counts: Record<string, number> } = { atMs: 0, counts: {} };
+  let hour: { readonly atMs: number; readonly counts: Record<string, number> } = {
+    atMs: 0,
+    counts: {},
+  };
   let isWritten = true;
   let isThrottled = false;
   let isClosed = false;
@@ -45,10 +57,16 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
     try {
       await keep({ counter, hourAtMs: hour.atMs, counts: hour.counts });
     } catch (error) {
-      log.warn({ reason: textOf(error) }, 'duplicate counts not saved; retrying with the next duplicate');
+      log.warn(
+        { reason: textOf(error) },
+        'duplicate counts not saved; retrying with the next duplicate',
+      );
     }
   };
-  /** Writes immediately, because a function may be frozen once it has responded, then throttles further writes. */
+  /**
+   * Writes immediately, because a function may be frozen once it has responded, then throttles
+   * further writes.
+   */
   const writeAndThrottle = async (): Promise<void> => {
     isThrottled = true;
     await write();
@@ -76,7 +94,14 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
     async close() {
       isClosed = true;
       cancel();
-      if (!isWritten) await withTimeout(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'the last write', write()).catch(() => {});
+      if (!isWritten)
+        await withTimeout(
+          clock,
+          closeTimeoutMs,
+          'STORE_UNAVAILABLE',
+          'the last write',
+          write(),
+        ).catch(() => {});
     },
   };
 }

@@ -6,12 +6,15 @@ import { type DedupRecord, formatFault } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import { markedGivenUp } from './retrying.ts';
 
-/** As long as any call of the store may take: dead letters come in bursts, when the store is busy. */
+/**
+ * As long as any call of the store may take: dead letters come in bursts, when the store is busy.
+ */
 const markTimeoutMs = dedupOptions.storeTimeoutMs.default;
 
 /**
- * Stores a dead letter, and then marks the dedup record of its message as given up. The record is read first, so a retry that runs in between keeps its
- * own state. A mark that cannot be written is only logged.
+ * Stores a dead letter, and then marks the dedup record of its message as given up. The record is
+ * read first, so a retry that runs in between keeps its own state. A mark that cannot be written is
+ * only logged.
  * @param idOf finds the id of the dedup record
  */
 export async function markingGivenUp<T>(
@@ -21,8 +24,12 @@ export async function markingGivenUp<T>(
 ): Promise<T> {
   const { store, system, log } = given;
   const bounded = <R>(work: Promise<R>) =>
-    withTimeout(system.clock, markTimeoutMs, 'STORE_UNAVAILABLE', 'the dedup record', work).catch((error: unknown) =>
-      log.warn({ reason: textOf(error) }, 'dead letter not marked in its dedup record; tools may list it as retrying for a while'),
+    withTimeout(system.clock, markTimeoutMs, 'STORE_UNAVAILABLE', 'the dedup record', work).catch(
+      (error: unknown) =>
+        log.warn(
+          { reason: textOf(error) },
+          'dead letter not marked in its dedup record; tools may list it as retrying for a while',
+        ),
     );
   const read = async () => {
     const id = await idOf();
@@ -32,6 +39,7 @@ export async function markingGivenUp<T>(
   const found = await bounded(read());
   const result = await storeDeadLetter();
   const marked = found && markedGivenUp(found.current);
-  if (found && marked) await bounded(store.put(found.id, marked, found.current.version, marked.ttlMs));
+  if (found && marked)
+    await bounded(store.put(found.id, marked, found.current.version, marked.ttlMs));
   return result;
 }

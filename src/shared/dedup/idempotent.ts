@@ -20,15 +20,23 @@ export type IdempotentParts = LayerParts &
 /**
  * Runs `work` once per key.
  * @param key the idempotency key, scoped to the consumer
- * @param fingerprint identifies the input; reusing a finished key with a different fingerprint throws KEY_CONFLICT
- * @returns the result of this run or of the first one; `undefined` if the first result could not be stored
- * @throws IN_PROGRESS (with `retryAfterMs`), LEASE_LOST, KEY_CONFLICT, OUTCOME_UNKNOWN, STORE_UNAVAILABLE, RECORD_UNREADABLE; REFUSED after
- * `maxAttempts` failures; MALFORMED_MESSAGE if the key is empty or not a string; or the error from `work`, which releases the key
+ * @param fingerprint identifies the input; reusing a finished key with a different fingerprint
+ * throws KEY_CONFLICT
+ * @returns the result of this run or of the first one; `undefined` if the first result could not be
+ * stored
+ * @throws IN_PROGRESS (with `retryAfterMs`), LEASE_LOST, KEY_CONFLICT, OUTCOME_UNKNOWN,
+ * STORE_UNAVAILABLE, RECORD_UNREADABLE; REFUSED after `maxAttempts` failures; MALFORMED_MESSAGE if
+ * the key is empty or not a string; or the error from `work`, which releases the key
  */
-export type Idempotent = <T>(key: string, work: (context: Context) => Promise<T>, fingerprint?: string) => Promise<T>;
+export type Idempotent = <T>(
+  key: string,
+  work: (context: Context) => Promise<T>,
+  fingerprint?: string,
+) => Promise<T>;
 
 /**
- * Runs any work, such as a job or an HTTP request, once per key. The first result is stored and returned to later callers.
+ * Runs any work, such as a job or an HTTP request, once per key. The first result is stored and
+ * returned to later callers.
  *
  * ```ts
  * const once = createIdempotent({ consumer: 'invoices', store, system, log });
@@ -40,7 +48,10 @@ export type Idempotent = <T>(key: string, work: (context: Context) => Promise<T>
 export function createIdempotent(parts: IdempotentParts): Idempotent {
   checkParts('createIdempotent', parts, { store: 'records', system: 'system', log: 'log' });
   const { system, log, meter } = parts;
-  const { maxResultBytes, storeTimeoutMs, maxRunMs, ...options } = readOptions(dedupOptions, parts.options);
+  const { maxResultBytes, storeTimeoutMs, maxRunMs, ...options } = readOptions(
+    dedupOptions,
+    parts.options,
+  );
   const watched = telemetry(parts);
   const store = meteredStore(parts.store, meter, system);
   const claimOf = createClaims(parts, options);
@@ -50,18 +61,31 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
     runMs: maxRunMs,
     over({ key }) {
       watched.count('ptk.dedup.given_up');
-      log.error({ key, runMs: maxRunMs }, 'handler exceeded maxRunMs; its key is released when the lease expires');
+      log.error(
+        { key, runMs: maxRunMs },
+        'handler exceeded maxRunMs; its key is released when the lease expires',
+      );
     },
   };
   const runOnce = createRunner(
     { ...parts, store, telemetry: watched, storeTimeoutMs, longest },
     async ({ work, claim: { key } }: Asked, run): Promise<WorkEnd<unknown>> => {
-      const value = await work(lazyContext(() => run.signal(), { fence: run.fence, idempotencyKey: key }));
-      return { value, state: 'done', result: encodeResult({ maxResultBytes, telemetry: watched }, value, { key }) };
+      const value = await work(
+        lazyContext(() => run.signal(), { fence: run.fence, idempotencyKey: key }),
+      );
+      return {
+        value,
+        state: 'done',
+        result: encodeResult({ maxResultBytes, telemetry: watched }, value, { key }),
+      };
     },
   );
 
-  return async <T>(givenKey: string, work: (context: Context) => Promise<T>, fingerprint = ''): Promise<T> => {
+  return async <T>(
+    givenKey: string,
+    work: (context: Context) => Promise<T>,
+    fingerprint = '',
+  ): Promise<T> => {
     const key = checkedKey(givenKey, 'the key');
     const outcome = await runOnce({ ...claimOf({ key, fingerprint }), work });
     switch (outcome.kind) {
@@ -79,16 +103,32 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
       }
       case 'busy':
         watched.count('ptk.dedup.in_progress');
-        throw new ToolkitError('IN_PROGRESS', `another run holds the key for ${outcome.retryAfterMs} ms`, undefined, outcome.retryAfterMs);
+        throw new ToolkitError(
+          'IN_PROGRESS',
+          `another run holds the key for ${outcome.retryAfterMs} ms`,
+          undefined,
+          outcome.retryAfterMs,
+        );
       case 'waiting':
-        throw new ToolkitError('IN_PROGRESS', 'a message with this key waits for its retry', undefined, outcome.wait.forMs);
+        throw new ToolkitError(
+          'IN_PROGRESS',
+          'a message with this key waits for its retry',
+          undefined,
+          outcome.wait.forMs,
+        );
       case 'conflict':
         watched.count('ptk.dedup.conflicts');
-        throw new ToolkitError('KEY_CONFLICT', 'this key was already used with a different fingerprint; use a new key');
+        throw new ToolkitError(
+          'KEY_CONFLICT',
+          'this key was already used with a different fingerprint; use a new key',
+        );
       case 'leaseLost':
         throw new ToolkitError('LEASE_LOST', 'another run took the key while this one went on');
       case 'escalated':
-        throw new ToolkitError('OUTCOME_UNKNOWN', 'a run of this key crashed, and it is unknown whether its side effects happened');
+        throw new ToolkitError(
+          'OUTCOME_UNKNOWN',
+          'a run of this key crashed, and it is unknown whether its side effects happened',
+        );
       case 'exhausted':
         throw new ToolkitError('REFUSED', `${options.maxAttempts} runs of this key failed`);
     }

@@ -17,23 +17,39 @@ import type { RetryFacts } from './run.ts';
 import { senderNameOf, sentKeyOf } from './senders.ts';
 import type { HandlerTransactions } from './transactions.ts';
 
-type Work<Transaction> = (marker: Stored<DedupRecord> | undefined, transaction: Transaction) => Promise<DedupRecord | undefined>;
+type Work<Transaction> = (
+  marker: Stored<DedupRecord> | undefined,
+  transaction: Transaction,
+) => Promise<DedupRecord | undefined>;
 type Transacted = 'committed' | 'nothing' | 'contended';
 
 /** Commits a dedup record and the handler's writes in one transaction. */
 export interface InboxStore<Transaction> {
   /**
-   * Makes one transaction attempt: reads the dedup record, runs `work`, writes the record that it returns, and commits. If `work` returns
-   * `undefined`, nothing is written.
-   * @param isOwn true if `work` runs no user code, and so must not wait for one of the user's connections
+   * Makes one transaction attempt: reads the dedup record, runs `work`, writes the record that it
+   * returns, and commits. If `work` returns `undefined`, nothing is written.
+   * @param isOwn true if `work` runs no user code, and so must not wait for one of the user's
+   * connections
    * @returns `contended` if another transaction won or a read was aborted; nothing was written
-   * @throws STORE_UNAVAILABLE, in which case the commit may have been applied; or the error from `work` or one of its writes
+   * @throws STORE_UNAVAILABLE, in which case the commit may have been applied; or the error from
+   * `work` or one of its writes
    */
-  transact(key: string, work: Work<Transaction>, keepMs: number, isOwn?: boolean): Promise<Transacted>;
+  transact(
+    key: string,
+    work: Work<Transaction>,
+    keepMs: number,
+    isOwn?: boolean,
+  ): Promise<Transacted>;
   get(key: string): Promise<Stored<DedupRecord> | undefined>;
-  /** Writes a record conditionally, as a record store does. Without it, such a write takes a transaction. */
+  /**
+   * Writes a record conditionally, as a record store does. Without it, such a write takes a
+   * transaction.
+   */
   readonly put?: RecordStore<DedupRecord>['put'];
-  /** Whether other handlers are using the store's connections. A transaction that waits for its turn then does not time out. */
+  /**
+   * Whether other handlers are using the store's connections. A transaction that waits for its turn
+   * then does not time out.
+   */
   isBusy?(): boolean;
 }
 
@@ -45,7 +61,10 @@ export type InboxParts<Transaction> = LayerParts &
     readonly outbox?: Outbox<Transaction>;
     /** Runs duplicates and conflicts too, and counts them. */
     readonly shadow?: boolean | undefined;
-    /** Called for each duplicate with the first run's result. Results are stored only if this is set. */
+    /**
+     * Called for each duplicate with the first run's result. Results are stored only if this is
+     * set.
+     */
     readonly replay?: Replay;
     /** The back-off and attempt limit. */
     readonly retry?: RetryPolicy | undefined;
@@ -53,35 +72,48 @@ export type InboxParts<Transaction> = LayerParts &
   };
 
 export type InboxContext<Transaction> = Context & {
-  /** The open transaction, which the toolkit commits. On Firestore, do all reads before the first write. */
+  /**
+   * The open transaction, which the toolkit commits. On Firestore, do all reads before the first
+   * write.
+   */
   readonly transaction: Transaction;
   /**
-   * Publishes a message if and only if this transaction commits. Its default key is derived from the incoming key and the number of earlier
-   * `send` calls, so every attempt produces the same keys.
+   * Publishes a message if and only if this transaction commits. Its default key is derived from
+   * the incoming key and the number of earlier `send` calls, so every attempt produces the same
+   * keys.
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE; INVALID_SETTINGS if the inbox has no outbox
    */
   send(draft: WithBody<OutboxDraft>): Promise<Sent>;
 };
 
 /**
- * Creates a transactional inbox (protocol 2). The handler's writes commit together with the dedup record, so they take effect exactly once
- * even if the process crashes. Concurrent duplicates may both run the handler, but only one commits.
+ * Creates a transactional inbox (protocol 2). The handler's writes commit together with the dedup
+ * record, so they take effect exactly once even if the process crashes. Concurrent duplicates may
+ * both run the handler, but only one commits.
  *
  * ```ts
  * const inbox = createInbox({ consumer: 'billing', store: firestoreInbox(db, system.clock, 'ptk-dedup'), system, log });
  * const handle = inbox(async (message, { transaction }) => transaction.set(db.doc(`bills/${message.messageId}`), { paid: true }));
  * ```
  */
-export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handle: Handler<InboxContext<Transaction>>) => VerdictHandler {
+export function createInbox<Transaction>(
+  parts: InboxParts<Transaction>,
+): (handle: Handler<InboxContext<Transaction>>) => VerdictHandler {
   checkParts('createInbox', parts, { store: 'inbox', system: 'system', log: 'log' });
   runLimitOf(parts, parts.options);
   return (handle) => inCallersScope(createInboxLayer(parts, handle).deliver);
 }
 
 /** The key layer on an inbox store. */
-export function createInboxLayer<Transaction>(parts: InboxParts<Transaction>, handle: UserHandler): KeyLayer {
+export function createInboxLayer<Transaction>(
+  parts: InboxParts<Transaction>,
+  handle: UserHandler,
+): KeyLayer {
   checkHandler('inbox', handle, true);
-  const executor = createExecutor(parts, handle, { limit: runLimitOf(parts, parts.options), senderOf: outboxSender(parts) });
+  const executor = createExecutor(parts, handle, {
+    limit: runLimitOf(parts, parts.options),
+    senderOf: outboxSender(parts),
+  });
   const { store: inbox } = parts;
   const transactions: HandlerTransactions<Transaction> = {
     isBusy: () => inbox.isBusy?.() ?? false,
@@ -94,22 +126,39 @@ export function createInboxLayer<Transaction>(parts: InboxParts<Transaction>, ha
       return inbox.transact(id, recordOf, keepMs, false);
     },
   };
-  const strategy = { ...strategyOf(createTransactionalRun(parts, executor, transactions)), readsRecord: true };
-  return createKeyLayer({ ...parts, shadow: parts.shadow ?? false, store: recordsOf(inbox) }, executor, { strategy });
+  const strategy = {
+    ...strategyOf(createTransactionalRun(parts, executor, transactions)),
+    readsRecord: true,
+  };
+  return createKeyLayer(
+    { ...parts, shadow: parts.shadow ?? false, store: recordsOf(inbox) },
+    executor,
+    { strategy },
+  );
 }
 
 /** An inbox store as a record store. */
-export const recordsOf = <Transaction>(inbox: InboxStore<Transaction>): RecordStore<DedupRecord> => ({
+export const recordsOf = <Transaction>(
+  inbox: InboxStore<Transaction>,
+): RecordStore<DedupRecord> => ({
   get: (key) => inbox.get(key),
   async put(key, record, expected, keepMs) {
     if (inbox.put) return inbox.put(key, record, expected, keepMs);
-    await inbox.transact(key, async (marker) => ((marker?.version ?? 'absent') === expected ? record : undefined), record.ttlMs, true);
+    await inbox.transact(
+      key,
+      async (marker) => ((marker?.version ?? 'absent') === expected ? record : undefined),
+      record.ttlMs,
+      true,
+    );
     // A transaction reports no version. The caller recognises its own write in the stored record.
     return { conflict: await inbox.get(key) };
   },
 });
 
-/** Collects what a low-level handler sends, with keys derived from the incoming key (protocol 0.13, I4). */
+/**
+ * Collects what a low-level handler sends, with keys derived from the incoming key (protocol 0.13,
+ * I4).
+ */
 export const outboxSender =
   <Transaction>({ outbox, consumer }: Pick<InboxParts<Transaction>, 'outbox' | 'consumer'>) =>
   (transaction: Transaction): Sender => {
@@ -117,7 +166,11 @@ export const outboxSender =
     return {
       async send(draft: WithBody<OutboxDraft>, { message, idempotencyKey, sentBefore }) {
         if (!outgoing) throw invalid('a handler that sends needs an inbox with an outbox');
-        const derived = { ...draft, key: sentKeyOf(idempotencyKey, sentBefore), [derivedBy]: senderNameOf(consumer, message) };
+        const derived = {
+          ...draft,
+          key: sentKeyOf(idempotencyKey, sentBefore),
+          [derivedBy]: senderNameOf(consumer, message),
+        };
         return outgoing.send(draft.key === undefined ? derived : draft).catch(failOwnCall);
       },
       write: async () => outgoing?.write(),

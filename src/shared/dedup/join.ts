@@ -4,11 +4,21 @@ import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
 import { type DedupDelivery, duplicateOf, isSameNumber, type OutcomeParts } from './outcomes.ts';
 
-/** Half of the shortest ack deadline. Pub/Sub pushes a hung message again after each deadline, and every push that waits holds a slot. */
+/**
+ * Half of the shortest ack deadline. Pub/Sub pushes a hung message again after each deadline, and
+ * every push that waits holds a slot.
+ */
 const pushWaitMs = 5_000;
 
-/** Waits for another run of the same key. @returns `undefined` if the signal aborts first, or a push has waited too long */
-export const waitForRun = <T>(clock: Clock, { signal, places }: Context, run: Promise<T>): Promise<T | undefined> =>
+/**
+ * Waits for another run of the same key.
+ * @returns `undefined` if the signal aborts first, or a push has waited too long
+ */
+export const waitForRun = <T>(
+  clock: Clock,
+  { signal, places }: Context,
+  run: Promise<T>,
+): Promise<T | undefined> =>
   new Promise((resolve, reject) => {
     const leave = () => resolve(undefined);
     if (signal.aborted) return leave();
@@ -21,7 +31,10 @@ export const waitForRun = <T>(clock: Clock, { signal, places }: Context, run: Pr
     run.finally(cleanUp).then(resolve, reject);
   });
 
-/** Settles a delivery by the run that this process already has for its key. @returns `undefined` if the store must decide */
+/**
+ * Settles a delivery by the run that this process already has for its key.
+ * @returns `undefined` if the store must decide
+ */
 export async function joinRun(
   parts: OutcomeParts,
   clock: Clock,
@@ -29,7 +42,11 @@ export async function joinRun(
   delivery: DedupDelivery,
 ): Promise<Outcome | undefined> {
   const { claim } = first.delivery;
-  if (claim.fingerprint !== delivery.claim.fingerprint || !isSameNumber(claim.seqRef, delivery.claim.seqRef)) return undefined;
+  if (
+    claim.fingerprint !== delivery.claim.fingerprint ||
+    !isSameNumber(claim.seqRef, delivery.claim.seqRef)
+  )
+    return undefined;
   const { verdict } = (await waitForRun(clock, delivery.context, first.outcome)) ?? notStarted;
   // The stream counted the first run as an attempt when this delivery took over.
   if (verdict.reason === 'failed' && delivery.context.attempt !== undefined) return notStarted;
@@ -37,5 +54,7 @@ export async function joinRun(
   if (verdict.kind !== 'ack') return outcomeOf(verdict);
   // Only the record has the result to replay.
   if (parts.replay) return undefined;
-  return outcomeOf(await duplicateOf(parts, { ...claim, result: null, firstSeenAtMs: claim.seenAtMs }, delivery));
+  return outcomeOf(
+    await duplicateOf(parts, { ...claim, result: null, firstSeenAtMs: claim.seenAtMs }, delivery),
+  );
 }

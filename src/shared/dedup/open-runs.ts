@@ -8,22 +8,36 @@ import type { LongRun } from './long-runs.ts';
 import { isGivenUp } from './retrying.ts';
 import { consumerScope, recordIdOf } from './run.ts';
 
-// A transactional handler in a stream is invisible until it commits, and its dedup record is locked. A long run therefore writes a separate note.
+// A transactional handler in a stream is invisible until it commits, and its dedup record is
+// locked. A long run therefore writes a separate note.
 
-/** A note is a long-run record with a distinct state (**wire**). It locks nothing and is valid only while it is being renewed. */
+/**
+ * A note is a long-run record with a distinct state (**wire**). It locks nothing and is valid only
+ * while it is being renewed.
+ */
 export type OpenRun = Omit<LongRun, 'state'> & { readonly state: 'open' | 'ended' };
 
 export const noteIdOf = (recordId: string): string => `${recordId}~open`;
 export const longestNoteLeaseMs = 60_000;
 
-/** A note as the running record that it stands for; `undefined` if its run has ended or its process has died, which rolls the transaction back. */
-export function runOfNote<Found extends Stored<DedupRecord>>(found: Found | undefined): Found | undefined {
-  const isOpen = found && (found.record.state as string) === 'open' && found.nowMs < found.writtenAtMs + found.record.leaseMs;
+/**
+ * A note as the running record that it stands for; `undefined` if its run has ended or its process
+ * has died, which rolls the transaction back.
+ */
+export function runOfNote<Found extends Stored<DedupRecord>>(
+  found: Found | undefined,
+): Found | undefined {
+  const isOpen =
+    found &&
+    (found.record.state as string) === 'open' &&
+    found.nowMs < found.writtenAtMs + found.record.leaseMs;
   return isOpen ? { ...found, record: { ...found.record, state: 'running' } } : undefined;
 }
 
-const isFinishedSince = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>, agoMs: number): boolean =>
-  (record.state === 'done' || isGivenUp(record)) && nowMs - writtenAtMs <= agoMs;
+const isFinishedSince = (
+  { record, writtenAtMs, nowMs }: Stored<DedupRecord>,
+  agoMs: number,
+): boolean => (record.state === 'done' || isGivenUp(record)) && nowMs - writtenAtMs <= agoMs;
 
 type OpenRunParts = {
   readonly consumer: string;
@@ -34,7 +48,10 @@ type OpenRunParts = {
   readonly log: Log;
 };
 
-/** Writes a note while a handler runs for longer than a third of its lease. A shorter run costs one timer. */
+/**
+ * Writes a note while a handler runs for longer than a third of its lease. A shorter run costs one
+ * timer.
+ */
 export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
   const { consumer, process: processName, system, log } = parts;
   const { clock } = system;
@@ -43,7 +60,9 @@ export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
   return ({ message, context }) => {
     const { idempotencyKey: key = '', attempt: attempts = 1, round } = context;
     const startedAtMs = clock.nowMs();
-    let noted: { readonly runId: string; version: Version | 'absent'; written: Promise<void> } | undefined;
+    let noted:
+      | { readonly runId: string; version: Version | 'absent'; written: Promise<void> }
+      | undefined;
 
     const recordId = () => recordIdOf(consumerScope(consumer), hash(key), round);
     /** Whether another run has finished the message since this one began. */
@@ -56,14 +75,32 @@ export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
       const [store, nowMs, { messageId }] = [await parts.store(), clock.nowMs(), message];
       const id = noteIdOf(recordId());
       const note: OpenRun = {
-        ...{ v: 1, rev: firstRev(nowMs), state, runId: own.runId, attempts, leaseMs, ttlMs: leaseMs, key, fingerprint: '' },
-        ...{ supersedes: null, seqRef: validSequenceRefOf(message) ?? null, messageId, originId: messageId, result: null },
-        ...{ firstSeenAtMs: startedAtMs, startedAtMs, renewedAtMs: nowMs, process: processName },
+        v: 1,
+        rev: firstRev(nowMs),
+        state,
+        runId: own.runId,
+        attempts,
+        leaseMs,
+        ttlMs: leaseMs,
+        key,
+        fingerprint: '',
+        supersedes: null,
+        seqRef: validSequenceRefOf(message) ?? null,
+        messageId,
+        originId: messageId,
+        result: null,
+        firstSeenAtMs: startedAtMs,
+        startedAtMs,
+        renewedAtMs: nowMs,
+        process: processName,
       };
       const put = () => store.put(id, note as unknown as DedupRecord, own.version, leaseMs);
       let result = await put();
       // Of two copies that run at once, the first keeps the note.
-      if ('conflict' in result && (result.conflict?.record.runId === own.runId || !runOfNote(result.conflict))) {
+      if (
+        'conflict' in result &&
+        (result.conflict?.record.runId === own.runId || !runOfNote(result.conflict))
+      ) {
         own.version = result.conflict?.version ?? 'absent';
         result = await put();
       }
@@ -74,7 +111,9 @@ export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
       const own = noted;
       own.written = own.written
         .then(() => write(state, own))
-        .catch((error: unknown) => log.debug({ key, reason: textOf(error) }, 'long transaction not noted'));
+        .catch((error: unknown) =>
+          log.debug({ key, reason: textOf(error) }, 'long transaction not noted'),
+        );
       return own.written;
     };
 

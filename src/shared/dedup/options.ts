@@ -6,24 +6,28 @@ export const dedupOptions = {
     min: 100,
     max: 3_600_000,
     env: 'DEDUP_LEASE_MS',
-    about: 'The lease on a key, renewed while the handler runs. Once it expires, another delivery can take the key.',
+    about:
+      'The lease on a key, renewed while the handler runs. Once it expires, another delivery can take the key.',
   },
   ttlSeconds: {
     default: 691_200,
     min: 60,
     max: 8_640_000,
     env: 'DEDUP_TTL_SECONDS',
-    about: "How long a finished key is remembered for deduplication. Keep it above the subscription's retention.",
+    about:
+      "How long a finished key is remembered for deduplication. Keep it above the subscription's retention.",
   },
   maxAttempts: {
     default: 0,
     min: 0,
     max: 1_000,
     env: 'DEDUP_MAX_ATTEMPTS',
-    about: 'The number of failed attempts after which a message is dead-lettered. 0 leaves the limit to the subscription.',
+    about:
+      'The number of failed attempts after which a message is dead-lettered. 0 leaves the limit to the subscription.',
   },
   maxRunMs: {
-    // A pull can extend a delivery for a day. With a limit of an hour, a handler that outlives its delivery could run twice concurrently.
+    // A pull can extend a delivery for a day. With a limit of an hour, a handler that outlives its
+    // delivery could run twice concurrently.
     default: 86_400_000,
     min: 1_000,
     max: 604_800_000,
@@ -36,7 +40,8 @@ export const dedupOptions = {
     min: 0,
     max: 900_000,
     env: 'DEDUP_MAX_RESULT_BYTES',
-    about: 'The maximum size of a stored result. Larger results are dropped with a warning. A Firestore document holds 1 MiB.',
+    about:
+      'The maximum size of a stored result. Larger results are dropped with a warning. A Firestore document holds 1 MiB.',
   },
   storeTimeoutMs: storeTimeout('DEDUP_STORE_TIMEOUT_MS'),
 } satisfies OptionTable;
@@ -47,7 +52,8 @@ export const versionedOptions = {
     min: 1,
     max: 10_000,
     env: 'VERSIONED_MAX_EVENTS',
-    about: 'How many events a document remembers for deduplication. Each event takes about 45 bytes.',
+    about:
+      'How many events a document remembers for deduplication. Each event takes about 45 bytes.',
   },
   conflictTries: {
     default: 20,

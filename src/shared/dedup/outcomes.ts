@@ -1,33 +1,63 @@
-import { ack, type DeliveryContext, deadLetter, nack, nackWithWait, type Telemetry, type Verdict } from '../core/delivery.ts';
+import {
+  ack,
+  type DeliveryContext,
+  deadLetter,
+  nack,
+  nackWithWait,
+  type Telemetry,
+  type Verdict,
+} from '../core/delivery.ts';
 import { tombstoneOf, tombstoneOfReceived } from '../core/forwarded-messages.ts';
-import { attribute, type Message, type OutgoingMessage, type SequenceRef, traceIdOf } from '../core/message.ts';
+import {
+  attribute,
+  type Message,
+  type OutgoingMessage,
+  type SequenceRef,
+  traceIdOf,
+} from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { plainTypes } from '../core/publishing.ts';
 import { type Claim, type DedupRecord, duplicateKind, keptFingerprint } from './decide.ts';
 import type { DedupClaim, RunOutcome } from './run.ts';
 
-/** The first run's return value. `isKept` is false if it exceeded `maxResultBytes` or was not JSON-serializable. */
-export type FirstResult = { readonly isKept: boolean; readonly value: unknown; readonly firstSeenAtMs: number };
-/** Called for each duplicate before it is acked. If the callback throws, the duplicate is nacked. */
+/**
+ * The first run's return value. `isKept` is false if it exceeded `maxResultBytes` or was not
+ * JSON-serializable.
+ */
+export type FirstResult = {
+  readonly isKept: boolean;
+  readonly value: unknown;
+  readonly firstSeenAtMs: number;
+};
+/**
+ * Called for each duplicate before it is acked. If the callback throws, the duplicate is nacked.
+ */
 export type Replay = (message: Message, first: FirstResult) => Promise<void>;
 
 type Pass = (tombstone: OutgoingMessage) => Promise<void>;
 
 /** One delivery with what it claims. */
-export type DedupDelivery = DedupClaim & { readonly message: Message; readonly context: DeliveryContext };
+export type DedupDelivery = DedupClaim & {
+  readonly message: Message;
+  readonly context: DeliveryContext;
+};
 
 export type OutcomeParts = {
   readonly consumer: string;
   readonly telemetry: Telemetry;
   readonly maxResultBytes: number;
   readonly replay?: Replay | undefined;
-  /** Publishes a tombstone for each message that is not forwarded, for a fifo consumer on a downstream topic (protocol 6.2). */
+  /**
+   * Publishes a tombstone for each message that is not forwarded, for a fifo consumer on a
+   * downstream topic (protocol 6.2).
+   */
   readonly tombstones?: Pass | undefined;
 };
 
 /**
- * Encodes a result as a JSON array, to distinguish `undefined` from "not stored". A result is dropped, counted and logged if it exceeds
- * `maxResultBytes` or cannot be serialized (a circular reference, BigInt, function or error).
+ * Encodes a result as a JSON array, to distinguish `undefined` from "not stored". A result is
+ * dropped, counted and logged if it exceeds `maxResultBytes` or cannot be serialized (a circular
+ * reference, BigInt, function or error).
  */
 export function encodeResult(
   { maxResultBytes, telemetry: { log, count } }: Pick<OutcomeParts, 'maxResultBytes' | 'telemetry'>,
@@ -51,13 +81,20 @@ function resultText(value: unknown): string | undefined {
   }
 }
 
-/** JSON turns an error, a map or a `fetch` response into `{}`, which the next caller would mistake for the result. */
+/**
+ * JSON turns an error, a map or a `fetch` response into `{}`, which the next caller would mistake
+ * for the result.
+ */
 function refuseEmptied(_name: string, value: unknown): unknown {
-  if (typeof value === 'object' && value !== null && !plainTypes.has(typeNameOf(value))) throw new TypeError('no JSON');
+  if (typeof value === 'object' && value !== null && !plainTypes.has(typeNameOf(value)))
+    throw new TypeError('no JSON');
   return value;
 }
 
-/** Decodes a stored result. If the string did not come from `encodeResult`, the duplicate is still settled, but without a result. */
+/**
+ * Decodes a stored result. If the string did not come from `encodeResult`, the duplicate is still
+ * settled, but without a result.
+ */
 export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 'value'> {
   try {
     const list: unknown = text === null ? undefined : JSON.parse(text);
@@ -72,7 +109,11 @@ export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 
 export type Refusal = Exclude<RunOutcome<never>, { kind: 'ended' | 'threw' }>;
 
 /** The verdict on such a delivery, synchronously if possible. */
-export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery: DedupDelivery): Verdict | Promise<Verdict> {
+export function verdictOfRefusal(
+  parts: OutcomeParts,
+  outcome: Refusal,
+  delivery: DedupDelivery,
+): Verdict | Promise<Verdict> {
   const { claim } = delivery;
   switch (outcome.kind) {
     case 'leaseLost':
@@ -89,27 +130,49 @@ export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery
       return deadLetter('conflict', evidence(parts, outcome.record, delivery), claim.key);
     case 'escalated':
     case 'exhausted':
-      return deadLetter(outcome.kind === 'escalated' ? 'abandoned' : 'attempts', evidence(parts, outcome.record, delivery), claim.key);
+      return deadLetter(
+        outcome.kind === 'escalated' ? 'abandoned' : 'attempts',
+        evidence(parts, outcome.record, delivery),
+        claim.key,
+      );
   }
 }
 
 /** What a duplicate needs to know of the run before it. */
 type FirstRun = Pick<DedupRecord, 'messageId' | 'originId' | 'seqRef' | 'result' | 'firstSeenAtMs'>;
 
-/** Counts a duplicate, replays the first result and, if the duplicate has its own sequence number, sends a tombstone. Then acks. */
-export function duplicateOf(parts: OutcomeParts, first: FirstRun, delivery: DedupDelivery): Verdict | Promise<Verdict> {
+/**
+ * Counts a duplicate, replays the first result and, if the duplicate has its own sequence number,
+ * sends a tombstone. Then acks.
+ */
+export function duplicateOf(
+  parts: OutcomeParts,
+  first: FirstRun,
+  delivery: DedupDelivery,
+): Verdict | Promise<Verdict> {
   const { replay, telemetry } = parts;
   const kind = duplicateKind(first, delivery.claim);
   telemetry.count('ptk.dedup.duplicates', { kind });
   const { message, claim } = delivery;
-  telemetry.log.debug({ key: claim.key, messageId: message.messageId, traceId: traceIdOf(message), kind }, 'duplicate');
+  telemetry.log.debug(
+    { key: claim.key, messageId: message.messageId, traceId: traceIdOf(message), kind },
+    'duplicate',
+  );
   return replay || claim.seqRef ? afterPassingOn(parts, first, delivery) : ack('duplicate');
 }
 
-async function afterPassingOn(parts: OutcomeParts, first: FirstRun, delivery: DedupDelivery): Promise<Verdict> {
+async function afterPassingOn(
+  parts: OutcomeParts,
+  first: FirstRun,
+  delivery: DedupDelivery,
+): Promise<Verdict> {
   const { message, claim } = delivery;
-  await parts.replay?.(message, { ...decodeResult(first.result), firstSeenAtMs: first.firstSeenAtMs });
-  if (claim.seqRef && !isSameNumber(claim.seqRef, first.seqRef)) await parts.tombstones?.(tombstoneOf(message, claim.key, 'duplicate'));
+  await parts.replay?.(message, {
+    ...decodeResult(first.result),
+    firstSeenAtMs: first.firstSeenAtMs,
+  });
+  if (claim.seqRef && !isSameNumber(claim.seqRef, first.seqRef))
+    await parts.tombstones?.(tombstoneOf(message, claim.key, 'duplicate'));
   return ack('duplicate');
 }
 
@@ -117,11 +180,21 @@ async function afterPassingOn(parts: OutcomeParts, first: FirstRun, delivery: De
 export const isSameNumber = (one: SequenceRef | null, other: SequenceRef | null): boolean =>
   one?.stream === other?.stream && one?.epoch === other?.epoch && one?.sequence === other?.sequence;
 
-/** Sends a tombstone for a sequenced message that is not forwarded. Otherwise the downstream fifo consumer would wait forever. */
-export async function tombstoneIfNotForwarded(pass: Pass, message: Message, verdict: Verdict): Promise<Verdict> {
+/**
+ * Sends a tombstone for a sequenced message that is not forwarded. Otherwise the downstream fifo
+ * consumer would wait forever.
+ */
+export async function tombstoneIfNotForwarded(
+  pass: Pass,
+  message: Message,
+  verdict: Verdict,
+): Promise<Verdict> {
   const dead = verdict.kind === 'deadLetter' ? verdict : undefined;
-  const reason = dead?.reason ?? (verdict.reason === 'tombstone' ? message.attributes[attribute.tombstone] : undefined);
-  const tombstone = reason === undefined ? undefined : tombstoneOfReceived(message, reason, dead?.key);
+  const reason =
+    dead?.reason ??
+    (verdict.reason === 'tombstone' ? message.attributes[attribute.tombstone] : undefined);
+  const tombstone =
+    reason === undefined ? undefined : tombstoneOfReceived(message, reason, dead?.key);
   if (tombstone) await pass(tombstone);
   return verdict;
 }
@@ -137,8 +210,18 @@ export type Evidence = {
   readonly round?: number | undefined;
 };
 
-function evidence({ consumer }: OutcomeParts, record: DedupRecord, { keyHash, claim, context }: DedupDelivery): string {
+function evidence(
+  { consumer }: OutcomeParts,
+  record: DedupRecord,
+  { keyHash, claim, context }: DedupDelivery,
+): string {
   const firstSeenAt = new Date(record.firstSeenAtMs).toISOString();
-  const found: Evidence = { consumer, keyHash, fingerprint: keptFingerprint(record, claim), stored: record.fingerprint, firstSeenAt };
+  const found: Evidence = {
+    consumer,
+    keyHash,
+    fingerprint: keptFingerprint(record, claim),
+    stored: record.fingerprint,
+    firstSeenAt,
+  };
   return JSON.stringify({ ...found, round: context.round || undefined });
 }

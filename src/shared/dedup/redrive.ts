@@ -1,7 +1,16 @@
 import type { Stored } from '../core/ports.ts';
-import { type Content, type DedupRecord, formatFault, isReplaced, isSameContent } from './decide.ts';
+import {
+  type Content,
+  type DedupRecord,
+  formatFault,
+  isReplaced,
+  isSameContent,
+} from './decide.ts';
 
-/** An operator's decision on a dead letter: run its message (`accept-new`), or keep the stored outcome (`keep-old`). */
+/**
+ * An operator's decision on a dead letter: run its message (`accept-new`), or keep the stored
+ * outcome (`keep-old`).
+ */
 export type Redrive = 'accept-new' | 'keep-old';
 
 type RedriveDecision =
@@ -37,22 +46,32 @@ export function decideRedrive(
   if (record.state === 'failed') {
     // Protection: a redrive resets the attempts of a message.
     if (isSame && record.attempts === 0) return { kind: 'publish' };
-    // There is no finished run to replace. A failed or previously accepted message may still arrive, and whichever arrives first runs.
+    // There is no finished run to replace. A failed or previously accepted message may still
+    // arrive, and whichever arrives first runs.
     const supersedes = isReplaced(record, content) ? null : record.supersedes;
     return { kind: 'write', write: { ...next, attempts: 0, fingerprint, supersedes }, runs: true };
   }
   const supersedes = isSame ? record.supersedes : record.fingerprint;
-  return { kind: 'write', write: { ...next, state: 'failed', attempts: 0, fingerprint, supersedes, result: null }, runs: true };
+  return {
+    kind: 'write',
+    write: { ...next, state: 'failed', attempts: 0, fingerprint, supersedes, result: null },
+    runs: true,
+  };
 }
 
 /**
- * Like `decideRedrive`, for a dead letter that is unrelated to its key and has no recorded fingerprint. Only the attempt count is reset.
- * The consumer still detects duplicates and conflicts, and reconciles runs with external side effects.
+ * Like `decideRedrive`, for a dead letter that is unrelated to its key and has no recorded
+ * fingerprint. Only the attempt count is reset. The consumer still detects duplicates and
+ * conflicts, and reconciles runs with external side effects.
  */
-export function decideResend(current: Stored<DedupRecord> | undefined, runId: string): RedriveDecision {
+export function decideResend(
+  current: Stored<DedupRecord> | undefined,
+  runId: string,
+): RedriveDecision {
   const hindrance = current && hindranceOf(current);
   if (hindrance) return hindrance;
-  if (!current || current.record.state === 'done' || current.record.attempts === 0) return { kind: 'publish' };
+  if (!current || current.record.state === 'done' || current.record.attempts === 0)
+    return { kind: 'publish' };
   const { record } = current;
   // The write must not restart the expired lease.
   const leaseMs = record.state === 'running' ? 0 : record.leaseMs;
@@ -66,7 +85,11 @@ const revised = (record: DedupRecord, runId: string): DedupRecord => ({
   ...(record.givenUp && { givenUp: null }),
 });
 
-function hindranceOf({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): RedriveDecision | undefined {
+function hindranceOf({
+  record,
+  writtenAtMs,
+  nowMs,
+}: Stored<DedupRecord>): RedriveDecision | undefined {
   const found = formatFault(record);
   if (found !== undefined) return { kind: 'unreadable', found };
   const leftMs = record.state === 'running' ? writtenAtMs + record.leaseMs - nowMs : 0;

@@ -7,13 +7,20 @@ import type { Claim, DedupRecord, Retrying } from './decide.ts';
 
 // The next-attempt information in a dedup record. Only tools read it; it never affects a delivery.
 
-/** Pub/Sub redelivers a nacked message within 10 minutes. A message that has not run again this long after it was due no longer counts as retrying. */
+/**
+ * Pub/Sub redelivers a nacked message within 10 minutes. A message that has not run again this long
+ * after it was due no longer counts as retrying.
+ */
 export const redeliveryMs = 15 * 60_000;
 
 /** With two states, both kinds fit into the 30 disjunctions of one Firestore query. */
 const shardsOfKind = 7;
-const shardsFrom = (first: number): readonly number[] => Array.from({ length: shardsOfKind }, (_, index) => first + index);
-/** Messages that have failed are indexed apart from those that only asked for a wait, so that many of the latter hide no failure (**wire**). */
+const shardsFrom = (first: number): readonly number[] =>
+  Array.from({ length: shardsOfKind }, (_, index) => first + index);
+/**
+ * Messages that have failed are indexed apart from those that only asked for a wait, so that many
+ * of the latter hide no failure (**wire**).
+ */
 export const retryingShards = { failed: shardsFrom(0), waiting: shardsFrom(shardsOfKind) } as const;
 
 export type DedupRunEnd = {
@@ -25,8 +32,15 @@ export type DedupRunEnd = {
   readonly copy?: PayloadRef | undefined;
 };
 
-/** What the record of a run that failed, or asked for a wait, says about the next attempt; `null` if none follows. */
-export function retryingAfter({ key, scope, maxAttempts }: Claim, end: DedupRunEnd, nowMs: number): Retrying | null {
+/**
+ * What the record of a run that failed, or asked for a wait, says about the next attempt; `null` if
+ * none follows.
+ */
+export function retryingAfter(
+  { key, scope, maxAttempts }: Claim,
+  end: DedupRunEnd,
+  nowMs: number,
+): Retrying | null {
   const { verdict, attempt, hasFailed, isInStream, copy } = end;
   if (!scope || verdict.kind !== 'nack') return null;
   const { consumer, subscription, streamAttempts = 0, streamBackOffMs = 0 } = scope;
@@ -34,7 +48,10 @@ export function retryingAfter({ key, scope, maxAttempts }: Claim, end: DedupRunE
   const isLast = verdict.reason === 'failed' && limit > 0 && attempt >= limit;
   if (isLast && isInStream) return null;
   const wait = waitOf(verdict);
-  const dueAtMs = Math.max(wait ? endOfWait(wait, nowMs) : nowMs, isInStream ? nowMs + streamBackOffMs : 0);
+  const dueAtMs = Math.max(
+    wait ? endOfWait(wait, nowMs) : nowMs,
+    isInStream ? nowMs + streamBackOffMs : 0,
+  );
   return {
     consumer,
     shard: (shardOf(key) % shardsOfKind) + (hasFailed ? 0 : shardsOfKind),
@@ -45,30 +62,44 @@ export function retryingAfter({ key, scope, maxAttempts }: Claim, end: DedupRunE
   };
 }
 
-/** When the next attempt is due, by the store's clock; `undefined` if Pub/Sub or a stream decides that. */
+/**
+ * When the next attempt is due, by the store's clock; `undefined` if Pub/Sub or a stream decides
+ * that.
+ */
 export function retryAtOf({ record, writtenAtMs }: Stored<DedupRecord>): number | undefined {
   const { wait, rev, state, givenUp } = record;
-  return state === 'failed' && !givenUp && wait && wait.rev === rev ? endOfWait(wait, writtenAtMs) : undefined;
+  return state === 'failed' && !givenUp && wait && wait.rev === rev
+    ? endOfWait(wait, writtenAtMs)
+    : undefined;
 }
 
-/** The latest failure, ignoring any that Firestore has retained from an expired record with the same key. */
-export const lastFailureOf = ({ failure, firstSeenAtMs }: Pick<DedupRecord, 'failure' | 'firstSeenAtMs'>): DedupRecord['failure'] =>
+/**
+ * The latest failure, ignoring any that Firestore has retained from an expired record with the same
+ * key.
+ */
+export const lastFailureOf = ({
+  failure,
+  firstSeenAtMs,
+}: Pick<DedupRecord, 'failure' | 'firstSeenAtMs'>): DedupRecord['failure'] =>
   failure && failure.failedAtMs >= firstSeenAtMs ? failure : undefined;
 
 /**
- * Whether the message was dead-lettered and has not run since. Version 0.2.0 and the low-level API write no marker, so the error code
- * decides for their records.
+ * Whether the message was dead-lettered and has not run since. Version 0.2.0 and the low-level API
+ * write no marker, so the error code decides for their records.
  */
 export function isGivenUp(record: DedupRecord): boolean {
   const { state, givenUp, retrying, leaseMs, seqRef } = record;
   // Version 0.2.0 leaves the mark in place when it runs the message again.
   if (state !== 'failed') return state === 'running' && givenUp === true && leaseMs === 0;
-  const mayLackMark = givenUp === undefined && (retrying === undefined || (retrying === null && !seqRef));
+  const mayLackMark =
+    givenUp === undefined && (retrying === undefined || (retrying === null && !seqRef));
   const code = mayLackMark ? errorCodeOf(lastFailureOf(record)) : undefined;
   return givenUp === true || (code !== undefined && errorCodes[code].fate === 'deadLetter');
 }
 
-/** Whether the message has failed, or asked for a wait, and is expected to run again or is doing so. */
+/**
+ * Whether the message has failed, or asked for a wait, and is expected to run again or is doing so.
+ */
 export function isRetrying({ record, nowMs }: Stored<DedupRecord>): boolean {
   if (record.state === 'done' || record.retrying === null || isGivenUp(record)) return false;
   const failedAtMs = lastFailureOf(record)?.failedAtMs ?? Number.NEGATIVE_INFINITY;
@@ -76,10 +107,14 @@ export function isRetrying({ record, nowMs }: Stored<DedupRecord>): boolean {
 }
 
 /**
- * The record of a message that has become a dead letter; `undefined` if it is to stay as it is. The revision is kept, so that a run that has outlived its
- * lease can still record its end.
+ * The record of a message that has become a dead letter; `undefined` if it is to stay as it is. The
+ * revision is kept, so that a run that has outlived its lease can still record its end.
  */
-export function markedGivenUp({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): DedupRecord | undefined {
+export function markedGivenUp({
+  record,
+  writtenAtMs,
+  nowMs,
+}: Stored<DedupRecord>): DedupRecord | undefined {
   const isRunning = record.state === 'running';
   const isOver = nowMs >= writtenAtMs + (isRunning ? record.leaseMs : record.ttlMs);
   if (record.state === 'done' || record.givenUp || isRunning !== isOver) return undefined;

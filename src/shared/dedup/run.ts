@@ -24,11 +24,17 @@ import type { dedupOptions } from './options.ts';
 export type Effects = {
   /** With `external`, a crashed run is not retried automatically. Defaults to `internal`. */
   readonly effects?: 'internal' | 'external';
-  /** With `effects: 'external'`, determines the outcome of a crashed run. If omitted, the message is dead-lettered. */
+  /**
+   * With `effects: 'external'`, determines the outcome of a crashed run. If omitted, the message is
+   * dead-lettered.
+   */
   readonly reconcile?: Reconcile;
 };
 
-/** Given by the runtime, so that tools can tell whether a message that has failed runs again, and can run it early. */
+/**
+ * Given by the runtime, so that tools can tell whether a message that has failed runs again, and
+ * can run it early.
+ */
 export type RetryFacts = {
   readonly retryFacts?: Omit<ClaimScope, 'consumer'> & {
     /** Stores a copy of a message that is nacked. It never rejects. */
@@ -37,15 +43,20 @@ export type RetryFacts = {
 };
 
 /** What one run claims, and under which document id, which ends in the key's digest. */
-export type DedupClaim = { readonly documentId: string; readonly keyHash: string; readonly claim: Claim };
+export type DedupClaim = {
+  readonly documentId: string;
+  readonly keyHash: string;
+  readonly claim: Claim;
+};
 /**
- * Lets the stream's claim replace the key's claim (protocol 6.5). A run that finishes without a dedup record calls this, and the stream's
- * next commit records its completion instead.
+ * Lets the stream's claim replace the key's claim (protocol 6.5). A run that finishes without a
+ * dedup record calls this, and the stream's next commit records its completion instead.
  * @param record writes the dedup record if that commit fails
  */
 export type RecordCompletionInCursor = (record?: () => Promise<unknown>) => void;
 /** A unit of work to run once: its key, its fingerprint and the message that carried it. */
-export type KeyedWork = Pick<Claim, 'key' | keyof Content> & Partial<Pick<Claim, 'seqRef' | 'messageId' | 'originId'>>;
+export type KeyedWork = Pick<Claim, 'key' | keyof Content> &
+  Partial<Pick<Claim, 'seqRef' | 'messageId' | 'originId'>>;
 
 /** A consumer's name is part of every document id and of a dead letter's attribute. */
 const consumerBytes = 256;
@@ -55,12 +66,24 @@ const consumerBytes = 256;
  * @throws INVALID_SETTINGS if the consumer name is empty or too long
  */
 export function createClaims(
-  { consumer, system, effects = 'internal', retryFacts }: Pick<LayerParts, 'consumer' | 'system'> & Pick<Effects, 'effects'> & RetryFacts,
-  { leaseMs, ttlSeconds, maxAttempts }: Pick<Options<typeof dedupOptions>, 'leaseMs' | 'ttlSeconds' | 'maxAttempts'>,
+  {
+    consumer,
+    system,
+    effects = 'internal',
+    retryFacts,
+  }: Pick<LayerParts, 'consumer' | 'system'> & Pick<Effects, 'effects'> & RetryFacts,
+  {
+    leaseMs,
+    ttlSeconds,
+    maxAttempts,
+  }: Pick<Options<typeof dedupOptions>, 'leaseMs' | 'ttlSeconds' | 'maxAttempts'>,
 ): (keyed: KeyedWork, round?: number) => DedupClaim {
   const idPrefix = consumerScope(consumer);
   const scope = { ...retryFacts, consumer };
-  return ({ key, fingerprint, formerFingerprints, seqRef = null, messageId = '', originId = messageId }, round) => {
+  return (
+    { key, fingerprint, formerFingerprints, seqRef = null, messageId = '', originId = messageId },
+    round,
+  ) => {
     const keyHash = hash(key);
     return {
       documentId: recordIdOf(idPrefix, keyHash, round),
@@ -84,10 +107,14 @@ export function createClaims(
   };
 }
 
-export const recordIdOf = (scope: string, keyHash: string, round = 0): string => `${scope}~${keyHash}${round === 0 ? '' : `~${round}`}`;
+export const recordIdOf = (scope: string, keyHash: string, round = 0): string =>
+  `${scope}~${keyHash}${round === 0 ? '' : `~${round}`}`;
 
 export const unreadableRecord = (documentId: string, found: string): ToolkitError =>
-  new ToolkitError('RECORD_UNREADABLE', `the record ${documentId} is of ${found}; this version reads format 1`);
+  new ToolkitError(
+    'RECORD_UNREADABLE',
+    `the record ${documentId} is of ${found}; this version reads format 1`,
+  );
 
 /**
  * A consumer's name as the first part of its document ids.
@@ -97,7 +124,9 @@ export function consumerScope(consumer: string): string {
   const isName = typeof consumer === 'string' && consumer !== '' && consumer.isWellFormed();
   const scope = isName ? encodeName(consumer, 'the consumer') : '';
   if (scope !== '' && scope.length <= consumerBytes) return scope;
-  const why = isName ? `takes ${scope.length} bytes encoded; at most ${consumerBytes} are allowed` : 'is empty or not a well-formed string';
+  const why = isName
+    ? `takes ${scope.length} bytes encoded; at most ${consumerBytes} are allowed`
+    : 'is empty or not a well-formed string';
   throw new ToolkitError('INVALID_SETTINGS', `the consumer's name ${why}`);
 }
 
@@ -108,7 +137,9 @@ export type HeldKey = Lease<DedupRecord>;
 export type WorkEnd<T> = { readonly value: T } & (
   | { readonly state: 'done'; readonly result: string | null }
   | ({ readonly state: 'released' } & Release)
-  /** Nothing: the work has committed the record itself, or the run is to be treated like a crash. */
+  /**
+   * Nothing: the work has committed the record itself, or the run is to be treated like a crash.
+   */
   | { readonly state: 'dropped' }
 );
 
@@ -121,49 +152,89 @@ export type RunOutcome<T> =
   | { readonly kind: 'escalated'; readonly record: DedupRecord }
   | Exclude<ClaimDecision, { kind: 'run' | 'claimed' | 'abandoned' | 'unreadable' }>;
 
-/** Checks a crashed run's external side effects. Return `done` if they happened, `runAgain` if they did not, or `escalate` if unsure. */
+/**
+ * Checks a crashed run's external side effects. Return `done` if they happened, `runAgain` if they
+ * did not, or `escalate` if unsure.
+ */
 export type Reconcile = (record: DedupRecord) => Promise<'done' | 'runAgain' | 'escalate'>;
 
 const freedClaim: FreeClaim<DedupRecord> = (record, runId) =>
   record.state === 'running'
-    ? { record: { ...record, rev: record.rev + 1, runId, state: 'failed', attempts: record.attempts - 1 }, keepMs: record.ttlMs }
+    ? {
+        record: {
+          ...record,
+          rev: record.rev + 1,
+          runId,
+          state: 'failed',
+          attempts: record.attempts - 1,
+        },
+        keepMs: record.ttlMs,
+      }
     : undefined;
 
 /**
- * Runs work under a key (protocol 1.3): writes a claim, renews it during the work, and records the outcome before returning.
+ * Runs work under a key (protocol 1.3): writes a claim, renews it during the work, and records the
+ * outcome before returning.
  *
- * Claiming a new key takes one write. If a record exists, `decideClaim` determines whether this run may take the key. After a lost race it
- * decides again, based on the winner's record.
- * @returns a function that @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error from `reconcile`
+ * Claiming a new key takes one write. If a record exists, `decideClaim` determines whether this run
+ * may take the key. After a lost race it decides again, based on the winner's record.
+ * @returns a function that
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error from `reconcile`
  */
 export function createRunner<
-  Asked extends DedupClaim & { readonly recordInCursor?: RecordCompletionInCursor | undefined; readonly isOptimistic?: boolean },
+  Asked extends DedupClaim & {
+    readonly recordInCursor?: RecordCompletionInCursor | undefined;
+    readonly isOptimistic?: boolean;
+  },
   T,
 >(
   parts: StoreParts<DedupRecord> &
-    Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry; readonly longest?: RunTimeLimit<DedupRecord> },
+    Pick<Effects, 'reconcile'> & {
+      readonly telemetry: Telemetry;
+      readonly longest?: RunTimeLimit<DedupRecord>;
+    },
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
 ): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<RunOutcome<T>> {
   const { log, count } = parts.telemetry;
   const timedOutClaims = createTimedOutClaims(parts, log, freedClaim);
 
   const reconciled = async (record: DedupRecord) => {
-    log.warn({ key: record.key, messageId: record.messageId, attempts: record.attempts }, 'a run with effects outside died');
+    log.warn(
+      { key: record.key, messageId: record.messageId, attempts: record.attempts },
+      'a run with effects outside died',
+    );
     const answer = parts.reconcile ? await parts.reconcile(record) : 'escalate';
     const decision = { done: 'done', runAgain: 'run_again', escalate: 'escalated' }[answer];
-    if (decision === undefined) throw new Error(`reconcile returned ${JSON.stringify(answer)}; it must be done, runAgain or escalate`);
+    if (decision === undefined)
+      throw new Error(
+        `reconcile returned ${JSON.stringify(answer)}; it must be done, runAgain or escalate`,
+      );
     count('ptk.dedup.abandoned', { decision });
     return answer;
   };
 
-  /** The work succeeded but its final write failed. Keeps retrying the write, so that the nacked message does not run again. */
-  const finishLater = async ({ key, leaseMs }: Claim, finish: () => Promise<LeaseEnd>): Promise<void> => {
+  /**
+   * The work succeeded but its final write failed. Keeps retrying the write, so that the nacked
+   * message does not run again.
+   */
+  const finishLater = async (
+    { key, leaseMs }: Claim,
+    finish: () => Promise<LeaseEnd>,
+  ): Promise<void> => {
     const error = await retryFailedWrite(parts.system, leaseMs, finish);
-    if (error) log.error({ key, reason: textOf(error) }, 'could not record a finished run; its message will run again');
+    if (error)
+      log.error(
+        { key, reason: textOf(error) },
+        'could not record a finished run; its message will run again',
+      );
   };
 
   /** A process that was frozen after its claim may have lost the key before it begins. */
-  const renewed = async (lease: Lease<DedupRecord>, { key, version }: ClaimedRecord<DedupRecord>, claim: Claim): Promise<boolean> => {
+  const renewed = async (
+    lease: Lease<DedupRecord>,
+    { key, version }: ClaimedRecord<DedupRecord>,
+    claim: Claim,
+  ): Promise<boolean> => {
     try {
       return await lease.regain();
     } catch (error) {
@@ -173,7 +244,10 @@ export function createRunner<
     }
   };
 
-  const held = async (asked: Asked, claimed: ClaimedRecord<DedupRecord>): Promise<RunOutcome<T>> => {
+  const held = async (
+    asked: Asked,
+    claimed: ClaimedRecord<DedupRecord>,
+  ): Promise<RunOutcome<T>> => {
     const { claim } = asked;
     const lease = new Lease(parts, log, claimed, parts.longest);
     // Protection: a process that was frozen renews its lease before it runs the handler.
@@ -183,7 +257,10 @@ export function createRunner<
       const freed = (record: DedupRecord) => releasedRecord(record, release, nowMs);
       const end = () => lease.end(freed, freed(claimed.record).ttlMs);
       return end().catch((error: unknown) => {
-        log.warn({ key: claim.key, reason: textOf(error) }, 'could not release the key; its lease will expire');
+        log.warn(
+          { key: claim.key, reason: textOf(error) },
+          'could not release the key; its lease will expire',
+        );
         // An expired lease would count as an attempt.
         if (!release.failure) void retryFailedWrite(parts.system, claim.leaseMs, end);
       });
@@ -195,7 +272,8 @@ export function createRunner<
       await free({ failure: keptFailureOf(error), retrying: null });
       return { kind: 'threw', error };
     }
-    if (ended.state === 'released') return { kind: 'ended', ended, isOutlived: (await free(ended)) === 'lost' };
+    if (ended.state === 'released')
+      return { kind: 'ended', ended, isOutlived: (await free(ended)) === 'lost' };
     if (ended.state === 'dropped') return lease.drop().then(() => ({ kind: 'ended', ended }));
     const { result } = ended;
     const finish = () => lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);
@@ -215,12 +293,18 @@ export function createRunner<
     });
     if (written === 'recordLost') {
       count('ptk.dedup.record_lost');
-      log.error({ key: claim.key, messageId: claim.messageId }, 'the store lost the claim while its handler ran');
+      log.error(
+        { key: claim.key, messageId: claim.messageId },
+        'the store lost the claim while its handler ran',
+      );
     }
     if (written === 'lost') {
       count('ptk.dedup.lease_lost');
       count('ptk.dedup.duplicates', { kind: 'zombie' });
-      log.error({ key: claim.key, messageId: claim.messageId }, 'another run took the key while this one went on');
+      log.error(
+        { key: claim.key, messageId: claim.messageId },
+        'another run took the key while this one went on',
+      );
       return { kind: 'leaseLost' };
     }
     return { kind: 'ended', ended };
@@ -233,7 +317,8 @@ export function createRunner<
     let asking: Claim = claim;
     let sentAtMs = 0;
     for (;;) {
-      if (current && timedOutClaims.has(key, current.record.runId)) asking = { ...asking, forsaken: current.record.runId };
+      if (current && timedOutClaims.has(key, current.record.runId))
+        asking = { ...asking, forsaken: current.record.runId };
       const decision = decideClaim(current, asking);
       let record: DedupRecord;
       switch (decision.kind) {
@@ -251,7 +336,12 @@ export function createRunner<
             asking = { ...claim, effects: 'internal' };
             continue;
           }
-          record = { ...decision.record, rev: decision.record.rev + 1, runId: claim.runId, state: 'done' };
+          record = {
+            ...decision.record,
+            rev: decision.record.rev + 1,
+            runId: claim.runId,
+            state: 'done',
+          };
           break;
         }
         default:
@@ -260,15 +350,29 @@ export function createRunner<
       const expected = current?.version ?? 'absent';
       // The first renewal, or a failure, creates the record.
       if (asked.recordInCursor || asked.isOptimistic)
-        return await held(asked, { key, record, version: expected, sentAtMs: parts.system.clock.monotonicMs(), keepMs });
+        return await held(asked, {
+          key,
+          record,
+          version: expected,
+          sentAtMs: parts.system.clock.monotonicMs(),
+          keepMs,
+        });
       const put = await settledPut(parts, key, record, expected, keepMs).catch((error: unknown) => {
         // Protection: a claim that is applied late is released.
-        if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE') timedOutClaims.releaseIfApplied(key, claim, expected);
+        if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE')
+          timedOutClaims.releaseIfApplied(key, claim, expected);
         throw error;
       });
       if (put.kind === 'applied') {
-        if (record.state === 'done') return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
-        return await held(asked, { key, record, version: put.version, sentAtMs: put.sentAtMs, keepMs });
+        if (record.state === 'done')
+          return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
+        return await held(asked, {
+          key,
+          record,
+          version: put.version,
+          sentAtMs: put.sentAtMs,
+          keepMs,
+        });
       }
       current = put.current;
       asking = claim;

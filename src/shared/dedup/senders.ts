@@ -4,29 +4,45 @@ import { type ReadingParts, type StoreParts, settledGet, settledPut } from '../c
 import { type DedupRecord, decideSender } from './decide.ts';
 import { consumerScope, type DedupClaim, type KeyedWork, recordIdOf } from './run.ts';
 
-// All consumers of one message derive the same keys for what they send (protocol 1.10). At each subscriber, the first sender owns such a key, and the
-// messages of other senders are deduplicated under `SENDER/KEY`.
+// All consumers of one message derive the same keys for what they send (protocol 1.10). At each
+// subscriber, the first sender owns such a key, and the messages of other senders are deduplicated
+// under `SENDER/KEY`.
 
 /** The key of a handler's message, by the number of messages that the run has sent before it. */
 export const sentKeyOf = (idempotencyKey: string, sentBefore: number): string =>
   checkedKey(`${idempotencyKey}>${sentBefore}`, 'the key of a sent message');
 
-/** The value of `ptk-sender` (**wire**). It names the project, because default consumer names are unique only within a project. */
-export function senderNameOf(consumer: string, { subscription }: Pick<Message, 'subscription'>): string {
+/**
+ * The value of `ptk-sender` (**wire**). It names the project, because default consumer names are
+ * unique only within a project.
+ */
+export function senderNameOf(
+  consumer: string,
+  { subscription }: Pick<Message, 'subscription'>,
+): string {
   const [, project] = /^projects\/([^/]+)\//.exec(subscription) ?? [];
   return project === undefined ? consumer : `${consumer}@${project}`;
 }
 
 /** The key of a message whose derived key belongs to another sender (**wire**). */
-export const keyUnderSender = (sender: string, key: string): string => fittingKey(`${sender}/${key}`);
+export const keyUnderSender = (sender: string, key: string): string =>
+  fittingKey(`${sender}/${key}`);
 
 const ownerKeyOf = (key: string): string => `ptk-sender:${key}`;
 
 const keyGiven = (owner: DedupRecord | undefined, sender: string, key: string): string =>
   !owner || owner.fingerprint === hash(sender) ? key : keyUnderSender(sender, key);
 
-/** The key under which a consumer has deduplicated a message. Writes nothing. @throws STORE_UNAVAILABLE */
-export async function readKeyOf(parts: ReadingParts<DedupRecord>, consumer: string, message: Message, key: string): Promise<string> {
+/**
+ * The key under which a consumer has deduplicated a message. Writes nothing.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readKeyOf(
+  parts: ReadingParts<DedupRecord>,
+  consumer: string,
+  message: Message,
+  key: string,
+): Promise<string> {
   const sender = senderOf(message, key);
   if (sender === undefined) return key;
   const owner = await settledGet(parts, recordIdOf(consumerScope(consumer), hash(ownerKeyOf(key))));
@@ -39,9 +55,16 @@ type OpenRecords = {
   mark(documentId: string, record: DedupRecord, keepMs: number): unknown;
 };
 
-/** Finds the key of a sent message. The owner is stored before any handler runs, so that every attempt gets the same idempotency key. */
-export function createSenderKeys(parts: StoreParts<DedupRecord>, claimOf: (work: KeyedWork) => DedupClaim) {
-  const ownerClaimOf = (sender: string, key: string) => claimOf({ key: ownerKeyOf(key), fingerprint: hash(sender) });
+/**
+ * Finds the key of a sent message. The owner is stored before any handler runs, so that every
+ * attempt gets the same idempotency key.
+ */
+export function createSenderKeys(
+  parts: StoreParts<DedupRecord>,
+  claimOf: (work: KeyedWork) => DedupClaim,
+) {
+  const ownerClaimOf = (sender: string, key: string) =>
+    claimOf({ key: ownerKeyOf(key), fingerprint: hash(sender) });
   return {
     /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
     async resolve(message: Message, work: KeyedWork): Promise<KeyedWork> {
@@ -50,12 +73,18 @@ export function createSenderKeys(parts: StoreParts<DedupRecord>, claimOf: (work:
       const { documentId, claim } = ownerClaimOf(sender, work.key);
       for (let current: Stored<DedupRecord> | undefined; ; ) {
         const write = decideSender(current, claim);
-        const put = write && (await settledPut(parts, documentId, write, current?.version ?? 'absent', write.ttlMs));
-        if (put?.kind !== 'lost') return { ...work, key: keyGiven(current?.record, sender, work.key) };
+        const put =
+          write &&
+          (await settledPut(parts, documentId, write, current?.version ?? 'absent', write.ttlMs));
+        if (put?.kind !== 'lost')
+          return { ...work, key: keyGiven(current?.record, sender, work.key) };
         ({ current } = put);
       }
     },
-    /** The same inside a stream's transaction, which must not wait for a second connection. It writes only after a long time parked. */
+    /**
+     * The same inside a stream's transaction, which must not wait for a second connection. It
+     * writes only after a long time parked.
+     */
     async resolveIn(records: OpenRecords, message: Message, work: KeyedWork): Promise<KeyedWork> {
       const sender = senderOf(message, work.key);
       if (sender === undefined) return work;

@@ -10,7 +10,10 @@ export type KeyJob = Job & {
   readonly hasExternalEffects: boolean;
   readonly lease: HeldKey | undefined;
   readonly turn: StreamTurn | undefined;
-  /** Set by a transaction that finds another record than the lease expects, with that record if it has read it. */
+  /**
+   * Set by a transaction that finds another record than the lease expects, with that record if it
+   * has read it.
+   */
   isOutdated?: boolean;
   found?: Stored<DedupRecord> | undefined;
   /** The result to store for duplicates. */
@@ -23,7 +26,10 @@ export type Strategy = {
   run(job: KeyJob): Promise<Outcome>;
   /** Whether a success includes the dedup record, which is otherwise written afterwards. */
   readonly commitsRecord?: boolean;
-  /** Whether `run` checks the record itself, so that a new key without an attempt limit needs no claim. */
+  /**
+   * Whether `run` checks the record itself, so that a new key without an attempt limit needs no
+   * claim.
+   */
   readonly readsRecord?: boolean;
   /** Called when a claim begins. @returns a function that is called when the claim has ended */
   onClaim?(): () => void;
@@ -60,11 +66,16 @@ export type Line = {
 /** Keeps a message out of a batch until its predecessors have joined. */
 export type BatchOrderGate = {
   readonly line: Line;
-  /** Resolves once each earlier message has joined a batch, or the stream has passed it or stopped. */
+  /**
+   * Resolves once each earlier message has joined a batch, or the stream has passed it or stopped.
+   */
   readonly earlier: Promise<unknown>;
   /** Resolves once the stream has passed this message, or stopped. */
   readonly decided: Promise<void>;
   onJoined(isSuspect: boolean): void;
-  /** Plans moving the cursor past this message in the batch's transaction; `undefined` if the stream's lease is lost. */
+  /**
+   * Plans moving the cursor past this message in the batch's transaction; `undefined` if the
+   * stream's lease is lost.
+   */
   moveCursor(): Promise<CursorMove | undefined>;
 };

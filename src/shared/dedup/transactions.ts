@@ -4,7 +4,10 @@ import type { DedupRecord } from './decide.ts';
 
 /** What a transaction writes after its handler. */
 export type HandlerWrites<CursorWrite> = {
-  /** `expected` is set for a record that the transaction has not read: the commit fails unless the record still has that version. */
+  /**
+   * `expected` is set for a record that the transaction has not read: the commit fails unless the
+   * record still has that version.
+   */
   readonly records: readonly {
     readonly documentId: string;
     readonly record: DedupRecord;
@@ -20,21 +23,29 @@ export type HandlerWork<Transaction, CursorWrite = unknown> = (
   transaction: Transaction,
 ) => Promise<HandlerWrites<CursorWrite> | undefined>;
 
-/** Commits the user's writes with the dedup records and stream cursors of one handler call, for a message or a batch. */
+/**
+ * Commits the user's writes with the dedup records and stream cursors of one handler call, for a
+ * message or a batch.
+ */
 export interface HandlerTransactions<Transaction, CursorWrite = unknown> {
   /**
-   * One attempt: reads the records, runs the work, and commits the work's own writes with those that it returns. If it returns nothing, nothing is
-   * written. Of two transactions that read and write one record, present or absent, at most one commits on the same read. Cursors are not read: the
-   * commit fails unless each still has its expected version.
+   * One attempt: reads the records, runs the work, and commits the work's own writes with those
+   * that it returns. If it returns nothing, nothing is written. Of two transactions that read and
+   * write one record, present or absent, at most one commits on the same read. Cursors are not
+   * read: the commit fails unless each still has its expected version.
    * @returns `contended` if another transaction won or a read was aborted; nothing was written
-   * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work, of a refused write or of a changed cursor
+   * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work,
+   * of a refused write or of a changed cursor
    */
   transact(
     documentIds: readonly string[],
     work: HandlerWork<Transaction, CursorWrite>,
     keepMs?: number,
   ): Promise<'committed' | 'nothing' | 'contended'>;
-  /** Whether a transaction can write a record that it has not read, and whose lease was renewed after it began. */
+  /**
+   * Whether a transaction can write a record that it has not read, and whose lease was renewed
+   * after it began.
+   */
   readonly allowsRenewals?: boolean;
   /** As `InboxStore.isBusy`. */
   isBusy?(): boolean;

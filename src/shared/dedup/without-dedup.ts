@@ -8,14 +8,20 @@ import type { StreamTurn } from './strategy.ts';
 /** Replaces the key layer where every delivery runs. */
 export function withoutDedup(consumer: string, executor: Executor): KeyLayer {
   const run = async (message: Message, context: DeliveryContext, turn?: StreamTurn) =>
-    (await executor.execute([{ message, context, holds: turn ? [turn.hold] : [] }]))[0] ?? notStarted;
+    (await executor.execute([{ message, context, holds: turn ? [turn.hold] : [] }]))[0] ??
+    notStarted;
   return {
     rules: { consumer },
     executor,
     runInStream: run,
     async deliver(message, context) {
       const outcome = await run(message, context);
-      const { kind, verdict } = decideNext(outcome, 1, { attempts: 0, onExhausted: 'leaveToBroker' }, 0);
+      const { kind, verdict } = decideNext(
+        outcome,
+        1,
+        { attempts: 0, onExhausted: 'leaveToBroker' },
+        0,
+      );
       executor.report(outcome, kind);
       return verdict;
     },

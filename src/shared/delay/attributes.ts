@@ -1,5 +1,11 @@
 import { malformed } from '../core/errors.ts';
-import { attribute, fingerprintOf, hash, type Message, type OutgoingMessage } from '../core/message.ts';
+import {
+  attribute,
+  fingerprintOf,
+  hash,
+  type Message,
+  type OutgoingMessage,
+} from '../core/message.ts';
 import { shortName } from '../core/names.ts';
 
 type Attributes = Pick<Message, 'attributes'>;
@@ -7,12 +13,20 @@ type Attributes = Pick<Message, 'attributes'>;
 export type Targets = {
   /** The default topic for messages that are due, as a short or full name. */
   readonly finalTopic: string;
-  /** Other topics that a message may name as its target. Use `any` if your program chooses the target, rather than external publishers. */
+  /**
+   * Other topics that a message may name as its target. Use `any` if your program chooses the
+   * target, rather than external publishers.
+   */
   readonly targets?: readonly string[] | 'any';
 };
 
-/** The message's target topic, by default `finalTopic`; `undefined` if the target is not allowed. */
-export function allowedTarget({ attributes }: Attributes, { finalTopic, targets = [] }: Targets): string | undefined {
+/**
+ * The message's target topic, by default `finalTopic`; `undefined` if the target is not allowed.
+ */
+export function allowedTarget(
+  { attributes }: Attributes,
+  { finalTopic, targets = [] }: Targets,
+): string | undefined {
   const named = attributes[attribute.target] ?? finalTopic;
   if (targets === 'any') return named;
   return [finalTopic, ...targets].find((topic) => topic === named || shortName(topic) === named);
@@ -26,28 +40,59 @@ export function targetOf(message: Attributes, targets: Targets): string {
   const allowed = allowedTarget(message, targets);
   if (allowed !== undefined) return allowed;
   const named = JSON.stringify(message.attributes[attribute.target]?.slice(0, 100));
-  throw malformed(`${attribute.target} is ${named}; it must be one of ${[targets.finalTopic, ...(targets.targets ?? [])].join(', ')}`);
+  throw malformed(
+    `${attribute.target} is ${named}; it must be one of ${[targets.finalTopic, ...(targets.targets ?? [])].join(', ')}`,
+  );
 }
 
-/** Instructions for the delay function. They are removed on release, or the message would be delayed again. */
-const instructions: readonly string[] = [attribute.deliverAt, attribute.delayMs, attribute.delayFrom, attribute.delayId, attribute.target];
+/**
+ * Instructions for the delay function. They are removed on release, or the message would be delayed
+ * again.
+ */
+const instructions: readonly string[] = [
+  attribute.deliverAt,
+  attribute.delayMs,
+  attribute.delayFrom,
+  attribute.delayId,
+  attribute.target,
+];
 
 export const withoutInstructions = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,
-  attributes: Object.fromEntries(Object.entries(message.attributes).filter(([name]) => !instructions.includes(name))),
+  attributes: Object.fromEntries(
+    Object.entries(message.attributes).filter(([name]) => !instructions.includes(name)),
+  ),
 });
 
-/** The message to publish when it is due, with its delay count incremented and the given attributes added. */
-export function messageToRelease(message: OutgoingMessage, given: OutgoingMessage['attributes'] = {}): OutgoingMessage {
+/**
+ * The message to publish when it is due, with its delay count incremented and the given attributes
+ * added.
+ */
+export function messageToRelease(
+  message: OutgoingMessage,
+  given: OutgoingMessage['attributes'] = {},
+): OutgoingMessage {
   const { attributes, ...rest } = withoutInstructions(message);
   const count = Number(attributes[attribute.delayCount] ?? 0) + 1;
-  return { ...rest, attributes: { ...attributes, [attribute.delayCount]: String(count), ...given } };
+  return {
+    ...rest,
+    attributes: { ...attributes, [attribute.delayCount]: String(count), ...given },
+  };
 }
 
-/** A digest of what a publisher's retry repeats besides key and due time: body, user attributes, ordering key and sequence number. */
+/**
+ * A digest of what a publisher's retry repeats besides key and due time: body, user attributes,
+ * ordering key and sequence number.
+ */
 export const contentOf = (message: OutgoingMessage): string => {
-  const { [attribute.stream]: stream, [attribute.epoch]: epoch, [attribute.sequence]: sequence } = message.attributes;
-  return hash(JSON.stringify([fingerprintOf(message), message.orderingKey, stream, epoch, sequence]));
+  const {
+    [attribute.stream]: stream,
+    [attribute.epoch]: epoch,
+    [attribute.sequence]: sequence,
+  } = message.attributes;
+  return hash(
+    JSON.stringify([fingerprintOf(message), message.orderingKey, stream, epoch, sequence]),
+  );
 };
 
 export function countIn({ attributes }: Attributes, name: string, absent = '0'): string {

@@ -12,7 +12,14 @@ import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
 import { pause, withStoreTimeouts } from '../core/time.ts';
 import { contentOf, type Targets, targetOf, withoutInstructions } from './attributes.ts';
-import { becameDeadLetter, type CallDecision, decideAbandon, decideCancel, decideReschedule, neverScheduled } from './decide.ts';
+import {
+  becameDeadLetter,
+  type CallDecision,
+  decideAbandon,
+  decideCancel,
+  decideReschedule,
+  neverScheduled,
+} from './decide.ts';
 import {
   createEntryTask,
   createScheduledTask,
@@ -26,7 +33,14 @@ import {
   type QueueChoice,
   scheduleEntry,
 } from './entries.ts';
-import { type DelayRecord, type DelayState, ledgerKeyOf, pagesOf, readable, releaseFailureIn } from './ledger.ts';
+import {
+  type DelayRecord,
+  type DelayState,
+  ledgerKeyOf,
+  pagesOf,
+  readable,
+  releaseFailureIn,
+} from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
 
@@ -38,9 +52,10 @@ export type DelayedDraft = Omit<Draft, 'deliverAtMs' | 'delayMs'> & {
 };
 
 /**
- * When to publish a message, and under which delay id. Reusing an id replaces its pending message. A recurrence starts at its next
- * occurrence, or at `at` with `everyMs`. Scheduling an existing recurrence again keeps its timing, so a service can do so at every startup.
- * `timeZone` defaults to UTC.
+ * When to publish a message, and under which delay id. Reusing an id replaces its pending message.
+ * A recurrence starts at its next occurrence, or at `at` with `everyMs`. Scheduling an existing
+ * recurrence again keeps its timing, so a service can do so at every startup. `timeZone` defaults
+ * to UTC.
  */
 export type Schedule = { readonly id?: string } & (
   | When
@@ -49,95 +64,138 @@ export type Schedule = { readonly id?: string } & (
 );
 
 /** A delayed message. `messageId` is the id of its most recent publication. */
-export type Delayed = Pick<DelayRecord, 'id' | 'state' | 'generation' | 'dueAtMs' | 'target' | 'key' | 'recurrence' | 'messageId'> & {
-  /** Set if the state is `fired` but the message could not be published and became a dead letter. */
+export type Delayed = Pick<
+  DelayRecord,
+  'id' | 'state' | 'generation' | 'dueAtMs' | 'target' | 'key' | 'recurrence' | 'messageId'
+> & {
+  /**
+   * Set if the state is `fired` but the message could not be published and became a dead letter.
+   */
   readonly isDeadLetter?: true;
   /** Why the last attempt to release it failed, while that is retried. */
   readonly failure?: Failure;
 };
 
 /**
- * `cancelled`: the message was not and will not be published. `tooLate`: it was or will be published; for a recurrence, that occurrence is
- * the last.
+ * `cancelled`: the message was not and will not be published. `tooLate`: it was or will be
+ * published; for a recurrence, that occurrence is the last.
  */
 export type Cancelled = { readonly outcome: 'cancelled' | 'tooLate' };
 type Rescheduled =
   | { readonly outcome: 'rescheduled'; readonly dueAtMs: number; readonly generation: number }
   | { readonly outcome: 'tooLate' | 'cancelled' | 'unknown' };
 
-/** The generation that the caller has seen. If the message has another one, nothing is done and the outcome is `changed`. */
+/**
+ * The generation that the caller has seen. If the message has another one, nothing is done and the
+ * outcome is `changed`.
+ */
 type ExpectedGeneration = { readonly generation: number | undefined };
 type Changed = { readonly outcome: 'changed' };
 
 /** Schedules and manages delayed messages by id. */
 export type Delays = {
   /**
-   * Resolves once the ledger entry and its task exist. After an error, the message may still be scheduled: retrying with the same id
-   * replaces it, and a message without an id is cancelled if the ledger is reachable. Retry a stream message with the same sequence number.
+   * Resolves once the ledger entry and its task exist. After an error, the message may still be
+   * scheduled: retrying with the same id replaces it, and a message without an id is cancelled if
+   * the ledger is reachable. Retry a stream message with the same sequence number.
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
    */
   schedule(draft: WithBody<DelayedDraft>, schedule: Schedule): Promise<Delayed>;
   /**
-   * Cancels a delayed message. The id need not be known yet: a message published under it before the cancellation is dropped on arrival.
+   * Cancels a delayed message. The id need not be known yet: a message published under it before
+   * the cancellation is dropped on arrival.
    */
   cancel(id: string): Promise<Cancelled>;
   reschedule(id: string, at: number | Date | string): Promise<Rescheduled>;
   get(id: string): Promise<Delayed | undefined>;
-  /** Lists the delayed messages in a state (default: `pending`), earliest due first, reading one page at a time. */
+  /**
+   * Lists the delayed messages in a state (default: `pending`), earliest due first, reading one
+   * page at a time.
+   */
   list(state?: DelayState): AsyncIterable<Delayed>;
 };
 
 /** For operators, whose page or command may be older than the message that now has the id. */
 export type CheckedDelays = Delays & {
-  cancelSeen(id: string, seen: ExpectedGeneration): Promise<Cancelled | Changed | { readonly outcome: 'unknown' }>;
-  rescheduleSeen(id: string, at: number | Date | string, seen: ExpectedGeneration): Promise<Rescheduled | Changed>;
+  cancelSeen(
+    id: string,
+    seen: ExpectedGeneration,
+  ): Promise<Cancelled | Changed | { readonly outcome: 'unknown' }>;
+  rescheduleSeen(
+    id: string,
+    at: number | Date | string,
+    seen: ExpectedGeneration,
+  ): Promise<Rescheduled | Changed>;
 };
 
 /**
- * Creates a client for delayed messages, for publishers with direct access to Firestore and Cloud Tasks.
+ * Creates a client for delayed messages, for publishers with direct access to Firestore and Cloud
+ * Tasks.
  * @example
  * const delays = createDelays({ ledger, payloads, scheduler, queues: [queue], finalTopic: 'reminders', publisher, calendar, system, log });
  * await delays.schedule({ data: 'call back' }, { id: 'order-17', inMs: 3_600_000 });
  * await delays.cancel('order-17');
  */
 export function createDelays(parts: DelaysParts): CheckedDelays {
-  checkParts('createDelays', parts, { ledger: 'ledger', scheduler: 'scheduler', publisher: 'publisher', system: 'system', log: 'log' });
+  checkParts('createDelays', parts, {
+    ledger: 'ledger',
+    scheduler: 'scheduler',
+    publisher: 'publisher',
+    system: 'system',
+    log: 'log',
+  });
   const { scheduler, calendar, system, log } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const payloads = timedPayloads(parts.payloads, system, storeTimeoutMs);
   const entryParts = { ...parts, payloads, storeTimeoutMs };
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
 
-  /** Applies a decision to an entry, and decides again after a write conflict. Returns `undefined` if the entry was deleted. */
+  /**
+   * Applies a decision to an entry, and decides again after a write conflict. Returns `undefined`
+   * if the entry was deleted.
+   */
   const change = async (
     current: Stored<DelayRecord> | undefined,
     decide: (current: Stored<DelayRecord>) => CallDecision | Promise<CallDecision>,
     generation?: number,
   ) => {
     for (let stored = current; stored; ) {
-      if (generation !== undefined && readable(stored).generation !== generation) return { kind: 'changed' as const };
+      if (generation !== undefined && readable(stored).generation !== generation)
+        return { kind: 'changed' as const };
       const decision = await decide(stored);
       if (decision.kind !== 'write') return decision;
       const put = await putEntry(entryParts, decision.record, stored.version);
-      if (put.kind === 'applied') return { kind: 'written' as const, record: decision.record, before: stored.record };
+      if (put.kind === 'applied')
+        return { kind: 'written' as const, record: decision.record, before: stored.record };
       stored = put.current;
     }
     return undefined;
   };
 
-  const cancel = async (id: string, decide = decideCancel, generation?: number): Promise<Cancelled | Changed | { outcome: 'unknown' }> => {
+  const cancel = async (
+    id: string,
+    decide = decideCancel,
+    generation?: number,
+  ): Promise<Cancelled | Changed | { outcome: 'unknown' }> => {
     const opId = system.randomId();
     const looked = await ledger.look(ledgerKeyOf(id));
     let { stored } = looked;
     if (!stored) {
       if (generation !== undefined) return { outcome: 'unknown' };
-      const put = await putEntry(entryParts, neverScheduled(id, looked.nowMs, opId, system.randomId()), 'absent');
+      const put = await putEntry(
+        entryParts,
+        neverScheduled(id, looked.nowMs, opId, system.randomId()),
+        'absent',
+      );
       if (put.kind === 'applied') return { outcome: 'cancelled' };
       stored = put.current;
     }
     const end = await change(stored, (current) => decide(current, opId), generation);
     if (!end)
-      throw new ToolkitError('STORE_UNAVAILABLE', `the entry of the delay id ${JSON.stringify(id.slice(0, 100))} was deleted meanwhile`);
+      throw new ToolkitError(
+        'STORE_UNAVAILABLE',
+        `the entry of the delay id ${JSON.stringify(id.slice(0, 100))} was deleted meanwhile`,
+      );
     if (end.kind === 'changed') return { outcome: end.kind };
     if (end.kind !== 'written' || end.record.state !== 'cancelled') return { outcome: 'tooLate' };
     // Publish the tombstone first: if that fails, the remaining task will publish it.
@@ -147,18 +205,29 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     return { outcome: 'cancelled' };
   };
 
-  /** Cancels an entry whose generated id the caller never received. On failure, retries in the background for about a minute. */
+  /**
+   * Cancels an entry whose generated id the caller never received. On failure, retries in the
+   * background for about a minute.
+   */
   const abandon = async (id: string, waits = 0): Promise<void> => {
     try {
       await cancel(id, decideAbandon);
     } catch (error) {
       const pauseMs = exponentialBackOff(waits, 500);
       if (pauseMs < 60_000) void pause(system.clock, pauseMs).then(() => abandon(id, waits + 1));
-      else log.warn({ delayId: id, reason: textOf(error) }, 'could not undo a failed schedule call; the message may still be published');
+      else
+        log.warn(
+          { delayId: id, reason: textOf(error) },
+          'could not undo a failed schedule call; the message may still be published',
+        );
     }
   };
 
-  const reschedule = async (id: string, at: number | Date | string, generation?: number): Promise<Rescheduled | Changed> => {
+  const reschedule = async (
+    id: string,
+    at: number | Date | string,
+    generation?: number,
+  ): Promise<Rescheduled | Changed> => {
     const opId = system.randomId();
     const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
     const dueAtMs = dueTimestampOf({ at }, nowMs);
@@ -168,10 +237,13 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
       const { record } = decision;
       const queue = nextQueueOf(parts, record);
       if (record.payload)
-        await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(async (error: unknown) => {
-          // A payload is removed once its message is published or replaced, and then this write is refused.
-          if ((await getEntry(entryParts, id))?.version === current.version) throw error;
-        });
+        await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(
+          async (error: unknown) => {
+            // A payload is removed once its message is published or replaced, and then this write
+            // is refused.
+            if ((await getEntry(entryParts, id))?.version === current.version) throw error;
+          },
+        );
       return { ...decision, record: { ...record, queue } };
     };
     const end = await change(stored, decide, generation);
@@ -195,22 +267,38 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
       const key = ledgerKeyOf(id);
       const { target: named, ...own } = draft;
       const message = withoutInstructions(stamped(own, system));
-      const target = targetOf({ attributes: named === undefined ? {} : { [attribute.target]: checkedText(named, 'target') } }, parts);
+      const target = targetOf(
+        {
+          attributes:
+            named === undefined ? {} : { [attribute.target]: checkedText(named, 'target') },
+        },
+        parts,
+      );
       const { nowMs, stored } = await ledger.look(key);
       const times = timesOf(schedule, nowMs, calendar);
       if (sequenceRefOf(message) && times.recurrence)
-        throw malformed(`${attribute.stream} is set, but a recurring message would repeat its sequence number; remove the stream`);
+        throw malformed(
+          `${attribute.stream} is set, but a recurring message would repeat its sequence number; remove the stream`,
+        );
       // A generated key is left out, because it differs on every call for the same message.
       const content = hash(JSON.stringify([own.key, contentOf(message)]));
       const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content };
-      const request = { ...times, id, message, target, key: message.attributes[attribute.key] ?? '', instr };
+      const request = {
+        ...times,
+        id,
+        message,
+        target,
+        key: message.attributes[attribute.key] ?? '',
+        instr,
+      };
       try {
         const scheduled = await scheduleEntry(entryParts, request, nowMs, stored);
         await createScheduledTask(entryParts, scheduled);
         return delayedOf(scheduled.record);
       } catch (error) {
         // A retry generates a new id, and a repair would then create tasks for both entries.
-        if (schedule.id === undefined && errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') await abandon(id);
+        if (schedule.id === undefined && errorCodeOf(error) !== 'MESSAGE_TOO_LARGE')
+          await abandon(id);
         throw error;
       }
     },
@@ -235,20 +323,41 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
 /** The normalized recurrence of a schedule, or `undefined` for a single due time. */
 export function recurrenceOf(schedule: Schedule): Recurrence | undefined {
   if ('everyMs' in schedule) return { everyMs: schedule.everyMs };
-  return 'cron' in schedule ? { cron: standardCron(schedule.cron), timeZone: schedule.timeZone ?? 'UTC' } : undefined;
+  return 'cron' in schedule
+    ? { cron: standardCron(schedule.cron), timeZone: schedule.timeZone ?? 'UTC' }
+    : undefined;
 }
 
-function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): Pick<DelayRequest, 'dueAtMs' | 'beginsAtMs' | 'recurrence'> {
+function timesOf(
+  schedule: Schedule,
+  nowMs: number,
+  calendar: Calendar,
+): Pick<DelayRequest, 'dueAtMs' | 'beginsAtMs' | 'recurrence'> {
   const recurrence = recurrenceOf(schedule);
   if (!recurrence) return { dueAtMs: dueTimestampOf(schedule as When, nowMs), recurrence: null };
   const first = calendar.next(recurrence, nowMs, nowMs);
-  if (first === undefined) throw malformed(`the recurrence ${JSON.stringify(recurrence)} has no future occurrence`);
-  const beginsAtMs = 'everyMs' in schedule && schedule.at !== undefined ? dueTimestampOf({ at: schedule.at }, nowMs) : undefined;
+  if (first === undefined)
+    throw malformed(`the recurrence ${JSON.stringify(recurrence)} has no future occurrence`);
+  const beginsAtMs =
+    'everyMs' in schedule && schedule.at !== undefined
+      ? dueTimestampOf({ at: schedule.at }, nowMs)
+      : undefined;
   return { dueAtMs: beginsAtMs ?? first, beginsAtMs, recurrence };
 }
 
 function delayedOf(record: DelayRecord): Delayed {
   const { id, state, generation, dueAtMs, target, key, recurrence, messageId } = record;
   const ended = becameDeadLetter(record) && ({ isDeadLetter: true } as const);
-  return { id, state, generation, dueAtMs, target, key, recurrence, messageId, ...ended, ...releaseFailureIn(record) };
+  return {
+    id,
+    state,
+    generation,
+    dueAtMs,
+    target,
+    key,
+    recurrence,
+    messageId,
+    ...ended,
+    ...releaseFailureIn(record),
+  };
 }

@@ -21,8 +21,8 @@ export function finalVerdictOf(error: unknown): DeadLetter {
 }
 
 /**
- * Publishes a tombstone for a message that will never be published (protocol 0.12). A failed tombstone does not produce another, or two
- * topics could exchange tombstones forever.
+ * Publishes a tombstone for a message that will never be published (protocol 0.12). A failed
+ * tombstone does not produce another, or two topics could exchange tombstones forever.
  * @throws SERVICE_UNAVAILABLE
  */
 export async function publishDelayTombstone(
@@ -31,41 +31,65 @@ export async function publishDelayTombstone(
   message: Message,
   reason: string,
 ): Promise<void> {
-  const tombstone = message.attributes[attribute.tombstone] === undefined ? tombstoneOfReceived(message, reason) : undefined;
+  const tombstone =
+    message.attributes[attribute.tombstone] === undefined
+      ? tombstoneOfReceived(message, reason)
+      : undefined;
   if (tombstone) await publishTombstone(parts, topic, withoutInstructions(tombstone));
 }
 
 /**
- * Dead-letters a message that can never be published. The tombstone goes first, because it is safe to repeat, whereas the dead letter
- * should be stored once.
+ * Dead-letters a message that can never be published. The tombstone goes first, because it is safe
+ * to repeat, whereas the dead letter should be stored once.
  * @param message the outgoing message, if it was already read
  * @throws the original error if it is retryable
  */
-export async function deadLettered(parts: ReleaseParts, task: ReadTask, error: unknown, message?: OutgoingMessage): Promise<Released> {
+export async function deadLettered(
+  parts: ReleaseParts,
+  task: ReadTask,
+  error: unknown,
+  message?: OutgoingMessage,
+): Promise<Released> {
   const verdict = finalVerdictOf(error);
   const letter = letterOf(task, message ?? (await readAgain(parts, task)));
   // If there is a ledger entry, its release has already published the tombstone.
   const hasEntry = task.body?.ledger !== undefined && verdict.reason !== 'ledgerMissing';
-  if (!hasEntry) await publishDelayTombstone(parts, task.body?.target ?? parts.finalTopic, letter, verdict.reason);
+  if (!hasEntry)
+    await publishDelayTombstone(
+      parts,
+      task.body?.target ?? parts.finalTopic,
+      letter,
+      verdict.reason,
+    );
   await parts.deadLetters.publish(letter, verdict);
   return { kind: 'deadLettered', reason: verdict.reason };
 }
 
-/** The delay of the follow-up task. Without it, a queue that allows few attempts would retry with no back-off. */
+/**
+ * The delay of the follow-up task. Without it, a queue that allows few attempts would retry with no
+ * back-off.
+ */
 const followedAfterMs = 60_000;
 
 /**
- * Handles the last attempt before the queue drops the task. A message without an id becomes a dead letter. If it has an id, or its dead
- * letter cannot be stored, it is retried indefinitely by recreating the task as a further hop.
+ * Handles the last attempt before the queue drops the task. A message without an id becomes a dead
+ * letter. If it has an id, or its dead letter cannot be stored, it is retried indefinitely by
+ * recreating the task as a further hop.
  * @param isBusy another dispatch is releasing the message
  */
-export async function lastAttempt(parts: StoredParts, task: ReadTask, error: unknown, isBusy: boolean): Promise<Released> {
+export async function lastAttempt(
+  parts: StoredParts,
+  task: ReadTask,
+  error: unknown,
+  isBusy: boolean,
+): Promise<Released> {
   const { body } = task;
   let reason = textOf(error);
   if (!body?.ledger || (isTaskId(body.ledger.id) && !isBusy)) {
     try {
       const entry = body?.ledger && (await currentEntry(parts, body.ledger));
-      // If the entry is missing or finished, the failure may have been its dead letter or tombstone, which still needs a retry.
+      // If the entry is missing or finished, the failure may have been its dead letter or
+      // tombstone, which still needs a retry.
       if (!body?.ledger || entry) {
         const end = await exhausted(parts, task, reason, isBusy);
         if (entry) await putEntry(parts, fired(entry.record, ''), entry.version);
@@ -77,35 +101,67 @@ export async function lastAttempt(parts: StoredParts, task: ReadTask, error: unk
     }
   }
   const { scheduler, queues, system, log } = parts;
-  const hop = await createNextHopTask(scheduler, queues, body, Math.max(body.scheduledForMs, system.clock.nowMs() + followedAfterMs));
+  const hop = await createNextHopTask(
+    scheduler,
+    queues,
+    body,
+    Math.max(body.scheduledForMs, system.clock.nowMs() + followedAfterMs),
+  );
   // An alert matches this text, which is also logged after many attempts of a single task.
   log.error({ task: task.id, attempt: task.attempt, hop, reason }, 'still not released');
   return { kind: 'hop', hop };
 }
 
 /** The task's ledger entry, if its message is still waiting for this task. */
-async function currentEntry(parts: StoredParts, { id, incarnation, generation }: LedgerRef): Promise<Stored<DelayRecord> | undefined> {
+async function currentEntry(
+  parts: StoredParts,
+  { id, incarnation, generation }: LedgerRef,
+): Promise<Stored<DelayRecord> | undefined> {
   const entry = await getEntry(parts, id);
   const { record } = entry ?? {};
   const isCurrent = record?.incarnation === incarnation && record.generation === generation;
-  return isCurrent && (record.state === 'pending' || record.state === 'releasing') ? entry : undefined;
+  return isCurrent && (record.state === 'pending' || record.state === 'releasing')
+    ? entry
+    : undefined;
 }
 
-async function exhausted(parts: ReleaseParts, task: ReadTask, reason: string, isBusy: boolean): Promise<Released> {
-  // This may be the last dispatch, so an unreadable payload stays in the store and the dead letter holds its reference.
+async function exhausted(
+  parts: ReleaseParts,
+  task: ReadTask,
+  reason: string,
+  isBusy: boolean,
+): Promise<Released> {
+  // This may be the last dispatch, so an unreadable payload stays in the store and the dead letter
+  // holds its reference.
   const letter = letterOf(task, await readAgain(parts, task).catch(() => undefined));
   const detail = `${task.attempt} dispatches failed, the last one: ${reason}`;
-  await parts.deadLetters.publish(letter, { kind: 'deadLetter', reason: 'attempts', detail, attempts: task.attempt });
+  await parts.deadLetters.publish(letter, {
+    kind: 'deadLetter',
+    reason: 'attempts',
+    detail,
+    attempts: task.attempt,
+  });
   // A concurrent dispatch may still publish the message with its sequence number.
   if (!isBusy)
-    await publishDelayTombstone(parts, task.body?.target ?? parts.finalTopic, letter, 'attempts').catch((failure: unknown) =>
-      parts.log.error({ task: task.id, reason: textOf(failure) }, 'could not publish the tombstone of a dead letter'),
+    await publishDelayTombstone(
+      parts,
+      task.body?.target ?? parts.finalTopic,
+      letter,
+      'attempts',
+    ).catch((failure: unknown) =>
+      parts.log.error(
+        { task: task.id, reason: textOf(failure) },
+        'could not publish the tombstone of a dead letter',
+      ),
     );
   return { kind: 'deadLettered', reason: 'attempts' };
 }
 
 /** The outgoing message; `undefined` if it is permanently lost. */
-async function readAgain({ payloads }: ReleaseParts, { body }: ReadTask): Promise<OutgoingMessage | undefined> {
+async function readAgain(
+  { payloads }: ReleaseParts,
+  { body }: ReadTask,
+): Promise<OutgoingMessage | undefined> {
   try {
     return body && messageToRelease(await unpack(payloads, body));
   } catch (error) {
@@ -115,13 +171,19 @@ async function readAgain({ payloads }: ReleaseParts, { body }: ReadTask): Promis
 }
 
 /** The message as a dead letter, or the task body if the message is unavailable. */
-function letterOf({ id, queue, text, body }: ReadTask, message: OutgoingMessage | undefined): Message {
+function letterOf(
+  { id, queue, text, body }: ReadTask,
+  message: OutgoingMessage | undefined,
+): Message {
   const { orderingKey = '', ...outgoing } = message ?? { data: Buffer.from(text), attributes: {} };
-  // Releasing removed these attributes. A redrive needs them to know the target, and that the message is not due yet.
+  // Releasing removed these attributes. A redrive needs them to know the target, and that the
+  // message is not due yet.
   const instructions = message &&
     body && {
       ...(body.target !== undefined && { [attribute.target]: body.target }),
-      ...(body.scheduledForMs < body.dueAtMs && { [attribute.deliverAt]: new Date(body.dueAtMs).toISOString() }),
+      ...(body.scheduledForMs < body.dueAtMs && {
+        [attribute.deliverAt]: new Date(body.dueAtMs).toISOString(),
+      }),
     };
   return {
     ...outgoing,

@@ -26,7 +26,12 @@ export type DelayPlan =
   | { readonly kind: 'now' }
   /** The message is due too soon for a task, and waits in the function. */
   | { readonly kind: 'hold'; readonly forMs: number }
-  | { readonly kind: 'task'; readonly dueAtMs: number; readonly scheduledForMs: number; readonly instruction: string };
+  | {
+      readonly kind: 'task';
+      readonly dueAtMs: number;
+      readonly scheduledForMs: number;
+      readonly instruction: string;
+    };
 
 export type PlanRules = {
   /** The delay for a message without a due time, from its publish time; 0 means no delay. */
@@ -38,8 +43,9 @@ export type PlanRules = {
 };
 
 /**
- * Decides how to delay a message. If it is due by its publish time, which Pub/Sub sets, it is published now. Otherwise it gets a task,
- * timed by the queue's clock, or waits in the function for the full delay. A worker's clock therefore cannot release a message early.
+ * Decides how to delay a message. If it is due by its publish time, which Pub/Sub sets, it is
+ * published now. Otherwise it gets a task, timed by the queue's clock, or waits in the function for
+ * the full delay. A worker's clock therefore cannot release a message early.
  * @param receivedAtMs limits the first hop if the message has no publish time
  */
 export function planDelay(
@@ -49,7 +55,8 @@ export function planDelay(
 ): DelayPlan {
   const { publishTimeMs } = message;
   const fromMs = publishTimeMs ?? receivedAtMs;
-  const due = dueOf(message, defaultMs) ?? (isLedgered ? { dueAtMs: fromMs, instruction: 'now' } : undefined);
+  const due =
+    dueOf(message, defaultMs) ?? (isLedgered ? { dueAtMs: fromMs, instruction: 'now' } : undefined);
   if (!due) return { kind: 'now' };
   if (!isLedgered && publishTimeMs !== undefined) {
     const forMs = due.dueAtMs - publishTimeMs;
@@ -59,13 +66,18 @@ export function planDelay(
   return { kind: 'task', ...due, scheduledForMs: nextHop(fromMs, due.dueAtMs) };
 }
 
-/** Like the task id, this is the same for a redelivery, a publisher's retry and a correction, but differs for a second delay. */
+/**
+ * Like the task id, this is the same for a redelivery, a publisher's retry and a correction, but
+ * differs for a second delay.
+ */
 export const instructionKey = (key: string, instruction: string, delayCount: string): string =>
   hash(JSON.stringify([key, instruction, delayCount]));
 
 /** Keeps an entry in its queue while that queue is configured, and otherwise picks another. */
-export const queueFor = ({ id, queue }: Pick<DelayRecord, 'id' | 'queue'>, queues: readonly string[]): string =>
-  queues.includes(queue) ? queue : taskQueueOf(id, queues);
+export const queueFor = (
+  { id, queue }: Pick<DelayRecord, 'id' | 'queue'>,
+  queues: readonly string[],
+): string => (queues.includes(queue) ? queue : taskQueueOf(id, queues));
 
 export type ScheduleDecision =
   | { readonly kind: 'write'; readonly record: DelayRecord }
@@ -77,8 +89,14 @@ export type ScheduleDecision =
 /** Earlier instructions that an entry remembers. */
 const maxSeen = 16;
 
-/** Applies an instruction to the entry with its id. The later instruction wins, regardless of processing order. */
-export function decideSchedule(current: Stored<DelayRecord> | undefined, wanted: RequestedEntry): ScheduleDecision {
+/**
+ * Applies an instruction to the entry with its id. The later instruction wins, regardless of
+ * processing order.
+ */
+export function decideSchedule(
+  current: Stored<DelayRecord> | undefined,
+  wanted: RequestedEntry,
+): ScheduleDecision {
   if (!current) return { kind: 'write', record: created(wanted) };
   const record = readable(current);
   const { instr } = wanted;
@@ -92,64 +110,109 @@ export function decideSchedule(current: Stored<DelayRecord> | undefined, wanted:
     if (isRetry(record, later, isSameCall(record, wanted))) return { kind: 'same', record };
     if (!goesOn(record, wanted)) return { kind: 'write', record: replaced(record, later) };
     // Writing creates a new task, in case the existing task was purged.
-    if (record.state === 'pending') return { kind: 'write', record: replaced(record, { ...later, dueAtMs: record.dueAtMs }) };
+    if (record.state === 'pending')
+      return { kind: 'write', record: replaced(record, { ...later, dueAtMs: record.dueAtMs }) };
     // This occurrence is being released, and its retries may take a long time.
     const isUnchanged = record.target === wanted.target && record.instr.content === instr.content;
-    return isUnchanged ? { kind: 'same', record } : { kind: 'write', record: replaced(record, later) };
+    return isUnchanged
+      ? { kind: 'same', record }
+      : { kind: 'write', record: replaced(record, later) };
   }
-  if (!isLater(instr, record.instr)) return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
+  if (!isLater(instr, record.instr))
+    return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
   return isRetry(record, wanted, isSame(instr, record.instr))
     ? { kind: 'same', record }
     : { kind: 'write', record: replaced(record, wanted) };
 }
 
 export const timesOf = (recurrence: Recurrence): string =>
-  'everyMs' in recurrence ? String(recurrence.everyMs) : `${recurrence.cron} in ${recurrence.timeZone}`;
+  'everyMs' in recurrence
+    ? String(recurrence.everyMs)
+    : `${recurrence.cron} in ${recurrence.timeZone}`;
 
 /**
- * Whether a call requests the existing recurrence, which then keeps its timing. Otherwise a service that schedules it at startup would
- * postpone the next occurrence with every restart.
+ * Whether a call requests the existing recurrence, which then keeps its timing. Otherwise a service
+ * that schedules it at startup would postpone the next occurrence with every restart.
  */
-function goesOn({ state, recurrence, dueAtMs }: DelayRecord, { recurrence: wanted, beginsAtMs, instr }: RequestedEntry): boolean {
-  if ((state !== 'pending' && state !== 'releasing') || !recurrence || !wanted || timesOf(recurrence) !== timesOf(wanted)) return false;
+function goesOn(
+  { state, recurrence, dueAtMs }: DelayRecord,
+  { recurrence: wanted, beginsAtMs, instr }: RequestedEntry,
+): boolean {
+  if (
+    (state !== 'pending' && state !== 'releasing') ||
+    !recurrence ||
+    !wanted ||
+    timesOf(recurrence) !== timesOf(wanted)
+  )
+    return false;
   if (beginsAtMs === undefined || !('everyMs' in wanted)) return true;
-  return beginsAtMs === dueAtMs || (beginsAtMs <= instr.publishTimeMs && (dueAtMs - beginsAtMs) % wanted.everyMs === 0);
+  return (
+    beginsAtMs === dueAtMs ||
+    (beginsAtMs <= instr.publishTimeMs && (dueAtMs - beginsAtMs) % wanted.everyMs === 0)
+  );
 }
 
 const isSame = (a: Instruction, b: Instruction): boolean =>
-  a.key === b.key && (a.content === b.content || a.content === undefined || b.content === undefined);
+  a.key === b.key &&
+  (a.content === b.content || a.content === undefined || b.content === undefined);
 
-/** Detects the retry of a call that got no response. A message without an explicit key gets a new key on each call. */
+/**
+ * Detects the retry of a call that got no response. A message without an explicit key gets a new
+ * key on each call.
+ */
 const isSameCall = ({ key, target, instr }: DelayRecord, wanted: RequestedEntry): boolean =>
-  key === wanted.key && target === wanted.target && instr.content !== undefined && instr.content === wanted.instr.content;
+  key === wanted.key &&
+  target === wanted.target &&
+  instr.content !== undefined &&
+  instr.content === wanted.instr.content;
 
 /** Whether the message became a dead letter instead of being published. */
-export const becameDeadLetter = ({ state, messageId }: Pick<DelayRecord, 'state' | 'messageId'>): boolean =>
-  state === 'fired' && messageId === '';
+export const becameDeadLetter = ({
+  state,
+  messageId,
+}: Pick<DelayRecord, 'state' | 'messageId'>): boolean => state === 'fired' && messageId === '';
 
-/** How long a Pub/Sub client retries a publish that gets no response (`docs/internals/facts.md` A.2). */
+/**
+ * How long a Pub/Sub client retries a publish that gets no response (`docs/internals/facts.md`
+ * A.2).
+ */
 const retriedMs = 600_000;
 
 /**
- * Whether a later message is a publisher's retry of one that was already released. The same due time, now past, can only be a retry. A
- * relative delay restarts with each publish, so the time between the two decides. A pending message is simply replaced by its duplicate.
+ * Whether a later message is a publisher's retry of one that was already released. The same due
+ * time, now past, can only be a retry. A relative delay restarts with each publish, so the time
+ * between the two decides. A pending message is simply replaced by its duplicate.
  */
 function isRetry(
   record: DelayRecord,
-  { instr, dueAtMs }: { readonly instr: Pick<Instruction, 'publishTimeMs'>; readonly dueAtMs: number },
+  {
+    instr,
+    dueAtMs,
+  }: { readonly instr: Pick<Instruction, 'publishTimeMs'>; readonly dueAtMs: number },
   isSameMessage: boolean,
 ): boolean {
   const { state, instr: sent, recurrence } = record;
-  if (!isSameMessage || recurrence || (state !== 'releasing' && state !== 'fired') || becameDeadLetter(record)) return false;
+  if (
+    !isSameMessage ||
+    recurrence ||
+    (state !== 'releasing' && state !== 'fired') ||
+    becameDeadLetter(record)
+  )
+    return false;
   return dueAtMs < instr.publishTimeMs || instr.publishTimeMs < sent.publishTimeMs + retriedMs;
 }
 
 /** A delayed message of a stream that has no sequence number yet. */
-export type Repeated = Pick<DelayRecord, 'key' | 'target' | 'dueAtMs'> & { readonly stream: string; readonly message: OutgoingMessage };
+export type Repeated = Pick<DelayRecord, 'key' | 'target' | 'dueAtMs'> & {
+  readonly stream: string;
+  readonly message: OutgoingMessage;
+};
 
 /**
- * The sequence number that a publisher's retry keeps, and when it was given. A new one would put the message behind those that were published after it.
- * @returns `undefined` unless the entry holds the same key and data for the same stream, and still waits or has only just been released
+ * The sequence number that a publisher's retry keeps, and when it was given. A new one would put
+ * the message behind those that were published after it.
+ * @returns `undefined` unless the entry holds the same key and data for the same stream, and still
+ * waits or has only just been released
  */
 export function keptSequenceOf(
   current: Stored<DelayRecord> | undefined,
@@ -157,21 +220,40 @@ export function keptSequenceOf(
   nowMs: number,
 ): (SequenceRef & { readonly originMs: number }) | undefined {
   const record = current && readable(current);
-  if (record?.seqRef?.stream !== stream || record.key !== key || record.target !== target) return undefined;
+  if (record?.seqRef?.stream !== stream || record.key !== key || record.target !== target)
+    return undefined;
   const { seqRef, state, instr, message: stored } = record;
-  const place = { [attribute.stream]: stream, [attribute.epoch]: String(seqRef.epoch), [attribute.sequence]: String(seqRef.sequence) };
-  const isSameContent = instr.content === contentOf({ ...message, attributes: { ...message.attributes, ...place } });
+  const place = {
+    [attribute.stream]: stream,
+    [attribute.epoch]: String(seqRef.epoch),
+    [attribute.sequence]: String(seqRef.sequence),
+  };
+  const isSameContent =
+    instr.content === contentOf({ ...message, attributes: { ...message.attributes, ...place } });
   const isKept =
     state === 'pending'
-      ? isSameContent || (stored !== null && dataFingerprintOf(stored) === dataFingerprintOf(message))
-      : isRetry(record, { instr: { publishTimeMs: nowMs }, dueAtMs }, isSameContent) || (state === 'releasing' && isSameContent);
-  return isKept ? { ...seqRef, originMs: instantMsOf(stored?.attributes[attribute.originTime]) ?? instr.publishTimeMs } : undefined;
+      ? isSameContent ||
+        (stored !== null && dataFingerprintOf(stored) === dataFingerprintOf(message))
+      : isRetry(record, { instr: { publishTimeMs: nowMs }, dueAtMs }, isSameContent) ||
+        (state === 'releasing' && isSameContent);
+  return isKept
+    ? {
+        ...seqRef,
+        originMs: instantMsOf(stored?.attributes[attribute.originTime]) ?? instr.publishTimeMs,
+      }
+    : undefined;
 }
 
-/** Compares by server time, then by message id, which is a decimal number. A message published after a call always has a later time. */
+/**
+ * Compares by server time, then by message id, which is a decimal number. A message published after
+ * a call always has a later time.
+ */
 function isLater(a: Instruction, b: Instruction): boolean {
-  if (a.publishTimeMs !== b.publishTimeMs || b.messageId === '') return a.publishTimeMs > b.publishTimeMs;
-  return a.messageId.length === b.messageId.length ? a.messageId > b.messageId : a.messageId.length > b.messageId.length;
+  if (a.publishTimeMs !== b.publishTimeMs || b.messageId === '')
+    return a.publishTimeMs > b.publishTimeMs;
+  return a.messageId.length === b.messageId.length
+    ? a.messageId > b.messageId
+    : a.messageId.length > b.messageId.length;
 }
 
 /** The initial fields of every entry. */
@@ -198,7 +280,9 @@ export const created = ({ packed, beginsAtMs: _, ...wanted }: RequestedEntry): D
 
 function revised(record: DelayRecord, changes: Partial<DelayRecord>): DelayRecord {
   // `null`, because an update in Firestore keeps a field that it does not name.
-  const isFailureOver = record.failure && (record.state !== 'releasing' || (changes.state ?? record.state) !== 'releasing');
+  const isFailureOver =
+    record.failure &&
+    (record.state !== 'releasing' || (changes.state ?? record.state) !== 'releasing');
   return { ...record, ...(isFailureOver && { failure: null }), ...changes, rev: record.rev + 1 };
 }
 
@@ -218,18 +302,27 @@ const seenBy = ({ seen, instr }: DelayRecord): readonly string[] => {
   return [...seen.filter((one) => one !== own), own].slice(-maxSeen);
 };
 
-/** Whether the entry held this message before, so its sequence number was published or is owed. Version 0.1.0 recorded only the key. */
+/**
+ * Whether the entry held this message before, so its sequence number was published or is owed.
+ * Version 0.1.0 recorded only the key.
+ */
 export const hasSeen = ({ seen }: DelayRecord, { key, content = key }: Instruction): boolean =>
   seen.includes(content) || seen.includes(key);
 
 /** A message that will no longer be published owes its stream a tombstone. */
-function owedBy({ owed, state, seqRef, target, key, message }: DelayRecord, reason: string): readonly PendingTombstone[] {
+function owedBy(
+  { owed, state, seqRef, target, key, message }: DelayRecord,
+  reason: string,
+): readonly PendingTombstone[] {
   return seqRef && (state === 'pending' || state === 'releasing')
     ? [...owed, { target, key, seqRef, reason, ...tombstoneAttributesOf(message) }]
     : owed;
 }
 
-/** Identifies a sequence number in its topic. A replacement with the same number needs no tombstone, which would make consumers drop it. */
+/**
+ * Identifies a sequence number in its topic. A replacement with the same number needs no tombstone,
+ * which would make consumers drop it.
+ */
 export const numberOf = ({ target, seqRef }: Pick<DelayRecord, 'target' | 'seqRef'>): string =>
   JSON.stringify([target, seqRef?.stream, seqRef?.epoch, seqRef?.sequence]);
 
@@ -238,42 +331,80 @@ export type CallDecision =
   | { readonly kind: 'tooLate' | 'cancelled'; readonly record: DelayRecord };
 
 /**
- * `tooLate`: the message was or will be published. This includes a crashed release, which may have published it. A repeated cancellation
- * also drops messages published since the first. A recurrence ends with the occurrence that is being released.
+ * `tooLate`: the message was or will be published. This includes a crashed release, which may have
+ * published it. A repeated cancellation also drops messages published since the first. A recurrence
+ * ends with the occurrence that is being released.
  */
 export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDecision {
   const record = readable(current);
   const { state, recurrence } = record;
   // Protection: a message cannot be cancelled during its release.
-  if (state === 'pending' || state === 'cancelled') return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
-  return state === 'releasing' && recurrence ? { kind: 'write', record: withRecurrenceEnded(record, opId) } : { kind: 'tooLate', record };
+  if (state === 'pending' || state === 'cancelled')
+    return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
+  return state === 'releasing' && recurrence
+    ? { kind: 'write', record: withRecurrenceEnded(record, opId) }
+    : { kind: 'tooLate', record };
 }
 
 export const cancelled = (record: DelayRecord, nowMs: number, opId: string): DelayRecord => {
   const owed = owedBy(record, 'cancelled');
-  return revised(record, { ...calledAt(record, nowMs), state: 'cancelled', message: null, payload: null, owed, opId });
+  return revised(record, {
+    ...calledAt(record, nowMs),
+    state: 'cancelled',
+    message: null,
+    payload: null,
+    owed,
+    opId,
+  });
 };
 
 /** Each occurrence of a recurrence has its own key, which is stable across retries. */
 export const keyAtRelease = ({ recurrence, key, dueAtMs }: DelayRecord): string =>
-  recurrence ? checkedKey(`${key}@${new Date(dueAtMs).toISOString()}`, 'the key of an occurrence') : key;
+  recurrence
+    ? checkedKey(`${key}@${new Date(dueAtMs).toISOString()}`, 'the key of an occurrence')
+    : key;
 
-/** Ends a recurrence after the occurrence that is being released, without interrupting that release. */
+/**
+ * Ends a recurrence after the occurrence that is being released, without interrupting that release.
+ */
 const withRecurrenceEnded = (record: DelayRecord, opId: string): DelayRecord =>
   revised(record, { key: keyAtRelease(record), recurrence: null, opId });
 
 /** Records a cancellation that arrived before its message. */
-export function neverScheduled(id: string, nowMs: number, opId: string, incarnation: string): DelayRecord {
+export function neverScheduled(
+  id: string,
+  nowMs: number,
+  opId: string,
+  incarnation: string,
+): DelayRecord {
   const instr = { publishTimeMs: nowMs, messageId: '', key: opId };
   const nothing = { target: '', key: '', queue: '', seqRef: null, recurrence: null };
-  return { ...begun, ...nothing, id, shard: shardOf(id), state: 'cancelled', dueAtMs: nowMs, armedAtMs: nowMs, instr, opId, incarnation };
+  return {
+    ...begun,
+    ...nothing,
+    id,
+    shard: shardOf(id),
+    state: 'cancelled',
+    dueAtMs: nowMs,
+    armedAtMs: nowMs,
+    instr,
+    opId,
+    incarnation,
+  };
 }
 
-/** Abandons a failed schedule call. No tombstone is published, because the caller may retry with the same sequence number. */
+/**
+ * Abandons a failed schedule call. No tombstone is published, because the caller may retry with the
+ * same sequence number.
+ */
 export const decideAbandon = (current: Stored<DelayRecord>, opId: string): CallDecision =>
   decideCancel({ ...current, record: { ...current.record, seqRef: null } }, opId);
 
-export function decideReschedule(current: Stored<DelayRecord>, dueAtMs: number, opId: string): CallDecision {
+export function decideReschedule(
+  current: Stored<DelayRecord>,
+  dueAtMs: number,
+  opId: string,
+): CallDecision {
   const record = readable(current);
   if (record.state === 'cancelled') return { kind: 'cancelled', record };
   return record.state === 'pending'
@@ -281,16 +412,34 @@ export function decideReschedule(current: Stored<DelayRecord>, dueAtMs: number, 
     : { kind: 'tooLate', record };
 }
 
-export const rescheduled = (record: DelayRecord, dueAtMs: number, nowMs: number, opId: string): DelayRecord =>
-  revised(record, { ...calledAt(record, nowMs), generation: record.generation + 1, dueAtMs, armedAtMs: nowMs, opId });
+export const rescheduled = (
+  record: DelayRecord,
+  dueAtMs: number,
+  nowMs: number,
+  opId: string,
+): DelayRecord =>
+  revised(record, {
+    ...calledAt(record, nowMs),
+    generation: record.generation + 1,
+    dueAtMs,
+    armedAtMs: nowMs,
+    opId,
+  });
 
-/** A call becomes the latest instruction, so it supersedes messages that were published earlier but are processed later. */
+/**
+ * A call becomes the latest instruction, so it supersedes messages that were published earlier but
+ * are processed later.
+ */
 const calledAt = (record: DelayRecord, nowMs: number): Pick<DelayRecord, 'instr' | 'seen'> => ({
   instr: { ...record.instr, publishTimeMs: Math.max(nowMs, record.instr.publishTimeMs) },
   seen: seenBy(record),
 });
 
-export type Dispatched = LedgerRef & { readonly hasMoreHops: boolean; readonly runId: string; readonly leaseMs: number };
+export type Dispatched = LedgerRef & {
+  readonly hasMoreHops: boolean;
+  readonly runId: string;
+  readonly leaseMs: number;
+};
 
 export type ReleaseDecision =
   /** The entry was deleted, so it is not known whether its message was to be published. */
@@ -300,24 +449,36 @@ export type ReleaseDecision =
   | { readonly kind: 'claim'; readonly record: DelayRecord };
 
 /** Decides what a dispatched task does, based on its ledger entry (protocol 5.4). */
-export function decideRelease(current: Stored<DelayRecord> | undefined, task: Dispatched): ReleaseDecision {
+export function decideRelease(
+  current: Stored<DelayRecord> | undefined,
+  task: Dispatched,
+): ReleaseDecision {
   if (!current || readable(current).incarnation !== task.incarnation) return { kind: 'missing' };
   const { record, nowMs, writtenAtMs } = current;
   // Protection: a cancelled message is not released.
-  if (record.state === 'fired' || record.state === 'cancelled' || record.generation < task.generation) return { kind: 'ended', record };
+  if (
+    record.state === 'fired' ||
+    record.state === 'cancelled' ||
+    record.generation < task.generation
+  )
+    return { kind: 'ended', record };
   // The writer of the newer generation may have crashed before creating its task.
   // Protection: a task of an older generation publishes nothing.
   if (record.generation > task.generation) return { kind: 'rearm', record };
   if (task.hasMoreHops) return { kind: 'hop', record };
   const leaseEndsMs = writtenAtMs + record.leaseMs;
-  if (record.state === 'releasing' && nowMs < leaseEndsMs) return { kind: 'busy', retryAfterMs: leaseEndsMs - nowMs };
+  if (record.state === 'releasing' && nowMs < leaseEndsMs)
+    return { kind: 'busy', retryAfterMs: leaseEndsMs - nowMs };
   return { kind: 'claim', record: claimed(record, task.runId, task.leaseMs) };
 }
 
 export const claimed = (record: DelayRecord, runId: string, leaseMs: number): DelayRecord =>
   revised(record, { state: 'releasing', runId, opId: '', leaseMs });
 
-/** Releases the lease. The next dispatch can claim the entry immediately, but it is still too late to cancel. */
+/**
+ * Releases the lease. The next dispatch can claim the entry immediately, but it is still too late
+ * to cancel.
+ */
 export const freed = (record: DelayRecord, changes: Partial<DelayRecord> = {}): DelayRecord =>
   revised(record, { runId: '', opId: record.runId, leaseMs: 0, ...changes });
 
@@ -326,14 +487,45 @@ export const fired = (record: DelayRecord, messageId: string): DelayRecord =>
 
 /** Makes the next occurrence of a recurrence pending. */
 export const recurring = (record: DelayRecord, messageId: string, dueAtMs: number): DelayRecord =>
-  freed(record, { state: 'pending', generation: record.generation + 1, armedAtMs: record.dueAtMs, dueAtMs, owed: [], messageId });
+  freed(record, {
+    state: 'pending',
+    generation: record.generation + 1,
+    armedAtMs: record.dueAtMs,
+    dueAtMs,
+    owed: [],
+    messageId,
+  });
 
-/** Starts a new generation, so that the task gets an unused name. An entry that is `releasing` stays in that state. */
-export const rearmed = (record: DelayRecord, queue: string, nowMs: number, opId: string): DelayRecord =>
-  revised(record, { generation: record.generation + 1, armedAtMs: nowMs, queue, runId: '', opId, leaseMs: 0 });
+/**
+ * Starts a new generation, so that the task gets an unused name. An entry that is `releasing` stays
+ * in that state.
+ */
+export const rearmed = (
+  record: DelayRecord,
+  queue: string,
+  nowMs: number,
+  opId: string,
+): DelayRecord =>
+  revised(record, {
+    generation: record.generation + 1,
+    armedAtMs: nowMs,
+    queue,
+    runId: '',
+    opId,
+    leaseMs: 0,
+  });
 
-/** Whether a repair may recreate an entry's task: it is pending or its release lease has expired, and it is unchanged for `graceMs`. */
-export function awaitsTask({ record, nowMs, writtenAtMs }: Stored<DelayRecord>, graceMs: number): boolean {
+/**
+ * Whether a repair may recreate an entry's task: it is pending or its release lease has expired,
+ * and it is unchanged for `graceMs`.
+ */
+export function awaitsTask(
+  { record, nowMs, writtenAtMs }: Stored<DelayRecord>,
+  graceMs: number,
+): boolean {
   if (nowMs < writtenAtMs + graceMs) return false;
-  return record.state === 'pending' || (record.state === 'releasing' && nowMs >= writtenAtMs + record.leaseMs);
+  return (
+    record.state === 'pending' ||
+    (record.state === 'releasing' && nowMs >= writtenAtMs + record.leaseMs)
+  );
 }

@@ -27,7 +27,9 @@ export type DispatchedTask = {
 };
 
 /** A dispatched task, with its parsed body. */
-export type ReadTask = Omit<DispatchedTask, 'body'> & { readonly text: string } & ReturnType<typeof readTask>;
+export type ReadTask = Omit<DispatchedTask, 'body'> & { readonly text: string } & ReturnType<
+    typeof readTask
+  >;
 
 export type Released =
   | { readonly kind: 'published'; readonly messageId: string }

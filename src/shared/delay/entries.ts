@@ -2,7 +2,17 @@ import { textOf } from '../core/errors.ts';
 import { publishTombstone, tombstoneFor } from '../core/forwarded-messages.ts';
 import { type OutgoingMessage, sequenceRefOf, shardOf } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
-import type { Log, PayloadStore, Publisher, RecordStore, Scheduler, Stored, System, Task, Version } from '../core/ports.ts';
+import type {
+  Log,
+  PayloadStore,
+  Publisher,
+  RecordStore,
+  Scheduler,
+  Stored,
+  System,
+  Task,
+  Version,
+} from '../core/ports.ts';
 import { type Settled, settledGet, settledPut } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { decideSchedule, fired, queueFor, rearmed } from './decide.ts';
@@ -17,7 +27,15 @@ import {
 } from './ledger.ts';
 import type { delayOptions } from './options.ts';
 import { keepMsUntil, pack } from './payloads.ts';
-import { createDelayTask, hopsOf, isTaskId, ledgerTaskId, nextHop, releaseRecordOf, taskQueueOf } from './tasks.ts';
+import {
+  createDelayTask,
+  hopsOf,
+  isTaskId,
+  ledgerTaskId,
+  nextHop,
+  releaseRecordOf,
+  taskQueueOf,
+} from './tasks.ts';
 
 /** The dependencies shared by all components that use the delay ledger. */
 export type DelayServices = {
@@ -36,7 +54,10 @@ export type DelayServices = {
 
 /** For a tool that works on the entries of several services. */
 export type QueueChoice = {
-  /** Chooses the queue for an entry's new task; by default its current queue if that is in `queues`. Throw to abort before any write. */
+  /**
+   * Chooses the queue for an entry's new task; by default its current queue if that is in `queues`.
+   * Throw to abort before any write.
+   */
   readonly queueOf?: (entry: Pick<DelayRecord, 'id' | 'queue'>) => string;
 };
 
@@ -53,21 +74,47 @@ type StoreParts = Pick<EntryParts, 'ledger' | 'system' | 'storeTimeoutMs'>;
 export const getEntry = (parts: StoreParts, id: string): Promise<Stored<DelayRecord> | undefined> =>
   settledGet({ ...parts, store: parts.ledger }, ledgerKeyOf(id));
 
-/** Writes an entry if it has the expected version, with the retention for its state. @throws STORE_UNAVAILABLE */
-export const putEntry = (parts: StoreParts, record: DelayRecord, expected: Version | 'absent'): Promise<Settled<DelayRecord>> =>
-  settledPut({ ...parts, store: parts.ledger }, ledgerKeyOf(record.id), record, expected, entryRetentionMs(record));
+/**
+ * Writes an entry if it has the expected version, with the retention for its state.
+ * @throws STORE_UNAVAILABLE
+ */
+export const putEntry = (
+  parts: StoreParts,
+  record: DelayRecord,
+  expected: Version | 'absent',
+): Promise<Settled<DelayRecord>> =>
+  settledPut(
+    { ...parts, store: parts.ledger },
+    ledgerKeyOf(record.id),
+    record,
+    expected,
+    entryRetentionMs(record),
+  );
 
 /** What a message or a call asks for. */
-export type DelayRequest = Pick<RequestedEntry, 'id' | 'dueAtMs' | 'beginsAtMs' | 'target' | 'key' | 'recurrence' | 'instr'> & {
+export type DelayRequest = Pick<
+  RequestedEntry,
+  'id' | 'dueAtMs' | 'beginsAtMs' | 'target' | 'key' | 'recurrence' | 'instr'
+> & {
   readonly message: OutgoingMessage;
 };
 
 type Scheduled =
-  | { readonly kind: 'written'; readonly record: DelayRecord; readonly version: Version; readonly before: DelayRecord | undefined }
-  | { readonly kind: 'same' | 'superseded'; readonly record: DelayRecord; readonly stored: Stored<DelayRecord> };
+  | {
+      readonly kind: 'written';
+      readonly record: DelayRecord;
+      readonly version: Version;
+      readonly before: DelayRecord | undefined;
+    }
+  | {
+      readonly kind: 'same' | 'superseded';
+      readonly record: DelayRecord;
+      readonly stored: Stored<DelayRecord>;
+    };
 
 /**
- * Writes the entry, unless it already holds the same or a later instruction. `createScheduledTask` then creates its task.
+ * Writes the entry, unless it already holds the same or a later instruction. `createScheduledTask`
+ * then creates its task.
  * @param current the stored entry, if already read
  * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
@@ -89,14 +136,22 @@ export async function scheduleEntry(
   }
 }
 
-/** The entry fields that a request asks for, regardless of what is stored. @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE */
+/**
+ * The entry fields that a request asks for, regardless of what is stored.
+ * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE
+ */
 export async function requestedEntryOf(
   { system, queues, payloads }: Pick<EntryParts, 'system' | 'queues' | 'payloads'>,
   { message, ...request }: DelayRequest,
   nowMs: number,
 ): Promise<RequestedEntry> {
   const { id, dueAtMs, instr } = request;
-  const packed = await pack(payloads, message, [id, instr.messageId || instr.key], keepMsUntil(dueAtMs, nowMs));
+  const packed = await pack(
+    payloads,
+    message,
+    [id, instr.messageId || instr.key],
+    keepMsUntil(dueAtMs, nowMs),
+  );
   return {
     ...request,
     seqRef: sequenceRefOf(message) ?? null,
@@ -108,7 +163,10 @@ export async function requestedEntryOf(
   };
 }
 
-/** Publishes and removes the tombstones that were already owed. Otherwise a repeatedly replaced entry would keep growing. */
+/**
+ * Publishes and removes the tombstones that were already owed. Otherwise a repeatedly replaced
+ * entry would keep growing.
+ */
 export async function flushOlderTombstones(
   parts: Pick<EntryParts, 'publisher' | 'log'>,
   record: DelayRecord,
@@ -120,23 +178,25 @@ export async function flushOlderTombstones(
 }
 
 /**
- * Creates the task of a scheduled entry, then cleans up what it replaced. Does nothing if the entry is no longer pending. Owed tombstones
- * are published now, because the release may be a year away.
+ * Creates the task of a scheduled entry, then cleans up what it replaced. Does nothing if the entry
+ * is no longer pending. Owed tombstones are published now, because the release may be a year away.
  * @throws SERVICE_UNAVAILABLE
  */
 export async function createScheduledTask(parts: EntryParts, scheduled: Scheduled): Promise<void> {
   const { kind, record } = scheduled;
   if (record.state !== 'pending') return;
   // The entry's queue may never have existed.
-  if (kind !== 'written' && !parts.queues.includes(record.queue)) await rearm(parts, scheduled.stored);
+  if (kind !== 'written' && !parts.queues.includes(record.queue))
+    await rearm(parts, scheduled.stored);
   else await createEntryTask(parts.scheduler, record);
   if (kind === 'written' && scheduled.before) await deleteReplaced(parts, record, scheduled.before);
   await publishPendingTombstones(parts, record.owed);
 }
 
 /**
- * Like `createScheduledTask`, for a message without an id. Its first task has the name that it would have without a ledger. If that name is taken,
- * the message (or the one it corrects) was scheduled earlier without an entry, by another version or setting. That task is deleted, unless
+ * Like `createScheduledTask`, for a message without an id. Its first task has the name that it
+ * would have without a ledger. If that name is taken, the message (or the one it corrects) was
+ * scheduled earlier without an entry, by another version or setting. That task is deleted, unless
  * it has since started publishing.
  */
 export async function createUnnamedTask(parts: EntryParts, scheduled: Scheduled): Promise<void> {
@@ -161,7 +221,12 @@ export async function createUnnamedTask(parts: EntryParts, scheduled: Scheduled)
   await scheduler
     .remove({ queue, id })
     // A missing permission to delete tasks must not fail the call.
-    .catch((error: unknown) => log.warn({ task: id, reason: textOf(error) }, 'older task not deleted; its message may be published too'));
+    .catch((error: unknown) =>
+      log.warn(
+        { task: id, reason: textOf(error) },
+        'older task not deleted; its message may be published too',
+      ),
+    );
 }
 
 /** Creates the first task of an entry's generation. */
@@ -173,13 +238,31 @@ export function createEntryTask(
   const { id, incarnation, generation, dueAtMs, armedAtMs, target, key, queue } = record;
   const ledger = { id, incarnation, generation };
   const scheduledForMs = nextHop(armedAtMs, dueAtMs);
-  const body = { ...packedOf(record), v: 1, source: '', key, instruction: '', hop: 1, dueAtMs, scheduledForMs, target, ledger } as const;
+  const body = {
+    ...packedOf(record),
+    v: 1,
+    source: '',
+    key,
+    instruction: '',
+    hop: 1,
+    dueAtMs,
+    scheduledForMs,
+    target,
+    ledger,
+  } as const;
   const { ledgerLocation } = scheduler;
-  return createDelayTask(scheduler, [queue], { ...body, ...(ledgerLocation && { ledgerLocation }) }, named);
+  return createDelayTask(
+    scheduler,
+    [queue],
+    { ...body, ...(ledgerLocation && { ledgerLocation }) },
+    named,
+  );
 }
 
-export const nextQueueOf = ({ queues, queueOf }: Pick<EntryParts, 'queues'> & QueueChoice, record: DelayRecord): string =>
-  queueOf?.(record) ?? queueFor(record, queues);
+export const nextQueueOf = (
+  { queues, queueOf }: Pick<EntryParts, 'queues'> & QueueChoice,
+  record: DelayRecord,
+): string => queueOf?.(record) ?? queueFor(record, queues);
 
 /**
  * Creates a new task for an entry, with an unused name, in a configured queue.
@@ -187,7 +270,11 @@ export const nextQueueOf = ({ queues, queueOf }: Pick<EntryParts, 'queues'> & Qu
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
  */
 export async function rearm(
-  parts: StoreParts & QueueChoice & { readonly queues: readonly string[]; readonly scheduler: Pick<Scheduler, 'schedule'> },
+  parts: StoreParts &
+    QueueChoice & {
+      readonly queues: readonly string[];
+      readonly scheduler: Pick<Scheduler, 'schedule'>;
+    },
   { record, version, nowMs }: Stored<DelayRecord>,
 ): Promise<boolean> {
   const write = rearmed(record, nextQueueOf(parts, record), nowMs, parts.system.randomId());
@@ -197,11 +284,15 @@ export async function rearm(
   return true;
 }
 
-/** At most four tasks of one long wait exist at a time: each lives 31 days, and one may have been made up to 44 days late. */
+/**
+ * At most four tasks of one long wait exist at a time: each lives 31 days, and one may have been
+ * made up to 44 days late.
+ */
 const maxLiveHops = 4;
 
 /**
- * Every name that a task of an entry's generation may have at an instant; one of them waits or runs while it is armed.
+ * Every name that a task of an entry's generation may have at an instant; one of them waits or runs
+ * while it is armed.
  * @param nowMs by the service's clock
  */
 export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string; id: string }[] {
@@ -209,23 +300,38 @@ export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string
   // The hop that waits now, and the next one, as the queue's clock may be ahead.
   const last = Math.min(hopsOf(armedAtMs, dueAtMs), hopsOf(armedAtMs, nowMs) + 1);
   const first = Math.max(1, last - maxLiveHops + 1);
-  const names = Array.from({ length: last - first + 1 }, (_, index) => ({ queue, id: ledgerTaskId(record, first + index) }));
-  return record.generation === 1 && isTaskId(record.id) ? [{ queue, id: record.id }, ...names] : names;
+  const names = Array.from({ length: last - first + 1 }, (_, index) => ({
+    queue,
+    id: ledgerTaskId(record, first + index),
+  }));
+  return record.generation === 1 && isTaskId(record.id)
+    ? [{ queue, id: record.id }, ...names]
+    : names;
 }
 
 /**
- * Deletes the task and the payload of the generation before, once the newer one has its task. It may fail: an older task that still fires finds the
- * newer generation in the ledger.
+ * Deletes the task and the payload of the generation before, once the newer one has its task. It
+ * may fail: an older task that still fires finds the newer generation in the ledger.
  */
-export async function deleteReplaced(parts: EntryParts, record: DelayRecord, before: DelayRecord): Promise<void> {
+export async function deleteReplaced(
+  parts: EntryParts,
+  record: DelayRecord,
+  before: DelayRecord,
+): Promise<void> {
   const { scheduler, payloads, log } = parts;
   // A release that has begun reads its payload, and may still publish it.
   if (before.state !== 'pending') return;
   try {
-    await Promise.all(taskNamesOf(before, record.instr.publishTimeMs).map((name) => scheduler.remove(name)));
-    if (before.payload && before.payload.id !== record.payload?.id) await payloads?.remove(before.payload);
+    await Promise.all(
+      taskNamesOf(before, record.instr.publishTimeMs).map((name) => scheduler.remove(name)),
+    );
+    if (before.payload && before.payload.id !== record.payload?.id)
+      await payloads?.remove(before.payload);
   } catch (error) {
-    log.warn({ delayId: record.id, reason: textOf(error) }, 'could not clean up an older generation; its task will find the newer one');
+    log.warn(
+      { delayId: record.id, reason: textOf(error) },
+      'could not clean up an older generation; its task will find the newer one',
+    );
   }
 }
 

@@ -1,21 +1,38 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
 import { dueTimestampOf } from '../core/due.ts';
 import type { Log } from '../core/ports.ts';
-import { type CheckedDelays, type Delayed, type DelayedDraft, recurrenceOf, type Schedule } from './client.ts';
+import {
+  type CheckedDelays,
+  type Delayed,
+  type DelayedDraft,
+  recurrenceOf,
+  type Schedule,
+} from './client.ts';
 import { decideScheduleId, derivedScheduleId, dueTimesOf } from './decide-schedule-id.ts';
 
 /** Bounds memory in a process that creates a schedule for each user. */
 const rememberedIds = 10_000;
 
-/** @returns a function that schedules a message with a key and no id, so that neither a restart adds a copy nor a second recurrence ends the first */
+/**
+ * @returns a function that schedules a message with a key and no id, so that neither a restart adds
+ * a copy nor a second recurrence ends the first
+ */
 export function createKeyedSchedules(log: Log) {
   const declared = new BoundedCache<string, string>(rememberedIds);
   const lastCalls = new Map<string, Promise<Delayed>>();
 
-  const schedule = async (delays: CheckedDelays, defaultId: string, draft: DelayedDraft, when: Schedule): Promise<Delayed> => {
+  const schedule = async (
+    delays: CheckedDelays,
+    defaultId: string,
+    draft: DelayedDraft,
+    when: Schedule,
+  ): Promise<Delayed> => {
     const recurrence = recurrenceOf(when);
     if (!recurrence)
-      return delays.schedule(draft, { ...when, id: declared.has(defaultId) ? derivedScheduleId(defaultId, 'once') : defaultId });
+      return delays.schedule(draft, {
+        ...when,
+        id: declared.has(defaultId) ? derivedScheduleId(defaultId, 'once') : defaultId,
+      });
     const at = 'at' in when ? when.at : undefined;
     const times = dueTimesOf(recurrence, at === undefined ? undefined : dueTimestampOf({ at }, 0));
     const derivedId = derivedScheduleId(defaultId, times);
@@ -24,7 +41,8 @@ export function createKeyedSchedules(log: Log) {
     const id = decision.id === 'default' ? defaultId : derivedId;
     const scheduled = await delays.schedule(draft, { ...when, id });
     if (decision.id === 'derived') {
-      if (decision.isDuplicated) await delays.cancelSeen(defaultId, { generation: held?.generation });
+      if (decision.isDuplicated)
+        await delays.cancelSeen(defaultId, { generation: held?.generation });
       log.warn(
         { delayId: id },
         'this topic and key were already scheduled for other times, so the schedule has a derived id; set an id to add or replace a schedule explicitly',
@@ -32,7 +50,10 @@ export function createKeyedSchedules(log: Log) {
       return scheduled;
     }
     if (decision.replaces)
-      log.warn({ delayId: id }, 'a schedule replaced another with the same topic and key; to keep both, give each an id');
+      log.warn(
+        { delayId: id },
+        'a schedule replaced another with the same topic and key; to keep both, give each an id',
+      );
     declared.set(defaultId, times);
     return scheduled;
   };

@@ -26,7 +26,10 @@ export type PendingTombstone = {
   readonly key: string;
   readonly seqRef: SequenceRef;
   readonly reason: string;
-  /** The message's own attributes, for its tombstone. Absent if it has none, if it was stored as a payload, and in records of 0.2.0. */
+  /**
+   * The message's own attributes, for its tombstone. Absent if it has none, if it was stored as a
+   * payload, and in records of 0.2.0.
+   */
   readonly attributes?: readonly { readonly name: string; readonly value: string }[];
 };
 
@@ -34,13 +37,16 @@ export type PendingTombstone = {
 export function tombstoneAttributesOf(
   message: Pick<OutgoingMessage, 'attributes'> | null | undefined,
 ): Pick<PendingTombstone, 'attributes'> {
-  const attributes = Object.entries(userAttributesOf(message?.attributes ?? {})).map(([name, value]) => ({ name, value }));
+  const attributes = Object.entries(userAttributesOf(message?.attributes ?? {})).map(
+    ([name, value]) => ({ name, value }),
+  );
   return attributes.length > 0 ? { attributes } : {};
 }
 
 /**
- * A delay ledger entry (**wire**): the message delayed under an id. The state changes from `pending` to `releasing` before anything is
- * published, and never changes back within a generation, so a confirmed cancellation always holds.
+ * A delay ledger entry (**wire**): the message delayed under an id. The state changes from
+ * `pending` to `releasing` before anything is published, and never changes back within a
+ * generation, so a confirmed cancellation always holds.
  */
 export type DelayRecord = Revised & {
   readonly v: 1;
@@ -61,7 +67,10 @@ export type DelayRecord = Revised & {
   readonly payload: PayloadRef | null;
   readonly seqRef: SequenceRef | null;
   readonly instr: Instruction;
-  /** Up to sixteen earlier instructions: the content digest of each message, or the key of each call. */
+  /**
+   * Up to sixteen earlier instructions: the content digest of each message, or the key of each
+   * call.
+   */
   readonly seen: readonly string[];
   readonly opId: string;
   readonly leaseMs: number;
@@ -72,12 +81,18 @@ export type DelayRecord = Revised & {
   readonly owed: readonly PendingTombstone[];
   /** The id of the most recently published message; empty if it became a dead letter. */
   readonly messageId: string | null;
-  /** Why the last attempt to release it failed. Read it with `releaseFailureIn`: version 0.2.0 neither writes nor clears it. */
+  /**
+   * Why the last attempt to release it failed. Read it with `releaseFailureIn`: version 0.2.0
+   * neither writes nor clears it.
+   */
   readonly failure?: Failure | null;
 };
 
 /** The failure of an entry whose release is being retried, as a member to spread. */
-export const releaseFailureIn = ({ state, failure }: Pick<DelayRecord, 'state' | 'failure'>): { readonly failure?: Failure } =>
+export const releaseFailureIn = ({
+  state,
+  failure,
+}: Pick<DelayRecord, 'state' | 'failure'>): { readonly failure?: Failure } =>
   state === 'releasing' && failure ? { failure } : {};
 
 const maxIdBytes = 1_024;
@@ -90,15 +105,20 @@ export function ledgerKeyOf(id: string): string {
   if (typeof id !== 'string' || id.trim() === '' || !id.isWellFormed())
     throw malformed('the delay id must be a non-empty, well-formed string');
   const bytes = Buffer.byteLength(id);
-  if (bytes > maxIdBytes) throw malformed(`the delay id takes ${bytes} bytes; at most ${maxIdBytes} are allowed`);
+  if (bytes > maxIdBytes)
+    throw malformed(`the delay id takes ${bytes} bytes; at most ${maxIdBytes} are allowed`);
   return hash(id);
 }
 
 /** @throws RECORD_UNREADABLE */
 export function readable(stored: Stored<DelayRecord>): DelayRecord {
   const { record } = stored;
-  if (record.v === 1 && Number.isSafeInteger(record.generation) && typeof record.state === 'string') return record;
-  throw new ToolkitError('RECORD_UNREADABLE', `the ledger entry of format ${String(record.v)} cannot be read; this version reads format 1`);
+  if (record.v === 1 && Number.isSafeInteger(record.generation) && typeof record.state === 'string')
+    return record;
+  throw new ToolkitError(
+    'RECORD_UNREADABLE',
+    `the ledger entry of format ${String(record.v)} cannot be read; this version reads format 1`,
+  );
 }
 
 /** The requested entry fields, and the values that are generated once per request. */
@@ -131,7 +151,9 @@ export interface DelayLedger extends RecordStore<DelayRecord> {
    * Reads the entry, if any, and the store's clock.
    * @throws STORE_UNAVAILABLE
    */
-  look(key: string): Promise<{ readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined }>;
+  look(
+    key: string,
+  ): Promise<{ readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined }>;
   /**
    * Up to `limit` entries in a state, ordered by due time and key, starting after `after`.
    * @throws STORE_UNAVAILABLE

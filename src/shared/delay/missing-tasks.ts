@@ -10,12 +10,17 @@ import type { DelayRecord } from './ledger.ts';
 import type { ReleaseTarget } from './tasks.ts';
 import { createMarkedTask, type DelayTransactions, type TaskMark } from './transactional.ts';
 
-type MissingTasksParts = Pick<EntryParts, 'ledger' | 'publisher' | 'queues' | 'system' | 'log' | 'storeTimeoutMs'> & {
+type MissingTasksParts = Pick<
+  EntryParts,
+  'ledger' | 'publisher' | 'queues' | 'system' | 'log' | 'storeTimeoutMs'
+> & {
   readonly transactions: Omit<DelayTransactions<unknown>, 'lookWithin' | 'setWithin'>;
   /** This process's release service, for marks that specify none. */
   readonly release: ReleaseTarget;
   /** Absent, or without a result, in a process that must not call Cloud Tasks. */
-  readonly schedulerFor: ((release: ReleaseTarget, queue: string) => Scheduler | undefined) | undefined;
+  readonly schedulerFor:
+    | ((release: ReleaseTarget, queue: string) => Scheduler | undefined)
+    | undefined;
   /** The marks that this process wrote. */
   readonly own: { hasMarks(): boolean; hasMark(id: string): boolean };
 };
@@ -34,17 +39,23 @@ const retryMs = 10_000;
 const horizonMs = 3_600_000;
 
 /**
- * Creates the tasks of marked ledger entries, and may run in any number of processes. The entry names the queue and the mark names the
- * release service, so every process builds the same task, and it is created once.
+ * Creates the tasks of marked ledger entries, and may run in any number of processes. The entry
+ * names the queue and the mark names the release service, so every process builds the same task,
+ * and it is created once.
  */
 export function createMissingTasks(parts: MissingTasksParts) {
   const { queues, schedulerFor, own, log } = parts;
   const { clock } = withStoreClock(parts.transactions, parts.system);
   const transactions = withStoreTimeouts(parts.transactions, clock, parts.storeTimeoutMs);
   const denials = createDenials(clock);
-  /** Queues in which this process has created a task. A claim hides a mark from others, so it claims no mark of any other queue. */
+  /**
+   * Queues in which this process has created a task. A claim hides a mark from others, so it claims
+   * no mark of any other queue.
+   */
   const usable = new Set<string>();
-  /** Due marks that this process leaves to others, with the time at which it looks at them again. */
+  /**
+   * Due marks that this process leaves to others, with the time at which it looks at them again.
+   */
   const skippedUntilMs = new Map<string, number>();
   let isReported = false;
 
@@ -53,9 +64,16 @@ export function createMissingTasks(parts: MissingTasksParts) {
     return 'failed';
   };
 
-  const claim = (mark: TaskMark) => transactions.claim(mark, clock.nowMs() + exponentialBackOff(mark.attempts, claimMs, longestClaimMs));
+  const claim = (mark: TaskMark) =>
+    transactions.claim(
+      mark,
+      clock.nowMs() + exponentialBackOff(mark.attempts, claimMs, longestClaimMs),
+    );
 
-  /** The entry of a mark; `undefined` if there is none or a later version wrote it. A mark without an entry is removed. */
+  /**
+   * The entry of a mark; `undefined` if there is none or a later version wrote it. A mark without
+   * an entry is removed.
+   */
   const entryOf = async (mark: TaskMark): Promise<DelayRecord | undefined> => {
     const stored = await settledGet({ ...parts, store: parts.ledger }, mark.entryKey);
     if (!stored) await transactions.unmark(mark.id);
@@ -75,7 +93,10 @@ export function createMissingTasks(parts: MissingTasksParts) {
     const scheduler = schedulerOf(mark, record);
     if (!scheduler && !isReported) {
       isReported = true;
-      log.warn({}, 'a delayed message has no task, and this process cannot create it: pass queues to connect, or set TASK_QUEUES');
+      log.warn(
+        {},
+        'a delayed message has no task, and this process cannot create it: pass queues to connect, or set TASK_QUEUES',
+      );
     }
     if (!scheduler || denials.has(queue)) return skip(mark);
     const isClaimed = usable.has(queue);
@@ -84,15 +105,20 @@ export function createMissingTasks(parts: MissingTasksParts) {
       await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
     } catch (error) {
       if (!isPermissionDenied(error)) {
-        // A claim is the back-off of all processes, so for another service's queue this process backs off alone.
+        // A claim is the back-off of all processes, so for another service's queue this process
+        // backs off alone.
         if (!isClaimed && queues.includes(queue)) await claim(mark);
         else if (!isClaimed) skip(mark, claimMs);
         throw error;
       }
       usable.delete(queue);
-      const advice = 'this account may not create the task of a delayed message, and leaves it to other processes';
+      const advice =
+        'this account may not create the task of a delayed message, and leaves it to other processes';
       if (denials.add(queue))
-        log.warn({ queue, reason: textOf(error) }, `${advice}; if this service uses the queue, grant roles/cloudtasks.enqueuer`);
+        log.warn(
+          { queue, reason: textOf(error) },
+          `${advice}; if this service uses the queue, grant roles/cloudtasks.enqueuer`,
+        );
       return skip(mark);
     }
     if (record.state === 'pending') usable.add(queue);
@@ -100,7 +126,11 @@ export function createMissingTasks(parts: MissingTasksParts) {
   };
 
   /** Up to `most` marks that are due and accepted. Marks that are not accepted hide none. */
-  const marksDue = async (atMs: number, accepts: (mark: TaskMark) => boolean, most: number): Promise<TaskMark[]> => {
+  const marksDue = async (
+    atMs: number,
+    accepts: (mark: TaskMark) => boolean,
+    most: number,
+  ): Promise<TaskMark[]> => {
     for (let limit = marksAtOnce; ; limit *= 4) {
       const marks = await transactions.marks(atMs, limit);
       const accepted = marks.filter(accepts);
@@ -109,18 +139,25 @@ export function createMissingTasks(parts: MissingTasksParts) {
   };
 
   const openMarks = (atMs: number) => {
-    for (const [id, untilMs] of skippedUntilMs) if (untilMs <= clock.monotonicMs()) skippedUntilMs.delete(id);
+    for (const [id, untilMs] of skippedUntilMs)
+      if (untilMs <= clock.monotonicMs()) skippedUntilMs.delete(id);
     return marksDue(atMs, ({ id }) => !skippedUntilMs.has(id), marksAtOnce);
   };
 
   const nextSkippedInMs = () =>
-    [...skippedUntilMs.values()].reduce((first, atMs) => Math.min(first, atMs), Number.POSITIVE_INFINITY) - clock.monotonicMs();
+    [...skippedUntilMs.values()].reduce(
+      (first, atMs) => Math.min(first, atMs),
+      Number.POSITIVE_INFINITY,
+    ) - clock.monotonicMs();
 
   const createAll = async (marks: readonly TaskMark[]): Promise<TasksPass> => {
     const outcomes = await Promise.all(
       marks.map((mark) =>
         createFor(mark).catch((error: unknown) => {
-          log.warn({ reason: textOf(error) }, 'could not create the task of a delayed message; it will be retried');
+          log.warn(
+            { reason: textOf(error) },
+            'could not create the task of a delayed message; it will be retried',
+          );
           return 'failed';
         }),
       ),
@@ -142,7 +179,10 @@ export function createMissingTasks(parts: MissingTasksParts) {
     });
 
   return {
-    /** Creates the tasks of all marks that are due, until the signal aborts. @throws STORE_UNAVAILABLE */
+    /**
+     * Creates the tasks of all marks that are due, until the signal aborts.
+     * @throws STORE_UNAVAILABLE
+     */
     async once(signal: AbortSignal): Promise<TasksPass> {
       const atMs = clock.nowMs();
       const total = { created: 0, failed: 0 };
@@ -156,7 +196,10 @@ export function createMissingTasks(parts: MissingTasksParts) {
       return total;
     },
 
-    /** Creates tasks as their marks become due, until it is stopped. @param idlePollMs how often it polls while no mark is due */
+    /**
+     * Creates tasks as their marks become due, until it is stopped.
+     * @param idlePollMs how often it polls while no mark is due
+     */
     start(idlePollMs: number): RunningWork {
       let isAnyDue = false;
       return startDueWork({
@@ -164,7 +207,8 @@ export function createMissingTasks(parts: MissingTasksParts) {
         async pass(signal) {
           const atMs = clock.nowMs();
           let marks = await openMarks(atMs);
-          // A process that delays nothing itself does not load Cloud Tasks' client for a mark whose publisher is running.
+          // A process that delays nothing itself does not load Cloud Tasks' client for a mark whose
+          // publisher is running.
           if (marks.length > 0 && !own.hasMarks() && usable.size === 0) {
             await afterGrace(signal);
             marks = signal.aborted ? [] : await openMarks(atMs);
@@ -173,24 +217,34 @@ export function createMissingTasks(parts: MissingTasksParts) {
           return !signal.aborted && (await createAll(marks)).created > 0;
         },
         watch: (fromMs, onNext, onError) => parts.transactions.watch(fromMs, onNext, onError),
-        pollMs: () => (isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs)),
+        pollMs: () =>
+          isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs),
         clock,
         log,
       });
     },
 
-    /** Creates the tasks of this process's marks, also of claimed ones. @throws the first failure, after all were tried */
+    /**
+     * Creates the tasks of this process's marks, also of claimed ones.
+     * @throws the first failure, after all were tried
+     */
     async flush(signal: AbortSignal, onProgress: () => void, written = own): Promise<void> {
       if (!written.hasMarks()) return;
-      const marks = await marksDue(clock.nowMs() + horizonMs, ({ id }) => written.hasMark(id), Number.POSITIVE_INFINITY);
+      const marks = await marksDue(
+        clock.nowMs() + horizonMs,
+        ({ id }) => written.hasMark(id),
+        Number.POSITIVE_INFINITY,
+      );
       const create = async (mark: TaskMark) => {
         const record = await entryOf(mark);
         const scheduler = record && queues.includes(record.queue) && schedulerOf(mark, record);
-        if (scheduler) await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
+        if (scheduler)
+          await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
         onProgress();
       };
       const results: PromiseSettledResult<void>[] = [];
-      while (marks.length > 0 && !signal.aborted) results.push(...(await Promise.allSettled(marks.splice(0, marksAtOnce).map(create))));
+      while (marks.length > 0 && !signal.aborted)
+        results.push(...(await Promise.allSettled(marks.splice(0, marksAtOnce).map(create))));
       for (const result of results) if (result.status === 'rejected') throw result.reason;
     },
   };

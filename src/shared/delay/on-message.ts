@@ -1,8 +1,22 @@
-import { ack, deadLetter, neverThrowing, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import {
+  ack,
+  deadLetter,
+  neverThrowing,
+  type Verdict,
+  type VerdictHandler,
+} from '../core/delivery.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { forwarded } from '../core/forwarded-messages.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, dedupKeyOf, fullTopicName, type Message, type OutgoingMessage, senderOf, sequenceRefOf } from '../core/message.ts';
+import {
+  attribute,
+  dedupKeyOf,
+  fullTopicName,
+  type Message,
+  type OutgoingMessage,
+  senderOf,
+  sequenceRefOf,
+} from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
 import { readOptions } from '../core/options.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
@@ -38,65 +52,93 @@ import { createDelayTask, taskId, taskQueueOf } from './tasks.ts';
 export type DelayParts = Targets &
   Pick<DelayServices, 'publisher' | 'queues' | 'system' | 'log' | 'options'> & {
     readonly scheduler: Pick<Scheduler, 'schedule' | 'remove'>;
-    /** Stores messages by their `ptk-delay-id`. Without a ledger, a message with that attribute becomes a dead letter. */
+    /**
+     * Stores messages by their `ptk-delay-id`. Without a ledger, a message with that attribute
+     * becomes a dead letter.
+     */
     readonly ledger?: DelayLedger;
     /**
-     * Whether every delayed message gets a ledger entry, using its task name if it has no id. Default: `true`. A message without an entry
-     * cannot be corrected, and is lost if its task is deleted.
+     * Whether every delayed message gets a ledger entry, using its task name if it has no id.
+     * Default: `true`. A message without an entry cannot be corrected, and is lost if its task is
+     * deleted.
      */
     readonly ledgerAll?: boolean;
     /** Stores messages that are too large for a task. Without it, they become dead letters. */
     readonly payloads?: PayloadStore;
     /**
-     * Deduplicates messages that are due too soon for a task. Without this store or ledger entries, each redelivery publishes them again.
+     * Deduplicates messages that are due too soon for a task. Without this store or ledger entries,
+     * each redelivery publishes them again.
      */
     readonly store?: RecordStore<DedupRecord>;
     /**
-     * Makes tasks publish directly to Pub/Sub, without a release service. Limited to one hop, no delay ids, and messages that fit in a
-     * task.
+     * Makes tasks publish directly to Pub/Sub, without a release service. Limited to one hop, no
+     * delay ids, and messages that fit in a task.
      */
     readonly handlerless?: boolean;
-    /** Looks up the full name of a subscription's topic. A due message is not forwarded to the topic that it came from. */
+    /**
+     * Looks up the full name of a subscription's topic. A due message is not forwarded to the topic
+     * that it came from.
+     */
     readonly topicOf?: (subscription: string) => Promise<string | undefined>;
   };
 
-/** Pub/Sub keeps a message for 31 days at most (`docs/internals/facts.md` A.5), and may deliver it again for as long. */
+/**
+ * Pub/Sub keeps a message for 31 days at most (`docs/internals/facts.md` A.5), and may deliver it
+ * again for as long.
+ */
 const ttlSeconds = 32 * 86_400;
 
 /** The longest that one task may wait (`docs/internals/facts.md` C.4). */
 const furthestTaskMs = 720 * 3_600_000;
 
 /**
- * Creates the delay handler. A message with a due time becomes one task, however often it is delivered. A message without a due time is
- * forwarded immediately, unless `defaultMs` is set.
+ * Creates the delay handler. A message with a due time becomes one task, however often it is
+ * delivered. A message without a due time is forwarded immediately, unless `defaultMs` is set.
  * @example
  * const handle = createDelay({ publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
  */
 export function createDelay(parts: DelayParts): VerdictHandler {
-  checkParts('createDelay', parts, { scheduler: 'scheduler', publisher: 'publisher', system: 'system', log: 'log' });
+  checkParts('createDelay', parts, {
+    scheduler: 'scheduler',
+    publisher: 'publisher',
+    system: 'system',
+    log: 'log',
+  });
   const { publisher, scheduler, queues, ledger, system, log } = parts;
   const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const { clock } = system;
   const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
-  const entryParts = parts.handlerless || !ledger ? undefined : { ...parts, ledger, payloads, storeTimeoutMs };
+  const entryParts =
+    parts.handlerless || !ledger ? undefined : { ...parts, ledger, payloads, storeTimeoutMs };
   const once =
     parts.store &&
-    createIdempotent({ consumer: 'ptk-delay', store: parts.store, system, log, options: { leaseMs, storeTimeoutMs, ttlSeconds } });
+    createIdempotent({
+      consumer: 'ptk-delay',
+      store: parts.store,
+      system,
+      log,
+      options: { leaseMs, storeTimeoutMs, ttlSeconds },
+    });
   const ledgerAll = entryParts !== undefined && parts.ledgerAll !== false;
 
   const deliver = async (message: Message): Promise<Verdict> => {
     const key = dedupKeyOf(message);
     const target = targetOf(message, parts);
     const delayId = message.attributes[attribute.delayId];
-    if (delayId !== undefined && !entryParts) throw malformed(`${attribute.delayId} is set, but no ledger is configured`);
+    if (delayId !== undefined && !entryParts)
+      throw malformed(`${attribute.delayId} is set, but no ledger is configured`);
     // Without a store, only the ledger records whether a message was published.
     const rules = {
       defaultMs: await defaultFor(message, target),
       holdMs: ledgerAll && !once ? 0 : holdMs,
       isLedgered: delayId !== undefined,
     };
-    const plan = planDelay({ ...message, publishTimeMs: firstPublishedMs(message) }, clock.nowMs(), rules);
+    const plan = planDelay(
+      { ...message, publishTimeMs: firstPublishedMs(message) },
+      clock.nowMs(),
+      rules,
+    );
     const outgoing = withoutInstructions(forwarded(message, key));
     if (plan.kind === 'now') return publishNow(message, outgoing, target);
     const delayCount = delayCountOf(message);
@@ -108,7 +150,9 @@ export function createDelay(parts: DelayParts): VerdictHandler {
         await publisher.publish(target, [messageToRelease(outgoing)]);
       };
       // An emulator reuses message ids after a restart, so the key includes the publish time.
-      await (once ? once(`${message.subscription}/${message.messageId}@${message.publishTimeMs}`, send) : send());
+      await (once
+        ? once(`${message.subscription}/${message.messageId}@${message.publishTimeMs}`, send)
+        : send());
       return ack('processed');
     }
     const { dueAtMs, scheduledForMs } = plan;
@@ -121,10 +165,28 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     if (entryParts && id !== undefined) {
       const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing };
       const armTask = delayId === undefined ? createUnnamedTask : createScheduledTask;
-      return scheduleById(entryParts, message, request, instructionKey(key, instruction, delayCount), armTask);
+      return scheduleById(
+        entryParts,
+        message,
+        request,
+        instructionKey(key, instruction, delayCount),
+        armTask,
+      );
     }
-    if (parts.handlerless) return schedulePublish(message, taskId(identity), dueAtMs, target, messageToRelease(outgoing));
-    const packed = await pack(payloads, outgoing, [source, key, instruction, delayCount], keepMsUntil(dueAtMs, clock.nowMs()));
+    if (parts.handlerless)
+      return schedulePublish(
+        message,
+        taskId(identity),
+        dueAtMs,
+        target,
+        messageToRelease(outgoing),
+      );
+    const packed = await pack(
+      payloads,
+      outgoing,
+      [source, key, instruction, delayCount],
+      keepMsUntil(dueAtMs, clock.nowMs()),
+    );
     const to = target === parts.finalTopic ? {} : { target };
     const count = 'payload' in packed ? { delayCount } : {};
     await createDelayTask(scheduler, queues, {
@@ -142,7 +204,8 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     return ack('scheduled');
   };
 
-  // The topic is looked up instead of configured, because a manually maintained list would go stale.
+  // The topic is looked up instead of configured, because a manually maintained list would go
+  // stale.
   const isThere = async ({ subscription }: Message, target: string): Promise<boolean> =>
     (await parts.topicOf?.(subscription)) === fullTopic(target, subscription);
 
@@ -154,18 +217,35 @@ export function createDelay(parts: DelayParts): VerdictHandler {
   };
 
   /** Forwards a message, unless it is already in its target topic or is looping. */
-  const publishNow = async (message: Message, outgoing: OutgoingMessage, target: string): Promise<Verdict> => {
+  const publishNow = async (
+    message: Message,
+    outgoing: OutgoingMessage,
+    target: string,
+  ): Promise<Verdict> => {
     if (await isThere(message, target)) return ack('processed');
     const pass = passOf(message);
     // A tombstone would loop too, so none is published.
-    if (pass === undefined) return deadLetter('loop', `the message passed delay functions too often; it comes round from ${target}`);
-    const attributes = { ...outgoing.attributes, ...(pass > 1 && { [attribute.delayPasses]: String(pass) }) };
+    if (pass === undefined)
+      return deadLetter(
+        'loop',
+        `the message passed delay functions too often; it comes round from ${target}`,
+      );
+    const attributes = {
+      ...outgoing.attributes,
+      ...(pass > 1 && { [attribute.delayPasses]: String(pass) }),
+    };
     await publisher.publish(target, [{ ...outgoing, attributes }]);
     return ack('processed');
   };
 
   /** Creates a task that publishes directly to Pub/Sub, in one hop. */
-  const schedulePublish = async (message: Message, id: string, dueAtMs: number, target: string, outgoing: OutgoingMessage) => {
+  const schedulePublish = async (
+    message: Message,
+    id: string,
+    dueAtMs: number,
+    target: string,
+    outgoing: OutgoingMessage,
+  ) => {
     const waitMs = dueAtMs - (message.publishTimeMs ?? clock.nowMs());
     if (waitMs > furthestTaskMs)
       throw new ToolkitError(
@@ -173,18 +253,32 @@ export function createDelay(parts: DelayParts): VerdictHandler {
         `the message is due ${waitMs} ms after it was published; a handlerless task can wait at most ${furthestTaskMs} ms`,
       );
     const publishTo = fullTopic(target, message.subscription);
-    await scheduler.schedule({ queue: taskQueueOf(id, queues), id, scheduledForMs: dueAtMs, body: publishBody(outgoing), publishTo });
+    await scheduler.schedule({
+      queue: taskQueueOf(id, queues),
+      id,
+      scheduledForMs: dueAtMs,
+      body: publishBody(outgoing),
+      publishTo,
+    });
     return ack('scheduled');
   };
 
-  /** A message that can never be delayed becomes a dead letter, and its stream gets a tombstone (protocol 0.12). */
+  /**
+   * A message that can never be delayed becomes a dead letter, and its stream gets a tombstone
+   * (protocol 0.12).
+   */
   const delivered = async (message: Message): Promise<Verdict> => {
     try {
       return await deliver(message);
     } catch (error) {
       const verdict = finalVerdictOf(error);
       // A target that is not allowed has no stream.
-      await publishDelayTombstone(parts, allowedTarget(message, parts) ?? parts.finalTopic, message, verdict.reason);
+      await publishDelayTombstone(
+        parts,
+        allowedTarget(message, parts) ?? parts.finalTopic,
+        message,
+        verdict.reason,
+      );
       return verdict;
     }
   };
@@ -200,8 +294,10 @@ export function createDelay(parts: DelayParts): VerdictHandler {
 }
 
 /**
- * Schedules a message under an id (protocol 5.3): first the entry, then its task. For the same id, the message published last wins.
- * @param instructionKey the same for every duplicate of the message, and for a correction of its content
+ * Schedules a message under an id (protocol 5.3): first the entry, then its task. For the same id,
+ * the message published last wins.
+ * @param instructionKey the same for every duplicate of the message, and for a correction of its
+ * content
  */
 async function scheduleById(
   parts: EntryParts,
@@ -212,7 +308,12 @@ async function scheduleById(
 ) {
   const nowMs = parts.system.clock.nowMs();
   const content = contentOf(request.message);
-  const instr = { publishTimeMs: firstPublishedMs(message) ?? nowMs, messageId: message.messageId, key: instructionKey, content };
+  const instr = {
+    publishTimeMs: firstPublishedMs(message) ?? nowMs,
+    messageId: message.messageId,
+    key: instructionKey,
+    content,
+  };
   const scheduled = await scheduleEntry(parts, { ...request, instr }, nowMs);
   const { kind, record } = scheduled;
   if (kind !== 'superseded' && record.state === 'pending') {
@@ -222,45 +323,85 @@ async function scheduleById(
   }
   const { target, key } = request;
   const seqRef = sequenceRefOf(message);
-  if (kind === 'superseded' && seqRef && !hasSeen(record, instr) && numberOf(record) !== numberOf({ target, seqRef }))
-    await publishPendingTombstones(parts, [{ target, key, seqRef, reason: 'superseded', ...tombstoneAttributesOf(message) }]);
+  if (
+    kind === 'superseded' &&
+    seqRef &&
+    !hasSeen(record, instr) &&
+    numberOf(record) !== numberOf({ target, seqRef })
+  )
+    await publishPendingTombstones(parts, [
+      { target, key, seqRef, reason: 'superseded', ...tombstoneAttributesOf(message) },
+    ]);
   return ack('superseded');
 }
 
 /**
- * When a message was first published. A dead letter redriven to this subscription must not count as a newer instruction. Pub/Sub records
- * the original time in an attribute, which `pubsub-toolkit redrive` preserves. For the delay function's own dead letters the origin time is
- * used, unless the message was delayed before, since the origin time then predates this instruction.
+ * When a message was first published. A dead letter redriven to this subscription must not count as
+ * a newer instruction. Pub/Sub records the original time in an attribute, which
+ * `pubsub-toolkit redrive` preserves. For the delay function's own dead letters the origin time is
+ * used, unless the message was delayed before, since the origin time then predates this
+ * instruction.
  */
-function firstPublishedMs({ attributes, publishTimeMs, subscription }: Message): number | undefined {
-  const isLetter = attributes[attribute.deadSource] === subscription && attributes[attribute.delayCount] === undefined;
+function firstPublishedMs({
+  attributes,
+  publishTimeMs,
+  subscription,
+}: Message): number | undefined {
+  const isLetter =
+    attributes[attribute.deadSource] === subscription &&
+    attributes[attribute.delayCount] === undefined;
   const origin = isLetter ? attributes[attribute.originTime] : undefined;
-  const { CloudPubSubDeadLetterSourceSubscription: source = subscription, CloudPubSubDeadLetterSourceTopicPublishTime: first = origin } =
-    attributes;
+  const {
+    CloudPubSubDeadLetterSourceSubscription: source = subscription,
+    CloudPubSubDeadLetterSourceTopicPublishTime: first = origin,
+  } = attributes;
   const firstMs = Date.parse(first ?? '');
   const isOwn = source === subscription || subscription.endsWith(`/subscriptions/${source}`);
-  return isOwn && firstMs > 0 && !(publishTimeMs !== undefined && publishTimeMs < firstMs) ? firstMs : publishTimeMs;
+  return isOwn && firstMs > 0 && !(publishTimeMs !== undefined && publishTimeMs < firstMs)
+    ? firstMs
+    : publishTimeMs;
 }
 
-/** @param subscription a full subscription name, which supplies the project for a short topic name */
+/**
+ * @param subscription a full subscription name, which supplies the project for a short topic name
+ */
 export const fullTopic = (topic: string, subscription: string): string =>
   fullTopicName(topic, /^projects\/([^/]+)/.exec(subscription)?.[1] ?? '');
 
-/** A message that passes through delay functions more often than this without a due time is in a topic loop. */
+/**
+ * A message that passes through delay functions more often than this without a due time is in a
+ * topic loop.
+ */
 const maxPasses = 16;
 
 /**
- * How many times a message has passed through a delay function undelayed, including this time; `undefined` if it is looping. The first pass
- * sets no counter, because the origin attribute already implies one pass.
+ * How many times a message has passed through a delay function undelayed, including this time;
+ * `undefined` if it is looping. The first pass sets no counter, because the origin attribute
+ * already implies one pass.
  * @throws MALFORMED_MESSAGE
  */
 export function passOf(message: Pick<Message, 'attributes'>): number | undefined {
-  const passes = Number(countIn(message, attribute.delayPasses, message.attributes[attribute.originId] === undefined ? '0' : '1')) + 1;
+  const passes =
+    Number(
+      countIn(
+        message,
+        attribute.delayPasses,
+        message.attributes[attribute.originId] === undefined ? '0' : '1',
+      ),
+    ) + 1;
   return passes <= maxPasses ? passes : undefined;
 }
 
 /** The request body for Pub/Sub's REST publish method. */
 const publishBody = ({ data, attributes, orderingKey }: OutgoingMessage): Uint8Array =>
   Buffer.from(
-    JSON.stringify({ messages: [{ data: Buffer.from(data).toString('base64'), attributes, ...(orderingKey && { orderingKey }) }] }),
+    JSON.stringify({
+      messages: [
+        {
+          data: Buffer.from(data).toString('base64'),
+          attributes,
+          ...(orderingKey && { orderingKey }),
+        },
+      ],
+    }),
   );

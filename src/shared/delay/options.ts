@@ -6,7 +6,8 @@ export const delayOptions = {
     min: 0,
     max: 31_536_000_000,
     env: 'DELAY_DEFAULT_MS',
-    about: 'The delay for messages that specify no due time, counted from the publish time. 0 forwards them immediately.',
+    about:
+      'The delay for messages that specify no due time, counted from the publish time. 0 forwards them immediately.',
   },
   holdMs: {
     default: 250,
@@ -14,14 +15,16 @@ export const delayOptions = {
     // A waiting push occupies one of the function's concurrency slots.
     max: 5_000,
     env: 'DELAY_HOLD_MS',
-    about: 'A message that is due within this time of being published waits unacked in the function, because a task would take longer.',
+    about:
+      'A message that is due within this time of being published waits unacked in the function, because a task would take longer.',
   },
   leaseMs: {
     default: 60_000,
     min: 20_000,
     max: 600_000,
     env: 'DELAY_LEASE_MS',
-    about: 'How long one release attempt may hold a delayed message before another dispatch of its task may take over.',
+    about:
+      'How long one release attempt may hold a delayed message before another dispatch of its task may take over.',
   },
   maxAttempts: {
     default: 0,

@@ -1,20 +1,29 @@
 import { hash } from '../core/message.ts';
 import type { RecordStore, Revised } from '../core/ports.ts';
 
-/** An App Engine service and a queue whose tasks it releases. `service` is empty for the default service. */
+/**
+ * An App Engine service and a queue whose tasks it releases. `service` is empty for the default
+ * service.
+ */
 export type ReleaseAddress = { readonly queue: string; readonly service: string };
 
 /** Records that a deployed release service reads the database that holds this record (**wire**). */
 export type ReleaseRecord = Revised & ReleaseAddress & { readonly v: 1 };
 
-const keyOf = ({ queue, service }: ReleaseAddress): string => hash(`${queue} ${service || 'default'}`);
+const keyOf = ({ queue, service }: ReleaseAddress): string =>
+  hash(`${queue} ${service || 'default'}`);
 
 /** @throws STORE_UNAVAILABLE */
-export const isReleaseRecorded = async (store: RecordStore<ReleaseRecord>, address: ReleaseAddress): Promise<boolean> =>
-  (await store.get(keyOf(address))) !== undefined;
+export const isReleaseRecorded = async (
+  store: RecordStore<ReleaseRecord>,
+  address: ReleaseAddress,
+): Promise<boolean> => (await store.get(keyOf(address))) !== undefined;
 
 /** Any number of instances may call this at once. @throws STORE_UNAVAILABLE */
-export async function recordRelease(store: RecordStore<ReleaseRecord>, address: ReleaseAddress): Promise<void> {
+export async function recordRelease(
+  store: RecordStore<ReleaseRecord>,
+  address: ReleaseAddress,
+): Promise<void> {
   if (!(await isReleaseRecorded(store, address)))
     await store.put(keyOf(address), { v: 1, rev: 1, runId: '', ...address }, 'absent', 'forever');
 }

@@ -8,19 +8,36 @@ import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { messageToRelease } from './attributes.ts';
 import { deadLettered, lastAttempt } from './dead-letters.ts';
-import { awaitsTask, decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
+import {
+  awaitsTask,
+  decideRelease,
+  fired,
+  freed,
+  keyAtRelease,
+  queueFor,
+  recurring,
+} from './decide.ts';
 import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { createEntryTask, getEntry, publishPendingTombstones, putEntry, rearm } from './entries.ts';
 import { releaseFailureOf } from './failure.ts';
 import { type DelayRecord, packedOf, tombstoneAttributesOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
-import { createNextHopTask, type LedgerRef, readTask, releaseConsumer, type TaskBody } from './tasks.ts';
+import {
+  createNextHopTask,
+  type LedgerRef,
+  readTask,
+  releaseConsumer,
+  type TaskBody,
+} from './tasks.ts';
 
 /** Dedup keys outlive their tasks, which may be dispatched again for 31 days. */
 const ttlSeconds = 32 * 86_400;
 
-/** Enough for two payloads of the maximum size. Reading and publishing a payload takes several times its size in memory. */
+/**
+ * Enough for two payloads of the maximum size. Reading and publishing a payload takes several times
+ * its size in memory.
+ */
 const maxPayloadBytes = 20_000_000;
 
 /** The release dependencies, with resolved options and helpers. */
@@ -33,9 +50,11 @@ type Releasing = ReleaseParts & {
 };
 
 /**
- * Creates the handler for dispatched tasks, which publishes the delayed message or creates the task for the next hop. The handler resolves
- * once the message is published, the next task exists, or a dead letter is stored. Dispatching a completed task again has no effect.
- * @returns the handler. If it throws STORE_UNAVAILABLE or SERVICE_UNAVAILABLE, the task must be retried
+ * Creates the handler for dispatched tasks, which publishes the delayed message or creates the task
+ * for the next hop. The handler resolves once the message is published, the next task exists, or a
+ * dead letter is stored. Dispatching a completed task again has no effect.
+ * @returns the handler. If it throws STORE_UNAVAILABLE or SERVICE_UNAVAILABLE, the task must be
+ * retried
  * @throws INVALID_SETTINGS
  * @example
  * const release = createRelease({ ledger, payloads, store, scheduler, queues, publisher, finalTopic, calendar, deadLetters, system, log });
@@ -43,8 +62,13 @@ type Releasing = ReleaseParts & {
  */
 export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Promise<Released> {
   checkParts('createRelease', parts, {
-    ...{ store: 'records', ledger: 'ledger', scheduler: 'scheduler', publisher: 'publisher' },
-    ...{ deadLetters: 'deadLetters', system: 'system', log: 'log' },
+    store: 'records',
+    ledger: 'ledger',
+    scheduler: 'scheduler',
+    publisher: 'publisher',
+    deadLetters: 'deadLetters',
+    system: 'system',
+    log: 'log',
   });
   const { system, meter, onPublished } = parts;
   const { leaseMs, storeTimeoutMs, maxAttempts } = readOptions(delayOptions, parts.options);
@@ -53,7 +77,11 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     payloads: timedPayloads(parts.payloads, system, storeTimeoutMs),
     leaseMs,
     storeTimeoutMs,
-    once: createIdempotent({ ...parts, consumer: releaseConsumer, options: { leaseMs, storeTimeoutMs, ttlSeconds } }),
+    once: createIdempotent({
+      ...parts,
+      consumer: releaseConsumer,
+      options: { leaseMs, storeTimeoutMs, ttlSeconds },
+    }),
     published(dueAtMs) {
       const latenessMs = Math.max(system.clock.nowMs() - dueAtMs, 0);
       meter?.record('ptk.delay.lateness', {}, latenessMs);
@@ -68,11 +96,14 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     const payloadBytes = task.body && 'payload' in task.body ? task.body.payload.bytes : 0;
     const leave = await new Promise<() => void>((begin) => room.enter(payloadBytes, begin));
     try {
-      return await (task.body?.ledger ? releaseEntry(releasing, task, task.body, task.body.ledger) : releaseTask(releasing, task));
+      return await (task.body?.ledger
+        ? releaseEntry(releasing, task, task.body, task.body.ledger)
+        : releaseTask(releasing, task));
     } catch (error) {
       const code = errorCodeOf(error);
       const isBusy = code === 'IN_PROGRESS' || code === 'LEASE_LOST';
-      if (maxAttempts > 0 && task.attempt >= maxAttempts) return await lastAttempt(releasing, task, error, isBusy);
+      if (maxAttempts > 0 && task.attempt >= maxAttempts)
+        return await lastAttempt(releasing, task, error, isBusy);
       if (isBusy) return { kind: 'busy' };
       throw error;
     } finally {
@@ -81,7 +112,10 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
   };
 }
 
-/** Releases a message that has no ledger entry. A dedup record under the task name records that it was published. */
+/**
+ * Releases a message that has no ledger entry. A dedup record under the task name records that it
+ * was published.
+ */
 async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> {
   const { once, payloads, publisher, scheduler, queues } = parts;
   const { body } = task;
@@ -104,30 +138,48 @@ async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> 
       return deadLettered(parts, task, error, message);
     }
   });
-  if (body && 'payload' in body && end.kind === 'published') await removePayload(parts, body.payload);
+  if (body && 'payload' in body && end.kind === 'published')
+    await removePayload(parts, body.payload);
   return end;
 }
 
 /** Removes an unreferenced payload. If that fails, its TTL removes it. */
 const removePayload = ({ payloads, log }: Releasing, payload: PayloadRef): Promise<void> =>
-  payloads.remove(payload).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'payload not removed'));
+  payloads
+    .remove(payload)
+    .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'payload not removed'));
 
 /**
- * Releases a ledger entry (protocol 5.4). The run claims the entry by changing `pending` to `releasing` (R1), publishes the message (R2),
- * and marks the entry `fired`, or `pending` for the next occurrence (R3). If either write conflicts, another dispatch took the entry or a
- * call cancelled or replaced it, and the loop decides again from the stored state.
+ * Releases a ledger entry (protocol 5.4). The run claims the entry by changing `pending` to
+ * `releasing` (R1), publishes the message (R2), and marks the entry `fired`, or `pending` for the
+ * next occurrence (R3). If either write conflicts, another dispatch took the entry or a call
+ * cancelled or replaced it, and the loop decides again from the stored state.
  */
-async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, ref: LedgerRef): Promise<Released> {
+async function releaseEntry(
+  parts: Releasing,
+  task: ReadTask,
+  body: TaskBody,
+  ref: LedgerRef,
+): Promise<Released> {
   const { scheduler, system, leaseMs } = parts;
-  const dispatched = { ...ref, hasMoreHops: body.scheduledForMs < body.dueAtMs, runId: system.randomId(), leaseMs };
-  // Reading first costs one call more than claiming with a version stored in the task. In return, the task of a cancelled, replaced or
-  // published entry ends without a write, and a task that is retried for days sees the current state.
+  const dispatched = {
+    ...ref,
+    hasMoreHops: body.scheduledForMs < body.dueAtMs,
+    runId: system.randomId(),
+    leaseMs,
+  };
+  // Reading first costs one call more than claiming with a version stored in the task. In return,
+  // the task of a cancelled, replaced or published entry ends without a write, and a task that is
+  // retried for days sees the current state.
   for (let current = await getEntry(parts, ref.id); ; ) {
     const decision = decideRelease(current, dispatched);
     switch (decision.kind) {
       case 'missing': {
         refuseOtherLedger(body.ledgerLocation, scheduler.ledgerLocation);
-        const error = new ToolkitError('LEDGER_MISSING', `the ledger has no entry for the task of generation ${ref.generation}`);
+        const error = new ToolkitError(
+          'LEDGER_MISSING',
+          `the ledger has no entry for the task of generation ${ref.generation}`,
+        );
         // Deduplicate by task name, because there is no entry to record completion.
         return parts.once(task.id, () => deadLettered(parts, task, error));
       }
@@ -141,16 +193,22 @@ async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, re
         await createEntryTask(scheduler, decision.record);
         return { kind: 'ended' };
       case 'hop':
-        // Version 0.1.0 created the next hop in this same generation, and that hop is being released.
-        if (current && !awaitsTask(current, 0)) throw new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
-        // Each hop gets a new generation, so a repair can derive the task name from the entry regardless of a version's hop length.
+        // Version 0.1.0 created the next hop in this same generation, and that hop is being
+        // released.
+        if (current && !awaitsTask(current, 0))
+          throw new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
+        // Each hop gets a new generation, so a repair can derive the task name from the entry
+        // regardless of a version's hop length.
         if (current && (await rearm(parts, current))) return { kind: 'hop', hop: 1 };
         current = await getEntry(parts, ref.id);
         break;
       case 'claim': {
         const { record } = decision;
         const put = await putEntry(parts, record, current?.version ?? 'absent');
-        const end = put.kind === 'lost' ? put : await publishEntry(parts, task, { ...put, record, nowMs: current?.nowMs ?? 0 });
+        const end =
+          put.kind === 'lost'
+            ? put
+            : await publishEntry(parts, task, { ...put, record, nowMs: current?.nowMs ?? 0 });
         if (end.kind !== 'lost') return end;
         current = end.current;
       }
@@ -158,7 +216,11 @@ async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, re
   }
 }
 
-/** An entry that is in another database is not lost, so its task is retried until the settings agree. @throws INVALID_SETTINGS */
+/**
+ * An entry that is in another database is not lost, so its task is retried until the settings
+ * agree.
+ * @throws INVALID_SETTINGS
+ */
 function refuseOtherLedger(ofTask: string | undefined, own: string | undefined): void {
   if (ofTask === undefined || own === undefined || ofTask === own) return;
   throw invalid(
@@ -168,12 +230,21 @@ function refuseOtherLedger(ofTask: string | undefined, own: string | undefined):
 }
 
 /** `sentAtMs`: monotonic, before the claim was written. `nowMs`: by the store's clock. */
-type ClaimedEntry = { readonly record: DelayRecord; readonly version: Version; readonly sentAtMs: number; readonly nowMs: number };
+type ClaimedEntry = {
+  readonly record: DelayRecord;
+  readonly version: Version;
+  readonly sentAtMs: number;
+  readonly nowMs: number;
+};
 /** Another run holds the entry now. */
 type Lost = { readonly kind: 'lost'; readonly current: Stored<DelayRecord> | undefined };
 
 /** Publishes the message of a claimed entry (R2) and records the result (R3). */
-async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntry): Promise<Released | Lost> {
+async function publishEntry(
+  parts: Releasing,
+  task: ReadTask,
+  claim: ClaimedEntry,
+): Promise<Released | Lost> {
   const { payloads, publisher, scheduler, queues, system, log } = parts;
   const { record, nowMs } = claim;
   let message: OutgoingMessage | undefined;
@@ -181,28 +252,43 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
   let end: Released;
   try {
     await publishPendingTombstones(parts, record.owed);
-    message = messageToRelease(await unpack(payloads, packedOf(record)), { [attribute.key]: keyAtRelease(record) });
+    message = messageToRelease(await unpack(payloads, packedOf(record)), {
+      [attribute.key]: keyAtRelease(record),
+    });
     // This comes before the publish, after which nothing but the write of the entry may fail.
     const next = nextOccurrence(parts, record, nowMs);
-    if (record.payload && next !== undefined) await keepLonger(payloads, record.payload, keepMsUntil(next, nowMs));
+    if (record.payload && next !== undefined)
+      await keepLonger(payloads, record.payload, keepMsUntil(next, nowMs));
     nextDueAtMs = next;
-    // A process that was frozen for the whole lease may have been overtaken by another dispatch, which has published the message.
-    if (system.clock.monotonicMs() >= claim.sentAtMs + record.leaseMs) return { kind: 'lost', current: await getEntry(parts, record.id) };
+    // A process that was frozen for the whole lease may have been overtaken by another dispatch,
+    // which has published the message.
+    if (system.clock.monotonicMs() >= claim.sentAtMs + record.leaseMs)
+      return { kind: 'lost', current: await getEntry(parts, record.id) };
     const [messageId = ''] = await publisher.publish(record.target, [message]);
-    // If a message was already due when it was scheduled, its lateness counts from the scheduling time.
+    // If a message was already due when it was scheduled, its lateness counts from the scheduling
+    // time.
     parts.published(Math.max(record.dueAtMs, record.instr.publishTimeMs));
     end = { kind: 'published', messageId };
   } catch (error) {
     try {
       if (record.seqRef && verdictOfError(error).kind === 'deadLetter')
         await publishPendingTombstones(parts, [
-          { ...record, seqRef: record.seqRef, reason: 'deadLetter', ...tombstoneAttributesOf(message ?? record.message) },
+          {
+            ...record,
+            seqRef: record.seqRef,
+            reason: 'deadLetter',
+            ...tombstoneAttributesOf(message ?? record.message),
+          },
         ]);
       end = await deadLettered(parts, task, error, message);
     } catch (failure) {
       // Release the lease so that the next dispatch need not wait for it to expire.
-      await putOwn(parts, claim, (own) => freed(own, { failure: releaseFailureOf(failure) })).catch((error: unknown) =>
-        log.warn({ delayId: record.id, reason: textOf(error) }, 'entry not freed; its lease will end'),
+      await putOwn(parts, claim, (own) => freed(own, { failure: releaseFailureOf(failure) })).catch(
+        (error: unknown) =>
+          log.warn(
+            { delayId: record.id, reason: textOf(error) },
+            'entry not freed; its lease will end',
+          ),
       );
       throw failure;
     }
@@ -220,8 +306,8 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
 }
 
 /**
- * Updates the entry that this run holds. A cancellation that ends the recurrence leaves the lease intact, so the change is reapplied on top
- * of it.
+ * Updates the entry that this run holds. A cancellation that ends the recurrence leaves the lease
+ * intact, so the change is reapplied on top of it.
  */
 async function putOwn(
   parts: Releasing,
@@ -238,7 +324,11 @@ async function putOwn(
 }
 
 /** The next occurrence after both the current due time and now. Missed occurrences are skipped. */
-function nextOccurrence({ calendar, log }: Releasing, { recurrence, id, dueAtMs }: DelayRecord, nowMs: number): number | undefined {
+function nextOccurrence(
+  { calendar, log }: Releasing,
+  { recurrence, id, dueAtMs }: DelayRecord,
+  nowMs: number,
+): number | undefined {
   if (!recurrence) return undefined;
   try {
     const next = calendar.next(recurrence, Math.max(dueAtMs, nowMs), dueAtMs);

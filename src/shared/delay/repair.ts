@@ -9,9 +9,15 @@ import { type DelayState, type Listed, pagesOf, readable, releaseFailureIn } fro
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
 
-export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'> &
+export type RepairParts = Pick<
+  DelayServices,
+  'ledger' | 'scheduler' | 'queues' | 'system' | 'options'
+> &
   QueueChoice & {
-    /** If set, the payloads of repaired entries are kept for as long as their new tasks may be retried. */
+    /**
+     * If set, the payloads of repaired entries are kept for as long as their new tasks may be
+     * retried.
+     */
     readonly payloads?: PayloadStore;
   };
 
@@ -21,9 +27,15 @@ export type Repaired = {
   readonly checked: number;
   /** Entries whose missing task was recreated. */
   readonly rearmed: number;
-  /** Entries that are overdue although their task exists, which indicates a paused or backlogged queue. */
+  /**
+   * Entries that are overdue although their task exists, which indicates a paused or backlogged
+   * queue.
+   */
   readonly overdue: number;
-  /** Entries without a task that were left alone because their writer may still create it. Run the repair again in a minute. */
+  /**
+   * Entries without a task that were left alone because their writer may still create it. Run the
+   * repair again in a minute.
+   */
   readonly tooNew: number;
   /** Entries that could not be checked or repaired. */
   readonly failed: number;
@@ -34,17 +46,25 @@ export type Repaired = {
   /** Entries whose last release attempt failed. A new task does not help: fix the cause. */
   readonly failing?: number;
   /** The first 100 failing releases. */
-  readonly failingReleases?: readonly { readonly id: string; readonly target: string; readonly failure: Failure }[];
+  readonly failingReleases?: readonly {
+    readonly id: string;
+    readonly target: string;
+    readonly failure: Failure;
+  }[];
 };
 
 const maxListed = 100;
 
-/** Within this time, a new entry may still get its task from its writer, and a late message is not reported. */
+/**
+ * Within this time, a new entry may still get its task from its writer, and a late message is not
+ * reported.
+ */
 const graceMs = 60_000;
 
 /**
- * Recreates the missing tasks of ledger entries under new names (protocol 5.6). Use it after a queue was purged or deleted, or a publisher
- * crashed between writing an entry and creating its task. It is safe to repeat and to run during normal operation.
+ * Recreates the missing tasks of ledger entries under new names (protocol 5.6). Use it after a
+ * queue was purged or deleted, or a publisher crashed between writing an entry and creating its
+ * task. It is safe to repeat and to run during normal operation.
  * @returns a function that runs the repair and may throw STORE_UNAVAILABLE or SERVICE_UNAVAILABLE
  * @example
  * const repair = createRepair({ ledger, scheduler, queues: [queue], system });
@@ -58,18 +78,23 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
   const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
 
-  const repaired = async ({ stored }: Listed): Promise<'rearmed' | 'overdue' | 'tooNew' | undefined> => {
+  const repaired = async ({
+    stored,
+  }: Listed): Promise<'rearmed' | 'overdue' | 'tooNew' | undefined> => {
     const { id, dueAtMs } = readable(stored);
     for (const name of taskNamesOf(stored.record, stored.nowMs))
-      if (await scheduler.exists(name)) return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
+      if (await scheduler.exists(name))
+        return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
     // The task may be missing because it has just completed. The conditional write then fails.
     if (awaitsTask(stored, graceMs)) {
       const { payload } = stored.record;
       if (payload && payloads)
-        await keepLonger(payloads, payload, keepMsUntil(dueAtMs, stored.nowMs)).catch((error: unknown) => {
-          // The release service dead-letters a message whose payload is missing.
-          if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
-        });
+        await keepLonger(payloads, payload, keepMsUntil(dueAtMs, stored.nowMs)).catch(
+          (error: unknown) => {
+            // The release service dead-letters a message whose payload is missing.
+            if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
+          },
+        );
       return (await rearm(entryParts, stored)) ? 'rearmed' : undefined;
     }
     // An entry that was listed may have been published or replaced since.
@@ -77,7 +102,9 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
   };
 
   return async () => {
-    const states = await Promise.all(queues.map(async (queue) => ({ queue, state: await scheduler.stateOf(queue) })));
+    const states = await Promise.all(
+      queues.map(async (queue) => ({ queue, state: await scheduler.stateOf(queue) })),
+    );
     const counts = { checked: 0, rearmed: 0, overdue: 0, tooNew: 0, failed: 0 };
     let failure: string | undefined;
     let failing = 0;
@@ -87,7 +114,8 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
       counts.checked += 1;
       const { id = entry.key, target } = entry.stored.record;
       const ofRelease = releaseFailureIn(entry.stored.record).failure;
-      if (ofRelease && ++failing <= maxListed) failingReleases.push({ id, target, failure: ofRelease });
+      if (ofRelease && ++failing <= maxListed)
+        failingReleases.push({ id, target, failure: ofRelease });
       try {
         const outcome = await repaired(entry);
         if (outcome) counts[outcome] += 1;

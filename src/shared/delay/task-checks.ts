@@ -4,15 +4,25 @@ import { awaitsTask } from './decide.ts';
 import { taskNamesOf } from './entries.ts';
 import { type DelayLedger, type DelayRecord, ledgerKeyOf } from './ledger.ts';
 
-/** Finds delayed messages without a task. Both calls throw STORE_UNAVAILABLE and SERVICE_UNAVAILABLE. */
+/**
+ * Finds delayed messages without a task. Both calls throw STORE_UNAVAILABLE and
+ * SERVICE_UNAVAILABLE.
+ */
 export type TaskChecks = {
   isMissing(id: string): Promise<boolean>;
-  /** Checks `size` messages at each of six due times, with one request each. A purge removes all tasks, so a small sample detects it. */
+  /**
+   * Checks `size` messages at each of six due times, with one request each. A purge removes all
+   * tasks, so a small sample detects it.
+   */
   sample(nowMs: number, size: number): Promise<Sample>;
 };
 
 /** `tooNew` counts those without a task that may still get one. They are not `missing`. */
-type Sample = { readonly lookedFor: number; readonly missing: readonly Stored<DelayRecord>[]; readonly tooNew: number };
+type Sample = {
+  readonly lookedFor: number;
+  readonly missing: readonly Stored<DelayRecord>[];
+  readonly tooNew: number;
+};
 
 /** The task of a message that was written less than this long ago may still be on its way. */
 const graceMs = 60_000;
@@ -21,23 +31,37 @@ const samplesAheadMs = [0, 1, 24, 7 * 24, 30 * 24, 180 * 24].map((hours) => hour
 
 export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists']): TaskChecks {
   const lacksTask = async (key: string, stored: Stored<DelayRecord>) => {
-    for (const name of taskNamesOf(stored.record, stored.nowMs)) if (await exists(name)) return false;
+    for (const name of taskNamesOf(stored.record, stored.nowMs))
+      if (await exists(name)) return false;
     // The task may have done its work since the first read.
     return awaitsTask(stored, 0) && (await ledger.get(key))?.version === stored.version;
   };
   return {
     async isMissing(id) {
       const stored = await ledger.get(ledgerKeyOf(id));
-      return stored !== undefined && isReadable(stored.record) && awaitsTask(stored, graceMs) && lacksTask(ledgerKeyOf(id), stored);
+      return (
+        stored !== undefined &&
+        isReadable(stored.record) &&
+        awaitsTask(stored, graceMs) &&
+        lacksTask(ledgerKeyOf(id), stored)
+      );
     },
     async sample(nowMs, size) {
       // The first sample begins with what is overdue.
       const pages = samplesAheadMs.map((aheadMs) =>
-        ledger.inState('pending', size, aheadMs === 0 ? undefined : { dueAtMs: nowMs + aheadMs, key: '0' }),
+        ledger.inState(
+          'pending',
+          size,
+          aheadMs === 0 ? undefined : { dueAtMs: nowMs + aheadMs, key: '0' },
+        ),
       );
-      const entries = new Map((await Promise.all(pages)).flat().map((entry) => [entry.key, entry.stored]));
+      const entries = new Map(
+        (await Promise.all(pages)).flat().map((entry) => [entry.key, entry.stored]),
+      );
       const sampled = [...entries].filter(([, { record }]) => isReadable(record));
-      const found = await Promise.all(sampled.map(async ([key, stored]) => ((await lacksTask(key, stored)) ? [stored] : [])));
+      const found = await Promise.all(
+        sampled.map(async ([key, stored]) => ((await lacksTask(key, stored)) ? [stored] : [])),
+      );
       const missing = found.flat().filter((stored) => awaitsTask(stored, graceMs));
       return { lookedFor: sampled.length, missing, tooNew: found.flat().length - missing.length };
     },

@@ -6,9 +6,16 @@ import { delayCountOf } from './attributes.ts';
 import { checkedHead, isText, type Packed } from './payloads.ts';
 
 /** The ledger entry and generation that a task belongs to. */
-export type LedgerRef = { readonly id: string; readonly incarnation: string; readonly generation: number };
+export type LedgerRef = {
+  readonly id: string;
+  readonly incarnation: string;
+  readonly generation: number;
+};
 
-/** What a task carries (**wire**). Tasks outlive deployments by up to 31 days, so every older `v` stays readable. */
+/**
+ * What a task carries (**wire**). Tasks outlive deployments by up to 31 days, so every older `v`
+ * stays readable.
+ */
 export type TaskBody = Packed & {
   readonly v: 1;
   readonly source: string;
@@ -27,45 +34,65 @@ export type TaskBody = Packed & {
   readonly ledgerLocation?: string;
 };
 
-type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'hop'> & { readonly delayCount: string };
+type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'hop'> & {
+  readonly delayCount: string;
+};
 
-/** A redelivery and a publisher's retry get the task that exists already; a message that is delayed again after its release gets a new one. */
+/**
+ * A redelivery and a publisher's retry get the task that exists already; a message that is delayed
+ * again after its release gets a new one.
+ */
 export const taskId = ({ source, key, instruction, delayCount, hop }: TaskIdentity): string =>
   hash(JSON.stringify([source, key, instruction, delayCount, hop]));
 
-/** The consumer name under which the release service deduplicates messages that have no ledger entry. */
+/**
+ * The consumer name under which the release service deduplicates messages that have no ledger
+ * entry.
+ */
 export const releaseConsumer = 'ptk-release';
-export const releaseRecordOf = (id: string): string => documentId(consumerScope(releaseConsumer), hash(id));
+export const releaseRecordOf = (id: string): string =>
+  documentId(consumerScope(releaseConsumer), hash(id));
 
-/** Whether an entry id may be a task id, which is used for messages without an explicit delay id. */
+/**
+ * Whether an entry id may be a task id, which is used for messages without an explicit delay id.
+ */
 export const isTaskId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
 
 /** The task id for a ledger entry, unique per generation and hop. */
-export const ledgerTaskId = ({ incarnation, generation }: Omit<LedgerRef, 'id'>, hop: number): string =>
-  hash(JSON.stringify([incarnation, generation, hop]));
+export const ledgerTaskId = (
+  { incarnation, generation }: Omit<LedgerRef, 'id'>,
+  hop: number,
+): string => hash(JSON.stringify([incarnation, generation, hop]));
 
 const dayMs = 86_400_000;
 /**
- * Longer delays are split into hops. A task expires 31 days after creation (`docs/internals/facts.md` C.4), which leaves 13 days for a
- * paused queue.
+ * Longer delays are split into hops. A task expires 31 days after creation
+ * (`docs/internals/facts.md` C.4), which leaves 13 days for a paused queue.
  */
 export const hopMs = 18 * dayMs;
 /** The hop length of version 0.1.0, whose tasks are named by hop count and may still be waiting. */
 const countedHopMs = 25 * dayMs;
 
 /** When the next task of a chain fires; computed from the one before and never from a clock. */
-export const nextHop = (scheduledForMs: number, dueAtMs: number): number => Math.min(dueAtMs, scheduledForMs + hopMs);
+export const nextHop = (scheduledForMs: number, dueAtMs: number): number =>
+  Math.min(dueAtMs, scheduledForMs + hopMs);
 
 /**
- * The highest possible hop number within one generation after this wait. Each hop now starts a new generation, so only tasks from version
- * 0.1.0 go beyond hop 1.
+ * The highest possible hop number within one generation after this wait. Each hop now starts a new
+ * generation, so only tasks from version 0.1.0 go beyond hop 1.
  */
-export const hopsOf = (fromMs: number, toMs: number): number => Math.max(1, Math.ceil((toMs - fromMs) / countedHopMs));
+export const hopsOf = (fromMs: number, toMs: number): number =>
+  Math.max(1, Math.ceil((toMs - fromMs) / countedHopMs));
 
-/** Picks a queue by rendezvous hashing. Adding a queue moves only its share of the tasks, whereas modulo hashing would move nearly all. */
+/**
+ * Picks a queue by rendezvous hashing. Adding a queue moves only its share of the tasks, whereas
+ * modulo hashing would move nearly all.
+ */
 export function taskQueueOf(identity: string, queues: readonly string[]): string {
   if (queues.length === 1) return queues[0] ?? '';
-  const ranked = queues.map((queue) => [hash(`${queue} ${identity}`), queue] as const).sort(([a], [b]) => (a < b ? 1 : -1));
+  const ranked = queues
+    .map((queue) => [hash(`${queue} ${identity}`), queue] as const)
+    .sort(([a], [b]) => (a < b ? 1 : -1));
   return ranked[0]?.[1] ?? '';
 }
 
@@ -78,7 +105,13 @@ export function createDelayTask(
 ): Promise<void> {
   const delayCount = 'message' in body ? delayCountOf(body.message) : (body.delayCount ?? '0');
   const id = body.ledger ? ledgerTaskId(body.ledger, body.hop) : taskId({ ...body, delayCount });
-  return scheduler.schedule({ queue: taskQueueOf(id, queues), id, scheduledForMs: body.scheduledForMs, body: encodeTask(body), ...named });
+  return scheduler.schedule({
+    queue: taskQueueOf(id, queues),
+    id,
+    scheduledForMs: body.scheduledForMs,
+    body: encodeTask(body),
+    ...named,
+  });
 }
 
 /** Creates the task for the next hop and returns its hop number. */
@@ -95,11 +128,20 @@ export async function createNextHopTask(
 
 export function encodeTask(body: TaskBody): Uint8Array {
   if ('payload' in body) return Buffer.from(JSON.stringify(body));
-  return Buffer.from(JSON.stringify({ ...body, message: { ...body.message, data: Buffer.from(body.message.data).toString('base64') } }));
+  return Buffer.from(
+    JSON.stringify({
+      ...body,
+      message: { ...body.message, data: Buffer.from(body.message.data).toString('base64') },
+    }),
+  );
 }
 
-/** Parses a task body, or returns the error. Invalid JSON is treated like any other malformed task. */
-export function readTask(text: string): { readonly body: TaskBody } | { readonly body?: undefined; readonly error: unknown } {
+/**
+ * Parses a task body, or returns the error. Invalid JSON is treated like any other malformed task.
+ */
+export function readTask(
+  text: string,
+): { readonly body: TaskBody } | { readonly body?: undefined; readonly error: unknown } {
   try {
     return { body: decodeTask(JSON.parse(text)) };
   } catch (error) {
@@ -109,37 +151,64 @@ export function readTask(text: string): { readonly body: TaskBody } | { readonly
 
 /**
  * @param body the parsed JSON of a task
- * @throws MALFORMED_MESSAGE; SERVICE_UNAVAILABLE for a format newer than this code, which a later deployment will read
+ * @throws MALFORMED_MESSAGE; SERVICE_UNAVAILABLE for a format newer than this code, which a later
+ * deployment will read
  */
 export function decodeTask(body: unknown): TaskBody {
   const task = body as Partial<TaskBody & { message: unknown; payload: unknown }> | null;
-  if (typeof task !== 'object' || task === null) throw malformed('the task body is not a JSON object');
+  if (typeof task !== 'object' || task === null)
+    throw malformed('the task body is not a JSON object');
   if (typeof task.v === 'number' && task.v > 1)
-    throw new ToolkitError('SERVICE_UNAVAILABLE', `the task has format ${task.v}; this release service reads format 1`);
+    throw new ToolkitError(
+      'SERVICE_UNAVAILABLE',
+      `the task has format ${task.v}; this release service reads format 1`,
+    );
   const { target, ledger, delayCount, payload } = task;
-  if (task.v !== 1 || !hasFields(task, ['source', 'key', 'instruction'], ['hop', 'dueAtMs', 'scheduledForMs']))
+  if (
+    task.v !== 1 ||
+    !hasFields(task, ['source', 'key', 'instruction'], ['hop', 'dueAtMs', 'scheduledForMs'])
+  )
     throw malformed('the task body lacks a field of format 1');
   for (const [name, value] of Object.entries({ target, delayCount }))
-    if (value !== undefined && !isText(value)) throw malformed(`the ${name} of the task body is not a string`);
+    if (value !== undefined && !isText(value))
+      throw malformed(`the ${name} of the task body is not a string`);
   if (ledger !== undefined && !hasFields(ledger, ['id', 'incarnation'], ['generation']))
     throw malformed('the ledger of the task body lacks id, incarnation or generation');
   if (payload === undefined) return { ...(task as TaskBody), message: decodeMessage(task.message) };
-  if (!hasFields(payload, ['id', 'sha256'], ['bytes'])) throw malformed('the payload of the task body lacks id, bytes or sha256');
+  if (!hasFields(payload, ['id', 'sha256'], ['bytes']))
+    throw malformed('the payload of the task body lacks id, bytes or sha256');
   return task as TaskBody;
 }
 
-function hasFields(value: unknown, texts: readonly string[], wholeNumbers: readonly string[]): boolean {
+function hasFields(
+  value: unknown,
+  texts: readonly string[],
+  wholeNumbers: readonly string[],
+): boolean {
   const fields = Object(value) as Readonly<Record<string, unknown>>;
-  return texts.every((name) => isText(fields[name])) && wholeNumbers.every((name) => Number.isSafeInteger(fields[name]));
+  return (
+    texts.every((name) => isText(fields[name])) &&
+    wholeNumbers.every((name) => Number.isSafeInteger(fields[name]))
+  );
 }
 
 function decodeMessage(encoded: unknown): OutgoingMessage {
-  const { data, ...head } = (encoded ?? {}) as { data?: unknown; attributes?: unknown; orderingKey?: unknown };
+  const { data, ...head } = (encoded ?? {}) as {
+    data?: unknown;
+    attributes?: unknown;
+    orderingKey?: unknown;
+  };
   const bytes = Buffer.from(isText(data) ? data : '', 'base64');
   // `Buffer.from` ignores invalid base64, which would publish a partial message.
-  if (bytes.toString('base64') !== data) throw malformed('the data of the task body is missing or not valid base64');
+  if (bytes.toString('base64') !== data)
+    throw malformed('the data of the task body is missing or not valid base64');
   return { data: bytes, ...checkedHead(head, 'the task body') };
 }
 
-/** What a task calls: `POST /tasks/release` of an App Engine service (the default service if absent), or of a URL, with an OIDC token for that URL. */
-export type ReleaseTarget = { readonly service?: string | undefined } | { readonly url: string; readonly account: string };
+/**
+ * What a task calls: `POST /tasks/release` of an App Engine service (the default service if
+ * absent), or of a URL, with an OIDC token for that URL.
+ */
+export type ReleaseTarget =
+  | { readonly service?: string | undefined }
+  | { readonly url: string; readonly account: string };

@@ -20,18 +20,30 @@ export type TaskMark = {
   readonly id: string;
   readonly entryKey: string;
   readonly attempts: number;
-  /** The publisher's release service, which the task must call. Absent in marks written by 0.2.0. */
+  /**
+   * The publisher's release service, which the task must call. Absent in marks written by 0.2.0.
+   */
   readonly release?: ReleaseTarget;
 };
 
-/** The entry stored under an id, and the store's clock. `isUncommitted`: the reading transaction wrote that entry itself. */
-export type LookedUp = { readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined; readonly isUncommitted?: boolean };
+/**
+ * The entry stored under an id, and the store's clock. `isUncommitted`: the reading transaction
+ * wrote that entry itself.
+ */
+export type LookedUp = {
+  readonly nowMs: number;
+  readonly stored: Stored<DelayRecord> | undefined;
+  readonly isUncommitted?: boolean;
+};
 
 /** Access to the ledger inside the user's transactions. */
 export interface DelayTransactions<Transaction> {
   /** The store's wall clock, by which marks are due. */
   readonly nowMs: () => number;
-  /** Reads the entries in the transaction, its own writes included, in the order of the keys. @throws what the transaction throws, RECORD_UNREADABLE */
+  /**
+   * Reads the entries in the transaction, its own writes included, in the order of the keys.
+   * @throws what the transaction throws, RECORD_UNREADABLE
+   */
   lookWithin(transaction: Transaction, keys: readonly string[]): Promise<readonly LookedUp[]>;
   /** Creates or replaces an entry, and creates a mark for it that is due at `dueAtMs`. */
   setWithin(
@@ -43,12 +55,23 @@ export interface DelayTransactions<Transaction> {
   ): void | PromiseLike<void>;
   /** The marks that are due, earliest first. @throws STORE_UNAVAILABLE */
   marks(nowMs: number, limit: number): Promise<readonly TaskMark[]>;
-  /** Postpones a mark and counts an attempt. @returns false if another caller changed the mark first. @throws STORE_UNAVAILABLE */
+  /**
+   * Postpones a mark and counts an attempt.
+   * @returns false if another caller changed the mark first.
+   * @throws STORE_UNAVAILABLE
+   */
   claim(mark: TaskMark, dueAtMs: number): Promise<boolean>;
   /** Removes a mark, if it exists. @throws STORE_UNAVAILABLE */
   unmark(id: string): Promise<void>;
-  /** Reports the earliest due time at or after `fromMs`, as `StreamStore.watch` does. @returns a function that stops watching */
-  watch(fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
+  /**
+   * Reports the earliest due time at or after `fromMs`, as `StreamStore.watch` does.
+   * @returns a function that stops watching
+   */
+  watch(
+    fromMs: number,
+    onNext: (dueAtMs: number | undefined) => void,
+    onError: (error: unknown) => void,
+  ): () => void;
 }
 
 type DelaysWithinParts<Transaction> = EntryParts & {
@@ -60,36 +83,51 @@ type DelaysWithinParts<Transaction> = EntryParts & {
 /** An entry that was written in a transaction, which may not have committed. */
 export type WrittenEntry = { readonly record: DelayRecord; readonly markId: string };
 
-/** After a transaction of the toolkit's own, the publisher has this long to create the task before other processes try. */
+/**
+ * After a transaction of the toolkit's own, the publisher has this long to create the task before
+ * other processes try.
+ */
 const ownMs = 5_000;
 
-/** Creates the task of an entry if it is pending, and removes its mark. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
+/**
+ * Creates the task of an entry if it is pending, and removes its mark.
+ * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
+ */
 export async function createMarkedTask(
-  parts: Pick<EntryParts, 'scheduler' | 'publisher' | 'log'> & { readonly transactions: Pick<DelayTransactions<unknown>, 'unmark'> },
+  parts: Pick<EntryParts, 'scheduler' | 'publisher' | 'log'> & {
+    readonly transactions: Pick<DelayTransactions<unknown>, 'unmark'>;
+  },
   record: DelayRecord,
   markId: string,
 ): Promise<void> {
   const { scheduler, transactions } = parts;
   // Protection: a mark is deleted only after its task exists.
   if (record.state === 'pending') await createEntryTask(scheduler, record);
-  // A process that cancelled or replaced the message may have crashed before it published the tombstone for the sequence number.
+  // A process that cancelled or replaced the message may have crashed before it published the
+  // tombstone for the sequence number.
   await publishPendingTombstones(parts, record.owed);
   await transactions.unmark(markId);
 }
 
 /**
- * Delays messages inside the user's transactions. The entry commits with the user's data and can be cancelled from then on. Its task cannot be
- * created before the commit, so a mark commits too, and any process may create the task (`missing-tasks.ts`).
+ * Delays messages inside the user's transactions. The entry commits with the user's data and can be
+ * cancelled from then on. Its task cannot be created before the commit, so a mark commits too, and
+ * any process may create the task (`missing-tasks.ts`).
  */
 export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transaction>) {
   const { system, log, storeTimeoutMs } = given;
   const { clock } = withStoreClock(given.transactions, system);
   const transactions = withStoreTimeouts(given.transactions, clock, storeTimeoutMs);
-  const parts = { ...given, payloads: given.payloads && timedPayloads(given.payloads, system, storeTimeoutMs) };
+  const parts = {
+    ...given,
+    payloads: given.payloads && timedPayloads(given.payloads, system, storeTimeoutMs),
+  };
 
   return {
     look: (transaction: Transaction, ids: readonly string[]): Promise<readonly LookedUp[]> =>
-      ids.length === 0 ? Promise.resolve([]) : given.transactions.lookWithin(transaction, ids.map(ledgerKeyOf)),
+      ids.length === 0
+        ? Promise.resolve([])
+        : given.transactions.lookWithin(transaction, ids.map(ledgerKeyOf)),
 
     /**
      * Writes the requested entry, replacing any earlier entry of its id.
@@ -102,22 +140,45 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
       request: Omit<DelayRequest, 'instr' | 'recurrence'>,
       isOwn: boolean,
     ): Promise<WrittenEntry> {
-      const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content: contentOf(request.message) };
-      const decision = decideSchedule(stored, await requestedEntryOf(parts, { ...request, instr, recurrence: null }, nowMs));
-      // A tombstone for what this transaction replaced must wait for the commit: after a rollback that message is still due.
-      const record = isUncommitted ? decision.record : await flushOlderTombstones(parts, decision.record, stored?.record);
+      const instr = {
+        publishTimeMs: nowMs,
+        messageId: '',
+        key: system.randomId(),
+        content: contentOf(request.message),
+      };
+      const decision = decideSchedule(
+        stored,
+        await requestedEntryOf(parts, { ...request, instr, recurrence: null }, nowMs),
+      );
+      // A tombstone for what this transaction replaced must wait for the commit: after a rollback
+      // that message is still due.
+      const record = isUncommitted
+        ? decision.record
+        : await flushOlderTombstones(parts, decision.record, stored?.record);
       const markId = system.randomId();
-      await given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0), given.release);
+      await given.transactions.setWithin(
+        transaction,
+        record,
+        markId,
+        nowMs + (isOwn ? ownMs : 0),
+        given.release,
+      );
       return { record, markId };
     },
 
-    /** Never throws: after a failure the mark stays, for this process or another. @returns whether the task exists */
+    /**
+     * Never throws: after a failure the mark stays, for this process or another.
+     * @returns whether the task exists
+     */
     async makeTask({ record, markId }: WrittenEntry): Promise<boolean> {
       try {
         await createMarkedTask({ ...parts, transactions }, record, markId);
         return true;
       } catch (error) {
-        log.warn({ delayId: record.id, reason: textOf(error) }, 'could not create the task of a delayed message; it will be retried');
+        log.warn(
+          { delayId: record.id, reason: textOf(error) },
+          'could not create the task of a delayed message; it will be retried',
+        );
         return false;
       }
     },

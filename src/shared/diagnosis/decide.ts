@@ -7,14 +7,27 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../dedup/retrying.ts';
 import { becameDeadLetter } from '../delay/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
-import { isAwaitingRedelivery, restOfWaitMs, retryBackOffMs, streamLeaseRemainingMs, triedMs } from '../fifo/decide.ts';
+import {
+  isAwaitingRedelivery,
+  restOfWaitMs,
+  retryBackOffMs,
+  streamLeaseRemainingMs,
+  triedMs,
+} from '../fifo/decide.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { DelayRow } from '../store/inspection.ts';
 import { described, type Finding } from './describe.ts';
-import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, StreamFacts } from './facts.ts';
+import type {
+  DelayFacts,
+  EntryFacts,
+  Facts,
+  LetterFacts,
+  MessageFacts,
+  StreamFacts,
+} from './facts.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;
@@ -22,37 +35,66 @@ export const graceMs = 60_000;
 const sweepLateMs = 120_000;
 /** Without a stream a run holds up no other message, so it may take longer than the gap timeout. */
 const longRunMs = 600_000;
-/** A missing message is given up for lost after this many gap timeouts: by default, longer than any back-off of Pub/Sub. */
+/**
+ * A missing message is given up for lost after this many gap timeouts: by default, longer than any
+ * back-off of Pub/Sub.
+ */
 const gapTimeoutsUntilLost = 3;
 
-/** Says why a message, a stream or a queue is waiting, and which action is safe. Every tool takes its judgement from here. */
+/**
+ * Says why a message, a stream or a queue is waiting, and which action is safe. Every tool takes
+ * its judgement from here.
+ */
 export function diagnose(facts: Facts): Diagnosis {
   if (facts.of === 'stream') return described(ofStream(facts));
   if (facts.of === 'message') return described(ofMessage(facts));
-  return described(ofQueue(facts.queue, facts.state) ?? { cause: 'running', level: 'ok', queue: facts.queue, queueState: 'running' });
+  return described(
+    ofQueue(facts.queue, facts.state) ?? {
+      cause: 'running',
+      level: 'ok',
+      queue: facts.queue,
+      queueState: 'running',
+    },
+  );
 }
 
 /** Whether a delayed message has yet to be published. */
-export const isWaiting = ({ state }: Pick<DelayRow, 'state'>): boolean => state === 'pending' || state === 'releasing';
+export const isWaiting = ({ state }: Pick<DelayRow, 'state'>): boolean =>
+  state === 'pending' || state === 'releasing';
 
-/** The sequence number that a consumer handles next. A consumer that starts at the first message that it sees has no cursor until it has waited for more. */
-export function nextOf({ cursor, counter, lowest, limits }: StreamFacts): Pick<Parked, 'epoch' | 'seq'> {
+/**
+ * The sequence number that a consumer handles next. A consumer that starts at the first message
+ * that it sees has no cursor until it has waited for more.
+ */
+export function nextOf({
+  cursor,
+  counter,
+  lowest,
+  limits,
+}: StreamFacts): Pick<Parked, 'epoch' | 'seq'> {
   if (cursor) return { epoch: cursor.record.epoch, seq: cursor.record.last + 1 };
   if (lowest?.reason === 'start') return { epoch: lowest.epoch, seq: lowest.seq };
-  return { epoch: lowest?.epoch ?? counter?.epoch ?? 0, seq: Math.min(limits.startAt, lowest?.seq ?? Number.POSITIVE_INFINITY) };
+  return {
+    epoch: lowest?.epoch ?? counter?.epoch ?? 0,
+    seq: Math.min(limits.startAt, lowest?.seq ?? Number.POSITIVE_INFINITY),
+  };
 }
 
 /** Whether a consumer has passed a sequence number, and how. */
 export function passedBy(cursor: Cursor, place: SequenceRef): 'done' | 'skipped' | undefined {
   const { epoch, last, start, skipped, prevEpoch, prevLast } = cursor;
-  if (place.epoch === prevEpoch && place.epoch < epoch) return place.sequence <= prevLast ? 'done' : 'skipped';
+  if (place.epoch === prevEpoch && place.epoch < epoch)
+    return place.sequence <= prevLast ? 'done' : 'skipped';
   if (place.epoch !== epoch || place.sequence > last) return undefined;
   return place.sequence < start || skipped.includes(place.sequence) ? 'skipped' : 'done';
 }
 
 const levelIf = (isProblem: boolean): Finding['level'] => (isProblem ? 'problem' : 'waiting');
 
-/** A crash records no error, and each takeover starts a fresh lease, so no single attempt of a crash loop looks overdue. */
+/**
+ * A crash records no error, and each takeover starts a fresh lease, so no single attempt of a crash
+ * loop looks overdue.
+ */
 const isCrashLoop = ({ cursor, limits }: StreamFacts, { cause }: Finding): boolean =>
   (cause === 'running' || cause === 'process-died') &&
   cursor !== undefined &&
@@ -64,16 +106,31 @@ function ofStream(facts: StreamFacts): Finding {
   const { epoch, seq } = nextOf(facts);
   const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
   const begun = cursor && ofCursor(facts, cursor, head);
-  if (begun) return { sequence: seq, epoch, ...begun, ...(isCrashLoop(facts, begun) && { level: 'problem' }) };
+  if (begun)
+    return {
+      sequence: seq,
+      epoch,
+      ...begun,
+      ...(isCrashLoop(facts, begun) && { level: 'problem' }),
+    };
   if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
   const isAssigned = lowest !== undefined || (counter?.epoch === epoch && counter.next > seq);
   if (cursor && !isAssigned) return { cause: 'done', level: 'ok', isStream: true };
   const absent = ofAbsentHead(facts, seq);
-  return absent ? { sequence: seq, epoch, ...absent } : { cause: 'unknown', level: 'ok', isStream: true };
+  return absent
+    ? { sequence: seq, epoch, ...absent }
+    : { cause: 'unknown', level: 'ok', isStream: true };
 }
 
-/** The next message has been delivered, or the stream is stopped. A run that holds the stream counts first. */
-function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts['lowest']): Finding | undefined {
+/**
+ * The next message has been delivered, or the stream is stopped. A run that holds the stream counts
+ * first.
+ */
+function ofCursor(
+  facts: StreamFacts,
+  cursor: Stored<Cursor>,
+  head: StreamFacts['lowest'],
+): Finding | undefined {
   const { run, limits, nowMs } = facts;
   const { blocked, attempts, last, runId, leaseMs, started } = cursor.record;
   const tried = cursor.record.tried?.seq === last + 1 ? cursor.record.tried : undefined;
@@ -81,34 +138,77 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   // Protection: a diagnosis detects a run that holds its stream.
   if (streamLeaseRemainingMs(cursor) > 0) {
     // Earlier versions do not record when a later attempt began.
-    const sinceMs = (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) || cursor.writtenAtMs;
+    const sinceMs =
+      (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) ||
+      cursor.writtenAtMs;
     return ofLiveRun(
-      { sinceMs, attempts: attempts + 1, failure: attempts > 0 ? failure : undefined, process: run?.record.process },
+      {
+        sinceMs,
+        attempts: attempts + 1,
+        failure: attempts > 0 ? failure : undefined,
+        process: run?.record.process,
+      },
       nowMs - sinceMs >= limits.gapTimeoutMs,
     );
   }
   if (blocked?.lane !== undefined) {
     const { seq: sequence, sinceMs, lane, failure } = blocked;
-    return { cause: 'diverted', level: 'problem', action: 'retry', sequence, sinceMs, lane, failure };
+    return {
+      cause: 'diverted',
+      level: 'problem',
+      action: 'retry',
+      sequence,
+      sinceMs,
+      lane,
+      failure,
+    };
   }
   if (blocked?.reason === 'attempts') {
     const how = { sinceMs: blocked.sinceMs, attempts, failure: blocked.failure ?? failure };
-    return { cause: 'attempts-exhausted', level: 'problem', action: 'retry', otherActions: ['skip'], ...how };
+    return {
+      cause: 'attempts-exhausted',
+      level: 'problem',
+      action: 'retry',
+      otherActions: ['skip'],
+      ...how,
+    };
   }
   const restMs = restOfWaitMs(cursor);
-  const isRetried = restMs !== undefined || isAwaitingRedelivery(cursor.record, head ? 0 : nowMs - cursor.writtenAtMs);
+  const isRetried =
+    restMs !== undefined ||
+    isAwaitingRedelivery(cursor.record, head ? 0 : nowMs - cursor.writtenAtMs);
   if (blocked && !head && !isRetried)
-    return { cause: 'new-epoch', level: 'problem', action: 'reset', sequence: blocked.seq, epoch: blocked.epoch, sinceMs: blocked.sinceMs };
+    return {
+      cause: 'new-epoch',
+      level: 'problem',
+      action: 'reset',
+      sequence: blocked.seq,
+      epoch: blocked.epoch,
+      sinceMs: blocked.sinceMs,
+    };
   // Only a parked message can be run by a command; any other is still with Pub/Sub.
   const action = head && 'retry';
   if (runId !== '' && started > last && isRetried)
     return { ...ofDeadRun(cursor.writtenAtMs + leaseMs, nowMs), attempts: attempts + 1, action };
   if (!isRetried || (attempts === 0 && restMs === undefined)) return undefined;
-  const dueAtMs = Math.ceil(restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs);
-  const isStalled = nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
+  const dueAtMs = Math.ceil(
+    restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs,
+  );
+  const isStalled =
+    nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
   // A last attempt is not counted if its dead letter could not be published.
   const failures = Math.max(attempts, tried?.failure ? 1 : 0);
-  return ofRetry({ attempts: failures, failure, dueAtMs, isStalled, action, sinceMs: tried?.sinceMs ?? cursor.writtenAtMs }, failures > 0);
+  return ofRetry(
+    {
+      attempts: failures,
+      failure,
+      dueAtMs,
+      isStalled,
+      action,
+      sinceMs: tried?.sinceMs ?? cursor.writtenAtMs,
+    },
+    failures > 0,
+  );
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */
@@ -126,41 +226,84 @@ const ofDeadRun = (leaseEndedAtMs: number, nowMs: number): Finding => ({
 const ofRetry = (retry: Partial<Finding>, hasFailed: boolean): Finding =>
   hasFailed
     ? { ...retry, cause: 'handler-failed', level: 'problem' }
-    : { ...retry, cause: 'retry-requested', level: levelIf(retry.isStalled === true), failure: undefined };
+    : {
+        ...retry,
+        cause: 'retry-requested',
+        level: levelIf(retry.isStalled === true),
+        failure: undefined,
+      };
 
-function ofParkedHead({ parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts['lowest']>, nowMs: number): Finding {
+function ofParkedHead(
+  { parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts['lowest']>,
+  nowMs: number,
+): Finding {
   const isSwept = nowMs - dueAtMs < sweepLateMs;
-  return { cause: isSwept ? 'parked' : 'not-swept', level: levelIf(!isSwept), action: 'retry', sinceMs, dueAtMs };
+  return {
+    cause: isSwept ? 'parked' : 'not-swept',
+    level: levelIf(!isSwept),
+    action: 'retry',
+    sinceMs,
+    dueAtMs,
+  };
 }
 
-/** The next message has a sequence number, and has not been delivered. @returns `undefined` if the stream may be another consumer's */
+/**
+ * The next message has a sequence number, and has not been delivered.
+ * @returns `undefined` if the stream may be another consumer's
+ */
 function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
-  const { cursor, lowest, entry, delay, letter, resentAtMs = 0, isDelayUnknown, limits, nowMs } = facts;
+  const {
+    cursor,
+    lowest,
+    entry,
+    delay,
+    letter,
+    resentAtMs = 0,
+    isDelayUnknown,
+    limits,
+    nowMs,
+  } = facts;
   if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
   const skip = { action: 'skip' } as const;
   const early = ofPublisher(facts);
   if (early?.cause === 'refused-by-topic') return { ...early, ...((cursor || lowest) && skip) };
   if (early && early.cause !== 'cancelled' && early.cause !== 'dead-letter') return early;
   if (!cursor && !lowest) return undefined;
-  const sentAtMs = Math.max(entry?.writtenAtMs ?? 0, delay?.writtenAtMs ?? 0, (!delay && entry && delayEndOf(entry)) || 0, resentAtMs);
+  const sentAtMs = Math.max(
+    entry?.writtenAtMs ?? 0,
+    delay?.writtenAtMs ?? 0,
+    (!delay && entry && delayEndOf(entry)) || 0,
+    resentAtMs,
+  );
   // Only the arrival of a later message distinguishes a lost message from a backlog.
-  if (!lowest) return { cause: 'undelivered', level: 'waiting', sinceMs: Math.max(sentAtMs, cursor?.writtenAtMs ?? 0) };
+  if (!lowest)
+    return {
+      cause: 'undelivered',
+      level: 'waiting',
+      sinceMs: Math.max(sentAtMs, cursor?.writtenAtMs ?? 0),
+    };
   const waitedMs = Math.min(missingMs(cursor, nowMs - lowest.parkedAtMs), nowMs - sentAtMs);
   const sinceMs = nowMs - waitedMs;
   // While the consumer does not run, its messages wait in Pub/Sub.
-  if (nowMs - lowest.dueAtMs >= sweepLateMs) return { cause: 'not-swept', level: 'problem', sinceMs, dueAtMs: lowest.dueAtMs };
+  if (nowMs - lowest.dueAtMs >= sweepLateMs)
+    return { cause: 'not-swept', level: 'problem', sinceMs, dueAtMs: lowest.dueAtMs };
   if (waitedMs < limits.gapTimeoutMs) return { cause: 'undelivered', level: 'waiting', sinceMs };
   if (early) return { ...early, level: 'problem', sinceMs, ...skip };
-  const wasDelivered = cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
+  const wasDelivered =
+    cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
   const isRepublished = entry?.keepBody === true;
   const mayBeDelayed = isDelayUnknown || isForwarded(facts);
   // Protection: skip is not offered for a late message.
-  const isLost = !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
+  const isLost =
+    !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
   return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed, ...(isLost && skip) };
 }
 
-/** Whether the next message was published to another topic than its consumer's. A delay function between the two may hold it without a trace. */
+/**
+ * Whether the next message was published to another topic than its consumer's. A delay function
+ * between the two may hold it without a trace.
+ */
 function isForwarded({ entry, counter, consumerTopics = [] }: StreamFacts): boolean {
   const topic = entry?.topic ?? counter?.topic;
   if (!topic || consumerTopics.length === 0) return false;
@@ -175,58 +318,116 @@ function ofMessage(facts: MessageFacts): Finding {
   const isNext = next !== undefined && next.epoch === place?.epoch && next.seq === place.sequence;
   const isDead = run !== undefined && isGivenUp(run.record);
   const isRunning = run?.record.state === 'running' && !isDead;
-  if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning)) return ofLetter(letter, nowMs);
+  if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning))
+    return ofLetter(letter, nowMs);
   if (run?.record.state === 'done') return { cause: 'done', level: 'ok' };
   if (stream && isNext) {
     const finding = ofStream(stream);
     if (finding.sequence === next.seq && finding.epoch === next.epoch) return finding;
   }
-  if (run && isRunning && (!passed || letter || run.writtenAtMs + run.record.leaseMs > run.nowMs)) return ofRun(run);
+  if (run && isRunning && (!passed || letter || run.writtenAtMs + run.record.leaseMs > run.nowMs))
+    return ofRun(run);
   if (letter && (isDead || passed || !run)) return { cause: 'discarded', level: 'ok' };
   if (run && (passed === 'done' ? isDead || run.record.state === 'failed' : isDead && !parked))
-    return { cause: 'dead-letter', level: 'problem', attempts: run.record.attempts, failure: lastFailureOf(run.record) };
+    return {
+      cause: 'dead-letter',
+      level: 'problem',
+      attempts: run.record.attempts,
+      failure: lastFailureOf(run.record),
+    };
   if (passed) return { cause: passed, level: 'ok' };
   const behind = stream && !isNext ? diagnose(stream) : undefined;
-  if (parked) return { cause: 'parked', level: levelIf(behind?.level === 'problem'), sinceMs: parked.parkedAtMs, behind };
+  if (parked)
+    return {
+      cause: 'parked',
+      level: levelIf(behind?.level === 'problem'),
+      sinceMs: parked.parkedAtMs,
+      behind,
+    };
   if (run) return ofRun(run);
   if (facts.overdue) {
     const { failures: attempts, dueAtMs } = facts.overdue;
     return ofRetry({ attempts, dueAtMs, sinceMs: dueAtMs, isStalled: true }, attempts > 0);
   }
-  return ofPublisher(facts) ?? { cause: 'undelivered', level: 'waiting', sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs };
+  return (
+    ofPublisher(facts) ?? {
+      cause: 'undelivered',
+      level: 'waiting',
+      sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs,
+    }
+  );
 }
 
 function ofRun(run: Stored<DedupRecord>): Finding {
   const { record, writtenAtMs, nowMs } = run;
-  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs, process: processName } = record;
+  const {
+    state,
+    attempts,
+    leaseMs,
+    firstSeenAtMs,
+    startedAtMs: sinceMs = firstSeenAtMs,
+    process: processName,
+  } = record;
   const failure = lastFailureOf(record);
   if (state === 'running') {
-    if (writtenAtMs + leaseMs <= nowMs) return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
+    if (writtenAtMs + leaseMs <= nowMs)
+      return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
     // Version 0.2.0 does not record when a later attempt began.
     const isDated = attempts <= 1 || record.startedAtMs !== undefined;
-    return ofLiveRun({ sinceMs, attempts, failure, process: processName }, nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs);
+    return ofLiveRun(
+      { sinceMs, attempts, failure, process: processName },
+      nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs,
+    );
   }
   const dueAtMs = retryAtOf(run);
   const isStalled = nowMs - (dueAtMs ?? writtenAtMs) >= redeliveryMs;
   const action = retryNowRefusalOf(run) ? undefined : 'retry';
-  return ofRetry({ attempts, failure, dueAtMs, isStalled, sinceMs: firstSeenAtMs, action }, failure !== undefined);
+  return ofRetry(
+    { attempts, failure, dueAtMs, isStalled, sinceMs: firstSeenAtMs, action },
+    failure !== undefined,
+  );
 }
 
-function ofLetter({ id, state, reason, attempts, failure, deadAtMs, dueAtMs }: LetterFacts, nowMs: number): Finding {
-  const about = { deadLetter: { id, reason }, attempts, failure: failure ?? undefined, sinceMs: deadAtMs };
+function ofLetter(
+  { id, state, reason, attempts, failure, deadAtMs, dueAtMs }: LetterFacts,
+  nowMs: number,
+): Finding {
+  const about = {
+    deadLetter: { id, reason },
+    attempts,
+    failure: failure ?? undefined,
+    sinceMs: deadAtMs,
+  };
   if (state === 'retrying') {
     // A push service may run it only with its next tick.
     const isStalled = dueAtMs !== undefined && nowMs - dueAtMs >= sweepLateMs;
-    return { ...about, cause: 'retry-requested', level: levelIf(isStalled), isStalled, ...(isStalled && { dueAtMs }) };
+    return {
+      ...about,
+      cause: 'retry-requested',
+      level: levelIf(isStalled),
+      isStalled,
+      ...(isStalled && { dueAtMs }),
+    };
   }
-  // A retry runs the second of two messages with one key. Whether that is right is for a person to judge.
-  return { ...about, cause: 'dead-letter', level: 'problem', action: reason === 'conflict' ? undefined : 'retry' };
+  // A retry runs the second of two messages with one key. Whether that is right is for a person to
+  // judge.
+  return {
+    ...about,
+    cause: 'dead-letter',
+    level: 'problem',
+    action: reason === 'conflict' ? undefined : 'retry',
+  };
 }
 
 /** @returns `undefined` once the message has been published to its topic */
-function ofPublisher({ entry, delay, nowMs }: Pick<MessageFacts, 'entry' | 'delay' | 'nowMs'>): Finding | undefined {
+function ofPublisher({
+  entry,
+  delay,
+  nowMs,
+}: Pick<MessageFacts, 'entry' | 'delay' | 'nowMs'>): Finding | undefined {
   if (delay?.state === 'cancelled') return { cause: 'cancelled', level: 'ok' };
-  if (delay && becameDeadLetter(delay)) return { cause: 'dead-letter', level: 'problem', sinceMs: delay.writtenAtMs };
+  if (delay && becameDeadLetter(delay))
+    return { cause: 'dead-letter', level: 'problem', sinceMs: delay.writtenAtMs };
   if (delay && isWaiting(delay)) return ofDelay(delay, nowMs);
   return entry && ofEntry(entry, delay !== undefined, nowMs);
 }
@@ -236,14 +437,27 @@ function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding
   if (state === 'dead') return { cause: 'refused-by-topic', level: 'problem', sinceMs };
   if (state === 'pending') {
     const level = levelIf(attempts > 0 || nowMs - dueAtMs >= graceMs);
-    return { cause: 'unpublished', level, sinceMs, dueAtMs, attempts, action: dueAtMs <= nowMs ? 'relay' : undefined };
+    return {
+      cause: 'unpublished',
+      level,
+      sinceMs,
+      dueAtMs,
+      attempts,
+      action: dueAtMs <= nowMs ? 'relay' : undefined,
+    };
   }
-  // The message has no delay id, a delay service keeps its ledger elsewhere, or the index that finds the message is missing.
+  // The message has no delay id, a delay service keeps its ledger elsewhere, or the index that
+  // finds the message is missing.
   const delayEndMs = isReleased ? undefined : delayEndOf(entry);
-  return delayEndMs !== undefined && delayEndMs > nowMs ? { cause: 'not-due', level: 'waiting', dueAtMs: delayEndMs } : undefined;
+  return delayEndMs !== undefined && delayEndMs > nowMs
+    ? { cause: 'not-due', level: 'waiting', dueAtMs: delayEndMs }
+    : undefined;
 }
 
-/** The due time that a published message was given: by its publisher, or in its attributes for the delay function. */
+/**
+ * The due time that a published message was given: by its publisher, or in its attributes for the
+ * delay function.
+ */
 function delayEndOf({ dueAtMs, attributes = {}, writtenAtMs }: EntryFacts): number | undefined {
   try {
     return dueAtMs ?? dueOf({ attributes, publishTimeMs: Math.floor(writtenAtMs) })?.dueAtMs;
@@ -254,19 +468,41 @@ function delayEndOf({ dueAtMs, attributes = {}, writtenAtMs }: EntryFacts): numb
 }
 
 function ofDelay(delay: DelayFacts, nowMs: number): Finding {
-  const { id, generation, state, dueAtMs, queue, queueState = 'running', isTaskMissing, failure } = delay;
+  const {
+    id,
+    generation,
+    state,
+    dueAtMs,
+    queue,
+    queueState = 'running',
+    isTaskMissing,
+    failure,
+  } = delay;
   const about = { dueAtMs, queue, delay: { id, generation } };
   const stopped = ofQueue(queue, queueState);
   if (stopped) return { ...about, ...stopped };
   if (isTaskMissing) return { ...about, cause: 'queue-purged', level: 'problem', action: 'repair' };
-  const late = { ...about, level: 'problem', sinceMs: dueAtMs, action: isStoredQueue(queue) ? 'relay' : undefined } as const;
+  const late = {
+    ...about,
+    level: 'problem',
+    sinceMs: dueAtMs,
+    action: isStoredQueue(queue) ? 'relay' : undefined,
+  } as const;
   if (failure && dueAtMs <= nowMs) return { ...late, cause: 'release-failed', failure };
   if (nowMs - dueAtMs >= graceMs) return { ...late, cause: 'overdue' };
   // The ledger is updated after the publish, so the message may already be in its topic.
-  if (dueAtMs <= nowMs || (state === 'releasing' && !failure)) return { ...about, cause: 'releasing', level: 'waiting' };
+  if (dueAtMs <= nowMs || (state === 'releasing' && !failure))
+    return { ...about, cause: 'releasing', level: 'waiting' };
   // Publishing early is a decision, and not a remedy.
-  return { ...about, cause: 'not-due', level: 'waiting', otherActions: state === 'pending' ? ['release'] : [] };
+  return {
+    ...about,
+    cause: 'not-due',
+    level: 'waiting',
+    otherActions: state === 'pending' ? ['release'] : [],
+  };
 }
 
 const ofQueue = (queue: string, queueState: QueueState): Finding | undefined =>
-  queueState === 'running' ? undefined : { cause: 'queue-stopped', level: 'problem', action: 'resume-queue', queue, queueState };
+  queueState === 'running'
+    ? undefined
+    : { cause: 'queue-stopped', level: 'problem', action: 'resume-queue', queue, queueState };

@@ -4,7 +4,9 @@ import { shortName } from '../core/names.ts';
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
 
 /** The result of the diagnosis rules. The additional fields affect only the wording. */
-export type Finding = Pick<Diagnosis, 'cause' | 'level'> & { readonly [Name in keyof Decided]?: Decided[Name] | undefined } & {
+export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
+  readonly [Name in keyof Decided]?: Decided[Name] | undefined;
+} & {
   readonly isStream?: boolean;
   /** The next attempt is long overdue. */
   readonly isStalled?: boolean;
@@ -14,11 +16,17 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & { readonly [Name in k
   readonly lane?: string;
 };
 
-/** Adds the state and the words. They do not depend on the time of reading, so every tool prints the same ones. */
+/**
+ * Adds the state and the words. They do not depend on the time of reading, so every tool prints the
+ * same ones.
+ */
 export function described(finding: Finding): Diagnosis {
   const { isStream, isStalled, isRepublished, mayBeDelayed, lane, ...decided } = finding;
-  const subject = finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
-  const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) => (text ? [printable(text)] : []));
+  const subject =
+    finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
+  const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) =>
+    text ? [printable(text)] : [],
+  );
   const members = Object.entries(decided).filter(([, value]) => value !== undefined);
   return {
     state: stateOfCause[finding.cause],
@@ -32,23 +40,38 @@ export function described(finding: Finding): Diagnosis {
 const printable = (text: string): string => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '\ufffd');
 const times = (count = 0): string => (count === 1 ? 'once' : `${count} times`);
 /** A manually edited timestamp may not be a valid date. */
-const instant = (atMs = Number.NaN): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
+const instant = (atMs = Number.NaN): string =>
+  new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
-const stalled = 'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
+const stalled =
+  'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
 const skipping = ({ action, mayBeDelayed }: Finding) =>
   mayBeDelayed
     ? 'It may be a delayed message, so skip is not offered: look for it with delay list, and force a skip only if you know that it is lost.'
-    : action === 'skip' && 'Skip it to let the stream continue. If it still arrives, it becomes a dead letter.';
+    : action === 'skip' &&
+      'Skip it to let the stream continue. If it still arrives, it becomes a dead letter.';
 
 /** The summary, then the sentences of the advice. */
-const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => readonly (string | false | undefined)[]>> = {
-  unknown: () => ['This consumer has seen no message of this stream.', 'Check the names of the stream and the consumer.'],
-  done: ({ isStream }) => [isStream ? 'Every message of the stream is done.' : 'The message is done.'],
+const texts: Readonly<
+  Record<Cause, (finding: Finding, subject: string) => readonly (string | false | undefined)[]>
+> = {
+  unknown: () => [
+    'This consumer has seen no message of this stream.',
+    'Check the names of the stream and the consumer.',
+  ],
+  done: ({ isStream }) => [
+    isStream ? 'Every message of the stream is done.' : 'The message is done.',
+  ],
   skipped: () => ['The message was skipped, or is older than this consumer’s start in the stream.'],
-  cancelled: (finding, subject) => [`${subject} was delayed and then cancelled.`, skipping(finding)],
+  cancelled: (finding, subject) => [
+    `${subject} was delayed and then cancelled.`,
+    skipping(finding),
+  ],
   discarded: () => ['The message was a dead letter, and was discarded or sent again.'],
   running: ({ queue, attempts = 1 }, subject) =>
-    queue ? [`Queue ${shortName(queue)} is running.`] : [`${subject} is running${attempts > 1 ? ` (attempt ${attempts})` : ''}.`],
+    queue
+      ? [`Queue ${shortName(queue)} is running.`]
+      : [`${subject} is running${attempts > 1 ? ` (attempt ${attempts})` : ''}.`],
   'handler-hung': ({ process: processName }, subject) => [
     `${subject} is still running, and its handler may be hung.`,
     `Its process renews the lease, so no other process can run it. If the handler is hung, restart ${processName ?? 'that process'}: the message is then redelivered.`,
@@ -59,7 +82,9 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
   ],
   'handler-failed': ({ attempts, isStalled, action }, subject) => [
     `${subject} failed ${times(attempts)} and is being retried.`,
-    isStalled ? stalled : `Fix the cause; it is retried automatically${action ? ', or you can retry it now' : ''}.`,
+    isStalled
+      ? stalled
+      : `Fix the cause; it is retried automatically${action ? ', or you can retry it now' : ''}.`,
   ],
   'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
     if (!deadLetter)
@@ -90,7 +115,9 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
     'Wait until the last messages of the old counter are handled, then reset the stream. Old messages that arrive later become dead letters.',
   ],
   'not-due': ({ dueAtMs }, subject) => [`${subject} is delayed until ${instant(dueAtMs)}.`],
-  releasing: ({ dueAtMs }, subject) => [`${subject} is being released. Its due time is ${instant(dueAtMs)}.`],
+  releasing: ({ dueAtMs }, subject) => [
+    `${subject} is being released. Its due time is ${instant(dueAtMs)}.`,
+  ],
   overdue: ({ action }, subject) => [
     `${subject} is delayed and overdue.`,
     action
@@ -103,7 +130,9 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
   ],
   'queue-stopped': ({ queue, queueState }) => [
     `Queue ${shortName(queue)} is ${queueState}, so its delayed messages are not published.`,
-    queueState === 'missing' ? 'Create the queue, then repair the delayed messages.' : 'Resume the queue.',
+    queueState === 'missing'
+      ? 'Create the queue, then repair the delayed messages.'
+      : 'Resume the queue.',
   ],
   'queue-purged': (_, subject) => [
     `${subject} is delayed and has no task, so it would never be published.`,
@@ -111,13 +140,23 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
   ],
   unpublished: ({ attempts = 0, level }, subject) => [
     `${subject} is pending in the outbox.`,
-    attempts > 0 && `Publishing it failed ${times(attempts)}: check that its topic exists and that the service may publish to it.`,
-    attempts === 0 && (level === 'problem' ? 'No relay has published it. One pass of the relay does.' : 'A relay publishes it shortly.'),
+    attempts > 0 &&
+      `Publishing it failed ${times(attempts)}: check that its topic exists and that the service may publish to it.`,
+    attempts === 0 &&
+      (level === 'problem'
+        ? 'No relay has published it. One pass of the relay does.'
+        : 'A relay publishes it shortly.'),
   ],
-  undelivered: (_, subject) => [`${subject} has not been delivered yet.`, 'It may be in the backlog of the subscription.'],
+  undelivered: (_, subject) => [
+    `${subject} has not been delivered yet.`,
+    'It may be in the backlog of the subscription.',
+  ],
   parked: ({ sequence, behind }, subject) =>
     sequence === undefined
-      ? [`The message is parked until ${behind?.sequence ? `sequence number ${behind.sequence} is done` : 'its turn'}.`, behind?.summary]
+      ? [
+          `The message is parked until ${behind?.sequence ? `sequence number ${behind.sequence} is done` : 'its turn'}.`,
+          behind?.summary,
+        ]
       : [`${subject} is parked, and runs with the next sweep.`],
   'not-swept': (_, subject) => [
     `${subject} is next, and no sweep has checked the stream.`,
@@ -125,7 +164,9 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
   ],
   'not-delivered': (finding, subject) => [
     `${subject} was published and has not been delivered, although later messages have.`,
-    finding.isRepublished ? 'A sweep publishes it again.' : 'Check the backlog of the subscription and its dead-letter topic.',
+    finding.isRepublished
+      ? 'A sweep publishes it again.'
+      : 'Check the backlog of the subscription and its dead-letter topic.',
     skipping(finding),
   ],
   'never-published': (finding, subject) => [
@@ -144,7 +185,8 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
     finding.deadLetter?.reason === 'conflict'
       ? 'A second message with this key and different content is a dead letter (conflict).'
       : `${subject} is a dead letter${finding.deadLetter ? ` (${finding.deadLetter.reason})` : ''}, and is not retried automatically.`,
-    finding.deadLetter?.reason === 'conflict' && 'Compare the two messages, then run the second one too or discard it.',
+    finding.deadLetter?.reason === 'conflict' &&
+      'Compare the two messages, then run the second one too or discard it.',
     finding.action === 'retry' && 'Fix the cause, then retry it.',
     !finding.deadLetter && 'Look for it among the dead letters, or on the dead-letter topic.',
     skipping(finding),

@@ -10,10 +10,16 @@ import type { CounterRow, DelayRow, EntryRow } from '../store/inspection.ts';
 /** The settings of a consumer that decide when a wait is too long. */
 export type Limits = { readonly gapTimeoutMs: number; readonly startAt: number };
 
-export type EntryFacts = Pick<EntryRow, 'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'attributes' | 'nextAttemptAtMs' | 'writtenAtMs'> &
+export type EntryFacts = Pick<
+  EntryRow,
+  'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'attributes' | 'nextAttemptAtMs' | 'writtenAtMs'
+> &
   Partial<Pick<EntryRow, 'topic'>>;
 
-export type DelayFacts = Pick<DelayRow, 'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs'> & {
+export type DelayFacts = Pick<
+  DelayRow,
+  'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs'
+> & {
   /** Why its release last failed. */
   readonly failure?: Failure | null | undefined;
   /** Both are absent if Cloud Tasks was not asked, or did not answer. */
@@ -21,13 +27,18 @@ export type DelayFacts = Pick<DelayRow, 'id' | 'generation' | 'state' | 'dueAtMs
   readonly isTaskMissing?: boolean | undefined;
 };
 
-export type LetterFacts = Pick<DeadLetterRecord, 'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'> & {
+export type LetterFacts = Pick<
+  DeadLetterRecord,
+  'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'
+> & {
   readonly id: string;
   /** While it is `retrying`. A run that is under way keeps it in the future. */
   readonly dueAtMs?: number;
 };
 
-/** What is stored about one message. A member is absent if nothing is stored, or if it was not read. */
+/**
+ * What is stored about one message. A member is absent if nothing is stored, or if it was not read.
+ */
 type MessageRecords = {
   readonly entry?: EntryFacts | undefined;
   readonly delay?: DelayFacts | undefined;
@@ -42,7 +53,9 @@ export type StreamFacts = MessageRecords & {
   readonly of: 'stream';
   readonly limits: Limits;
   readonly cursor?: Stored<Cursor> | undefined;
-  readonly counter?: (Pick<CounterRow, 'next' | 'epoch'> & Partial<Pick<CounterRow, 'topic'>>) | undefined;
+  readonly counter?:
+    | (Pick<CounterRow, 'next' | 'epoch'> & Partial<Pick<CounterRow, 'topic'>>)
+    | undefined;
   /** The lowest parked message from the next sequence number on. */
   readonly lowest?: Pick<Parked, 'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs'> | undefined;
   /** When an operator last sent the next message again, as a dead letter. */
@@ -65,6 +78,11 @@ export type MessageFacts = MessageRecords & {
   readonly stream?: StreamFacts | undefined;
 };
 
-type QueueFacts = { readonly of: 'queue'; readonly queue: string; readonly state: QueueState; readonly nowMs: number };
+type QueueFacts = {
+  readonly of: 'queue';
+  readonly queue: string;
+  readonly state: QueueState;
+  readonly nowMs: number;
+};
 
 export type Facts = StreamFacts | MessageFacts | QueueFacts;

@@ -28,9 +28,18 @@ export type MessageRecords = {
 };
 
 /** The history of a message in order of time. */
-export function historyEventsOf({ place, entry, delay, record, parked, cursor, isDeadLetter }: MessageRecords): readonly HistoryEvent[] {
+export function historyEventsOf({
+  place,
+  entry,
+  delay,
+  record,
+  parked,
+  cursor,
+  isDeadLetter,
+}: MessageRecords): readonly HistoryEvent[] {
   const steps: HistoryEvent[] = [];
-  const add = (what: HistoryEvent['what'], atMs: number | undefined) => void steps.push({ what, atMs });
+  const add = (what: HistoryEvent['what'], atMs: number | undefined) =>
+    void steps.push({ what, atMs });
   if (entry) add(place ? 'numbered' : 'written', entry.createdAtMs);
   if (entry?.state === 'dead') add('refused', entry.writtenAtMs);
   if (delay) add('delayed', delay.createdAtMs);
@@ -43,22 +52,40 @@ export function historyEventsOf({ place, entry, delay, record, parked, cursor, i
     if (failure) add('failed', failure.failedAtMs);
   }
   if (record?.record.state === 'done') add('done', record.writtenAtMs);
-  else if (place && cursor && !isDeadLetter && record?.record.state !== 'failed' && passedBy(cursor.record, place) === 'done')
+  else if (
+    place &&
+    cursor &&
+    !isDeadLetter &&
+    record?.record.state !== 'failed' &&
+    passedBy(cursor.record, place) === 'done'
+  )
     add('done', undefined);
   if (entry?.state === 'published' && entry.dueAtMs === undefined) {
-    // The publisher marks the entry after the publish, when the message may already have been handled.
-    const later = steps.flatMap(({ what, atMs }) => (what === 'numbered' || what === 'written' ? [] : (atMs ?? [])));
+    // The publisher marks the entry after the publish, when the message may already have been
+    // handled.
+    const later = steps.flatMap(({ what, atMs }) =>
+      what === 'numbered' || what === 'written' ? [] : (atMs ?? []),
+    );
     steps.splice(1, 0, { what: 'published', atMs: Math.min(entry.writtenAtMs, ...later) });
   }
-  return steps.sort((one, other) => (one.atMs ?? Number.MAX_VALUE) - (other.atMs ?? Number.MAX_VALUE));
+  return steps.sort(
+    (one, other) => (one.atMs ?? Number.MAX_VALUE) - (other.atMs ?? Number.MAX_VALUE),
+  );
 }
 
 /**
- * When a message first ran, which is when its record was created. For a record from an earlier use of the key, or one created as done, only
- * the worker's timestamp is available.
+ * When a message first ran, which is when its record was created. For a record from an earlier use
+ * of the key, or one created as done, only the worker's timestamp is available.
  */
-function begunAtMs({ record, createdAtMs, writtenAtMs }: NonNullable<MessageRecords['record']>): number {
+function begunAtMs({
+  record,
+  createdAtMs,
+  writtenAtMs,
+}: NonNullable<MessageRecords['record']>): number {
   const { firstSeenAtMs, ttlMs, state } = record;
-  const tells = createdAtMs !== undefined && firstSeenAtMs - createdAtMs < ttlMs && !(state === 'done' && createdAtMs === writtenAtMs);
+  const tells =
+    createdAtMs !== undefined &&
+    firstSeenAtMs - createdAtMs < ttlMs &&
+    !(state === 'done' && createdAtMs === writtenAtMs);
   return tells ? createdAtMs : Math.min(firstSeenAtMs, writtenAtMs);
 }

@@ -4,7 +4,9 @@ import { type Reading, readableLetters } from './reading.ts';
 
 const pageSize = 100;
 
-type Search = Pick<Diagnosis, 'notChecked'> & { readonly letter?: ReturnType<typeof readableLetters>[number] };
+type Search = Pick<Diagnosis, 'notChecked'> & {
+  readonly letter?: ReturnType<typeof readableLetters>[number];
+};
 
 const incomplete: Search = {
   notChecked: [
@@ -16,18 +18,30 @@ const incomplete: Search = {
 };
 
 /**
- * Finds a dead letter by its sequence number, because a custom key rule stores it under another key than the publisher's.
+ * Finds a dead letter by its sequence number, because a custom key rule stores it under another key
+ * than the publisher's.
  * @param most how many dead letters of the stream may be read
  */
-export async function searchDeadLetter(reading: Reading, consumer: string, place: SequenceRef, most: number): Promise<Search> {
+export async function searchDeadLetter(
+  reading: Reading,
+  consumer: string,
+  place: SequenceRef,
+  most: number,
+): Promise<Search> {
   let left = most;
   for (const state of ['dead', 'retrying'] as const) {
     let after: string | undefined;
     do {
       if (left <= 0) return incomplete;
       const limit = Math.min(left, pageSize);
-      const page = await reading.letterPage({ state, consumer, stream: place.stream }, limit, after);
-      const letter = readableLetters(page).find(({ epoch, seq }) => epoch === place.epoch && seq === place.sequence);
+      const page = await reading.letterPage(
+        { state, consumer, stream: place.stream },
+        limit,
+        after,
+      );
+      const letter = readableLetters(page).find(
+        ({ epoch, seq }) => epoch === place.epoch && seq === place.sequence,
+      );
       if (letter) return { letter };
       left -= page.length;
       after = page[limit - 1]?.id;

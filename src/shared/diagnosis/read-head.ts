@@ -19,7 +19,10 @@ export type Head = StreamFacts & {
 };
 
 /** @throws RECORD_UNREADABLE if a later version wrote the cursor, or it is corrupt */
-export const checkedCursor = (row: CursorRow | undefined, { consumer, stream }: ConsumerStream): Stored<Cursor> | undefined =>
+export const checkedCursor = (
+  row: CursorRow | undefined,
+  { consumer, stream }: ConsumerStream,
+): Stored<Cursor> | undefined =>
   row && { ...row, record: cursorOf(row.record, cursorKeyOf(consumer, stream)) };
 
 /** A cursor that this version cannot read must not hide the others. */
@@ -28,42 +31,97 @@ export function unlessUnreadable(error: unknown): undefined {
 }
 
 /**
- * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and usually up to 6 more for the others.
+ * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and usually up to 6
+ * more for the others.
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
  */
-export async function readHead(reading: Reading, { consumer, stream }: ConsumerStream, parkedLimit = 1): Promise<Head> {
+export async function readHead(
+  reading: Reading,
+  { consumer, stream }: ConsumerStream,
+  parkedLimit = 1,
+): Promise<Head> {
   const { queries, sources } = reading;
   const { counter, cursor: row } = await queries.stream({ consumer, stream });
   const cursor = checkedCursor(row, { consumer, stream });
-  const from = { consumer, stream, epoch: cursor?.record.epoch ?? 0, seq: cursor ? cursor.record.last + 1 : 0 };
+  const from = {
+    consumer,
+    stream,
+    epoch: cursor?.record.epoch ?? 0,
+    seq: cursor ? cursor.record.last + 1 : 0,
+  };
   const waiting = await queries.parkedFrom(from, parkedLimit);
-  const limits = { gapTimeoutMs: fifoOptions.gapTimeoutMs.default, startAt: 1, ...sources.limitsOf?.(consumer) };
+  const limits = {
+    gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
+    startAt: 1,
+    ...sources.limitsOf?.(consumer),
+  };
   const [lowest] = waiting;
-  const position = { of: 'stream', limits, cursor, counter, lowest, waiting, nowMs: queries.nowMs() } as const;
+  const position = {
+    of: 'stream',
+    limits,
+    cursor,
+    counter,
+    lowest,
+    waiting,
+    nowMs: queries.nowMs(),
+  } as const;
   const { epoch, seq } = nextOf(position);
   const parked = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
   const { state, cause, failure } = diagnose(position);
-  if (state === 'blocked' || state === 'done' || (state === 'unknown' && !counter)) return { ...position, key: parked?.key };
+  if (state === 'blocked' || state === 'done' || (state === 'unknown' && !counter))
+    return { ...position, key: parked?.key };
 
   const entry = parked ? undefined : await queries.entryAt({ stream, epoch, seq });
   const key = parked?.key ?? entry?.key;
   if (state === 'running' || state === 'hung' || state === 'retrying') {
-    // The dedup record names the process, and has the error that earlier versions do not write into the cursor.
-    const isNeeded = key !== undefined && (cause === 'handler-hung' || (cause === 'handler-failed' && !failure));
-    const [run] = isNeeded ? await reading.records([dedupIdOf({ consumer, key, round: cursor?.record.round ?? 0 })]) : [];
+    // The dedup record names the process, and has the error that earlier versions do not write into
+    // the cursor.
+    const isNeeded =
+      key !== undefined && (cause === 'handler-hung' || (cause === 'handler-failed' && !failure));
+    const [run] = isNeeded
+      ? await reading.records([dedupIdOf({ consumer, key, round: cursor?.record.round ?? 0 })])
+      : [];
     return { ...position, key, run };
   }
   if (parked) return { ...position, key };
 
-  const { delay, isDelayUnknown } = await readDelayAt(reading, { stream, epoch, seq }, { entry, counter, lowest });
-  const absent = { ...position, key, entry, isDelayUnknown, delay: delay && (await reading.withQueue(delay)) };
+  const { delay, isDelayUnknown } = await readDelayAt(
+    reading,
+    { stream, epoch, seq },
+    { entry, counter, lowest },
+  );
+  const absent = {
+    ...position,
+    key,
+    entry,
+    isDelayUnknown,
+    delay: delay && (await reading.withQueue(delay)),
+  };
   const found = diagnose(absent);
-  if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown') return absent;
+  if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown')
+    return absent;
   // Pub/Sub's own dead-letter policy takes a message without a trace in its stream.
-  const states = ['dead', 'retrying', ...(found.action === 'skip' ? (['closed'] as const) : [])] as const;
-  const all = await reading.letters(states, key === undefined ? { consumer, stream } : { consumer, key });
-  const letters = all.filter((one) => one.stream === stream && one.epoch === epoch && one.seq === seq);
-  const resentAtMs = Math.max(0, ...letters.filter(({ retries }) => retries > 0).map(({ writtenAtMs }) => writtenAtMs));
+  const states = [
+    'dead',
+    'retrying',
+    ...(found.action === 'skip' ? (['closed'] as const) : []),
+  ] as const;
+  const all = await reading.letters(
+    states,
+    key === undefined ? { consumer, stream } : { consumer, key },
+  );
+  const letters = all.filter(
+    (one) => one.stream === stream && one.epoch === epoch && one.seq === seq,
+  );
+  const resentAtMs = Math.max(
+    0,
+    ...letters.filter(({ retries }) => retries > 0).map(({ writtenAtMs }) => writtenAtMs),
+  );
   const consumerTopics = found.state === 'missing' ? await sources.topicsOf?.(consumer) : undefined;
-  return { ...absent, consumerTopics, resentAtMs, letter: letters.find(({ state }) => state !== 'closed') };
+  return {
+    ...absent,
+    consumerTopics,
+    resentAtMs,
+    letter: letters.find(({ state }) => state !== 'closed'),
+  };
 }

@@ -1,7 +1,14 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { checkedKey, type SequenceRef } from '../core/message.ts';
 import { dedupIdOf } from '../dead-letters/record.ts';
-import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
+import type {
+  ConsumerStream,
+  CursorRow,
+  DelayRow,
+  EntryRow,
+  ParkedRow,
+  Queries,
+} from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
 import { type HistoryEvent, historyEventsOf, type MessageRecords } from './history.ts';
 import { searchConsumers } from './read-consumers.ts';
@@ -10,7 +17,10 @@ import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { beginReading, maxRowsPerKey, type Reading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
-/** The name of a handler's result for `readBody`. Its record may be in Redis, so the store cannot name it. */
+/**
+ * The name of a handler's result for `readBody`. Its record may be in Redis, so the store cannot
+ * name it.
+ */
 export const resultName = (recordKey: string): string => `ptk-dedup/${recordKey}`;
 
 /** The history of one message at one consumer. */
@@ -44,25 +54,37 @@ export type MessageReport = ReadResult & {
 type MessageOptions = {
   /** Read only this consumer. */
   readonly consumer?: string | undefined;
-  /** Consumers are left out to stay within this many reads. The diagnosis of one stream may go beyond it. */
+  /**
+   * Consumers are left out to stay within this many reads. The diagnosis of one stream may go
+   * beyond it.
+   */
   readonly reads?: number;
 };
 
 /**
- * What became of a message, by its key or its delay id. Until a consumer has handled it, a message that an earlier version stored needs its stream too;
- * a message in direct mode appears only on its stream's page.
+ * What became of a message, by its key or its delay id. Until a consumer has handled it, a message
+ * that an earlier version stored needs its stream too; a message in direct mode appears only on its
+ * stream's page.
  * @throws MALFORMED_MESSAGE for an invalid key; STORE_UNAVAILABLE
  */
-export async function readMessage(sources: Sources, key: string, stream?: string, options: MessageOptions = {}): Promise<MessageReport> {
+export async function readMessage(
+  sources: Sources,
+  key: string,
+  stream?: string,
+  options: MessageOptions = {},
+): Promise<MessageReport> {
   const { consumer: only, reads = 5_000 } = options;
   const reading = beginReading(sources);
   const { queries } = reading;
   const asked = checkedKey(key, 'the key');
   /** How many things at this cost can still be read, besides the reserve. */
-  const affordable = (cost: number, reserve = 0) => Math.max(Math.floor((reads - reading.summary().reads - reserve) / cost), 0);
+  const affordable = (cost: number, reserve = 0) =>
+    Math.max(Math.floor((reads - reading.summary().reads - reserve) / cost), 0);
   // The search for consumers gets a fifth of the reads.
   const [all, byId] = await Promise.all([
-    only === undefined ? searchConsumers(queries, sources.consumers ?? [], affordable(3 * 5)) : { rows: [only], isMore: false },
+    only === undefined
+      ? searchConsumers(queries, sources.consumers ?? [], affordable(3 * 5))
+      : { rows: [only], isMore: false },
     queries.delayById(key),
   ]);
   // A pasted key often has white space around it.
@@ -74,20 +96,33 @@ export async function readMessage(sources: Sources, key: string, stream?: string
   ]);
   // A record that is not done takes a second read.
   const recordReads = 2 * keys.length;
-  const looked = withFirst(all.rows, dead).slice(0, Math.max(affordable(recordReads, reads / 4), 1));
+  const looked = withFirst(all.rows, dead).slice(
+    0,
+    Math.max(affordable(recordReads, reads / 4), 1),
+  );
   const firstRounds = looked.map((consumer) => ({ consumer, round: 0 }));
   const records = await recordsOf(reading, keys, firstRounds);
   const hasFailed = records.some(({ record }) => record.state === 'failed');
   const letters = [...dead, ...(hasFailed ? await lettersOf(reading, ['closed'], keys) : [])];
-  const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef => !!place && (!stream || place.stream === stream);
+  const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef =>
+    !!place && (!stream || place.stream === stream);
   const places = new Map(
-    [...entries.map(placeOf), ...delays.map(({ seqRef }) => seqRef), ...records.map(({ record }) => record.seqRef), ...dead.map(placeOf)]
+    [
+      ...entries.map(placeOf),
+      ...delays.map(({ seqRef }) => seqRef),
+      ...records.map(({ record }) => record.seqRef),
+      ...dead.map(placeOf),
+    ]
       .filter(isAsked)
       .map((place) => [placeKey(place), place]),
   );
-  const known = [...places.values()].slice(0, Math.max(Math.floor(maxPositions / Math.max(looked.length, 1)), 1));
+  const known = [...places.values()].slice(
+    0,
+    Math.max(Math.floor(maxPositions / Math.max(looked.length, 1)), 1),
+  );
   const unfinished = [...dead, ...records.filter(({ record }) => record.state !== 'done')];
-  const fitting = known.length === 0 ? looked.length : Math.max(affordable(2 * known.length, 3 * headReads), 1);
+  const fitting =
+    known.length === 0 ? looked.length : Math.max(affordable(2 * known.length, 3 * headReads), 1);
   const consumers = withFirst(withFirst(looked, records), unfinished).slice(0, fitting);
   const unchecked = new Set(all.rows.filter((consumer) => !consumers.includes(consumer)));
   const positions = await positionsOf(queries, known, consumers);
@@ -98,50 +133,101 @@ export async function readMessage(sources: Sources, key: string, stream?: string
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
     const entry = entries.find((one) => isHere(placeOf(one)));
     const delay = delays.find(({ seqRef }) => isHere(seqRef));
-    const positionOf = (consumer: string) => place && positions.get(`${placeKey(place)} ${consumer}`);
-    const rounds = consumers.map((consumer) => ({ consumer, round: positionOf(consumer)?.cursor?.record.round ?? 0 }));
+    const positionOf = (consumer: string) =>
+      place && positions.get(`${placeKey(place)} ${consumer}`);
+    const rounds = consumers.map((consumer) => ({
+      consumer,
+      round: positionOf(consumer)?.cursor?.record.round ?? 0,
+    }));
     const laterRounds = rounds.filter(({ round }) => round > 0);
-    for (const { consumer } of laterRounds.splice(Math.max(affordable(recordReads), 1))) unchecked.add(consumer);
+    for (const { consumer } of laterRounds.splice(Math.max(affordable(recordReads), 1)))
+      unchecked.add(consumer);
     const replayed = await recordsOf(reading, keys, laterRounds);
     const seen = rounds.flatMap(({ consumer, round }): Seen[] => {
       const position = positionOf(consumer);
       // The run before a replay says nothing about a sequence number that has yet to run again.
       const isAhead = round > 0 && (place?.sequence ?? 0) > (position?.cursor?.record.last ?? 0);
-      const record = [...replayed, ...(isAhead ? [] : records)].find((one) => one.consumer === consumer && isHere(one.record.seqRef));
+      const record = [...replayed, ...(isAhead ? [] : records)].find(
+        (one) => one.consumer === consumer && isHere(one.record.seqRef),
+      );
       return record || position ? [{ consumer, record, ...position }] : [];
     });
     const lettersHere = letters.filter((letter) => isHere(placeOf(letter)));
     // A message that could not be parsed, or that Pub/Sub's own policy took, has no dedup record.
     for (const { consumer, state } of lettersHere)
-      if (consumer !== '' && consumer === (only ?? consumer) && state !== 'closed' && !seen.some((one) => one.consumer === consumer))
+      if (
+        consumer !== '' &&
+        consumer === (only ?? consumer) &&
+        state !== 'closed' &&
+        !seen.some((one) => one.consumer === consumer)
+      )
         seen.push({ consumer });
     if (!entry && !delay && seen.length === 0) continue;
     const queued = delay && (await reading.withQueue(delay));
-    for (const { consumer, record, cursor, parked } of seen.length > 0 ? seen : [{ consumer: undefined } as Seen]) {
+    for (const { consumer, record, cursor, parked } of seen.length > 0
+      ? seen
+      : [{ consumer: undefined } as Seen]) {
       const isUndecided = consumer !== undefined && place && record?.record.state !== 'done';
       const isOpen = isUndecided && !(cursor && passedBy(cursor.record, place));
       if (isOpen && lives.length > 0 && affordable(headReads) === 0) unchecked.add(consumer);
       if (consumer !== undefined && unchecked.has(consumer)) continue;
-      const head = isOpen ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
-      const byKey = lettersHere.find((one) => one.consumer === (consumer ?? '') || one.consumer === '');
+      const head = isOpen
+        ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable)
+        : undefined;
+      const byKey = lettersHere.find(
+        (one) => one.consumer === (consumer ?? '') || one.consumer === '',
+      );
       const mayHaveOtherKey = !byKey && isUndecided && !isOpen;
-      const { letter = byKey, notChecked } = mayHaveOtherKey ? await searchDeadLetter(reading, consumer, place, affordable(2)) : {};
-      const facts = { place, entry, delay: queued, run: record, cursor: head?.cursor ?? cursor, parked, letter, stream: head, nowMs };
+      const { letter = byKey, notChecked } = mayHaveOtherKey
+        ? await searchDeadLetter(reading, consumer, place, affordable(2))
+        : {};
+      const facts = {
+        place,
+        entry,
+        delay: queued,
+        run: record,
+        cursor: head?.cursor ?? cursor,
+        parked,
+        letter,
+        stream: head,
+        nowMs,
+      };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
       lives.push({
         consumer,
         place,
         topic: entry?.topic ?? delay?.target,
-        messageId: record?.record.messageId || parked?.messageId || entry?.messageId || delay?.messageId || undefined,
+        messageId:
+          record?.record.messageId ||
+          parked?.messageId ||
+          entry?.messageId ||
+          delay?.messageId ||
+          undefined,
         delayId: delay?.id,
         diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
-        steps: historyEventsOf({ place, entry, delay, record, cursor, parked, isDeadLetter: letter !== undefined }),
-        body: stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
+        steps: historyEventsOf({
+          place,
+          entry,
+          delay,
+          record,
+          cursor,
+          parked,
+          isDeadLetter: letter !== undefined,
+        }),
+        body:
+          stored ??
+          (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
         result: record?.record.state === 'done' ? resultName(record.recordKey) : undefined,
       });
     }
   }
-  return { key, lives, unchecked: [...unchecked], hasMoreConsumers: all.isMore, ...reading.summary() };
+  return {
+    key,
+    lives,
+    unchecked: [...unchecked],
+    hasMoreConsumers: all.isMore,
+    ...reading.summary(),
+  };
 }
 
 /** How many pairs of cursor and parked message are looked up. */
@@ -150,7 +236,10 @@ const maxPositions = 50;
 const headReads = 12;
 
 /** Moves the consumers of the rows to the front. */
-function withFirst(consumers: readonly string[], rows: readonly { readonly consumer: string }[]): readonly string[] {
+function withFirst(
+  consumers: readonly string[],
+  rows: readonly { readonly consumer: string }[],
+): readonly string[] {
   const first = consumers.filter((consumer) => rows.some((row) => row.consumer === consumer));
   return [...new Set([...first, ...consumers])];
 }
@@ -158,15 +247,31 @@ function withFirst(consumers: readonly string[], rows: readonly { readonly consu
 const placeKey = (place: SequenceRef | null | undefined): string =>
   place ? JSON.stringify([place.stream, place.epoch, place.sequence]) : '';
 
-const placeOf = ({ stream, epoch, seq }: Pick<EntryRow, 'stream' | 'epoch' | 'seq'>): SequenceRef | undefined =>
+const placeOf = ({
+  stream,
+  epoch,
+  seq,
+}: Pick<EntryRow, 'stream' | 'epoch' | 'seq'>): SequenceRef | undefined =>
   stream === '' ? undefined : { stream, epoch, sequence: seq };
 
-type FoundRecord = NonNullable<MessageRecords['record']> & { readonly consumer: string; readonly recordKey: string };
+type FoundRecord = NonNullable<MessageRecords['record']> & {
+  readonly consumer: string;
+  readonly recordKey: string;
+};
 type ConsumerPosition = Pick<MessageRecords, 'cursor'> & { readonly parked: ParkedRow | undefined };
-type Seen = Partial<ConsumerPosition> & { readonly consumer: string | undefined; readonly record?: FoundRecord | undefined };
+type Seen = Partial<ConsumerPosition> & {
+  readonly consumer: string | undefined;
+  readonly record?: FoundRecord | undefined;
+};
 
-async function delaysOf(queries: Queries, keys: readonly string[], byId: DelayRow | undefined): Promise<readonly DelayRow[]> {
-  const found = (await Promise.all(keys.map((key) => queries.delaysOfKey(key, maxRowsPerKey)))).flat();
+async function delaysOf(
+  queries: Queries,
+  keys: readonly string[],
+  byId: DelayRow | undefined,
+): Promise<readonly DelayRow[]> {
+  const found = (
+    await Promise.all(keys.map((key) => queries.delaysOfKey(key, maxRowsPerKey)))
+  ).flat();
   return byId ? [byId, ...found.filter(({ id }) => id !== byId.id)] : found;
 }
 
@@ -183,10 +288,16 @@ async function recordsOf(
   return asked.flatMap((one, index) => (found[index] ? [{ ...found[index], ...one }] : []));
 }
 
-const lettersOf = async (reading: Reading, states: Parameters<Reading['letters']>[0], keys: readonly string[]) =>
-  (await Promise.all(keys.map((key) => reading.letters(states, { key })))).flat();
+const lettersOf = async (
+  reading: Reading,
+  states: Parameters<Reading['letters']>[0],
+  keys: readonly string[],
+) => (await Promise.all(keys.map((key) => reading.letters(states, { key })))).flat();
 
-function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): MessageRecords['cursor'] {
+function readableCursor(
+  row: CursorRow | undefined,
+  owner: ConsumerStream,
+): MessageRecords['cursor'] {
   try {
     return checkedCursor(row, owner);
   } catch (error) {
@@ -195,13 +306,21 @@ function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): Mess
 }
 
 /** Each consumer's cursor in the streams, and its parked messages at the places. */
-async function positionsOf(queries: Queries, places: readonly SequenceRef[], consumers: readonly string[]) {
-  const asked = places.flatMap((place) => consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer })));
+async function positionsOf(
+  queries: Queries,
+  places: readonly SequenceRef[],
+  consumers: readonly string[],
+) {
+  const asked = places.flatMap((place) =>
+    consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer })),
+  );
   const found = await queries.places(asked);
   return new Map<string, ConsumerPosition>(
     asked.flatMap((place, index) => {
       const [cursor, parked] = [readableCursor(found[index]?.cursor, place), found[index]?.parked];
-      return cursor || parked ? [[`${placeKey(place)} ${place.consumer}`, { cursor, parked }] as const] : [];
+      return cursor || parked
+        ? [[`${placeKey(place)} ${place.consumer}`, { cursor, parked }] as const]
+        : [];
     }),
   );
 }

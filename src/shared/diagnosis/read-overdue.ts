@@ -8,10 +8,14 @@ import type { Reading } from './reading.ts';
 export type OverdueRetry = StoredRetryRow & { readonly key: string };
 
 /**
- * The stored retries that are so late that their dedup records no longer count as retrying. Costs one read for each subscription that
- * has stored retries, and about twice `limit` at most.
+ * The stored retries that are so late that their dedup records no longer count as retrying. Costs
+ * one read for each subscription that has stored retries, and about twice `limit` at most.
  */
-export async function findOverdueRetries(queries: Queries, limit: number, consumer?: string): Promise<LimitedRows<OverdueRetry>> {
+export async function findOverdueRetries(
+  queries: Queries,
+  limit: number,
+  consumer?: string,
+): Promise<LimitedRows<OverdueRetry>> {
   const isLate = (atMs: number) => atMs + redeliveryMs <= queries.nowMs();
   const rows: OverdueRetry[] = [];
   let after: StoredRetryRow | undefined;
@@ -19,11 +23,24 @@ export async function findOverdueRetries(queries: Queries, limit: number, consum
   for (let left = 2 * limit; left > 0; left -= 1) {
     const [first] = await queries.storedRetries(1, after);
     if (!first) return { rows: rows.slice(0, limit), isMore: isMore || rows.length > limit };
-    if (isLate(first.dueAtMs) && first.subscription !== '' && first.consumer === (consumer ?? first.consumer)) {
+    if (
+      isLate(first.dueAtMs) &&
+      first.subscription !== '' &&
+      first.consumer === (consumer ?? first.consumer)
+    ) {
       const size = Math.min(left, limit + 1);
       const page = await queries.storedRetries(size, after);
-      const late = page.filter((row) => row.consumer === first.consumer && row.subscription === first.subscription && isLate(row.dueAtMs));
-      rows.push(...late.filter((row): row is OverdueRetry => row.key !== undefined && isLate(row.waitsUntilMs)));
+      const late = page.filter(
+        (row) =>
+          row.consumer === first.consumer &&
+          row.subscription === first.subscription &&
+          isLate(row.dueAtMs),
+      );
+      rows.push(
+        ...late.filter(
+          (row): row is OverdueRetry => row.key !== undefined && isLate(row.waitsUntilMs),
+        ),
+      );
       isMore ||= late.length === size;
       left -= page.length;
     }
@@ -32,20 +49,38 @@ export async function findOverdueRetries(queries: Queries, limit: number, consum
   return { rows: rows.slice(0, limit), isMore: true };
 }
 
-/** Diagnoses them. A retry may have no dedup record: it has expired, is in another store, or has a key from a key rule. */
+/**
+ * Diagnoses them. A retry may have no dedup record: it has expired, is in another store, or has a
+ * key from a key rule.
+ */
 export async function readOverdueRetries(reading: Reading, limit: number, only?: string) {
   const { rows, isMore } = await findOverdueRetries(reading.queries, limit, only);
   const runs = await reading.records(rows.map(({ consumer, key }) => dedupIdOf({ consumer, key })));
   const problems = rows.map(({ consumer, key, ...overdue }, index) => {
     const run = runs[index];
     const diagnosis = diagnose({ of: 'message', run, overdue, nowMs: reading.queries.nowMs() });
-    return { consumer, key, diagnosis, attempts: diagnosis.attempts ?? 0, failure: run && lastFailureOf(run.record) };
+    return {
+      consumer,
+      key,
+      diagnosis,
+      attempts: diagnosis.attempts ?? 0,
+      failure: run && lastFailureOf(run.record),
+    };
   });
-  return { rows: problems.filter(({ diagnosis: { state } }) => state !== 'done' && state !== 'dead'), isMore };
+  return {
+    rows: problems.filter(({ diagnosis: { state } }) => state !== 'done' && state !== 'dead'),
+    isMore,
+  };
 }
 
-/** The first dead letters whose retry was requested. Their messages are acked and their dedup records are given up, so no other list has them. */
-export async function readRequestedRetries({ queries, notChecked }: Reading, most: number): Promise<LimitedRows<Problem>> {
+/**
+ * The first dead letters whose retry was requested. Their messages are acked and their dedup
+ * records are given up, so no other list has them.
+ */
+export async function readRequestedRetries(
+  { queries, notChecked }: Reading,
+  most: number,
+): Promise<LimitedRows<Problem>> {
   const { rows, isMore } = await queries.deadLetters({ state: 'retrying' }, most);
   const problems = rows.map(({ consumer, key, ...letter }) => ({
     consumer,

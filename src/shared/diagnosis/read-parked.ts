@@ -1,13 +1,17 @@
 import type { ConsumerStream, LimitedRows, ParkedRow, Queries } from '../store/inspection.ts';
 
-/** The lowest parked message in each of a consumer's streams after `after.stream`, by name: `wanted` of them, or a few more. */
+/**
+ * The lowest parked message in each of a consumer's streams after `after.stream`, by name: `wanted`
+ * of them, or a few more.
+ */
 export async function lowestParked(
   queries: Queries,
   { consumer, stream: after }: ConsumerStream,
   wanted: number,
 ): Promise<readonly ParkedRow[]> {
   const found: ParkedRow[] = [];
-  // One stream may have a million messages, so this jumps from stream to stream. Each query asks for two rows for each stream that the previous one found.
+  // One stream may have a million messages, so this jumps from stream to stream. Each query asks
+  // for two rows for each stream that the previous one found.
   for (let size = 2, stream = after; found.length < wanted && size > 0; ) {
     const messages = await queries.parkedByStream({ consumer, stream }, size);
     const lowest = messages.filter((row, index) => row.stream !== messages[index - 1]?.stream);
@@ -20,8 +24,14 @@ export async function lowestParked(
 
 const dueFirst = 5;
 
-/** Streams of all consumers that have parked messages, the longest parked first. It stops after about `mostReads`. */
-export async function streamsWithParked(queries: Queries, mostReads: number): Promise<LimitedRows<ConsumerStream>> {
+/**
+ * Streams of all consumers that have parked messages, the longest parked first. It stops after
+ * about `mostReads`.
+ */
+export async function streamsWithParked(
+  queries: Queries,
+  mostReads: number,
+): Promise<LimitedRows<ConsumerStream>> {
   const until = queries.summary().reads + Math.max(mostReads, 1);
   const readsLeft = () => until - queries.summary().reads;
   const oldest: ConsumerStream[] = [];

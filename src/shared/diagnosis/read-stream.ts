@@ -8,14 +8,23 @@ import { type Head, readHead } from './read-head.ts';
 import { beginReading } from './reading.ts';
 import { maxCounted, type ReadResult, type Sources } from './sources.ts';
 
-/** The state of one sequence number for a consumer. `skipped`: skipped, or below the consumer's start. `missing`: assigned, but not delivered. */
+/**
+ * The state of one sequence number for a consumer. `skipped`: skipped, or below the consumer's
+ * start. `missing`: assigned, but not delivered.
+ */
 export type SequenceState = { readonly seq: number } & (
   | { readonly state: 'done' | 'skipped' | 'running' | 'missing' }
-  | ({ readonly state: 'parked' } & Pick<ParkedRow, 'reason' | 'parkedAtMs' | 'key' | 'messageId' | 'body'>)
+  | ({ readonly state: 'parked' } & Pick<
+      ParkedRow,
+      'reason' | 'parkedAtMs' | 'key' | 'messageId' | 'body'
+    >)
 );
 
 /** A consumer's position in a stream. */
-export type ConsumerPosition = Pick<Cursor, 'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'> & {
+export type ConsumerPosition = Pick<
+  Cursor,
+  'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'
+> & {
   readonly writtenAtMs: number;
   /** What a button sends back, so that it changes only what its page showed. */
   readonly version: Version;
@@ -39,8 +48,15 @@ export type StreamReport = ReadResult & {
 
 const [before, behind] = [20, 50];
 
-/** Why a stream does not advance. @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE */
-export async function diagnoseStream(sources: Sources, consumer: string, stream: string): Promise<Diagnosis> {
+/**
+ * Why a stream does not advance.
+ * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
+ */
+export async function diagnoseStream(
+  sources: Sources,
+  consumer: string,
+  stream: string,
+): Promise<Diagnosis> {
   const reading = beginReading(sources);
   const diagnosis = diagnose(await readHead(reading, { consumer, stream }));
   const notChecked = [...reading.notChecked].map(([what, why]) => ({ what, why }));
@@ -49,9 +65,14 @@ export async function diagnoseStream(sources: Sources, consumer: string, stream:
 
 /**
  * A consumer's position in a stream, and why it does not advance: about 65 reads at most.
- * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE for a cursor that a later version wrote; STORE_UNAVAILABLE
+ * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE for a cursor that a later
+ * version wrote; STORE_UNAVAILABLE
  */
-export async function readStream(sources: Sources, consumer: string, stream: string): Promise<StreamReport> {
+export async function readStream(
+  sources: Sources,
+  consumer: string,
+  stream: string,
+): Promise<StreamReport> {
   const reading = beginReading(sources);
   const [head, parked] = await Promise.all([
     readHead(reading, { consumer, stream }, behind),
@@ -59,7 +80,17 @@ export async function readStream(sources: Sources, consumer: string, stream: str
   ]);
   const { counter: numbering, cursor, key } = head;
   const position = cursor && positionOf(cursor);
-  return { consumer, stream, numbering, position, diagnosis: diagnose(head), key, squares: squaresOf(head), parked, ...reading.summary() };
+  return {
+    consumer,
+    stream,
+    numbering,
+    position,
+    diagnosis: diagnose(head),
+    key,
+    squares: squaresOf(head),
+    parked,
+    ...reading.summary(),
+  };
 }
 
 const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
@@ -70,15 +101,26 @@ const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerP
 function squaresOf(head: Head): readonly SequenceState[] {
   const { counter: numbering, cursor, waiting } = head;
   const next = nextOf(head);
-  const parked = new Map(waiting.filter(({ epoch }) => epoch === next.epoch).map((row) => [row.seq, row]));
-  const highest = Math.max(next.seq - 1, ...parked.keys(), numbering?.epoch === next.epoch ? numbering.next - 1 : 0);
+  const parked = new Map(
+    waiting.filter(({ epoch }) => epoch === next.epoch).map((row) => [row.seq, row]),
+  );
+  const highest = Math.max(
+    next.seq - 1,
+    ...parked.keys(),
+    numbering?.epoch === next.epoch ? numbering.next - 1 : 0,
+  );
   const squares: SequenceState[] = [];
-  for (let seq = Math.max(next.seq - 1 - before, 1); seq <= Math.min(next.seq - 1 + behind, highest); seq++) {
+  for (
+    let seq = Math.max(next.seq - 1 - before, 1);
+    seq <= Math.min(next.seq - 1 + behind, highest);
+    seq++
+  ) {
     const row = parked.get(seq);
     if (seq < next.seq) {
       const isDone = cursor && seq >= cursor.record.start && !cursor.record.skipped.includes(seq);
       squares.push({ seq, state: isDone ? 'done' : 'skipped' });
-    } else if (streamLeaseRemainingMs(cursor) > 0 && seq === next.seq) squares.push({ seq, state: 'running' });
+    } else if (streamLeaseRemainingMs(cursor) > 0 && seq === next.seq)
+      squares.push({ seq, state: 'running' });
     else if (row) {
       const { reason, parkedAtMs, key, messageId, body } = row;
       squares.push({ seq, state: 'parked', reason, parkedAtMs, key, messageId, body });

@@ -3,7 +3,12 @@ import { memoized } from '../core/lazy.ts';
 import { shortName } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
-import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore, ListedDeadLetter } from '../dead-letters/store.ts';
+import type {
+  DeadLetterQuery,
+  DeadLetterRecord,
+  DeadLetterStore,
+  ListedDeadLetter,
+} from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRow, ReadSummary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
@@ -15,7 +20,9 @@ export const maxRowsPerKey = 10;
 
 /** The dead letters whose format this version can read, without their messages. */
 export const readableLetters = (page: readonly ListedDeadLetter[]) =>
-  page.flatMap(({ id, writtenAtMs, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id, writtenAtMs }] : []));
+  page.flatMap(({ id, writtenAtMs, record: { message, ...record } }) =>
+    isReadable(record) ? [{ ...record, id, writtenAtMs }] : [],
+  );
 
 export type Reading = ReturnType<typeof beginReading>;
 
@@ -27,17 +34,23 @@ export function beginReading(sources: Sources) {
   let otherReads = 0;
 
   /** The rest of a diagnosis is worth having without Cloud Tasks. */
-  const ofTasks = async <T>(what: string, ask: () => Promise<T> | undefined): Promise<T | undefined> => {
+  const ofTasks = async <T>(
+    what: string,
+    ask: () => Promise<T> | undefined,
+  ): Promise<T | undefined> => {
     try {
       return await ask();
     } catch (error) {
-      if (errorCodeOf(error) === undefined || errorCodeOf(error) === 'STORE_UNAVAILABLE') throw error;
+      if (errorCodeOf(error) === undefined || errorCodeOf(error) === 'STORE_UNAVAILABLE')
+        throw error;
       notChecked.set(what, (error as Error).message);
       return undefined;
     }
   };
 
-  const stateOf = memoized((queue: string) => ofTasks(`queue ${queue}`, () => queues?.stateOf(queue)));
+  const stateOf = memoized((queue: string) =>
+    ofTasks(`queue ${queue}`, () => queues?.stateOf(queue)),
+  );
 
   const letterPage: DeadLetterStore['page'] = async (...call) => {
     const page = await store.deadLetters.page(...call);
@@ -55,22 +68,39 @@ export function beginReading(sources: Sources) {
     countReads(count: number): void {
       otherReads += count;
     },
-    summary: (): ReadSummary => ({ ...queries.summary(), reads: queries.summary().reads + otherReads }),
+    summary: (): ReadSummary => ({
+      ...queries.summary(),
+      reads: queries.summary().reads + otherReads,
+    }),
 
     /** Dedup records by their ids, from the store or else from Redis. */
-    async records(ids: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Partial<Written>) | undefined)[]> {
-      const [inStore, inRedis] = await Promise.all([queries.records(ids), Promise.all(ids.map((id) => redis?.records.get(id)))]);
+    async records(
+      ids: readonly string[],
+    ): Promise<readonly ((Stored<DedupRecord> & Partial<Written>) | undefined)[]> {
+      const [inStore, inRedis] = await Promise.all([
+        queries.records(ids),
+        Promise.all(ids.map((id) => redis?.records.get(id))),
+      ]);
       return ids
         .map((_, index) => inStore[index] ?? inRedis[index])
         .map((found) => (found && isReadable(found.record) ? found : undefined));
     },
 
-    async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>) {
-      return (await Promise.all(wanted.map((state) => letterPage({ ...query, state }, maxRowsPerKey)))).flatMap(readableLetters);
+    async letters(
+      wanted: readonly DeadLetterRecord['state'][],
+      query: Omit<DeadLetterQuery, 'state'>,
+    ) {
+      return (
+        await Promise.all(wanted.map((state) => letterPage({ ...query, state }, maxRowsPerKey)))
+      ).flatMap(readableLetters);
     },
 
-    /** The first delayed messages that wait for a topic. The streams of one topic share the reads. */
-    delaysOfTopic: memoized((topic: string) => queries.delaysOfTopic([...new Set([topic, shortName(topic)])], maxRowsPerKey)),
+    /**
+     * The first delayed messages that wait for a topic. The streams of one topic share the reads.
+     */
+    delaysOfTopic: memoized((topic: string) =>
+      queries.delaysOfTopic([...new Set([topic, shortName(topic)])], maxRowsPerKey),
+    ),
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
     async withQueue(delay: DelayRow): Promise<DelayFacts> {
@@ -78,7 +108,13 @@ export function beginReading(sources: Sources) {
       const queueState = await stateOf(delay.queue);
       if (queueState !== 'running' || !queues?.tasks) return { ...delay, queueState };
       otherReads += 1;
-      return { ...delay, queueState, isTaskMissing: await ofTasks('tasks of delayed messages', () => queues.tasks?.isMissing(delay.id)) };
+      return {
+        ...delay,
+        queueState,
+        isTaskMissing: await ofTasks('tasks of delayed messages', () =>
+          queues.tasks?.isMissing(delay.id),
+        ),
+      };
     },
   };
 }

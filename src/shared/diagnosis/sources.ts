@@ -14,11 +14,23 @@ export type Sources = {
     readonly records: Pick<RecordStore<DedupRecord>, 'get'>;
     duplicatesIn(hourAtMs: number): Promise<readonly DuplicatesRow[]>;
   };
-  /** Consumers that the caller knows by name. Those with rows in the store are found without this. */
+  /**
+   * Consumers that the caller knows by name. Those with rows in the store are found without this.
+   */
   readonly consumers?: readonly string[];
-  /** The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue that a delayed message names. */
-  readonly queues?: { readonly names: readonly string[]; stateOf(queue: string): Promise<QueueState>; readonly tasks?: TaskChecks };
-  /** The topics of a consumer's registered subscriptions: none if it is not registered, and an empty name for one that is not known. */
+  /**
+   * The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue
+   * that a delayed message names.
+   */
+  readonly queues?: {
+    readonly names: readonly string[];
+    stateOf(queue: string): Promise<QueueState>;
+    readonly tasks?: TaskChecks;
+  };
+  /**
+   * The topics of a consumer's registered subscriptions: none if it is not registered, and an empty
+   * name for one that is not known.
+   */
   topicsOf?(consumer: string): Promise<readonly string[]>;
   /** A consumer's settings that differ from the defaults. */
   limitsOf?(consumer: string): Partial<Limits>;

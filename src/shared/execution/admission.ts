@@ -7,11 +7,17 @@ import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
 import { createSemaphore, type Semaphore } from './semaphore.ts';
 
-/** A suspect that gets no turn within this time is postponed, which frees its delivery for other messages. */
+/**
+ * A suspect that gets no turn within this time is postponed, which frees its delivery for other
+ * messages.
+ */
 const suspectWaitMs = 20_000;
 /** A suspect that hangs stops holding up other suspects after this time. */
 const suspectTurnMs = 300_000;
-/** The last attempt of a suspect waits this long for other handlers to end, and then keeps them out for as long again. */
+/**
+ * The last attempt of a suspect waits this long for other handlers to end, and then keeps them out
+ * for as long again.
+ */
 const exclusiveMs = 10_000;
 /** A claim that has not asked for its connection by then was probably a duplicate. */
 const reservationMs = 1_000;
@@ -40,14 +46,24 @@ export type Slot = {
 };
 
 /** A handler call that has not returned. */
-export type RunningCall = { readonly messageId: string; readonly sinceMs: number; isAborted(): boolean };
+export type RunningCall = {
+  readonly messageId: string;
+  readonly sinceMs: number;
+  isAborted(): boolean;
+};
 
 export type Admission = ReturnType<typeof createAdmission>;
 
-/** Decides when the handler of one consumer may start: pause and close, the isolation of suspects, database connections and the rate limit. */
+/**
+ * Decides when the handler of one consumer may start: pause and close, the isolation of suspects,
+ * database connections and the rate limit.
+ */
 export function createAdmission(clock: Clock, perSecond?: number, isolation = createIsolation()) {
   const rate = perSecond === undefined ? undefined : createRate(clock, perSecond);
-  /** Spaces the writes that record a start, so that their handlers do not wait for the rate afterwards. */
+  /**
+   * Spaces the writes that record a start, so that their handlers do not wait for the rate
+   * afterwards.
+   */
   const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
   const refusals = new Set<() => void>();
   const transactions = new Set<Slot>();
@@ -60,7 +76,11 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   const isStopped = () => state === 'paused' || state === 'closed';
 
   /** Waits in a queue. @returns false after a pause, a close, an abort or the timeout */
-  const waitIn = (enter: (grant: () => void) => () => void, timeoutMs?: number, signal?: AbortSignal): Promise<boolean> =>
+  const waitIn = (
+    enter: (grant: () => void) => () => void,
+    timeoutMs?: number,
+    signal?: AbortSignal,
+  ): Promise<boolean> =>
     new Promise((resolve) => {
       let cleanUp = () => {};
       let isOver = false;
@@ -96,7 +116,10 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     return once;
   };
 
-  /** Keeps new handlers out, and waits for the running ones. @returns a function that lets handlers in again */
+  /**
+   * Keeps new handlers out, and waits for the running ones.
+   * @returns a function that lets handlers in again
+   */
   const exclude = async (): Promise<() => void> => {
     const exclusive: Isolation['exclusive'] = { waiters: new Set() };
     isolation.exclusive = exclusive;
@@ -116,8 +139,16 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     return () => --isolation.slots === 0 && isolation.exclusive?.onIdle?.();
   };
 
-  /** Takes everything that a call needs, and adds the matching releases. @returns why the handler must not start, if so */
-  const take = async (holds: readonly Hold[], isSingle: boolean, pool: Semaphore | undefined, releases: (() => void)[]) => {
+  /**
+   * Takes everything that a call needs, and adds the matching releases.
+   * @returns why the handler must not start, if so
+   */
+  const take = async (
+    holds: readonly Hold[],
+    isSingle: boolean,
+    pool: Semaphore | undefined,
+    releases: (() => void)[],
+  ) => {
     const isSuspect = holds.some(({ phase }) => phase === 'suspect');
     const isQueued = holds.some(({ phase }) => phase !== undefined);
     if (isSuspect) {
@@ -135,8 +166,12 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     }
     releases.push(occupy());
 
-    const toRecord = holds.filter(({ phase, recordsStart }) => phase && (phase !== 'queued' || isSuspect || (recordsStart && isSingle)));
-    if (recordingRate && toRecord.length > 0 && !(await waitIn(recordingRate.acquire))) return notStarted;
+    const toRecord = holds.filter(
+      ({ phase, recordsStart }) =>
+        phase && (phase !== 'queued' || isSuspect || (recordsStart && isSingle)),
+    );
+    if (recordingRate && toRecord.length > 0 && !(await waitIn(recordingRate.acquire)))
+      return notStarted;
     if (pool) {
       if (!isQueued) reservedAtMs.shift();
       if (!(await waitIn((grant) => pool.acquire(refusals, grant)))) return notStarted;
@@ -147,7 +182,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       // Protection: the start of a handler that had to wait is recorded.
       return hold.recordStart(isSuspect ? 'isolated' : undefined);
     };
-    if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false)) return notStarted;
+    if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false))
+      return notStarted;
     // Protection: a lease is checked again after the wait for a slot.
     for (const { lease } of holds) if (lease.isOver() && !(await lease.regain())) return notStarted;
     return undefined;
@@ -156,14 +192,24 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   return {
     rate,
     isStopped,
-    /** Kept by the executor. An abandoned call stays here until it returns, or until a later call shows that the handler works. */
+    /**
+     * Kept by the executor. An abandoned call stays here until it returns, or until a later call
+     * shows that the handler works.
+     */
     calls: { running: new Set<RunningCall>(), abandoned: new Set<RunningCall>(), endedCount: 0 },
     /**
-     * The phase for a claim that is about to be written; `undefined` if its handler can start at once.
-     * @param runsOnce a crash would give the message up, so its record must say exactly whether the handler has started
+     * The phase for a claim that is about to be written; `undefined` if its handler can start at
+     * once.
+     * @param runsOnce a crash would give the message up, so its record must say exactly whether the
+     * handler has started
      */
-    phaseOfClaim(runsOnce: boolean, isBatched: boolean, pool: Semaphore | undefined): Phase | undefined {
-      if (isBatched || rate || isolation.exclusive || (pool && runsOnce)) return runsOnce ? 'waiting' : 'queued';
+    phaseOfClaim(
+      runsOnce: boolean,
+      isBatched: boolean,
+      pool: Semaphore | undefined,
+    ): Phase | undefined {
+      if (isBatched || rate || isolation.exclusive || (pool && runsOnce))
+        return runsOnce ? 'waiting' : 'queued';
       if (!pool) return undefined;
       const nowMs = clock.monotonicMs();
       reservedAtMs = reservedAtMs.filter((atMs) => nowMs - atMs < reservationMs);
@@ -197,7 +243,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
         if (refusal) slot.release();
         return refusal ?? slot;
       };
-      return take(holds, isSingle, pool, releases).then(granted, (error: unknown) => granted(outcomeOf(verdictOfError(error))));
+      return take(holds, isSingle, pool, releases).then(granted, (error: unknown) =>
+        granted(outcomeOf(verdictOfError(error))),
+      );
     },
     /** Waits for the rate limit, directly before a call. */
     waitForRate: async (signal: AbortSignal): Promise<boolean> =>
@@ -218,17 +266,24 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       for (const refuse of refusals) refuse();
       if (transactions.size === 0) return;
       cancelRollback = clock.after(rollBackAfterMs, () => {
-        for (const slot of transactions) slot.abandon?.(new Error('the subscription has closed, and the handler did not stop'));
+        for (const slot of transactions)
+          slot.abandon?.(new Error('the subscription has closed, and the handler did not stop'));
       });
     },
   };
 }
 
 /** The hold of a lease whose record counts the attempts of a job. */
-export const holdOn = <R extends Leased & Phased>(lease: Lease<R>, recordsStart: boolean, isLastAttempt: boolean): Hold => ({
+export const holdOn = <R extends Leased & Phased>(
+  lease: Lease<R>,
+  recordsStart: boolean,
+  isLastAttempt: boolean,
+): Hold => ({
   lease,
   phase: phaseOf(lease.record()),
   recordsStart,
   isLastAttempt,
-  recordStart: async (phase) => (await lease.write((record) => ({ ...record, ...withPhase(record, record.runId, phase) }))) !== 'lost',
+  recordStart: async (phase) =>
+    (await lease.write((record) => ({ ...record, ...withPhase(record, record.runId, phase) }))) !==
+    'lost',
 });

@@ -18,7 +18,8 @@ import type { Job, Outcome, Phase, Phased } from './job.ts';
 
 /** The outcome that a verdict stands for. */
 export function outcomeOf(verdict: Verdict): Outcome {
-  if (verdict.kind === 'nack') return { kind: verdict.reason === 'failed' ? 'failed' : 'deferred', verdict };
+  if (verdict.kind === 'nack')
+    return { kind: verdict.reason === 'failed' ? 'failed' : 'deferred', verdict };
   return { kind: verdict.kind === 'ack' ? 'done' : 'rejected', verdict };
 }
 
@@ -26,7 +27,10 @@ export function outcomeOf(verdict: Verdict): Outcome {
 export const notStarted: Outcome = outcomeOf(nack('inProgress'));
 
 export type ResultRules = {
-  /** The contract of the low-level API and of a function's sink: the `code` of any error chooses its verdict, and a nack's delay is only a hint. */
+  /**
+   * The contract of the low-level API and of a function's sink: the `code` of any error chooses its
+   * verdict, and a nack's delay is only a hint.
+   */
   readonly trustsErrorCodes: boolean;
   /** Whether a returned `nack('failed')` is a failed attempt, as a thrown error is. */
   readonly countsNacks: boolean;
@@ -36,37 +40,73 @@ export type ResultRules = {
 
 /** The transport holds a nacked message for up to this long by itself. */
 const heldMs = 1_000;
-const waitIfLong = (ms: unknown) => (typeof ms === 'number' && ms > heldMs ? waitFor(Math.min(ms, longestWaitMs)) : undefined);
+const waitIfLong = (ms: unknown) =>
+  typeof ms === 'number' && ms > heldMs ? waitFor(Math.min(ms, longestWaitMs)) : undefined;
 
-/** Classifies what a handler returned or threw. A thrown `retry`, `nack` or `deadLetter` means the same as a returned one. */
-export function classify(result: PromiseSettledResult<unknown>, job: Job, rules: ResultRules): Outcome {
+/**
+ * Classifies what a handler returned or threw. A thrown `retry`, `nack` or `deadLetter` means the
+ * same as a returned one.
+ */
+export function classify(
+  result: PromiseSettledResult<unknown>,
+  job: Job,
+  rules: ResultRules,
+): Outcome {
   const value: unknown = result.status === 'fulfilled' ? result.value : result.reason;
   const verdict = verdictOf(value);
   if (verdict.kind === 'ack') {
     if (result.status === 'rejected') return classifyError(value, job, rules);
-    return verdict === value ? { kind: 'done', verdict, job } : { kind: 'done', verdict, job, returned: { value } };
+    return verdict === value
+      ? { kind: 'done', verdict, job }
+      : { kind: 'done', verdict, job, returned: { value } };
   }
-  if (verdict.kind === 'deadLetter' || verdict.wait || rules.trustsErrorCodes) return { ...outcomeOf(verdict), job };
+  if (verdict.kind === 'deadLetter' || verdict.wait || rules.trustsErrorCodes)
+    return { ...outcomeOf(verdict), job };
   const { reason, retryAfterMs = 0 } = verdict;
   if (reason === 'failed' && rules.countsNacks) {
     const error = new Error("the handler returned nack('failed')");
     const failure = keptFailureOf(error, rules.errorDetails);
     const wait = waitIfLong(retryAfterMs) ?? waitFor(Math.max(retryAfterMs || 0, 0));
-    return { kind: 'failed', verdict: nackWithWait(wait, reason, failure), job, thrown: { error, failure } };
+    return {
+      kind: 'failed',
+      verdict: nackWithWait(wait, reason, failure),
+      job,
+      thrown: { error, failure },
+    };
   }
   const wait = waitIfLong(retryAfterMs);
-  return { ...outcomeOf(wait ? nackWithWait(wait, reason === 'failed' ? reason : 'retry') : verdict), job };
+  return {
+    ...outcomeOf(wait ? nackWithWait(wait, reason === 'failed' ? reason : 'retry') : verdict),
+    job,
+  };
 }
 
-/** An error from a handler is a failed attempt. Only a toolkit error can reject the message or request a delay instead. */
-function classifyError(error: unknown, job: Job, { trustsErrorCodes, errorDetails }: ResultRules): Outcome {
+/**
+ * An error from a handler is a failed attempt. Only a toolkit error can reject the message or
+ * request a delay instead.
+ */
+function classifyError(
+  error: unknown,
+  job: Job,
+  { trustsErrorCodes, errorDetails }: ResultRules,
+): Outcome {
   const failure = keptFailureOf(error, errorDetails);
   const thrown = { error, failure };
-  const verdict = trustsErrorCodes || isToolkitError(error) ? verdictOfError(error, failure) : verdictOfFailure(failure);
-  if (trustsErrorCodes || verdict.kind === 'deadLetter') return { ...outcomeOf(verdict), job, thrown };
+  const verdict =
+    trustsErrorCodes || isToolkitError(error)
+      ? verdictOfError(error, failure)
+      : verdictOfFailure(failure);
+  if (trustsErrorCodes || verdict.kind === 'deadLetter')
+    return { ...outcomeOf(verdict), job, thrown };
   const wait = isToolkitError(error) ? waitIfLong(Object(error).retryAfterMs) : undefined;
-  if (wait && verdict.reason !== 'failed') return { kind: 'deferred', verdict: nackWithWait(wait), job };
-  return { kind: 'failed', verdict: wait ? nackWithWait(wait, 'failed', failure) : verdictOfFailure(failure), job, thrown };
+  if (wait && verdict.reason !== 'failed')
+    return { kind: 'deferred', verdict: nackWithWait(wait), job };
+  return {
+    kind: 'failed',
+    verdict: wait ? nackWithWait(wait, 'failed', failure) : verdictOfFailure(failure),
+    job,
+    thrown,
+  };
 }
 
 export type Policy = {
@@ -74,7 +114,10 @@ export type Policy = {
   readonly attempts: number;
   /** Without it, the transport decides when the next attempt runs. */
   readonly backOff?: RetryPolicy | undefined;
-  /** With the last two, the message is nacked. Pub/Sub's dead-letter policy, or the next delivery, then makes the dead letter. */
+  /**
+   * With the last two, the message is nacked. Pub/Sub's dead-letter policy, or the next delivery,
+   * then makes the dead letter.
+   */
   readonly onExhausted: 'deadLetter' | 'block' | 'leaveToBroker' | 'leaveToRedelivery';
   /** The detail of the dead letter after the last attempt. */
   readonly detail?: string;
@@ -82,13 +125,21 @@ export type Policy = {
   readonly blocksOnDeadLetter?: boolean | undefined;
 };
 
-export type Next = { readonly kind: 'ack' | 'retry' | 'deadLetter' | 'block'; readonly verdict: Verdict };
+export type Next = {
+  readonly kind: 'ack' | 'retry' | 'deadLetter' | 'block';
+  readonly verdict: Verdict;
+};
 
 /**
  * Decides what follows an attempt, in every mode.
  * @param random from 0 to 1, for jitter
  */
-export function decideNext({ kind, verdict, job }: Outcome, attempt: number, policy: Policy, random: number): Next {
+export function decideNext(
+  { kind, verdict, job }: Outcome,
+  attempt: number,
+  policy: Policy,
+  random: number,
+): Next {
   if (kind === 'done') return { kind: 'ack', verdict };
   if (kind === 'deferred') return { kind: 'retry', verdict };
   const attempts = job || kind === 'failed' ? attempt : attempt - 1;
@@ -97,7 +148,9 @@ export function decideNext({ kind, verdict, job }: Outcome, attempt: number, pol
 
   const failure = failureOfVerdict(verdict);
   // A longer delay that the handler asked for stays.
-  const waitMs = policy.backOff && Math.max(backOffAfter(policy.backOff, attempt, random), waitOf(verdict)?.forMs ?? 0);
+  const waitMs =
+    policy.backOff &&
+    Math.max(backOffAfter(policy.backOff, attempt, random), waitOf(verdict)?.forMs ?? 0);
   const retry = waitMs === undefined ? verdict : nackWithWait(waitFor(waitMs), 'failed', failure);
   // Protection: a message gets all of its attempts.
   const isLast = policy.attempts > 0 && attempt >= policy.attempts;
@@ -106,26 +159,40 @@ export function decideNext({ kind, verdict, job }: Outcome, attempt: number, pol
   if (policy.onExhausted === 'block') return { kind: 'block', verdict };
   if (policy.onExhausted !== 'deadLetter') return { kind: 'deadLetter', verdict: retry };
   const detail = policy.detail ?? `${attempts} attempts failed`;
-  return { kind: 'deadLetter', verdict: deadLetterWith({ kind: 'deadLetter', reason: 'attempts', detail }, { attempts, failure }) };
+  return {
+    kind: 'deadLetter',
+    verdict: deadLetterWith(
+      { kind: 'deadLetter', reason: 'attempts', detail },
+      { attempts, failure },
+    ),
+  };
 }
 
 /** The phase that a record's own run has written. */
 export const phaseOfRun = ({ phase, runId }: Phased & Partial<Revised>): Phase | undefined =>
   phase && phase.runId === runId ? phase.name : undefined;
 
-/** Like `phaseOfRun`, but a message stays a suspect until its handler starts again, whichever run holds it. */
+/**
+ * Like `phaseOfRun`, but a message stays a suspect until its handler starts again, whichever run
+ * holds it.
+ */
 export const phaseOf = (record: Phased & Partial<Revised>): Phase | undefined =>
   record.phase?.name === 'suspect' ? 'suspect' : phaseOfRun(record);
 
 /** The field that sets or clears a phase. A Firestore write keeps omitted fields. */
-export const withPhase = (before: Phased | undefined, runId: string, name: Phase | undefined): Phased =>
-  name ? { phase: { runId, name } } : before?.phase ? { phase: null } : {};
+export const withPhase = (
+  before: Phased | undefined,
+  runId: string,
+  name: Phase | undefined,
+): Phased => (name ? { phase: { runId, name } } : before?.phase ? { phase: null } : {});
 
-export const mayHaveStarted = (phase: Phase | undefined): boolean => phase !== 'waiting' && phase !== 'suspect';
+export const mayHaveStarted = (phase: Phase | undefined): boolean =>
+  phase !== 'waiting' && phase !== 'suspect';
 
 /**
- * Whether a run whose lease expired has used an attempt. Another message may have crashed the process, so the last attempt counts only if it ran in
- * isolation. A limit of one attempt promises that no handler runs twice, which comes first.
+ * Whether a run whose lease expired has used an attempt. Another message may have crashed the
+ * process, so the last attempt counts only if it ran in isolation. A limit of one attempt promises
+ * that no handler runs twice, which comes first.
  */
 export function crashCounts(phase: Phase | undefined, attempt: number, limit: number): boolean {
   // Protection: a message that was only waiting keeps its attempt in a crash.

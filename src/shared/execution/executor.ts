@@ -27,7 +27,10 @@ export type Jobs<J extends Job = Job> = readonly [J, ...J[]];
 /** A user's handler, of one message or of a batch. */
 export type UserHandler = (input: never, context: never) => unknown;
 
-/** The signal of a call aborts after `ms`, and the call is abandoned `graceMs` later. `option` names the setting. */
+/**
+ * The signal of a call aborts after `ms`, and the call is abandoned `graceMs` later. `option` names
+ * the setting.
+ */
 export type Limit = { readonly ms: number; readonly graceMs: number; readonly option: string };
 
 /** Everything is optional: the low-level API passes messages to its handler as they are. */
@@ -36,7 +39,10 @@ export type ExecutorOptions = Partial<ResultRules> & {
   /** The connections that handlers' transactions share. */
   readonly pool?: Semaphore | undefined;
   readonly isBatched?: boolean;
-  /** The async context of calls that have none of their own; by default that of `createExecutor`'s caller. */
+  /**
+   * The async context of calls that have none of their own; by default that of `createExecutor`'s
+   * caller.
+   */
   readonly scope?: AsyncResource;
   readonly limit?: Limit;
   /** Converts and validates a message, or returns the verdict on a message that must not run. */
@@ -58,28 +64,49 @@ export type Executor = ReturnType<typeof createExecutor>;
 type Result = PromiseSettledResult<unknown> & { readonly isAbandoned?: boolean };
 
 /**
- * The only code that calls a user's handler. A commit strategy claims a message, and then takes these steps:
+ * The only code that calls a user's handler. A commit strategy claims a message, and then takes
+ * these steps:
  *
  * 1. `acquire` waits for a slot.
- * 2. `run` calls the handler, inside the strategy's transaction if it has one, and classifies the result.
- * 3. `decideNext` applies the retry policy, and `report` logs and counts the attempt. They are separate, because a transaction may rerun its handler.
+ * 2. `run` calls the handler, inside the strategy's transaction if it has one, and classifies the
+ *    result.
+ * 3. `decideNext` applies the retry policy, and `report` logs and counts the attempt. They are
+ *    separate, because a transaction may rerun its handler.
  */
 export function createExecutor(
   { consumer, system: { clock }, log, meter }: LayerParts,
   handler: UserHandler,
   options: ExecutorOptions = {},
 ) {
-  const { admission = createAdmission(clock), pool, isBatched = false, limit, senderOf, subscription = '', middleware = [] } = options;
-  const rules: ResultRules = { trustsErrorCodes: true, countsNacks: false, errorDetails: false, ...options };
+  const {
+    admission = createAdmission(clock),
+    pool,
+    isBatched = false,
+    limit,
+    senderOf,
+    subscription = '',
+    middleware = [],
+  } = options;
+  const rules: ResultRules = {
+    trustsErrorCodes: true,
+    countsNacks: false,
+    errorDetails: false,
+    ...options,
+  };
   const { calls } = admission;
   const ownScope = options.scope ?? captureScope();
 
-  const acquire = (holds: readonly Hold[], isSingle = true) => admission.acquire(holds, isSingle, pool, senderOf !== undefined);
+  const acquire = (holds: readonly Hold[], isSingle = true) =>
+    admission.acquire(holds, isSingle, pool, senderOf !== undefined);
 
-  /** @returns one outcome for each job. It rejects only if the store fails while it writes the messages that the handler sent */
+  /**
+   * @returns one outcome for each job. It rejects only if the store fails while it writes the
+   * messages that the handler sent
+   */
   function run(jobs: Jobs, slot: Slot, transaction?: unknown): Promise<Outcome[]> {
     const steps = async (): Promise<Outcome[]> => {
-      // The messages of a batch are prepared before they join it. Nothing else is awaited needlessly, because every message pays for that.
+      // The messages of a batch are prepared before they join it. Nothing else is awaited
+      // needlessly, because every message pays for that.
       const preparing = isBatched && jobs[0].input ? undefined : prepare(jobs[0]);
       const refusal = preparing && (await preparing);
       if (refusal) return [refusal];
@@ -90,7 +117,10 @@ export function createExecutor(
     return inScope(jobs[0], () => options.trace?.(jobs, steps) ?? steps());
   }
 
-  /** A message may run during the delivery of another. It gets the async context of its own delivery, or else that of its consumer. */
+  /**
+   * A message may run during the delivery of another. It gets the async context of its own
+   * delivery, or else that of its consumer.
+   */
   function inScope<T>({ context }: Job, work: () => T): T {
     const scope = (!isBatched && context.scope) || ownScope;
     // A scope for each call, so that `enterWith` in one handler does not reach the next.
@@ -115,7 +145,8 @@ export function createExecutor(
     const [first] = jobs;
     const messages = jobs.map(({ input }) => input) as [Message, ...Message[]];
     const jobOf = isBatched ? finderIn(jobs) : () => first;
-    const sends = senderOf && createSends(senderOf(transaction as never), (source) => jobOf(source, sendUsage));
+    const sends =
+      senderOf && createSends(senderOf(transaction as never), (source) => jobOf(source, sendUsage));
     const attempt = first.context.attempt ?? 1;
     /** The handler of a batch may sort or empty its array. */
     const passed = [...messages];
@@ -124,31 +155,54 @@ export function createExecutor(
     const result = await withDeadline(jobs, slot, async (signal) => {
       const context: Context = Object.assign(
         isBatched ? lazyContext(signal, { attempt }) : handlerContextOf(first.context, signal),
-        isBatched && { idempotencyKeyOf: (message: Message) => jobOf(message, keyUsage).context.idempotencyKey },
+        isBatched && {
+          idempotencyKeyOf: (message: Message) => jobOf(message, keyUsage).context.idempotencyKey,
+        },
         sends && { transaction, send: sends.send },
       );
       const handle = () => handler((isBatched ? passed : first.input) as never, context as never);
-      const described = (): HandlerCall => ({ subscription, messages: [...messages], attempt, signal: context.signal });
-      const wrapped = middleware.length > 0 ? () => callThrough(middleware, described(), handle) : handle;
+      const described = (): HandlerCall => ({
+        subscription,
+        messages: [...messages],
+        attempt,
+        signal: context.signal,
+      });
+      const wrapped =
+        middleware.length > 0 ? () => callThrough(middleware, described(), handle) : handle;
       const returned = await (options.track ? options.track(jobs, wrapped) : wrapped());
-      if (isBatched && Array.isArray(returned)) perMessage = matchVerdicts(await Promise.allSettled(returned), messages, passed);
+      if (isBatched && Array.isArray(returned))
+        perMessage = matchVerdicts(await Promise.allSettled(returned), messages, passed);
       await sends?.unawaited();
       return returned;
     });
 
     if (!result.isAbandoned && calls.abandoned.size > 0) calls.abandoned.clear();
     const own = result.status === 'fulfilled' ? perMessage : undefined;
-    const outcomes = jobs.map((job, index) => classified(own?.[index] ?? result, job, !own && jobs.length > 1));
+    const outcomes = jobs.map((job, index) =>
+      classified(own?.[index] ?? result, job, !own && jobs.length > 1),
+    );
     if (sends && outcomes.every(({ kind }) => kind === 'done')) await sends.write();
     return outcomes;
   }
 
-  /** Waits for user code until it ends, its deadline passes or its slot is abandoned. A later result is ignored. */
-  function withDeadline(jobs: Jobs, slot: Pick<Slot, 'abandon'>, work: (signal: () => AbortSignal) => unknown): Promise<Result> {
+  /**
+   * Waits for user code until it ends, its deadline passes or its slot is abandoned. A later result
+   * is ignored.
+   */
+  function withDeadline(
+    jobs: Jobs,
+    slot: Pick<Slot, 'abandon'>,
+    work: (signal: () => AbortSignal) => unknown,
+  ): Promise<Result> {
     const { promise, resolve } = Promise.withResolvers<Result>();
     const stop = new AbortController();
-    const isAborted = () => stop.signal.aborted || jobs.some(({ context }) => context.signal.aborted);
-    const running: RunningCall = { messageId: jobs[0].message.messageId, sinceMs: clock.monotonicMs(), isAborted };
+    const isAborted = () =>
+      stop.signal.aborted || jobs.some(({ context }) => context.signal.aborted);
+    const running: RunningCall = {
+      messageId: jobs[0].message.messageId,
+      sinceMs: clock.monotonicMs(),
+      isAborted,
+    };
     const end = (result: Result) => {
       cancel?.();
       slot.abandon = undefined;
@@ -176,7 +230,12 @@ export function createExecutor(
     };
     const settle = (result: Result) => {
       // A handler that blocks the event loop ends before the timer can fire.
-      if (calls.running.has(running) && limit?.graceMs === 0 && clock.monotonicMs() - running.sinceMs > limit.ms) timeOut(limit);
+      if (
+        calls.running.has(running) &&
+        limit?.graceMs === 0 &&
+        clock.monotonicMs() - running.sinceMs > limit.ms
+      )
+        timeOut(limit);
       if (!calls.running.has(running)) return void calls.abandoned.delete(running);
       end(result);
     };
@@ -195,21 +254,34 @@ export function createExecutor(
   function classified(result: Result, job: Job, isShared: boolean): Outcome {
     const outcome = classify(result, job, rules);
     if (outcome.kind === 'done') return outcome;
-    const askedMs = Object(result.status === 'fulfilled' ? result.value : result.reason).retryAfterMs;
+    const askedMs = Object(
+      result.status === 'fulfilled' ? result.value : result.reason,
+    ).retryAfterMs;
     if (askedMs > longestWaitMs && !rules.trustsErrorCodes)
       log.warn(
         { messageId: job.message.messageId, askedMs },
         'the requested retry delay exceeds the limit; the message is retried after 366 days',
       );
-    return { ...outcome, isAbandoned: result.isAbandoned === true, needsSplit: isShared && outcome.kind !== 'deferred' };
+    return {
+      ...outcome,
+      isAbandoned: result.isAbandoned === true,
+      needsSplit: isShared && outcome.kind !== 'deferred',
+    };
   }
 
-  /** Logs and counts the end of an attempt, and calls `onError`. @param batch the jobs of a batch that is split, which uses no attempt */
+  /**
+   * Logs and counts the end of an attempt, and calls `onError`.
+   * @param batch the jobs of a batch that is split, which uses no attempt
+   */
   function report({ kind, job, thrown }: Outcome, next: Next['kind'], batch?: Jobs): void {
     if (job?.key !== undefined && !batch && (kind === 'done' || thrown))
       meter?.record('ptk.dedup.handled', { consumer, outcome: thrown ? 'failed' : 'processed' });
     const about = thrown && failureOf(thrown.error, rules.errorDetails);
-    if (batch) log.info({ consumer, messages: batch.length, ...about }, 'batch failed; its halves are handled separately');
+    if (batch)
+      log.info(
+        { consumer, messages: batch.length, ...about },
+        'batch failed; its halves are handled separately',
+      );
     if (!job || !thrown || next === 'ack') return;
     const { key, message, context } = job;
     const { stream, sequence: seq } = positionOf(message);
@@ -243,10 +315,15 @@ export function createExecutor(
       const slot = acquiring instanceof Promise ? await acquiring : acquiring;
       return 'kind' in slot ? jobs.map(() => slot) : run(jobs, slot).finally(slot.release);
     },
-    /** The outcomes of handlers whose transaction failed. @throws the error if the store is at fault, which uses no attempt */
+    /**
+     * The outcomes of handlers whose transaction failed.
+     * @throws the error if the store is at fault, which uses no attempt
+     */
     commitFailed(jobs: Jobs, error: unknown): Outcome[] {
       if (isStoreFault(error)) throw error;
-      return jobs.map((job) => classified({ status: 'rejected', reason: error }, job, jobs.length > 1));
+      return jobs.map((job) =>
+        classified({ status: 'rejected', reason: error }, job, jobs.length > 1),
+      );
     },
   };
 }
@@ -260,15 +337,24 @@ const maxAbandoned = 10_000;
 
 export const captureScope = (): AsyncResource => new AsyncResource('pubsub-toolkit');
 
-/** For layers that a caller gives one message at a time: that message's handler keeps the caller's async context. */
+/**
+ * For layers that a caller gives one message at a time: that message's handler keeps the caller's
+ * async context.
+ */
 export const inCallersScope = <Layers extends VerdictHandler>(layers: Layers): Layers =>
-  Object.assign<VerdictHandler, Layers>((message, context) => layers(message, extendContext(context, { scope: captureScope() })), layers);
+  Object.assign<VerdictHandler, Layers>(
+    (message, context) => layers(message, extendContext(context, { scope: captureScope() })),
+    layers,
+  );
 
-export const holdsOf = (jobs: Jobs): readonly Hold[] => (jobs.length === 1 ? jobs[0].holds : jobs.flatMap(({ holds }) => holds));
+export const holdsOf = (jobs: Jobs): readonly Hold[] =>
+  jobs.length === 1 ? jobs[0].holds : jobs.flatMap(({ holds }) => holds);
 
-const signalOf = (jobs: Jobs, ...more: AbortSignal[]) => anySignal(...jobs.map(({ context }) => context.signal), ...more);
+const signalOf = (jobs: Jobs, ...more: AbortSignal[]) =>
+  anySignal(...jobs.map(({ context }) => context.signal), ...more);
 
-const keyUsage = 'idempotencyKeyOf takes one of the messages of this batch; pass the original object, not a copy';
+const keyUsage =
+  'idempotencyKeyOf takes one of the messages of this batch; pass the original object, not a copy';
 const sendUsage =
   'in a batch handler, send needs the source message to derive a key that does not depend on the batch: call send({ topic, … }, message), or call publish with an explicit key and the transaction';
 

@@ -13,16 +13,25 @@ export type HandlerCall<M = Message> = {
   readonly signal: AbortSignal;
 };
 
-export type Middleware<M = Message> = (call: HandlerCall<M>, next: () => Promise<unknown>) => unknown;
+export type Middleware<M = Message> = (
+  call: HandlerCall<M>,
+  next: () => Promise<unknown>,
+) => unknown;
 
 /** A failed call, and what the toolkit does about it. */
-export type FailedCall<M = Message> = Omit<HandlerCall<M>, 'signal'> & { readonly next: 'retry' | 'deadLetter' | 'block' };
+export type FailedCall<M = Message> = Omit<HandlerCall<M>, 'signal'> & {
+  readonly next: 'retry' | 'deadLetter' | 'block';
+};
 
 /**
- * Calls a handler through its middleware. The handler's result or error stands unless a middleware throws or returns a verdict, so a missing
- * `return` or `await` acks nothing by accident.
+ * Calls a handler through its middleware. The handler's result or error stands unless a middleware
+ * throws or returns a verdict, so a missing `return` or `await` acks nothing by accident.
  */
-export async function callThrough([first, ...rest]: readonly Middleware[], call: HandlerCall, handle: () => unknown): Promise<unknown> {
+export async function callThrough(
+  [first, ...rest]: readonly Middleware[],
+  call: HandlerCall,
+  handle: () => unknown,
+): Promise<unknown> {
   if (!first) return handle();
   let inner: Promise<unknown> | undefined;
   let cause: unknown;
@@ -43,6 +52,9 @@ export async function callThrough([first, ...rest]: readonly Middleware[], call:
     hasReturned = true;
     await inner?.catch(() => {});
   }
-  if (!inner) throw new Error("a middleware returned without calling next; call it, or return a verdict such as ack('skipped')");
+  if (!inner)
+    throw new Error(
+      "a middleware returned without calling next; call it, or return a verdict such as ack('skipped')",
+    );
   return inner;
 }

@@ -4,7 +4,8 @@ import type { Lease, Leased } from '../core/lease.ts';
 import type { Message } from '../core/message.ts';
 
 /**
- * How far a run has come, which decides what its crash means (**wire**). A run without a phase has started beside others.
+ * How far a run has come, which decides what its crash means (**wire**). A run without a phase has
+ * started beside others.
  *
  * - `waiting`: the handler has not started.
  * - `queued`: the run had to wait, and its handler may have started since.
@@ -19,7 +20,9 @@ export type Phased = { readonly phase?: { readonly runId: string; readonly name:
 /** A lease under which a handler runs: on its key, or on its stream. */
 export type Hold = {
   readonly lease: Pick<Lease<Leased>, 'isOver' | 'regain'>;
-  /** Absent if the lease does not count this job's attempts, or its record already counts this one. */
+  /**
+   * Absent if the lease does not count this job's attempts, or its record already counts this one.
+   */
   phase: Phase | undefined;
   /** Whether the start of a `queued` job that has a call to itself is worth a write. */
   readonly recordsStart: boolean;
@@ -34,7 +37,10 @@ export type Job = {
   readonly message: Message;
   /** The dedup key; absent if the message runs without deduplication. */
   readonly key?: string;
-  /** With the attempt number, the idempotency key, the fence, and a signal that aborts if a lease is lost. */
+  /**
+   * With the attempt number, the idempotency key, the fence, and a signal that aborts if a lease is
+   * lost.
+   */
   readonly context: DeliveryContext;
   readonly holds: readonly Hold[];
   /** The message in the form that the handler receives, once it is validated. */
@@ -43,7 +49,10 @@ export type Job = {
 
 /** How an attempt ended, before any retry policy is applied. */
 export type Outcome = {
-  /** `deferred` uses no attempt. `rejected` can never succeed. `exhausted` had no attempt left, so nothing ran. */
+  /**
+   * `deferred` uses no attempt. `rejected` can never succeed. `exhausted` had no attempt left, so
+   * nothing ran.
+   */
   readonly kind: 'done' | 'failed' | 'deferred' | 'rejected' | 'exhausted';
   readonly verdict: Verdict;
   /** Absent if no handler started. */

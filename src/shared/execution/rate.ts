@@ -1,18 +1,33 @@
 import type { Clock } from '../core/ports.ts';
 
-/** The most timer lateness that is compensated for. Without compensation, high rates would not be reached. */
+/**
+ * The most timer lateness that is compensated for. Without compensation, high rates would not be
+ * reached.
+ */
 const catchUpMs = 5;
 
-/** `slotAtMs`: when the next start is due by even spacing. `recent`: the timestamps of the last starts, as many as a second allows, oldest first. */
+/**
+ * `slotAtMs`: when the next start is due by even spacing. `recent`: the timestamps of the last
+ * starts, as many as a second allows, oldest first.
+ */
 type Starts = { readonly slotAtMs: number; readonly recent: readonly number[] };
 
-/** Starts are evenly spaced, and making up for late timers never puts more of them into a second than the rate allows. */
+/**
+ * Starts are evenly spaced, and making up for late timers never puts more of them into a second
+ * than the rate allows.
+ */
 function nextStartAtMs({ slotAtMs, recent }: Starts, perSecond: number): number {
   const count = Math.ceil(perSecond);
-  return Math.max(slotAtMs, (recent.at(-count) ?? Number.NEGATIVE_INFINITY) + (count * 1_000) / perSecond);
+  return Math.max(
+    slotAtMs,
+    (recent.at(-count) ?? Number.NEGATIVE_INFINITY) + (count * 1_000) / perSecond,
+  );
 }
 
-/** Starts handlers at a fixed rate, first come, first served. Unused time does not accumulate, so there are no bursts. */
+/**
+ * Starts handlers at a fixed rate, first come, first served. Unused time does not accumulate, so
+ * there are no bursts.
+ */
 export function createRate(clock: Clock, perSecond: number) {
   const intervalMs = 1_000 / perSecond;
   const starts = { slotAtMs: Number.NEGATIVE_INFINITY, recent: [] as number[] };
@@ -49,7 +64,10 @@ export function createRate(clock: Clock, perSecond: number) {
     onStart(listener: () => void) {
       onStart = listener;
     },
-    /** Calls `start` when the rate allows it, synchronously if possible. @returns a function that gives up waiting */
+    /**
+     * Calls `start` when the rate allows it, synchronously if possible.
+     * @returns a function that gives up waiting
+     */
     acquire(start: () => void): () => void {
       waiters.add(start);
       if (!cancel) startDue(0);

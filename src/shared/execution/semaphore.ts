@@ -1,4 +1,7 @@
-/** A fixed number of permits. Owners that wait take turns, so the backlog of one does not starve another. */
+/**
+ * A fixed number of permits. Owners that wait take turns, so the backlog of one does not starve
+ * another.
+ */
 export function createSemaphore(capacity: number) {
   const queues = new Map<object, Set<() => void>>();
   let taken = 0;
@@ -11,9 +14,13 @@ export function createSemaphore(capacity: number) {
   return {
     capacity,
     free: () => capacity - taken,
-    /** Calls `grant` once it has a permit, synchronously if possible. @returns a function that gives up waiting */
+    /**
+     * Calls `grant` once it has a permit, synchronously if possible.
+     * @returns a function that gives up waiting
+     */
     acquire(owner: object, grant: () => void): () => void {
-      if (taken >= capacity) queues.set(owner, (queues.get(owner) ?? new Set<() => void>()).add(grant));
+      if (taken >= capacity)
+        queues.set(owner, (queues.get(owner) ?? new Set<() => void>()).add(grant));
       else {
         taken += 1;
         grant();

@@ -3,7 +3,11 @@ import type { Message } from '../core/message.ts';
 import type { Job } from './job.ts';
 
 /** The message that a handler is answering, and how many messages it has sent for it before. */
-export type SendSource = { readonly message: Message; readonly idempotencyKey: string; readonly sentBefore: number };
+export type SendSource = {
+  readonly message: Message;
+  readonly idempotencyKey: string;
+  readonly sentBefore: number;
+};
 
 /** Writes a handler's messages into its transaction. */
 export type Sender = {
@@ -20,7 +24,11 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
     const job = jobOf(source);
     const sentBefore = counts.get(job) ?? 0;
     counts.set(job, sentBefore + 1);
-    return sender.send(draft, { message: job.message, idempotencyKey: job.context.idempotencyKey ?? '', sentBefore });
+    return sender.send(draft, {
+      message: job.message,
+      idempotencyKey: job.context.idempotencyKey ?? '',
+      sentBefore,
+    });
   };
   return {
     send(draft: never, source?: Message): Promise<unknown> {

@@ -30,11 +30,20 @@ export type FifoCommandParts = {
   readonly log: Log;
   /** Receives the parked message of a skipped sequence number. */
   readonly deadLetters: DeadLetters;
-  /** Runs the messages that a command has unblocked, in this process. Without it, they wait for the consumer's next sweep. */
+  /**
+   * Runs the messages that a command has unblocked, in this process. Without it, they wait for the
+   * consumer's next sweep.
+   */
   readonly sweep?: (stream: string) => Promise<Sweep>;
-  /** Redelivers a parked message so that its consumer runs it immediately. If that fails, the next sweep runs the message. */
+  /**
+   * Redelivers a parked message so that its consumer runs it immediately. If that fails, the next
+   * sweep runs the message.
+   */
   readonly bring?: (message: Message) => Promise<void>;
-  /** If set, each status includes a `diagnosis`, and `blocked` omits healthy streams, such as those waiting for a delayed message. */
+  /**
+   * If set, each status includes a `diagnosis`, and `blocked` omits healthy streams, such as those
+   * waiting for a delayed message.
+   */
   readonly diagnose?: (stream: string) => Promise<Diagnosis>;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
@@ -43,7 +52,10 @@ export type FifoCommandParts = {
 export type StreamStatus = {
   readonly consumer: string;
   readonly stream: string;
-  /** `unknown`: the consumer has no cursor in the stream. `waiting`: for a retry (see `retryAtMs`) or for a missing sequence number. */
+  /**
+   * `unknown`: the consumer has no cursor in the stream. `waiting`: for a retry (see `retryAtMs`)
+   * or for a missing sequence number.
+   */
   readonly state: 'unknown' | 'idle' | 'held' | 'blocked' | 'diverted' | 'waiting';
   /** The last completed sequence number. */
   readonly last: number;
@@ -66,50 +78,73 @@ export type StreamStatus = {
   /** How many messages are waiting in the database. */
   readonly parked: number;
   /** The first parked message in stream order. */
-  readonly lowestParked: { readonly epoch: number; readonly seq: number; readonly parkedAtMs: number } | null;
+  readonly lowestParked: {
+    readonly epoch: number;
+    readonly seq: number;
+    readonly parkedAtMs: number;
+  } | null;
   /** Why the stream is waiting, and which action is safe. */
   readonly diagnosis?: Diagnosis;
 };
 
-/** The sequence numbers that were sent to a diversion topic. Their messages stay there unless you republish them. */
+/**
+ * The sequence numbers that were sent to a diversion topic. Their messages stay there unless you
+ * republish them.
+ */
 type DivertedSequences = { readonly topic: string; readonly from: number; readonly to: number };
 
 /**
- * The result of an operator command. `refused` means that nothing changed, unless the reason says that the command may have taken effect.
- * `warning` describes what the command could not do.
+ * The result of an operator command. `refused` means that nothing changed, unless the reason says
+ * that the command may have taken effect. `warning` describes what the command could not do.
  */
 export type CommandOutcome =
-  | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: DivertedSequences; readonly warning?: string }
+  | {
+      readonly kind: 'done';
+      readonly status: StreamStatus;
+      readonly inLane?: DivertedSequences;
+      readonly warning?: string;
+    }
   | { readonly kind: 'refused'; readonly reason: string };
 
-/** `force` takes over a stream that another process holds. That handler's commit is rejected, but its side effects may have happened. */
+/**
+ * `force` takes over a stream that another process holds. That handler's commit is rejected, but
+ * its side effects may have happened.
+ */
 export type Forced = { readonly force?: boolean };
 
 export type FifoCommands = {
   status(stream: string): Promise<StreamStatus>;
   /**
-   * Lists blocked and diverted streams. Includes streams whose next message has been missing or unfinished for longer than `gapTimeoutMs`
-   * while later messages wait.
+   * Lists blocked and diverted streams. Includes streams whose next message has been missing or
+   * unfinished for longer than `gapTimeoutMs` while later messages wait.
    */
   blocked(): Promise<readonly StreamStatus[]>;
-  /** Skips the next sequence number. Its message becomes a dead letter, whether it is parked now or arrives later. */
+  /**
+   * Skips the next sequence number. Its message becomes a dead letter, whether it is parked now or
+   * arrives later.
+   */
   skip(stream: string, seq: number, how?: Forced): Promise<CommandOutcome>;
   /**
-   * Resumes a blocked stream at the sequence number where it stopped. A diverted stream resumes after the diverted messages, which the
-   * outcome lists in `inLane`. To handle those messages here instead, `replay` from the first one and republish them.
+   * Resumes a blocked stream at the sequence number where it stopped. A diverted stream resumes
+   * after the diverted messages, which the outcome lists in `inLane`. To handle those messages here
+   * instead, `replay` from the first one and republish them.
    *
-   * For a message in Pub/Sub's own back-off, the attempt count is reset, but the message does not run until Pub/Sub redelivers it. The
-   * outcome then has a `warning`.
+   * For a message in Pub/Sub's own back-off, the attempt count is reset, but the message does not
+   * run until Pub/Sub redelivers it. The outcome then has a `warning`.
    */
   resume(stream: string, how?: Forced): Promise<CommandOutcome>;
   /**
-   * Moves the cursor to just after sequence number `to` of an epoch. The default is the start of the newer epoch whose messages are parked.
-   * Skipped messages become dead letters, whether they are parked now or arrive later.
+   * Moves the cursor to just after sequence number `to` of an epoch. The default is the start of
+   * the newer epoch whose messages are parked. Skipped messages become dead letters, whether they
+   * are parked now or arrive later.
    */
-  reset(stream: string, position: { readonly epoch?: number; readonly to?: number } & Forced): Promise<CommandOutcome>;
+  reset(
+    stream: string,
+    position: { readonly epoch?: number; readonly to?: number } & Forced,
+  ): Promise<CommandOutcome>;
   /**
-   * Rewinds the cursor so that messages from sequence number `from` are handled again. Seek the subscription afterwards: messages that are
-   * redelivered before the replay are acked as done.
+   * Rewinds the cursor so that messages from sequence number `from` are handled again. Seek the
+   * subscription afterwards: messages that are redelivered before the replay are acked as done.
    */
   replay(stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
 };
@@ -121,16 +156,24 @@ const aheadMs = 3_600_000;
 /** How long a stream stays leased if a command crashes. */
 const commandLeaseMs = 10_000;
 
-/** Computes the cursor that a command writes once it has claimed the stream. Places added to `unpark` are unparked in the same commit. */
-type Next = (claimed: Cursor, writeId: string, unpark: StreamPosition[]) => Cursor | Promise<Cursor>;
+/**
+ * Computes the cursor that a command writes once it has claimed the stream. Places added to
+ * `unpark` are unparked in the same commit.
+ */
+type Next = (
+  claimed: Cursor,
+  writeId: string,
+  unpark: StreamPosition[],
+) => Cursor | Promise<Cursor>;
 
-const isRunnable = (diagnosis: Diagnosis | undefined): boolean => diagnosis?.action === 'retry' && !diagnosis.deadLetter;
+const isRunnable = (diagnosis: Diagnosis | undefined): boolean =>
+  diagnosis?.action === 'retry' && !diagnosis.deadLetter;
 
 const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason });
 
 /**
- * Creates the operator commands for a consumer's streams (protocol 4.11). Like a run, a command first claims the stream, so the two never
- * overlap.
+ * Creates the operator commands for a consumer's streams (protocol 4.11). Like a run, a command
+ * first claims the stream, so the two never overlap.
  *
  * `await createFifoCommands({ consumer: 'billing', store, system, log, deadLetters }).skip('order-17', 4)`
  */
@@ -143,39 +186,81 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
   const readCursor = (stream: string) => settledGet(storeParts, cursorKeyOf(consumer, stream));
 
-  const statusOf = async (stream: string, current: Stored<Cursor> | undefined): Promise<StreamStatus> => {
-    const [parked, lowest] = await Promise.all([store.waiting(consumer, stream), store.lowest(consumer, stream)]);
+  const statusOf = async (
+    stream: string,
+    current: Stored<Cursor> | undefined,
+  ): Promise<StreamStatus> => {
+    const [parked, lowest] = await Promise.all([
+      store.waiting(consumer, stream),
+      store.lowest(consumer, stream),
+    ]);
     const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
     const { last, epoch, round, attempts, blocked } = cursor;
     const held = streamLeaseRemainingMs(current);
     const waits = lowest !== undefined && (lowest.epoch !== epoch || lowest.seq > last + 1);
     const restMs = restOfWaitMs(current);
-    const retry = current && restMs !== undefined && { retryAtMs: Math.ceil(current.nowMs + restMs) };
+    const retry = current &&
+      restMs !== undefined && { retryAtMs: Math.ceil(current.nowMs + restMs) };
     const idle = waits || retry ? 'waiting' : 'idle';
-    const state = !current ? 'unknown' : blocked ? (blocked.lane === undefined ? 'blocked' : 'diverted') : held > 0 ? 'held' : idle;
-    const lowestParked = lowest ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs } : null;
+    const state = !current
+      ? 'unknown'
+      : blocked
+        ? blocked.lane === undefined
+          ? 'blocked'
+          : 'diverted'
+        : held > 0
+          ? 'held'
+          : idle;
+    const lowestParked = lowest
+      ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs }
+      : null;
     const times = { heldMs: held, triedMs: current ? triedMs(current) : 0, ...retry };
     const skipped = cursor.skipped.length;
-    return { consumer, stream, state, last, epoch, round, attempts, ...times, blocked, skipped, parked, lowestParked };
+    return {
+      consumer,
+      stream,
+      state,
+      last,
+      epoch,
+      round,
+      attempts,
+      ...times,
+      blocked,
+      skipped,
+      parked,
+      lowestParked,
+    };
   };
 
   const diagnosed = async (status: StreamStatus): Promise<StreamStatus> =>
     parts.diagnose ? { ...status, diagnosis: await parts.diagnose(status.stream) } : status;
-  const statusNow = async (stream: string) => diagnosed(await statusOf(stream, await readCursor(stream)));
+  const statusNow = async (stream: string) =>
+    diagnosed(await statusOf(stream, await readCursor(stream)));
 
-  /** Runs or redelivers the messages that can run now. Otherwise the next sweep, in any process, picks them up. */
+  /**
+   * Runs or redelivers the messages that can run now. Otherwise the next sweep, in any process,
+   * picks them up.
+   */
   const wake = async (stream: string): Promise<void> => {
     if (parts.sweep) return void (await parts.sweep(stream));
     const lowest = await store.lowest(consumer, stream);
     if (!lowest) return;
     await store.postpone(lowest, clock.nowMs());
     const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), lowest);
-    const isNext = !cursor || (cursor.record.epoch === lowest.epoch && cursor.record.last + 1 === lowest.seq);
+    const isNext =
+      !cursor || (cursor.record.epoch === lowest.epoch && cursor.record.last + 1 === lowest.seq);
     if (parked && isNext)
-      await parts.bring?.(parked).catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'));
+      await parts
+        .bring?.(parked)
+        .catch((error: unknown) =>
+          log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'),
+        );
   };
 
-  /** Unblocked streams that have parked messages, and whose next message has been missing or unfinished for too long. */
+  /**
+   * Unblocked streams that have parked messages, and whose next message has been missing or
+   * unfinished for too long.
+   */
   const stuck = async (): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
     const look = async ({ stream }: Pick<StreamPosition, 'stream'>): Promise<void> => {
@@ -184,7 +269,9 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       // A stream whose first message is missing has no cursor yet.
       // Protection: a stream whose first message is missing is listed.
       const isMissing =
-        status.retryAtMs === undefined && (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
+        status.retryAtMs === undefined &&
+        (status.state === 'waiting' || status.state === 'unknown') &&
+        waitsMs >= gapTimeoutMs;
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
       if (status.blocked || !(isFailing || isMissing)) return;
       const checked = await diagnosed(status);
@@ -195,11 +282,21 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return found;
   };
 
-  /** The place of a consumer's first message, if the stream has no cursor and later messages are parked. Only the diagnosis knows where a consumer starts. */
-  const missingFirst = async (stream: string): Promise<Pick<StreamPosition, 'epoch' | 'seq'> | undefined> => {
+  /**
+   * The place of a consumer's first message, if the stream has no cursor and later messages are
+   * parked. Only the diagnosis knows where a consumer starts.
+   */
+  const missingFirst = async (
+    stream: string,
+  ): Promise<Pick<StreamPosition, 'epoch' | 'seq'> | undefined> => {
     if (!parts.diagnose || (await readCursor(stream))) return undefined;
-    const [{ epoch, sequence: seq }, lowest] = await Promise.all([parts.diagnose(stream), store.lowest(consumer, stream)]);
-    return lowest && lowest.epoch === epoch && seq !== undefined && seq < lowest.seq ? { epoch, seq } : undefined;
+    const [{ epoch, sequence: seq }, lowest] = await Promise.all([
+      parts.diagnose(stream),
+      store.lowest(consumer, stream),
+    ]);
+    return lowest && lowest.epoch === epoch && seq !== undefined && seq < lowest.seq
+      ? { epoch, seq }
+      : undefined;
   };
 
   /** The cursor of a stream whose next message is not parked, so that no command can run it. */
@@ -208,7 +305,12 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const current = await settledGet(storeParts, key);
     if (!current) return undefined;
     const record = cursorOf(current.record, `of stream ${stream}`);
-    const { parked } = await store.look(key, { consumer, stream, epoch: record.epoch, seq: record.last + 1 });
+    const { parked } = await store.look(key, {
+      consumer,
+      stream,
+      epoch: record.epoch,
+      seq: record.last + 1,
+    });
     return parked ? undefined : { ...current, record };
   };
 
@@ -222,7 +324,10 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const before = current && cursorOf(current.record, `of stream ${stream}`);
     const left = streamLeaseRemainingMs(current);
     // Protection: a command does not change a stream that is held.
-    if (left > 0 && !force) return refused(`stream ${stream} is held for up to ${left} ms more; wait, or use force to take it over`);
+    if (left > 0 && !force)
+      return refused(
+        `stream ${stream} is held for up to ${left} ms more; wait, or use force to take it over`,
+      );
     const next = plan(before);
     if (typeof next === 'string') return refused(next);
     const writeId = system.randomId();
@@ -231,7 +336,15 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     let held = freshCursor(0, 1);
     if (current && before) {
       const commanded = commandedAt(before, current.nowMs, left);
-      held = { ...before, rev: before.rev + 1, runId: writeId, by: 0, started: 0, ...commanded, leaseMs: commandLeaseMs };
+      held = {
+        ...before,
+        rev: before.rev + 1,
+        runId: writeId,
+        by: 0,
+        started: 0,
+        ...commanded,
+        leaseMs: commandLeaseMs,
+      };
       const claimed = await settledPut(storeParts, key, held, current.version, 'forever');
       if (claimed.kind === 'lost') return changed;
       expected = claimed.version;
@@ -243,21 +356,41 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     try {
       write = { ...(await next(held, writeId, unpark)), rev };
     } catch (error) {
-      // Messages may have been parked while the stream was held, so wake the stream as after a successful command.
-      const freed = settledPut(storeParts, key, { ...withLeaseReleased(held), rev }, expected, 'forever').then(() => wake(stream));
+      // Messages may have been parked while the stream was held, so wake the stream as after a
+      // successful command.
+      const freed = settledPut(
+        storeParts,
+        key,
+        { ...withLeaseReleased(held), rev },
+        expected,
+        'forever',
+      ).then(() => wake(stream));
       await freed.catch((reason: unknown) =>
-        log.warn({ stream, reason: textOf(reason) }, 'could not release or wake the stream after a failed command'),
+        log.warn(
+          { stream, reason: textOf(reason) },
+          'could not release or wake the stream after a failed command',
+        ),
       );
       throw error;
     }
-    const written = await settledPut({ ...storeParts, store: store.beside({ unpark }) }, key, write, expected, 'forever');
-    // If the response was lost and other processes have written since, it is unknown whether this write was applied.
+    const written = await settledPut(
+      { ...storeParts, store: store.beside({ unpark }) },
+      key,
+      write,
+      expected,
+      'forever',
+    );
+    // If the response was lost and other processes have written since, it is unknown whether this
+    // write was applied.
     if (written.kind === 'lost' && (written.current?.record.rev ?? 0) > rev)
       return refused(
         `stream ${stream} was changed by another process, and this command may have taken effect before; check its status first`,
       );
     if (written.kind === 'lost') return changed;
-    log.info({ consumer, stream, last: write.last, epoch: write.epoch, round: write.round }, 'stream changed by an operator');
+    log.info(
+      { consumer, stream, last: write.last, epoch: write.epoch, round: write.round },
+      'stream changed by an operator',
+    );
     await wake(stream);
     return { kind: 'done', status: await statusNow(stream) };
   };
@@ -268,11 +401,19 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     async blocked() {
       const all = await store.blockedStreams(consumer);
       const found = all.filter(({ cursor }) => isReadable(cursor.record));
-      if (found.length < all.length) log.warn({ consumer, left: all.length - found.length }, 'cursors of a later version are not listed');
+      if (found.length < all.length)
+        log.warn(
+          { consumer, left: all.length - found.length },
+          'cursors of a later version are not listed',
+        );
       const streams: StreamStatus[] = [];
       for (let from = 0; from < found.length; from += streamsAtOnce) {
         const some = found.slice(from, from + streamsAtOnce);
-        streams.push(...(await Promise.all(some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed)))));
+        streams.push(
+          ...(await Promise.all(
+            some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed)),
+          )),
+        );
       }
       return [...streams, ...(await stuck())];
     },
@@ -280,16 +421,20 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     async skip(stream, seq, { force } = {}) {
       const first = await missingFirst(stream);
       return await change(stream, force, (cursor) => {
-        if (!cursor && first?.seq === seq) return (_, writeId) => skippedNext(freshCursor(first.epoch, seq), writeId);
-        if (!cursor) return `stream ${stream} has no cursor for consumer ${consumer}; use reset to create one`;
-        if (cursor.last + 1 !== seq) return `sequence number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
+        if (!cursor && first?.seq === seq)
+          return (_, writeId) => skippedNext(freshCursor(first.epoch, seq), writeId);
+        if (!cursor)
+          return `stream ${stream} has no cursor for consumer ${consumer}; use reset to create one`;
+        if (cursor.last + 1 !== seq)
+          return `sequence number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
         const place = { consumer, stream, epoch: cursor.epoch, seq };
         return async (claimed, writeId, unpark) => {
           const { parked } = await store.look(cursorKeyOf(consumer, stream), place);
-          // If the message is parked after this read, the sweep finds it under a skipped sequence number.
+          // If the message is parked after this read, the sweep finds it under a skipped sequence
+          // number.
           if (!parked) return skippedNext(claimed, writeId);
-          // Dead-letter while the stream is claimed, so the message cannot run, and before the cursor moves: a duplicate is better than a
-          // loss.
+          // Dead-letter while the stream is claimed, so the message cannot run, and before the
+          // cursor moves: a duplicate is better than a loss.
           const detail = `number ${seq} was skipped by an operator`;
           // Protection: a parked message that is skipped becomes a dead letter.
           await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
@@ -307,7 +452,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         hasCursor = cursor !== undefined;
         if (!cursor) return `stream ${stream} has no cursor for consumer ${consumer}`;
         const { blocked, last } = cursor;
-        if (blocked?.lane !== undefined && blocked.seq <= last) inLane = { topic: blocked.lane, from: blocked.seq, to: last };
+        if (blocked?.lane !== undefined && blocked.seq <= last)
+          inLane = { topic: blocked.lane, from: blocked.seq, to: last };
         return resumed;
       });
       // The first message of a stream can be parked before there is a cursor.
@@ -316,26 +462,34 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         return { kind: 'done', status: await statusNow(stream) };
       }
       if (outcome.kind !== 'done') return outcome;
-      const isStill = unparked?.record.last === outcome.status.last && outcome.status.state !== 'held';
-      const warning = unparked && isStill ? resumeWarningOf(unparked, outcome.status.parked > 0) : undefined;
+      const isStill =
+        unparked?.record.last === outcome.status.last && outcome.status.state !== 'held';
+      const warning =
+        unparked && isStill ? resumeWarningOf(unparked, outcome.status.parked > 0) : undefined;
       return { ...outcome, ...(inLane && { inLane }), ...(warning && { warning }) };
     },
 
     async reset(stream, { epoch: asked, to: given, force }) {
       const to = given ?? 0;
-      if (!Number.isSafeInteger(to) || to < 0) return refused(`to is ${to}; it must be an integer of at least 0`);
+      if (!Number.isSafeInteger(to) || to < 0)
+        return refused(`to is ${to}; it must be an integer of at least 0`);
       const lowest = await store.lowest(consumer, stream);
       return await change(stream, force, (cursor) => {
-        const epoch = asked ?? cursor?.blocked?.epoch ?? Math.max(lowest?.epoch ?? 0, cursor?.epoch ?? 0);
-        if (epoch === 0) return `stream ${stream} has neither a cursor nor parked messages, so its epoch must be given`;
-        if (cursor && epoch < cursor.epoch) return `epoch ${epoch} of stream ${stream} is over; the current epoch is ${cursor.epoch}`;
+        const epoch =
+          asked ?? cursor?.blocked?.epoch ?? Math.max(lowest?.epoch ?? 0, cursor?.epoch ?? 0);
+        if (epoch === 0)
+          return `stream ${stream} has neither a cursor nor parked messages, so its epoch must be given`;
+        if (cursor && epoch < cursor.epoch)
+          return `epoch ${epoch} of stream ${stream} is over; the current epoch is ${cursor.epoch}`;
         if (cursor && epoch === cursor.epoch && given === undefined)
           return `no newer epoch of stream ${stream} is waiting, and its cursor is at ${cursor.last}; set "to" to choose a new position`;
         if (cursor && epoch === cursor.epoch && to < (cursor.unrecorded ?? 0))
           return `sequence number ${cursor.unrecorded} of stream ${stream} is done without a dedup record, and would run again; set "to" to at least that number, or use replay`;
         return (claimed, writeId) => {
           if (!cursor) return { ...freshCursor(epoch, to + 1), opId: writeId };
-          return epoch > cursor.epoch ? inEpoch(claimed, writeId, epoch, to + 1) : placedAt(claimed, writeId, to);
+          return epoch > cursor.epoch
+            ? inEpoch(claimed, writeId, epoch, to + 1)
+            : placedAt(claimed, writeId, to);
         };
       });
     },

@@ -12,11 +12,17 @@ import type { FifoLayer } from './options.ts';
 import type { StreamPosition } from './store.ts';
 import type { StreamItem } from './waiting.ts';
 
-// A publisher whose database was restored assigns sequence numbers again, possibly with the same keys. Such a message must not pass as a duplicate.
+// A publisher whose database was restored assigns sequence numbers again, possibly with the same
+// keys. Such a message must not pass as a duplicate.
 
 type First = { readonly fingerprint: string; readonly firstSeenAtMs: number | undefined };
 
-function conflict({ dedup, clock }: FifoLayer, { key, fingerprint }: KeyedWork, first: First, round = 0): DeadLetter {
+function conflict(
+  { dedup, clock }: FifoLayer,
+  { key, fingerprint }: KeyedWork,
+  first: First,
+  round = 0,
+): DeadLetter {
   const evidence: Evidence = {
     consumer: dedup.rules.consumer,
     keyHash: hash(key),
@@ -32,21 +38,28 @@ async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message,
   const { rules, store } = layer.dedup;
   const records = store && { ...layer, store };
   const key = records ? await readKeyOf(records, rules.consumer, message, work.key) : work.key;
-  const record = records && (await settledGet(records, recordIdOf(consumerScope(rules.consumer), hash(key), round)))?.record;
+  const record =
+    records &&
+    (await settledGet(records, recordIdOf(consumerScope(rules.consumer), hash(key), round)))
+      ?.record;
   if (record) refuseUnreadable(record, 'the dedup record');
   return { key, record };
 }
 
 /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
-export async function isRecordedAsDone(layer: FifoLayer, cursor: Cursor, { message, work }: StreamItem): Promise<boolean> {
+export async function isRecordedAsDone(
+  layer: FifoLayer,
+  cursor: Cursor,
+  { message, work }: StreamItem,
+): Promise<boolean> {
   if (!work) return false;
   const { record } = await readRecord(layer, cursor, message, work);
   return record?.state === 'done' && isSameContent(record, work);
 }
 
 /**
- * The dead letter for a message behind the cursor that differs from the message which had its sequence number. The dedup record is read only if the
- * cursor cannot confirm a duplicate.
+ * The dead letter for a message behind the cursor that differs from the message which had its
+ * sequence number. The dedup record is read only if the cursor cannot confirm a duplicate.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function conflictWithPassed(
@@ -63,7 +76,11 @@ export async function conflictWithPassed(
   const { key, record } = await readRecord(layer, cursor, message, work);
   if (!isConflictBehind(byCursor, record, work)) return undefined;
   if (record) return conflict(layer, { ...work, key }, record, cursor.round);
-  return deadLetter('conflict', `sequence number ${place.seq} was handled with other data`, key) as DeadLetter;
+  return deadLetter(
+    'conflict',
+    `sequence number ${place.seq} was handled with other data`,
+    key,
+  ) as DeadLetter;
 }
 
 /** The dead letter for a message whose sequence number belongs to a different parked message. */
@@ -73,14 +90,26 @@ export function conflictWithParked(
   { place, message, work: known }: Pick<StreamItem, 'place' | 'message' | 'work'>,
 ): DeadLetter | undefined {
   if (isReused(arrivalOf(parked, place), arrivalOf(message, place)))
-    return deadLetter('sequenceReused', `another message waits under number ${place.seq}`) as DeadLetter;
-  const [first, work] = [validWorkOf(parked, layer.dedup.rules), known ?? validWorkOf(message, layer.dedup.rules)];
+    return deadLetter(
+      'sequenceReused',
+      `another message waits under number ${place.seq}`,
+    ) as DeadLetter;
+  const [first, work] = [
+    validWorkOf(parked, layer.dedup.rules),
+    known ?? validWorkOf(message, layer.dedup.rules),
+  ];
   if (!first || !work || isSameContent(first, work)) return undefined;
   return conflict(layer, work, { ...first, firstSeenAtMs: parked.publishTimeMs });
 }
 
-/** The positions whose parked message a commit may delete. A parked message that differs from the delivered one is left for the sweep to report. */
-export async function withoutConflicts(layer: FifoLayer, items: readonly StreamItem[]): Promise<StreamPosition[]> {
+/**
+ * The positions whose parked message a commit may delete. A parked message that differs from the
+ * delivered one is left for the sweep to report.
+ */
+export async function withoutConflicts(
+  layer: FifoLayer,
+  items: readonly StreamItem[],
+): Promise<StreamPosition[]> {
   const mayDelete = async (item: StreamItem): Promise<boolean> => {
     const [parked] = item.delivery ? await layer.store.ahead(item.place, 1) : [];
     return !parked || !conflictWithParked(layer, parked, item);

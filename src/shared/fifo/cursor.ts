@@ -5,11 +5,17 @@ import type { Wait } from '../core/wait.ts';
 import { withPhase } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 
-/** Why a stream is blocked until an operator intervenes. If `lane` is set, its messages go to that diversion topic in the meantime. */
+/**
+ * Why a stream is blocked until an operator intervenes. If `lane` is set, its messages go to that
+ * diversion topic in the meantime.
+ */
 export type Blocked = {
   /** The sequence number at which the stream stopped. */
   readonly seq: number;
-  /** `epoch`: messages of a newer epoch arrived, which means that the publisher's counter was recreated. */
+  /**
+   * `epoch`: messages of a newer epoch arrived, which means that the publisher's counter was
+   * recreated.
+   */
   readonly reason: 'attempts' | 'epoch';
   /** When the stream stopped, in ms since the Unix epoch. */
   readonly sinceMs: number;
@@ -21,14 +27,20 @@ export type Blocked = {
   readonly epoch?: number;
 };
 
-/** A recently completed sequence number. `key` is a prefix of its key's hash, or empty if the message has no key. */
+/**
+ * A recently completed sequence number. `key` is a prefix of its key's hash, or empty if the
+ * message has no key.
+ */
 export type Recent = {
   readonly seq: number;
   readonly key: string;
   readonly originMs: number;
   /** A prefix of the message's fingerprint. */
   readonly content?: string;
-  /** The publish time of the copy that was delivered. Set only if the message may have been numbered before the subscription existed. */
+  /**
+   * The publish time of the copy that was delivered. Set only if the message may have been numbered
+   * before the subscription existed.
+   */
   readonly publishedMs?: number;
 };
 
@@ -45,7 +57,10 @@ export type Cursor = Phased & {
   /** The previous epoch and its last completed sequence number. */
   readonly prevEpoch: number;
   readonly prevLast: number;
-  /** Incremented by each replay. It is part of the dedup scope, so replayed messages are not treated as duplicates. */
+  /**
+   * Incremented by each replay. It is part of the dedup scope, so replayed messages are not treated
+   * as duplicates.
+   */
   readonly round: number;
   /** The run that holds the stream; empty while it is free. */
   readonly runId: string;
@@ -55,11 +70,17 @@ export type Cursor = Phased & {
   readonly by: number;
   /** The sequence number whose handler may have started. */
   readonly started: number;
-  /** When attempts at that message began. Valid only for `seq`, because earlier versions move the cursor without updating this field. */
+  /**
+   * When attempts at that message began. Valid only for `seq`, because earlier versions move the
+   * cursor without updating this field.
+   */
   readonly tried?: {
     readonly seq: number;
     readonly sinceMs: number;
-    /** The key hash, as in `Recent`. Set for a message that is numbered only once, whose run may have no dedup record. */
+    /**
+     * The key hash, as in `Recent`. Set for a message that is numbered only once, whose run may
+     * have no dedup record.
+     */
     readonly key?: string;
     /** When the latest attempt began, if it is not the first. */
     readonly attemptAtMs?: number;
@@ -67,18 +88,24 @@ export type Cursor = Phased & {
     readonly failure?: Failure;
   };
   /**
-   * Runs without a dedup record that an operator took over, with their lease expiry by the store's clock. Their keys are busy until then.
+   * Runs without a dedup record that an operator took over, with their lease expiry by the store's
+   * clock. Their keys are busy until then.
    */
   readonly ousted?: readonly { readonly key: string; readonly untilMs: number }[];
   /** The highest sequence number that was at the head when an operator ran a command. */
   readonly commanded?: number;
-  /** The highest sequence number completed in this round without a dedup record. Only this cursor records its completion. */
+  /**
+   * The highest sequence number completed in this round without a dedup record. Only this cursor
+   * records its completion.
+   */
   readonly unrecorded?: number;
   readonly leaseMs: number;
   /** Takeovers and failures of the message at the head. */
   readonly attempts: number;
   readonly blocked: Blocked | null;
-  /** Message `seq` must not run until this wait ends. The wait counts from the cursor's last write. */
+  /**
+   * Message `seq` must not run until this wait ends. The wait counts from the cursor's last write.
+   */
   readonly wait?: (Wait & { readonly seq: number }) | null;
   /** Sequence numbers that were skipped without handling their messages. */
   readonly skipped: readonly number[];
@@ -93,7 +120,10 @@ export const cursorKeyOf = (consumer: string, stream: string): string =>
   documentId(encodeName(consumer, 'the consumer'), encodeName(stream, attribute.stream));
 
 const maxSkipped = 1_000;
-/** Kept small because every commit writes the list. For older sequence numbers, the numbering time distinguishes a duplicate from reuse. */
+/**
+ * Kept small because every commit writes the list. For older sequence numbers, the numbering time
+ * distinguishes a duplicate from reuse.
+ */
 const maxRecent = 20;
 
 /** Whether a process may keep many such cursors in memory. */
@@ -120,7 +150,19 @@ export const freshCursor = (epoch: number, start: number): Cursor => ({
   recent: [],
 });
 
-const numbers = ['rev', 'last', 'start', 'epoch', 'prevEpoch', 'prevLast', 'round', 'by', 'started', 'leaseMs', 'attempts'] as const;
+const numbers = [
+  'rev',
+  'last',
+  'start',
+  'epoch',
+  'prevEpoch',
+  'prevLast',
+  'round',
+  'by',
+  'started',
+  'leaseMs',
+  'attempts',
+] as const;
 
 /**
  * Validates a stored cursor, and fills in the fields that earlier versions did not write.
@@ -145,12 +187,20 @@ export function cursorOf(record: Partial<Cursor>, key: string): Cursor {
   );
 }
 
-/** Releases the stream. `writeId` distinguishes concurrent releases of the same version, such as by the holder and by another writer. */
-const freed = (cursor: Cursor, writeId: string): Cursor => ({ ...cursor, runId: '', opId: writeId, by: 0 });
+/**
+ * Releases the stream. `writeId` distinguishes concurrent releases of the same version, such as by
+ * the holder and by another writer.
+ */
+const freed = (cursor: Cursor, writeId: string): Cursor => ({
+  ...cursor,
+  runId: '',
+  opId: writeId,
+  by: 0,
+});
 
 /**
- * Keeps the origin times monotonic. A redriven dead letter has a new sequence number but an old origin time, which would make a duplicate
- * of an earlier message look new.
+ * Keeps the origin times monotonic. A redriven dead letter has a new sequence number but an old
+ * origin time, which would make a duplicate of an earlier message look new.
  */
 function remembered(before: readonly Recent[], done: readonly Recent[]): readonly Recent[] {
   let latestMs = before.at(-1)?.originMs ?? 0;
@@ -171,32 +221,58 @@ export const advancedTo = (cursor: Cursor, last: number, recent: readonly Recent
 });
 
 /** Records the start of an attempt at the head message. */
-export const withAttemptStarted = (cursor: Cursor, nowMs: number, key?: string): Pick<Cursor, 'started' | 'tried'> => {
+export const withAttemptStarted = (
+  cursor: Cursor,
+  nowMs: number,
+  key?: string,
+): Pick<Cursor, 'started' | 'tried'> => {
   const seq = cursor.last + 1;
   // An earlier epoch may have left the same number there.
   const before = key === undefined || cursor.tried?.key === key ? cursor.tried : undefined;
-  if (before?.seq !== seq) return { started: seq, tried: { seq, sinceMs: nowMs, ...(key && { key }) } };
-  // An error from before a resume, or from an uncounted attempt, would make a requested retry look like a failure.
+  if (before?.seq !== seq)
+    return { started: seq, tried: { seq, sinceMs: nowMs, ...(key && { key }) } };
+  // An error from before a resume, or from an uncounted attempt, would make a requested retry look
+  // like a failure.
   const { failure, ...withoutFailure } = before;
-  return { started: seq, tried: { ...(cursor.attempts > 0 ? before : withoutFailure), attemptAtMs: nowMs } };
+  return {
+    started: seq,
+    tried: { ...(cursor.attempts > 0 ? before : withoutFailure), attemptAtMs: nowMs },
+  };
 };
 
 /** The highest sequence number that a handler or a command has touched. */
-export const highestTouchedSequence = ({ started = 0, commanded = 0 }: Partial<Cursor>): number => Math.max(started, commanded);
+export const highestTouchedSequence = ({ started = 0, commanded = 0 }: Partial<Cursor>): number =>
+  Math.max(started, commanded);
 
 /**
  * The head state that a command's claim preserves when it clears `started`.
  * @param heldMs the remaining lease time of the current run, from `nowMs` on the store's clock
  */
-export function commandedAt(cursor: Cursor, nowMs: number, heldMs: number): Pick<Cursor, 'commanded' | 'ousted'> {
+export function commandedAt(
+  cursor: Cursor,
+  nowMs: number,
+  heldMs: number,
+): Pick<Cursor, 'commanded' | 'ousted'> {
   const { last, started, tried, ousted = [] } = cursor;
   const commanded = Math.max(cursor.commanded ?? 0, last + 1);
   if (heldMs === 0 || !tried?.key || tried.seq !== started) return { commanded };
-  return { commanded, ousted: [...ousted.filter(({ untilMs }) => untilMs > nowMs), { key: tried.key, untilMs: nowMs + heldMs }] };
+  return {
+    commanded,
+    ousted: [
+      ...ousted.filter(({ untilMs }) => untilMs > nowMs),
+      { key: tried.key, untilMs: nowMs + heldMs },
+    ],
+  };
 }
 
 /** Keeps the lease for the next message. */
-export const keptFor = (cursor: Cursor, by: number, nowMs: number, key?: string, phase?: Phase): Cursor => ({
+export const keptFor = (
+  cursor: Cursor,
+  by: number,
+  nowMs: number,
+  key?: string,
+  phase?: Phase,
+): Cursor => ({
   ...cursor,
   ...withPhase(cursor, cursor.runId, phase),
   by,
@@ -204,7 +280,8 @@ export const keptFor = (cursor: Cursor, by: number, nowMs: number, key?: string,
 });
 
 /** Releases the stream without moving the cursor. */
-export const withLeaseReleased = (cursor: Cursor): Cursor => (cursor.runId === '' ? cursor : freed(cursor, cursor.runId));
+export const withLeaseReleased = (cursor: Cursor): Cursor =>
+  cursor.runId === '' ? cursor : freed(cursor, cursor.runId);
 
 /** Releases the stream and counts a failed attempt. */
 export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
@@ -214,19 +291,29 @@ export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
 });
 
 /** Schedules a retry of the head message after a wait. */
-export const waitingFor = (cursor: Cursor, wait: Wait): Cursor => ({ ...cursor, wait: { ...wait, seq: cursor.last + 1 } });
+export const waitingFor = (cursor: Cursor, wait: Wait): Cursor => ({
+  ...cursor,
+  wait: { ...wait, seq: cursor.last + 1 },
+});
 
 /** A put keeps omitted fields, so they must be cleared explicitly. */
 export const withoutWait = ({ wait }: Cursor): Pick<Cursor, 'wait'> => (wait ? { wait: null } : {});
 
 /** Blocks the stream at the next sequence number. */
-export const withStreamBlocked = (cursor: Cursor, why: Pick<Blocked, 'sinceMs' | 'failure'>): Cursor => ({
+export const withStreamBlocked = (
+  cursor: Cursor,
+  why: Pick<Blocked, 'sinceMs' | 'failure'>,
+): Cursor => ({
   ...failed(cursor),
   blocked: { seq: cursor.last + 1, reason: 'attempts', ...why },
 });
 
 /** Blocks messages of a newer epoch until an operator decides how to end the current epoch. */
-export const heldByEpoch = (cursor: Cursor, writeId: string, blocked: Pick<Blocked, 'epoch' | 'seq' | 'sinceMs'>): Cursor => ({
+export const heldByEpoch = (
+  cursor: Cursor,
+  writeId: string,
+  blocked: Pick<Blocked, 'epoch' | 'seq' | 'sinceMs'>,
+): Cursor => ({
   ...freed(cursor, writeId),
   rev: cursor.rev + 1,
   blocked: { ...blocked, reason: 'epoch' },
@@ -246,8 +333,8 @@ export const inEpoch = (cursor: Cursor, writeId: string, epoch: number, start: n
 });
 
 /**
- * Skips one sequence number; a diverted stream stays diverted. If the skipped list overflows, `start` moves past its oldest entries, so
- * they are never mistaken for completed messages.
+ * Skips one sequence number; a diverted stream stays diverted. If the skipped list overflows,
+ * `start` moves past its oldest entries, so they are never mistaken for completed messages.
  */
 export function skippedNext(cursor: Cursor, writeId: string): Cursor {
   const skipped = [...cursor.skipped, cursor.last + 1];
@@ -264,8 +351,8 @@ export function skippedNext(cursor: Cursor, writeId: string): Cursor {
 }
 
 /**
- * Advances past sequence numbers that the subscription cannot receive. They count as skipped or as before the start, so a message that does
- * arrive becomes a dead letter.
+ * Advances past sequence numbers that the subscription cannot receive. They count as skipped or as
+ * before the start, so a message that does arrive becomes a dead letter.
  */
 export function passedOver(cursor: Cursor, writeId: string, last: number): Cursor {
   const hasHandledNone = cursor.last < cursor.start;
@@ -274,9 +361,13 @@ export function passedOver(cursor: Cursor, writeId: string, last: number): Curso
 }
 
 /** Whether the stream's messages go to a diversion topic. */
-export const isDiverted = ({ blocked }: Pick<Cursor, 'blocked'>): boolean => blocked?.lane !== undefined;
+export const isDiverted = ({ blocked }: Pick<Cursor, 'blocked'>): boolean =>
+  blocked?.lane !== undefined;
 
-/** Unblocks the stream at its current position. For a diverted stream, that is after the diverted messages. */
+/**
+ * Unblocks the stream at its current position. For a diverted stream, that is after the diverted
+ * messages.
+ */
 export const resumed = (cursor: Cursor, writeId: string): Cursor => ({
   ...freed(cursor, writeId),
   rev: cursor.rev + 1,
@@ -297,8 +388,8 @@ export const replayedFrom = (cursor: Cursor, writeId: string, from: number): Cur
 });
 
 /**
- * Moves the cursor to `last` within its epoch. Sequence numbers in between are recorded as skipped, or as before the start if there are too
- * many, so none counts as completed.
+ * Moves the cursor to `last` within its epoch. Sequence numbers in between are recorded as skipped,
+ * or as before the start if there are too many, so none counts as completed.
  */
 export function placedAt(cursor: Cursor, writeId: string, last: number): Cursor {
   const first = Math.max(cursor.last + 1, last + 1 - maxSkipped);
@@ -308,7 +399,8 @@ export function placedAt(cursor: Cursor, writeId: string, last: number): Cursor 
   return {
     ...resumed(cursor, writeId),
     last,
-    start: first > cursor.last + 1 ? first : Math.max(Math.min(cursor.start, last + 1), forgotten + 1),
+    start:
+      first > cursor.last + 1 ? first : Math.max(Math.min(cursor.start, last + 1), forgotten + 1),
     skipped,
     recent: cursor.recent.filter(({ seq }) => seq <= last),
   };

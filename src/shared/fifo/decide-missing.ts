@@ -6,7 +6,10 @@ import type { Recent } from './cursor.ts';
 import type { Filter } from './filter.ts';
 import type { GapDelayState } from './options.ts';
 
-/** Whether a missing message can still arrive. `undecided`: it may be in a backlog from before the consumer's first start. */
+/**
+ * Whether a missing message can still arrive. `undecided`: it may be in a backlog from before the
+ * consumer's first start.
+ */
 export type MissingMessageOutlook = 'unreachable' | 'undecided' | 'expected';
 
 /** What a consumer's subscriptions can receive from one stream. All times use the store's clock. */
@@ -19,13 +22,21 @@ export type SubscriptionCoverage = {
   readonly isFiltered: boolean;
   /** Whether messages that predate the subscription are skipped. */
   readonly joins: boolean;
-  /** Nothing that was published by this instant can arrive: the subscription did not exist, or no longer retains it. */
+  /**
+   * Nothing that was published by this instant can arrive: the subscription did not exist, or no
+   * longer retains it.
+   */
   readonly horizonMs: number;
   /** The subscription existed at this instant. */
   readonly existedMs: number;
-  /** Whether `subscribe` created it just before `existedMs`, so that it has no backlog from earlier. */
+  /**
+   * Whether `subscribe` created it just before `existedMs`, so that it has no backlog from earlier.
+   */
   readonly isCreated: boolean;
-  /** A handled message shows that the subscription receives the messages of this stream that were marked as published from this instant. */
+  /**
+   * A handled message shows that the subscription receives the messages of this stream that were
+   * marked as published from this instant.
+   */
   readonly handledMs: number | undefined;
   readonly nowMs: number;
   readonly gapTimeoutMs: number;
@@ -37,31 +48,52 @@ export type SubscriptionCoverage = {
   readonly receivingMs: number;
 };
 
-/** How long a new subscription waits for a message that was published while it was being created. */
+/**
+ * How long a new subscription waits for a message that was published while it was being created.
+ */
 export const creationWaitMs = 3_000;
-/** Such a message is marked as published within this time; a later mark is that of a relay or a release. */
+/**
+ * Such a message is marked as published within this time; a later mark is that of a relay or a
+ * release.
+ */
 const creationLagMs = 10_000;
 
-/** How much earlier than its entry says a message may have been published, or a compact one later. It covers a write that lands after its timeout. */
+/**
+ * How much earlier than its entry says a message may have been published, or a compact one later.
+ * It covers a write that lands after its timeout.
+ */
 const markLagMs = 4 * outboxOptions.handoffMs.default;
 /** A published entry is kept at least this long. */
 const entryKeepMs = outboxOptions.stubTtlSeconds.min * 1_000;
 
-/** From when the subscription has received this stream, judging by the outbox entry of its last handled message. */
-export function handledMsOf({ entry, createdAtMs, writtenAtMs }: DatedEntry, recent: readonly Recent[]): number | undefined {
-  // A delayed or republished message arrives out of turn, and proves nothing about the numbers after it.
+/**
+ * From when the subscription has received this stream, judging by the outbox entry of its last
+ * handled message.
+ */
+export function handledMsOf(
+  { entry, createdAtMs, writtenAtMs }: DatedEntry,
+  recent: readonly Recent[],
+): number | undefined {
+  // A delayed or republished message arrives out of turn, and proves nothing about the numbers
+  // after it.
   if (entry.state !== 'published' || entry.dueAtMs !== undefined) return undefined;
-  // A publish call that timed out can still succeed after its retry, so the subscription may have received only that late duplicate.
+  // A publish call that timed out can still succeed after its retry, so the subscription may have
+  // received only that late duplicate.
   const publishTimes = recent.flatMap(({ publishedMs }) => publishedMs ?? []);
   if (publishTimes.length === 0) return writtenAtMs;
   const publishedMs = Math.min(...publishTimes);
-  // The publisher may have needed retries, so its later entries may also have been marked long after their publish.
-  if (publishedMs > createdAtMs + creationLagMs) return Math.max(writtenAtMs, publishedMs + markLagMs);
+  // The publisher may have needed retries, so its later entries may also have been marked long
+  // after their publish.
+  if (publishedMs > createdAtMs + creationLagMs)
+    return Math.max(writtenAtMs, publishedMs + markLagMs);
   // A compact entry is always written before its publish.
   return entry.messageId === null ? writtenAtMs : Math.max(writtenAtMs, publishedMs);
 }
 
-/** Decides on a missing sequence number by its outbox entry (protocol 4.13). @param delay its record in the delay ledger */
+/**
+ * Decides on a missing sequence number by its outbox entry (protocol 4.13).
+ * @param delay its record in the delay ledger
+ */
 export function decideMissing(
   { entry, createdAtMs, writtenAtMs }: DatedEntry,
   delay: GapDelayState | undefined,
@@ -74,8 +106,10 @@ export function decideMissing(
   if (entry.dueAtMs !== undefined) {
     // Without a record it was replaced, at an unknown time.
     if (!delay) return decideUndated(reach);
-    // The ledger may record a release late, but a release is not earlier than its due time unless an operator forced the task to run.
-    if (delay.state !== 'fired' || Math.min(delay.dueAtMs, delay.writtenAtMs) > reach.existedMs) return 'expected';
+    // The ledger may record a release late, but a release is not earlier than its due time unless
+    // an operator forced the task to run.
+    if (delay.state !== 'fired' || Math.min(delay.dueAtMs, delay.writtenAtMs) > reach.existedMs)
+      return 'expected';
     // The ledger's time is rounded down to the millisecond.
     return decidePublished(delay.writtenAtMs, delay.writtenAtMs + 1, reach);
   }
@@ -85,34 +119,63 @@ export function decideMissing(
     const dueAtMs = deliverAt === undefined ? writtenAtMs + Number(delayMs) : Date.parse(deliverAt);
     return dueAtMs + markLagMs < reach.existedMs ? decideUndated(reach) : 'expected';
   }
-  // The message passes through another service, which may take any time. Entries written by 0.2.0 do not record whether it is delayed.
-  if (!isOfTopic(entry, reach)) return attributes && writtenAtMs <= reach.existedMs + markLagMs ? decideUndated(reach) : 'expected';
+  // The message passes through another service, which may take any time. Entries written by 0.2.0
+  // do not record whether it is delayed.
+  if (!isOfTopic(entry, reach))
+    return attributes && writtenAtMs <= reach.existedMs + markLagMs
+      ? decideUndated(reach)
+      : 'expected';
   // A compact entry is written before its message is published, any other one after.
-  return decidePublished(writtenAtMs, writtenAtMs + (entry.messageId === null ? markLagMs : 0), reach);
+  return decidePublished(
+    writtenAtMs,
+    writtenAtMs + (entry.messageId === null ? markLagMs : 0),
+    reach,
+  );
 }
 
 /**
- * Decides on sequence numbers without an entry: their entries have expired, or their publisher writes none.
+ * Decides on sequence numbers without an entry: their entries have expired, or their publisher
+ * writes none.
  * @param hasLaterEntry whether a later number of the stream has one
  */
-export function decideWithoutEntry(epoch: number, hasLaterEntry: boolean, reach: SubscriptionCoverage): MissingMessageOutlook {
+export function decideWithoutEntry(
+  epoch: number,
+  hasLaterEntry: boolean,
+  reach: SubscriptionCoverage,
+): MissingMessageOutlook {
   const expiredMs = reach.nowMs - entryKeepMs;
   const hasExpired = hasLaterEntry && epoch < expiredMs;
   const isBeyondRetention = hasExpired && expiredMs < reach.horizonMs;
-  // Its attributes are gone. A message that the filter takes would have been delivered in all that time, or before its successor.
-  if (hasExpired && reach.isFiltered) return isBeyondRetention || reach.waitingMs >= reach.gapTimeoutMs ? 'unreachable' : 'undecided';
+  // Its attributes are gone. A message that the filter takes would have been delivered in all that
+  // time, or before its successor.
+  if (hasExpired && reach.isFiltered)
+    return isBeyondRetention || reach.waitingMs >= reach.gapTimeoutMs ? 'unreachable' : 'undecided';
   if (!reach.joins || epoch + 1 > reach.existedMs) return 'expected';
   return isBeyondRetention ? 'unreachable' : decideUndated(reach);
 }
 
-function decidePublished(writtenAtMs: number, latestMs: number, reach: SubscriptionCoverage): MissingMessageOutlook {
-  const { handledMs = Number.POSITIVE_INFINITY, existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs } = reach;
+function decidePublished(
+  writtenAtMs: number,
+  latestMs: number,
+  reach: SubscriptionCoverage,
+): MissingMessageOutlook {
+  const {
+    handledMs = Number.POSITIVE_INFINITY,
+    existedMs,
+    horizonMs,
+    nowMs,
+    quietMs,
+    gapTimeoutMs,
+  } = reach;
   if (writtenAtMs >= handledMs || writtenAtMs > existedMs + markLagMs) return 'expected';
   if (latestMs <= horizonMs || isLostInCreation(writtenAtMs, reach)) return 'unreachable';
   return Math.min(quietMs, nowMs - writtenAtMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
 }
 
-/** Whether a message that was published around the creation of the subscription has had its time to arrive. */
+/**
+ * Whether a message that was published around the creation of the subscription has had its time to
+ * arrive.
+ */
 function isLostInCreation(
   writtenAtMs: number,
   { isCreated, existedMs, handledMs, nowMs, receivingMs, waitingMs }: SubscriptionCoverage,
@@ -120,10 +183,18 @@ function isLostInCreation(
   if (!isCreated || writtenAtMs > existedMs + creationLagMs) return false;
   // Its predecessor has arrived, so it is probably on its way.
   if (handledMs !== undefined && writtenAtMs > existedMs) return false;
-  return Math.max(receivingMs, waitingMs) >= creationWaitMs && (writtenAtMs <= existedMs || nowMs - writtenAtMs >= creationWaitMs);
+  return (
+    Math.max(receivingMs, waitingMs) >= creationWaitMs &&
+    (writtenAtMs <= existedMs || nowMs - writtenAtMs >= creationWaitMs)
+  );
 }
 
-function decideUndated({ handledMs, quietMs, waitingMs, gapTimeoutMs }: SubscriptionCoverage): MissingMessageOutlook {
+function decideUndated({
+  handledMs,
+  quietMs,
+  waitingMs,
+  gapTimeoutMs,
+}: SubscriptionCoverage): MissingMessageOutlook {
   if (handledMs !== undefined) return 'expected';
   return Math.min(quietMs, waitingMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
 }
@@ -132,12 +203,24 @@ const isOfTopic = (entry: Entry, { topic }: Pick<SubscriptionCoverage, 'topic'>)
   topic === '' || topic === entry.topic || topic.endsWith(`/topics/${entry.topic}`);
 
 /** True only if every filter is certain to exclude the message. */
-export function isFilteredOut(entry: Entry, reach: Pick<SubscriptionCoverage, 'topic' | 'filters'>): boolean {
+export function isFilteredOut(
+  entry: Entry,
+  reach: Pick<SubscriptionCoverage, 'topic' | 'filters'>,
+): boolean {
   if (!isOfTopic(entry, reach)) return false;
   const kept = keptAttributesOf(entry);
   const { key, stream, epoch, seq } = entry;
-  const place = { [attribute.key]: key, [attribute.stream]: stream, [attribute.epoch]: String(epoch), [attribute.sequence]: String(seq) };
+  const place = {
+    [attribute.key]: key,
+    [attribute.stream]: stream,
+    [attribute.epoch]: String(epoch),
+    [attribute.sequence]: String(seq),
+  };
   // A delay removes its own attributes on the way.
-  const isKnown = (name: string) => Object.hasOwn(place, name) || (kept !== undefined && isKeptAttribute(name) && !name.startsWith('ptk-'));
-  return reach.filters.every((filter) => filter({ values: { ...kept, ...place }, isKnown }) === false);
+  const isKnown = (name: string) =>
+    Object.hasOwn(place, name) ||
+    (kept !== undefined && isKeptAttribute(name) && !name.startsWith('ptk-'));
+  return reach.filters.every(
+    (filter) => filter({ values: { ...kept, ...place }, isKnown }) === false,
+  );
 }

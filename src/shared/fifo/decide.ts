@@ -2,7 +2,13 @@ import { exponentialBackOff } from '../core/back-off.ts';
 import { attribute, keyHashOf, type Message, type SequenceRef } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { restOfWait } from '../core/wait.ts';
-import { anyContent, type Content, type DedupRecord, isReplaced, isSameContent } from '../dedup/decide.ts';
+import {
+  anyContent,
+  type Content,
+  type DedupRecord,
+  isReplaced,
+  isSameContent,
+} from '../dedup/decide.ts';
 import { isSameNumber } from '../dedup/outcomes.ts';
 import { crashCounts, phaseOf, phaseOfRun, withPhase } from '../execution/decide.ts';
 import {
@@ -18,7 +24,10 @@ import {
 } from './cursor.ts';
 import type { StreamPosition } from './store.ts';
 
-/** One attempt to lease a stream: the run, the lease duration, and the sequence number of its delivery (0 for none). */
+/**
+ * One attempt to lease a stream: the run, the lease duration, and the sequence number of its
+ * delivery (0 for none).
+ */
 type LeaseRequest = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
   readonly nowMs?: number;
   readonly backOffMs?: BackOff | undefined;
@@ -29,7 +38,10 @@ type LeaseRequest = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
 /** Returns the back-off in milliseconds after the given number of failed attempts. */
 export type BackOff = (attempts: number) => number;
 
-/** An incoming sequence number, with the fields that distinguish its message from another with the same number. */
+/**
+ * An incoming sequence number, with the fields that distinguish its message from another with the
+ * same number.
+ */
 export type Arrival = Pick<SequenceRef, 'epoch' | 'sequence'> & {
   readonly key: string;
   readonly originMs: number | undefined;
@@ -41,12 +53,22 @@ export type Arrival = Pick<SequenceRef, 'epoch' | 'sequence'> & {
 export type FifoDecision =
   | { readonly kind: 'process'; readonly write: Cursor }
   | { readonly kind: 'old' }
-  /** The cursor has passed the message, but it is not a known duplicate, so it is dead-lettered instead of just acked. */
-  | { readonly kind: 'lost'; readonly reason: 'skipped' | 'sequenceReused' | 'beforeStart' | 'oldEpoch'; readonly detail: string }
+  /**
+   * The cursor has passed the message, but it is not a known duplicate, so it is dead-lettered
+   * instead of just acked.
+   */
+  | {
+      readonly kind: 'lost';
+      readonly reason: 'skipped' | 'sequenceReused' | 'beforeStart' | 'oldEpoch';
+      readonly detail: string;
+    }
   | { readonly kind: 'early'; readonly delta: number }
   /** Another delivery's run holds the stream, and will check for parked messages when it ends. */
   | { readonly kind: 'busy'; readonly retryAfterMs: number }
-  /** A copy of this message is running, or guards a run. This one must not be acked: if that process dies, it is the only copy left. */
+  /**
+   * A copy of this message is running, or guards a run. This one must not be acked: if that process
+   * dies, it is the only copy left.
+   */
   | { readonly kind: 'own'; readonly retryAfterMs: number }
   /** The message at the head has failed, and its next attempt is not due yet. */
   | { readonly kind: 'backOff'; readonly retryAfterMs: number }
@@ -60,15 +82,23 @@ export type FifoDecision =
 /** Where a consumer starts in a stream that it has not seen. */
 export type StartAt = number | 'firstSeen';
 
-export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>): Arrival {
+export function arrivalOf(
+  { attributes }: Pick<Message, 'attributes'>,
+  { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>,
+): Arrival {
   const key = attributes[attribute.key];
   const originMs = Date.parse(attributes[attribute.originTime] ?? '');
   return {
     epoch,
     sequence: seq,
     key: key === undefined ? '' : keyHashOf(key),
-    // A message replaced during its release may follow its tombstone, so the tombstone is remembered, with its predecessor's origin time.
-    originMs: Number.isNaN(originMs) ? (attributes[attribute.tombstone] === 'replaced' ? 0 : undefined) : originMs,
+    // A message replaced during its release may follow its tombstone, so the tombstone is
+    // remembered, with its predecessor's origin time.
+    originMs: Number.isNaN(originMs)
+      ? attributes[attribute.tombstone] === 'replaced'
+        ? 0
+        : undefined
+      : originMs,
     isTombstone: attributes[attribute.tombstone] !== undefined,
     ...(key !== undefined && attribute.numberedOnce in attributes && { soleKey: keyHashOf(key) }),
   };
@@ -78,79 +108,139 @@ export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, 
  * What a cursor remembers about a completed message.
  * @param existedMs a time at which the subscription existed, if it joins running streams
  */
-export function recentOf({ sequence, key, originMs }: Arrival, publishedMs?: number, existedMs?: number): Recent | undefined {
+export function recentOf(
+  { sequence, key, originMs }: Arrival,
+  publishedMs?: number,
+  existedMs?: number,
+): Recent | undefined {
   if (key === '' || originMs === undefined) return undefined;
   const mayPredate = publishedMs !== undefined && existedMs !== undefined && originMs <= existedMs;
   return { seq: sequence, key, originMs, ...(mayPredate && { publishedMs }) };
 }
 
 /**
- * Whether a message is another subscription's redriven dead letter, and this consumer has passed its former sequence number, possibly without a dedup
- * record (protocol 6.5). A consumer that has a record of every message leaves the decision to dedup.
+ * Whether a message is another subscription's redriven dead letter, and this consumer has passed
+ * its former sequence number, possibly without a dedup record (protocol 6.5). A consumer that has a
+ * record of every message leaves the decision to dedup.
  */
-export function isRedrivenForOther(cursor: Cursor, { attributes, subscription }: Pick<Message, 'attributes' | 'subscription'>): boolean {
+export function isRedrivenForOther(
+  cursor: Cursor,
+  { attributes, subscription }: Pick<Message, 'attributes' | 'subscription'>,
+): boolean {
   const former = attributes[attribute.formerSequence];
   if (former === undefined || cursor.unrecorded === undefined) return false;
   const [, epoch, seq, source] = /^(\d+) (\d+) (.+)$/.exec(former) ?? [];
   if (source === undefined || source === subscription) return false;
   const sequence = Number(seq);
-  if (Number(epoch) !== cursor.epoch) return Number(epoch) === cursor.prevEpoch && sequence <= cursor.prevLast;
+  if (Number(epoch) !== cursor.epoch)
+    return Number(epoch) === cursor.prevEpoch && sequence <= cursor.prevLast;
   return sequence >= cursor.start && sequence <= cursor.last && !cursor.skipped.includes(sequence);
 }
 
-/** Whether a message has exhausted its attempts through failures or crashes. A `maxAttempts` of 0 means no limit. */
-export const hasExhaustedAttempts = (attempts: number, maxAttempts: number): boolean => maxAttempts > 0 && attempts >= maxAttempts;
+/**
+ * Whether a message has exhausted its attempts through failures or crashes. A `maxAttempts` of 0
+ * means no limit.
+ */
+export const hasExhaustedAttempts = (attempts: number, maxAttempts: number): boolean =>
+  maxAttempts > 0 && attempts >= maxAttempts;
 
 /** 1 s, doubled after each failure, 10 min at most: ten attempts take 511 s. */
-export const retryBackOffMs: BackOff = (attempts) => exponentialBackOff(attempts - 1, 1_000, 600_000);
+export const retryBackOffMs: BackOff = (attempts) =>
+  exponentialBackOff(attempts - 1, 1_000, 600_000);
 
-/** The rest of the head's back-off, by the store's clock. It counts from the write that freed the stream; after a crash the lease is the back-off. */
-function backOffLeftMs(current: Stored<Cursor> | undefined, backOffMs: BackOff | undefined): number {
-  if (!current || !backOffMs || current.record.runId !== '' || current.record.attempts === 0) return 0;
+/**
+ * The rest of the head's back-off, by the store's clock. It counts from the write that freed the
+ * stream; after a crash the lease is the back-off.
+ */
+function backOffLeftMs(
+  current: Stored<Cursor> | undefined,
+  backOffMs: BackOff | undefined,
+): number {
+  if (!current || !backOffMs || current.record.runId !== '' || current.record.attempts === 0)
+    return 0;
   return current.writtenAtMs + backOffMs(current.record.attempts) - current.nowMs;
 }
 
 const hasWait = ({ wait, last }: Cursor): boolean => wait?.seq === last + 1;
 
-/** The remaining wait of the head message, by the store's clock: negative if overdue, `undefined` if there is no wait. */
+/**
+ * The remaining wait of the head message, by the store's clock: negative if overdue, `undefined` if
+ * there is no wait.
+ */
 export const restOfWaitMs = (current: Stored<Cursor> | undefined): number | undefined =>
-  current?.record.wait && hasWait(current.record) ? restOfWait(current.record.wait, current) : undefined;
+  current?.record.wait && hasWait(current.record)
+    ? restOfWait(current.record.wait, current)
+    : undefined;
 
-/** A short back-off is spent in redeliveries. For a longer one the message is parked, and a sweep runs it. */
+/**
+ * A short back-off is spent in redeliveries. For a longer one the message is parked, and a sweep
+ * runs it.
+ */
 export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <= 10_000;
 
 /** The time remaining on a stream's lease, by the store's clock; 0 if the stream is free. */
 export const streamLeaseRemainingMs = (current: Stored<Cursor> | undefined): number =>
-  current?.record.runId ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0) : 0;
+  current?.record.runId
+    ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0)
+    : 0;
 
 /**
- * Whether a message may take its stream on a cursor that was read some time ago, without a new read. The write is conditional on that version, so only
- * the age of the read could mislead: nothing in the cursor may depend on the clock.
+ * Whether a message may take its stream on a cursor that was read some time ago, without a new
+ * read. The write is conditional on that version, so only the age of the read could mislead:
+ * nothing in the cursor may depend on the clock.
  */
 export const canClaimWithCachedCursor = (
   { epoch, last, runId, attempts, blocked, wait, ousted }: Cursor,
   place: Pick<StreamPosition, 'epoch' | 'seq'>,
-): boolean => place.epoch === epoch && place.seq === last + 1 && runId === '' && attempts === 0 && !blocked && !wait && !ousted?.length;
+): boolean =>
+  place.epoch === epoch &&
+  place.seq === last + 1 &&
+  runId === '' &&
+  attempts === 0 &&
+  !blocked &&
+  !wait &&
+  !ousted?.length;
 
-/** The remaining lease time of a run that is guarded by a delivery of this sequence number. That message may itself be done. */
-export const guardedMs = (current: Stored<Cursor> | undefined, { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>): number =>
-  current?.record.epoch === epoch && current.record.by === seq ? streamLeaseRemainingMs(current) : 0;
+/**
+ * The remaining lease time of a run that is guarded by a delivery of this sequence number. That
+ * message may itself be done.
+ */
+export const guardedMs = (
+  current: Stored<Cursor> | undefined,
+  { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>,
+): number =>
+  current?.record.epoch === epoch && current.record.by === seq
+    ? streamLeaseRemainingMs(current)
+    : 0;
 
-/** Pub/Sub redelivers a nacked message within 600 s. A message whose handler has started counts as missing only long after that. */
+/**
+ * Pub/Sub redelivers a nacked message within 600 s. A message whose handler has started counts as
+ * missing only long after that.
+ */
 const longestRetryMs = 1_800_000;
 
 /** Whether the next message has arrived and failed, so a redelivery is expected. */
-export const isAwaitingRedelivery = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
-  (attempts > 0 || started > last) && waitingMs < longestRetryMs;
+export const isAwaitingRedelivery = (
+  { attempts, started, last }: Cursor,
+  waitingMs: number,
+): boolean => (attempts > 0 || started > last) && waitingMs < longestRetryMs;
 
-/** Why `resume` cannot run the next message, given that it is not parked. @param hasParked whether other messages of the stream are */
-export function resumeWarningOf({ record: cursor, writtenAtMs, nowMs }: Stored<Cursor>, hasParked: boolean): string | undefined {
+/**
+ * Why `resume` cannot run the next message, given that it is not parked.
+ * @param hasParked whether other messages of the stream are
+ */
+export function resumeWarningOf(
+  { record: cursor, writtenAtMs, nowMs }: Stored<Cursor>,
+  hasParked: boolean,
+): string | undefined {
   const next = cursor.last + 1;
   if (isDiverted(cursor)) return undefined;
   if (isAwaitingRedelivery(cursor, nowMs - writtenAtMs))
     return `Sequence number ${next} did not run, because only Pub/Sub has it. Pub/Sub redelivers it within 10 minutes of its failure; its attempts now count from 0.`;
   const isAwaited = isAwaitingRedelivery(cursor, 0) || (hasParked && !cursor.blocked);
-  return isAwaited ? `Sequence number ${next} did not run, because it is missing. The status of the stream says why.` : undefined;
+  return isAwaited
+    ? `Sequence number ${next} did not run, because it is missing. The status of the stream says why.`
+    : undefined;
 }
 
 /** How long the head message has been running or failing. A stored wait does not count. */
@@ -162,8 +252,9 @@ export function triedMs(current: Stored<Cursor>): number {
 }
 
 /**
- * Decides what to do with a message by delta = sequence number − last: 1 is the head and is processed, above 1 is early, and below 1 is old
- * (protocol 4.2). A message of another epoch has no delta, because the publisher's counter was recreated.
+ * Decides what to do with a message by delta = sequence number − last: 1 is the head and is
+ * processed, above 1 is early, and below 1 is old (protocol 4.2). A message of another epoch has no
+ * delta, because the publisher's counter was recreated.
  *
  * @param current the cursor, with `writtenAtMs` and `nowMs` from a single read of the store's clock
  * @throws RECORD_UNREADABLE
@@ -175,7 +266,9 @@ export function decideSequence(
   startAt: StartAt,
 ): FifoDecision {
   if (!current && startAt === 'firstSeen') return { kind: 'unstarted' };
-  const cursor = current ? cursorOf(current.record, 'of the stream') : freshCursor(arrival.epoch, Number(startAt));
+  const cursor = current
+    ? cursorOf(current.record, 'of the stream')
+    : freshCursor(arrival.epoch, Number(startAt));
   if (arrival.epoch > cursor.epoch) return { kind: 'newEpoch', cursor };
   if (arrival.epoch < cursor.epoch) return decideOldEpoch(cursor, arrival);
   const delta = arrival.sequence - cursor.last;
@@ -190,7 +283,9 @@ export function decideSequence(
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const { nowMs, backOffMs, maxAttempts, ...holder } = taking;
   const hasCrashed = cursor.runId !== '' && cursor.started === arrival.sequence;
-  const outlived = Number(hasCrashed && crashCounts(phaseOfRun(cursor), cursor.attempts + 1, maxAttempts ?? 0));
+  const outlived = Number(
+    hasCrashed && crashCounts(phaseOfRun(cursor), cursor.attempts + 1, maxAttempts ?? 0),
+  );
   const isSuspect = maxAttempts !== undefined && (hasCrashed || phaseOf(cursor) === 'suspect');
   const restMs = restOfWaitMs(current);
   // Protection: a parked message waits for its retry.
@@ -198,23 +293,52 @@ export function decideSequence(
   const leftMs = restMs === undefined ? backOffLeftMs(current, backOffMs) : 0;
   // Protection: an attempt waits for its back-off.
   if (leftMs > 0) return { kind: 'backOff', retryAfterMs: leftMs };
-  const begun = nowMs === undefined ? { started: arrival.sequence } : withAttemptStarted(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
+  const begun =
+    nowMs === undefined
+      ? { started: arrival.sequence }
+      : withAttemptStarted(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
   // Protection: a crash counts as an attempt in a stream.
-  const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, ...withoutWait(cursor), attempts: cursor.attempts + outlived };
-  return { kind: 'process', write: { ...write, ...withPhase(cursor, holder.runId, isSuspect ? 'suspect' : undefined) } };
+  const write = {
+    ...cursor,
+    rev: cursor.rev + 1,
+    ...holder,
+    ...begun,
+    ...withoutWait(cursor),
+    attempts: cursor.attempts + outlived,
+  };
+  return {
+    kind: 'process',
+    write: { ...write, ...withPhase(cursor, holder.runId, isSuspect ? 'suspect' : undefined) },
+  };
 }
 
-/** After a wait, the attempt time restarts. It never decreases, because fencing tokens derive from it. */
+/**
+ * After a wait, the attempt time restarts. It never decreases, because fencing tokens derive from
+ * it.
+ */
 const afterWait = (cursor: Cursor, nowMs: number): Cursor =>
-  cursor.tried && hasWait(cursor) ? { ...cursor, tried: { ...cursor.tried, sinceMs: Math.max(cursor.tried.sinceMs, nowMs) } } : cursor;
+  cursor.tried && hasWait(cursor)
+    ? { ...cursor, tried: { ...cursor.tried, sinceMs: Math.max(cursor.tried.sinceMs, nowMs) } }
+    : cursor;
 
-/** Decides whether a message behind the cursor is a duplicate or was never handled (protocol 4.2, 4.8). */
-function decideOld({ start, skipped, recent }: Cursor, { sequence, key, originMs, isTombstone }: Arrival): FifoDecision {
+/**
+ * Decides whether a message behind the cursor is a duplicate or was never handled (protocol 4.2,
+ * 4.8).
+ */
+function decideOld(
+  { start, skipped, recent }: Cursor,
+  { sequence, key, originMs, isTombstone }: Arrival,
+): FifoDecision {
   if (isTombstone) return { kind: 'old' };
-  const lost = (reason: 'skipped' | 'sequenceReused' | 'beforeStart', detail: string): FifoDecision => ({ kind: 'lost', reason, detail });
-  if (sequence < start) return lost('beforeStart', `number ${sequence} is below ${start}, where this consumer started`);
+  const lost = (
+    reason: 'skipped' | 'sequenceReused' | 'beforeStart',
+    detail: string,
+  ): FifoDecision => ({ kind: 'lost', reason, detail });
+  if (sequence < start)
+    return lost('beforeStart', `number ${sequence} is below ${start}, where this consumer started`);
   // Protection: a skipped message that arrives later is not a duplicate.
-  if (skipped.includes(sequence)) return lost('skipped', `number ${sequence} was passed over without its message`);
+  if (skipped.includes(sequence))
+    return lost('skipped', `number ${sequence} was passed over without its message`);
   const done = recent.find(({ seq }) => seq === sequence);
   const [oldest] = recent;
   if (key === '' || !oldest || done?.key === key) return { kind: 'old' };
@@ -223,7 +347,8 @@ function decideOld({ start, skipped, recent }: Cursor, { sequence, key, originMs
 }
 
 function decideOldEpoch({ epoch, prevEpoch, prevLast }: Cursor, arrival: Arrival): FifoDecision {
-  const isDone = arrival.isTombstone || (arrival.epoch === prevEpoch && arrival.sequence <= prevLast);
+  const isDone =
+    arrival.isTombstone || (arrival.epoch === prevEpoch && arrival.sequence <= prevLast);
   if (isDone) return { kind: 'old' };
   return {
     kind: 'lost',
@@ -233,41 +358,62 @@ function decideOldEpoch({ epoch, prevEpoch, prevLast }: Cursor, arrival: Arrival
 }
 
 /**
- * Decides whether a message of a newer epoch blocks the stream for an operator, or moves the cursor to that epoch.
+ * Decides whether a message of a newer epoch blocks the stream for an operator, or moves the cursor
+ * to that epoch.
  * @returns `undefined` if the stream is held or already blocked; the message is then parked
  */
 export function decideNewEpoch(
   current: Stored<Cursor>,
   { epoch, sequence }: Pick<Arrival, 'epoch' | 'sequence'>,
-  rules: { readonly writeId: string; readonly follows: boolean; readonly startAt: StartAt; readonly nowMs: number },
+  rules: {
+    readonly writeId: string;
+    readonly follows: boolean;
+    readonly startAt: StartAt;
+    readonly nowMs: number;
+  },
 ): Cursor | undefined {
   const cursor = cursorOf(current.record, 'of the stream');
   if (streamLeaseRemainingMs(current) > 0 || cursor.blocked) return undefined;
-  if (rules.follows) return inEpoch(cursor, rules.writeId, epoch, rules.startAt === 'firstSeen' ? sequence : 1);
+  if (rules.follows)
+    return inEpoch(cursor, rules.writeId, epoch, rules.startAt === 'firstSeen' ? sequence : 1);
   return heldByEpoch(cursor, rules.writeId, { epoch, seq: sequence, sinceMs: rules.nowMs });
 }
 
-/** Whether a waiting sequence number was assigned to two messages. A tombstone does not count as a second message. */
+/**
+ * Whether a waiting sequence number was assigned to two messages. A tombstone does not count as a
+ * second message.
+ */
 export const isReused = (waiting: Arrival, { key, isTombstone }: Arrival): boolean =>
   !isTombstone && waiting.key !== '' && key !== '' && waiting.key !== key;
 
 /** The part of a fingerprint that a cursor keeps (**wire**). */
 export const shortFingerprintOf = (fingerprint: string): string => fingerprint.slice(0, 12);
 
-/** Compares a message behind the cursor with the message that the cursor remembers for its sequence number. */
+/**
+ * Compares a message behind the cursor with the message that the cursor remembers for its sequence
+ * number.
+ */
 export function compareWithRecent(
   { epoch, recent }: Cursor,
   place: Pick<StreamPosition, 'epoch' | 'seq'>,
   content: Content,
 ): 'same' | 'different' | 'unknown' {
   if (content.fingerprint === anyContent) return 'same';
-  const known = place.epoch === epoch ? recent.find(({ seq }) => seq === place.seq)?.content : undefined;
+  const known =
+    place.epoch === epoch ? recent.find(({ seq }) => seq === place.seq)?.content : undefined;
   if (known === undefined) return 'unknown';
   const isKnown = (fingerprint: string) => fingerprint.startsWith(known);
-  return isKnown(content.fingerprint) || isKnown(anyContent) || content.formerFingerprints?.().some(isKnown) ? 'same' : 'different';
+  return isKnown(content.fingerprint) ||
+    isKnown(anyContent) ||
+    content.formerFingerprints?.().some(isKnown)
+    ? 'same'
+    : 'different';
 }
 
-/** Whether a message behind the cursor reuses its sequence number and key for other data. A message that an operator has accepted does not. */
+/**
+ * Whether a message behind the cursor reuses its sequence number and key for other data. A message
+ * that an operator has accepted does not.
+ */
 export function isConflictBehind(
   byCursor: 'different' | 'unknown',
   record: DedupRecord | undefined,
@@ -278,7 +424,10 @@ export function isConflictBehind(
   return byCursor === 'different' || isSameNumber(record.seqRef, message.seqRef ?? null);
 }
 
-/** The retry delay for a nacked early message. It grows with the distance from the head, up to one second. */
+/**
+ * The retry delay for a nacked early message. It grows with the distance from the head, up to one
+ * second.
+ */
 export const earlyRetryMs = (delta: number): number => Math.min(100 * (delta - 1), 1_000);
 
 type GapTimes = { readonly gapTimeoutMs: number; readonly sweepAfterMs: number };
@@ -290,10 +439,12 @@ function doubledMs(waitingMs: number, { gapTimeoutMs, sweepAfterMs }: GapTimes):
 }
 
 /**
- * Whether to republish a missing message now. The intervals double, because the message may be behind a backlog that a copy every minute to
- * all subscriptions would make worse. Each window covers two sweeps, in case the first fails.
+ * Whether to republish a missing message now. The intervals double, because the message may be
+ * behind a backlog that a copy every minute to all subscriptions would make worse. Each window
+ * covers two sweeps, in case the first fails.
  */
-export const isDueAgain = (waitingMs: number, times: GapTimes): boolean => waitingMs - doubledMs(waitingMs, times) < 2 * times.sweepAfterMs;
+export const isDueAgain = (waitingMs: number, times: GapTimes): boolean =>
+  waitingMs - doubledMs(waitingMs, times) < 2 * times.sweepAfterMs;
 
 /** Sweeps check a waiting stream at least this often. */
 export const longestGapBackOffMs = 900_000;

@@ -1,4 +1,12 @@
-import { ack, type DeadLetter, failureOfVerdict, nack, type Verdict, verdictOfFailure, waitOf } from '../core/delivery.ts';
+import {
+  ack,
+  type DeadLetter,
+  failureOfVerdict,
+  nack,
+  type Verdict,
+  verdictOfFailure,
+  waitOf,
+} from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { forwarded } from '../core/forwarded-messages.ts';
 import { keyOrIdOf, traceIdOf } from '../core/message.ts';
@@ -7,7 +15,14 @@ import { type Wait, waitFor } from '../core/wait.ts';
 import { decideNext, type Policy } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
 import { isRecordedAsDone } from './conflicts.ts';
-import { type Blocked, type Cursor, failed, waitingFor, withLeaseReleased, withStreamBlocked } from './cursor.ts';
+import {
+  type Blocked,
+  type Cursor,
+  failed,
+  waitingFor,
+  withLeaseReleased,
+  withStreamBlocked,
+} from './cursor.ts';
 import { hasExhaustedAttempts } from './decide.ts';
 import type { FifoLayer, Lane } from './options.ts';
 import type { StreamItem } from './waiting.ts';
@@ -16,9 +31,16 @@ import type { StreamItem } from './waiting.ts';
 export type HeadState = { readonly attempts: number; readonly blocked: Blocked | null };
 
 /** A sequence number that is done. */
-export type SequenceDone = { readonly kind: 'passes'; readonly verdict: Verdict; readonly blocked: Blocked | null };
+export type SequenceDone = {
+  readonly kind: 'passes';
+  readonly verdict: Verdict;
+  readonly blocked: Blocked | null;
+};
 
-/** A sequence number that is not done, so the run stops there. `parks`: the message is parked in the commit that stops the stream. */
+/**
+ * A sequence number that is not done, so the run stops there. `parks`: the message is parked in the
+ * commit that stops the stream.
+ */
 export type SequenceStopped = {
   readonly kind: 'stops';
   readonly verdict: Verdict;
@@ -30,38 +52,89 @@ export type SequenceStopped = {
 
 /** Carries out what `decideNext` says about a stream's message that is not done. */
 export function createFailures(layer: FifoLayer) {
-  const { clock, system, telemetry, deadLetters, blocksOnDeadLetter, maxAttempts, onPoison, dedup } = layer;
+  const {
+    clock,
+    system,
+    telemetry,
+    deadLetters,
+    blocksOnDeadLetter,
+    maxAttempts,
+    onPoison,
+    dedup,
+  } = layer;
   const { log, count } = telemetry;
   const backOff = layer.retry?.attempts ? layer.retry : undefined;
   const keyAttempts = dedup.rules.options?.maxAttempts ?? 0;
 
-  const policyOf = ({ delivery, message, place }: StreamItem, { kind, verdict }: Outcome, attempt: number): Policy => {
+  const policyOf = (
+    { delivery, message, place }: StreamItem,
+    { kind, verdict }: Outcome,
+    attempt: number,
+  ): Policy => {
     // A parked message no longer depends on its subscription.
-    const isExpiring = kind === 'failed' && delivery && !backOff && !waitOf(verdict) && layer.isExpiring?.(message);
+    const isExpiring =
+      kind === 'failed' && delivery && !backOff && !waitOf(verdict) && layer.isExpiring?.(message);
     const attempts = isExpiring ? attempt : maxAttempts;
     if (kind === 'failed' && !hasExhaustedAttempts(attempt, attempts))
       return { attempts: keyAttempts, backOff, onExhausted: 'leaveToRedelivery' };
     const detail = `${kind === 'failed' ? attempt : maxAttempts} runs of number ${place.seq} failed`;
-    return { attempts, backOff, detail, blocksOnDeadLetter, onExhausted: onPoison === 'deadLetter' ? onPoison : 'block' };
+    return {
+      attempts,
+      backOff,
+      detail,
+      blocksOnDeadLetter,
+      onExhausted: onPoison === 'deadLetter' ? onPoison : 'block',
+    };
   };
 
-  /** A failed message is parked even if Pub/Sub redelivers it, so that an operator can run it at once. Sweeps must then keep its back-off. */
+  /**
+   * A failed message is parked even if Pub/Sub redelivers it, so that an operator can run it at
+   * once. Sweeps must then keep its back-off.
+   */
   const parksFailures = layer.wake !== undefined && layer.receives?.hasKnownBackOff === true;
 
-  const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, wait = waitOf(verdict)): SequenceStopped =>
+  const stops = (
+    verdict: Verdict,
+    change: (cursor: Cursor) => Cursor,
+    wait = waitOf(verdict),
+  ): SequenceStopped =>
     wait
-      ? { kind: 'stops', verdict: ack('parked'), change: (cursor) => waitingFor(change(cursor), wait), parks: true, wait }
-      : { kind: 'stops', verdict, change, parks: verdict.kind === 'ack' || (parksFailures && change !== withLeaseReleased) };
+      ? {
+          kind: 'stops',
+          verdict: ack('parked'),
+          change: (cursor) => waitingFor(change(cursor), wait),
+          parks: true,
+          wait,
+        }
+      : {
+          kind: 'stops',
+          verdict,
+          change,
+          parks: verdict.kind === 'ack' || (parksFailures && change !== withLeaseReleased),
+        };
 
-  /** The sequence number is done once its message is published elsewhere. @returns `undefined` if that failed */
-  const handOver = async ({ message, place }: StreamItem, blocked: Blocked | null, what: string, publish: () => Promise<unknown>) => {
+  /**
+   * The sequence number is done once its message is published elsewhere.
+   * @returns `undefined` if that failed
+   */
+  const handOver = async (
+    { message, place }: StreamItem,
+    blocked: Blocked | null,
+    what: string,
+    publish: () => Promise<unknown>,
+  ) => {
     try {
       // Protection: a dead letter is saved before the cursor passes it.
       await publish();
       return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies SequenceDone;
     } catch (error) {
       log.error(
-        { messageId: message.messageId, traceId: traceIdOf(message), stream: place.stream, reason: textOf(error) },
+        {
+          messageId: message.messageId,
+          traceId: traceIdOf(message),
+          stream: place.stream,
+          reason: textOf(error),
+        },
         `${what} not published`,
       );
       return undefined;
@@ -69,17 +142,30 @@ export function createFailures(layer: FifoLayer) {
   };
   const divert = (item: StreamItem, blocked: Blocked | null, { publisher, topic }: Lane) =>
     handOver(item, blocked, 'lane', () =>
-      publisher.publish(topic, [forwarded(item.message, keyOrIdOf(item.message))]).catch((error: unknown) => {
-        if (errorCodeOf(error) !== 'REFUSED') throw error;
-        return deadLetters.publish(item.message, { kind: 'deadLetter', reason: 'refused', detail: `${topic}: ${textOf(error)}` });
-      }),
+      publisher
+        .publish(topic, [forwarded(item.message, keyOrIdOf(item.message))])
+        .catch((error: unknown) => {
+          if (errorCodeOf(error) !== 'REFUSED') throw error;
+          return deadLetters.publish(item.message, {
+            kind: 'deadLetter',
+            reason: 'refused',
+            detail: `${topic}: ${textOf(error)}`,
+          });
+        }),
     );
 
   const block = (item: StreamItem, failure: Failure | undefined) => {
     const { stream, epoch, seq } = item.place;
     const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
-    const fields = { stream, epoch, seq, messageId: item.message.messageId, traceId: traceIdOf(item.message), attempts: maxAttempts };
+    const fields = {
+      stream,
+      epoch,
+      seq,
+      messageId: item.message.messageId,
+      traceId: traceIdOf(item.message),
+      attempts: maxAttempts,
+    };
     if (typeof onPoison !== 'object') {
       log.error(fields, 'stream blocked');
       return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));
@@ -89,35 +175,69 @@ export function createFailures(layer: FifoLayer) {
     return divert(item, { seq, reason: 'attempts', ...why, lane: lane.topic }, lane);
   };
 
-  const afterRun = async (item: StreamItem, head: HeadState, outcome: Outcome): Promise<SequenceDone | SequenceStopped> => {
+  const afterRun = async (
+    item: StreamItem,
+    head: HeadState,
+    outcome: Outcome,
+  ): Promise<SequenceDone | SequenceStopped> => {
     const attempt = head.attempts + 1;
     const random = backOff ? system.random() : 0;
-    const { kind, verdict } = decideNext(outcome, attempt, policyOf(item, outcome, attempt), random);
+    const { kind, verdict } = decideNext(
+      outcome,
+      attempt,
+      policyOf(item, outcome, attempt),
+      random,
+    );
     dedup.executor.report(outcome, kind);
     const failure = failureOfVerdict(verdict);
     // Protection: a requested wait is not an attempt in a stream.
-    const change = outcome.kind === 'failed' ? (cursor: Cursor) => failed(cursor, failure) : withLeaseReleased;
+    const change =
+      outcome.kind === 'failed' ? (cursor: Cursor) => failed(cursor, failure) : withLeaseReleased;
     // Protection: a stream stops at a message that waits.
     if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
-    const end = await (kind === 'block' ? block(item, failure) : handOver(item, head.blocked, 'dead letter', bury));
+    const end = await (kind === 'block'
+      ? block(item, failure)
+      : handOver(item, head.blocked, 'dead letter', bury));
     if (end || outcome.kind === 'rejected') return end ?? stops(nack('failed'), withLeaseReleased);
     // The last attempt counts, so the next turn only repeats the publish.
-    return stops(nack('failed'), change, backOff && waitFor(Math.max(backOffAfter(backOff, attempt, random), 1_000)));
+    return stops(
+      nack('failed'),
+      change,
+      backOff && waitFor(Math.max(backOffAfter(backOff, attempt, random), 1_000)),
+    );
   };
 
   return {
     afterRun,
-    /** Called instead of the handler if the stream is diverted, or if the message has no attempt left. */
-    async inPlaceOfRun(item: StreamItem, head: HeadState, cursor: Cursor): Promise<SequenceDone | SequenceStopped> {
+    /**
+     * Called instead of the handler if the stream is diverted, or if the message has no attempt
+     * left.
+     */
+    async inPlaceOfRun(
+      item: StreamItem,
+      head: HeadState,
+      cursor: Cursor,
+    ): Promise<SequenceDone | SequenceStopped> {
       const { blocked } = head;
       if (blocked?.lane === undefined) {
-        // Its process may have crashed after the handler, or an operator may have retried its stored dead letter.
-        if (await isRecordedAsDone(layer, cursor, item)) return { kind: 'passes', verdict: ack('duplicate'), blocked };
-        return afterRun(item, head, { kind: 'exhausted', verdict: verdictOfFailure(cursor.tried?.failure) });
+        // Its process may have crashed after the handler, or an operator may have retried its
+        // stored dead letter.
+        if (await isRecordedAsDone(layer, cursor, item))
+          return { kind: 'passes', verdict: ack('duplicate'), blocked };
+        return afterRun(item, head, {
+          kind: 'exhausted',
+          verdict: verdictOfFailure(cursor.tried?.failure),
+        });
       }
-      if (typeof onPoison === 'object') return (await divert(item, blocked, onPoison.divert)) ?? stops(nack('failed'), withLeaseReleased);
-      log.error({ stream: item.place.stream, lane: blocked.lane }, 'stream goes to a lane that this process does not have');
+      if (typeof onPoison === 'object')
+        return (
+          (await divert(item, blocked, onPoison.divert)) ?? stops(nack('failed'), withLeaseReleased)
+        );
+      log.error(
+        { stream: item.place.stream, lane: blocked.lane },
+        'stream goes to a lane that this process does not have',
+      );
       return stops(nack('blocked'), withLeaseReleased);
     },
   };

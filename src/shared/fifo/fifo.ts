@@ -22,16 +22,25 @@ import { createDrain, createTakeTurn, type TakeTurn, type TurnTaken } from './tu
 import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
 
 export type FifoHandler = VerdictHandler & {
-  /** Runs parked messages that were left behind. Call it about once a minute, from a timer or a scheduler (protocol 4.10). */
+  /**
+   * Runs parked messages that were left behind. Call it about once a minute, from a timer or a
+   * scheduler (protocol 4.10).
+   */
   sweep(stream?: string, slots?: SweepPlaces): Promise<Sweep>;
 };
 
 /** The dependencies that a fifo layer validates when it is created. */
-export const requiredFifoParts = { store: 'fifo', deadLetters: 'deadLetters', system: 'system', log: 'log' } as const;
+export const requiredFifoParts = {
+  store: 'fifo',
+  deadLetters: 'deadLetters',
+  system: 'system',
+  log: 'log',
+} as const;
 
 /**
- * Runs a handler in sequence order, one message at a time per stream across all processes. The cursor advances by compare-and-set, and only
- * after the handler has finished (protocol 4). A message without a stream goes straight to the handler.
+ * Runs a handler in sequence order, one message at a time per stream across all processes. The
+ * cursor advances by compare-and-set, and only after the handler has finished (protocol 4). A
+ * message without a stream goes straight to the handler.
  *
  * ```ts
  * const fifo = createFifo({ consumer: 'billing', store: firestoreFifoStore(db, system.clock), system, log, deadLetters });
@@ -45,21 +54,36 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   const withRun = createFifoHandler(parts);
   return (handle) => {
     checkHandler('fifo', handle);
-    return inCallersScope(withRun(createRun, keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle))));
+    return inCallersScope(
+      withRun(
+        createRun,
+        keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle)),
+      ),
+    );
   };
 }
 
 /**
- * Handles a delivery in three steps. First it waits in memory for its turn, in case its predecessor is about to arrive (`takeTurnHere`). If
- * its turn does not come, the message is parked and acked (`parkOrTake`). Otherwise it runs the stream while the next message is available,
- * and is settled when no work is left (`drain`).
+ * Handles a delivery in three steps. First it waits in memory for its turn, in case its predecessor
+ * is about to arrive (`takeTurnHere`). If its turn does not come, the message is parked and acked
+ * (`parkOrTake`). Otherwise it runs the stream while the next message is available, and is settled
+ * when no work is left (`drain`).
  *
- * @returns a function that takes the runner for a leased stream, and the layer that runs each message
+ * @returns a function that takes the runner for a leased stream, and the layer that runs each
+ * message
  */
 export function createFifoHandler(
   parts: FifoParts & Pick<FifoLayer, 'fencesByCursor'>,
 ): (runOf: (layer: FifoLayer) => RunStream, dedup: KeyLayer) => FifoHandler {
-  const { consumer, system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
+  const {
+    consumer,
+    system,
+    log,
+    receives,
+    early = 'park',
+    startAt = 1,
+    onPoison = 'block',
+  } = parts;
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages, sweepAfterMs } = options;
   const { clock } = system;
@@ -81,24 +105,37 @@ export function createFifoHandler(
   // Validate the consumer name now instead of on the first message.
   cursorKeyOf(consumer, 'any');
 
-  /** A delivery may wait in memory only while the transport has a concurrency slot left for others. */
+  /**
+   * A delivery may wait in memory only while the transport has a concurrency slot left for others.
+   */
   const mayWait = ({ places = Number.POSITIVE_INFINITY, signal }: Context): boolean =>
     deliveries.waiting() < Math.min(holdMessages, places - 1) && !signal.aborted;
 
-  /** Waits up to `holdMs` for the delivery's turn. Meanwhile a local run may take the delivery and settle it. */
-  const takeTurnHere = async (take: TakeTurn, delivery: LocalDelivery): Promise<TurnTaken | 'answered'> => {
+  /**
+   * Waits up to `holdMs` for the delivery's turn. Meanwhile a local run may take the delivery and
+   * settle it.
+   */
+  const takeTurnHere = async (
+    take: TakeTurn,
+    delivery: LocalDelivery,
+  ): Promise<TurnTaken | 'answered'> => {
     const { place, message, context } = delivery;
     const sinceMs = clock.monotonicMs();
     const aside = parts.bursts === 'wait' ? context.aside?.() : undefined;
-    const room = () => (aside?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? aside : undefined);
+    const room = () =>
+      aside?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? aside : undefined;
     const leftMs = () => {
       if (delivery.isHoldOver) return 0;
-      if (room()) return Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs - clock.monotonicMs();
+      if (room())
+        return Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs - clock.monotonicMs();
       return mayWait(context) ? sinceMs + holdMs - clock.monotonicMs() : 0;
     };
     for (let isWoken = false; ; ) {
-      // Skip the cursor read if a local run is active or the predecessor is here: that run is likely to take this delivery.
-      const isBehind = deliveries.isRunning(place.stream) || deliveries.messageOf({ ...place, seq: place.seq - 1 });
+      // Skip the cursor read if a local run is active or the predecessor is here: that run is
+      // likely to take this delivery.
+      const isBehind =
+        deliveries.isRunning(place.stream) ||
+        deliveries.messageOf({ ...place, seq: place.seq - 1 });
       const looks = isWoken || leftMs() <= 0 || !isBehind;
       const taken = looks ? await take(place, message, place.seq) : undefined;
       const waitMs = taken ? waitFor(taken, leftMs(), context) : leftMs();
@@ -114,18 +151,21 @@ export function createFifoHandler(
   };
 
   /**
-   * A duplicate of a run's guard delivery waits as long as the run may take. If nacked, it would be redelivered immediately and exhaust the
-   * delivery attempts of the only copy that survives a crash. A push cannot wait that long, because its request would time out.
+   * A duplicate of a run's guard delivery waits as long as the run may take. If nacked, it would be
+   * redelivered immediately and exhaust the delivery attempts of the only copy that survives a
+   * crash. A push cannot wait that long, because its request would time out.
    */
   const waitFor = (taken: TurnTaken, leftMs: number, context: Context): number => {
-    if (taken.kind === 'own' && context.places !== undefined && mayWait(context)) return Math.max(leftMs, taken.retryAfterMs);
+    if (taken.kind === 'own' && context.places !== undefined && mayWait(context))
+      return Math.max(leftMs, taken.retryAfterMs);
     return taken.kind === 'early' || taken.kind === 'busy' || taken.kind === 'own' ? leftMs : 0;
   };
 
   /**
-   * Parks the message, then rereads the cursor in case the preceding run ended in between. That run does the opposite (it moves the cursor,
-   * then checks for parked messages), so at least one sees the other. If the stream is free and its head is parked, this delivery runs the
-   * head. Otherwise a backlog would depend on sweeps, and grow if they are short.
+   * Parks the message, then rereads the cursor in case the preceding run ended in between. That run
+   * does the opposite (it moves the cursor, then checks for parked messages), so at least one sees
+   * the other. If the stream is free and its head is parked, this delivery runs the head. Otherwise
+   * a backlog would depend on sweeps, and grow if they are short.
    *
    * @param delta how far ahead the sequence number was at the first read
    */
@@ -148,7 +188,13 @@ export function createFifoHandler(
     if (!reasonToPark(taken, message)) return taken;
     watched.count('ptk.fifo.parked', { reason });
     if (taken.kind === 'early' && taken.hasPassed) return 'passed';
-    if (taken.kind !== 'early' || taken.delta !== delta || !parked || streamLeaseRemainingMs(cursor) > 0) return 'parked';
+    if (
+      taken.kind !== 'early' ||
+      taken.delta !== delta ||
+      !parked ||
+      streamLeaseRemainingMs(cursor) > 0
+    )
+      return 'parked';
     const first = await take(head, parked, place.seq, { cursor, isParked: true });
     if (first.kind !== 'turn') return 'parked';
     delivery.verdict = ack('parked');
@@ -156,14 +202,19 @@ export function createFifoHandler(
   };
 
   /**
-   * Parks a message that Pub/Sub may delete before it delivers it again; a sweep runs it, or removes it if its number is done. As a dead letter it
-   * would leave a gap in its stream.
+   * Parks a message that Pub/Sub may delete before it delivers it again; a sweep runs it, or
+   * removes it if its number is done. As a dead letter it would leave a gap in its stream.
    * @returns whether it is parked
    */
-  const parkExpiring = async (layer: FifoLayer, { place, message }: LocalDelivery): Promise<boolean> => {
+  const parkExpiring = async (
+    layer: FifoLayer,
+    { place, message }: LocalDelivery,
+  ): Promise<boolean> => {
     deliveries.parks(place);
     try {
-      const there = await store.park(parkedFor(place, message, 'busy', clock.nowMs(), sweepAfterMs));
+      const there = await store.park(
+        parkedFor(place, message, 'busy', clock.nowMs(), sweepAfterMs),
+      );
       return !there || !conflictWithParked(layer, there, { place, message });
     } catch (error) {
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
@@ -172,24 +223,38 @@ export function createFifoHandler(
   };
 
   return (runOf, dedup) => {
-    const layer: FifoLayer = { ...base, dedup, passOver: receives && createPassOver({ ...base, dedup }, receives) };
+    const layer: FifoLayer = {
+      ...base,
+      dedup,
+      passOver: receives && createPassOver({ ...base, dedup }, receives),
+    };
     const take = createTakeTurn(layer);
     const drain = createDrain(layer, take, runOf(layer));
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
-      let taken: TurnTaken | DeadLetter | 'answered' | 'parked' | 'passed' = await takeTurnHere(take, delivery);
+      let taken: TurnTaken | DeadLetter | 'answered' | 'parked' | 'passed' = await takeTurnHere(
+        take,
+        delivery,
+      );
       const wait = taken !== 'answered' && taken.kind === 'waiting' && waitOfMs(taken.retryAfterMs);
       const reason = taken !== 'answered' && reasonToPark(taken, delivery.message);
       if (reason && early === 'park') {
         try {
-          taken = await parkOrTake(layer, take, delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
+          taken = await parkOrTake(
+            layer,
+            take,
+            delivery,
+            reason,
+            typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1,
+          );
         } catch (error) {
           if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
           watched.count('ptk.fifo.not_parked');
         }
       }
       // The process that recorded the wait may have died before it set the timer.
-      if (taken === 'parked' && wait && (await parts.wake?.(delivery.place.stream, wait)) === false) return nack('storeUnavailable');
+      if (taken === 'parked' && wait && (await parts.wake?.(delivery.place.stream, wait)) === false)
+        return nack('storeUnavailable');
       if (taken === 'parked') return ack('parked');
       if (taken === 'passed') {
         // It has moved the cursor, perhaps up to a parked message.
@@ -206,9 +271,14 @@ export function createFifoHandler(
         case 'lost':
         case 'deadLetter':
           if (taken.kind === 'old')
-            delivery.verdict = (await conflictWithPassed(layer, taken.cursor, delivery.place, delivery.message)) ?? ack('old');
-          else delivery.verdict = taken.kind === 'lost' ? deadLetter(taken.reason, taken.detail) : taken;
-          // A process may have parked a duplicate and then crashed. If this cleanup fails, the sweep removes the duplicate.
+            delivery.verdict =
+              (await conflictWithPassed(layer, taken.cursor, delivery.place, delivery.message)) ??
+              ack('old');
+          else
+            delivery.verdict =
+              taken.kind === 'lost' ? deadLetter(taken.reason, taken.detail) : taken;
+          // A process may have parked a duplicate and then crashed. If this cleanup fails, the
+          // sweep removes the duplicate.
           if (taken.kind === 'old') await clearPassed(layer, delivery.place).catch(() => {});
           void drain(delivery);
           return await delivery.answer;
@@ -233,14 +303,18 @@ export function createFifoHandler(
       const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
       try {
         const verdict = await inTurn(delivery);
-        const mayBeDeleted = verdict.kind === 'nack' && early === 'park' && parts.isExpiring?.(message);
+        const mayBeDeleted =
+          verdict.kind === 'nack' && early === 'park' && parts.isExpiring?.(message);
         return mayBeDeleted && (await parkExpiring(layer, delivery)) ? ack('parked') : verdict;
       } finally {
         delivery.leave();
       }
     };
     const handle = neverThrowing(log, deliver);
-    const watching = receives?.membership.watching(handle, Math.max(options.gapTimeoutMs / 4, 1_000));
+    const watching = receives?.membership.watching(
+      handle,
+      Math.max(options.gapTimeoutMs / 4, 1_000),
+    );
     return Object.assign(watching ?? handle, { sweep: createSweep(layer, take, drain) });
   };
 }
@@ -254,7 +328,9 @@ function reasonToPark(taken: TurnTaken, { deliveryAttempt }: Message): ParkReaso
       return taken.kind;
     case 'backOff':
       // Under a dead-letter policy each nack would use up a delivery attempt.
-      return deliveryAttempt === undefined && isShortBackOff(taken.retryAfterMs) ? undefined : 'busy';
+      return deliveryAttempt === undefined && isShortBackOff(taken.retryAfterMs)
+        ? undefined
+        : 'busy';
     case 'waiting':
       return 'busy';
     case 'newEpoch':

@@ -1,12 +1,19 @@
 /** A message's attributes, as far as they are known. */
-type KnownAttributes = { readonly values: Readonly<Record<string, string>>; isKnown(name: string): boolean };
+type KnownAttributes = {
+  readonly values: Readonly<Record<string, string>>;
+  isKnown(name: string): boolean;
+};
 
-/** Whether a subscription receives a message; `undefined` if that depends on an attribute that is not known. */
+/**
+ * Whether a subscription receives a message; `undefined` if that depends on an attribute that is
+ * not known.
+ */
 export type Filter = (attributes: KnownAttributes) => boolean | undefined;
 
 const text = String.raw`"(?:[^"\\]|\\.)*"`;
 const name = String.raw`(?:${text}|\w[\w-]*)`;
-const tokenOf = (source: string) => new RegExp(String.raw`^\s*${source.replaceAll(' ', String.raw`\s*`)}`);
+const tokenOf = (source: string) =>
+  new RegExp(String.raw`^\s*${source.replaceAll(' ', String.raw`\s*`)}`);
 const tokens = {
   not: tokenOf(String.raw`(?:NOT\b|-)`),
   open: tokenOf(String.raw`\(`),
@@ -21,9 +28,13 @@ const tokens = {
 /** @throws SyntaxError for an escape that JSON does not have */
 const unquote = (token = ''): string => (token.startsWith('"') ? JSON.parse(token) : token);
 
-function condition(nameToken: string | undefined, holds: (value: string | undefined) => boolean): Filter {
+function condition(
+  nameToken: string | undefined,
+  holds: (value: string | undefined) => boolean,
+): Filter {
   const key = unquote(nameToken);
-  return ({ values, isKnown }) => (isKnown(key) ? holds(Object.hasOwn(values, key) ? values[key] : undefined) : undefined);
+  return ({ values, isKnown }) =>
+    isKnown(key) ? holds(Object.hasOwn(values, key) ? values[key] : undefined) : undefined;
 }
 
 /** AND is decided by a term that is false, OR by one that is true. */
@@ -36,7 +47,8 @@ const joined =
   };
 
 /**
- * Parses a subscription's filter (`docs/internals/facts.md` A.8). The empty filter takes every message.
+ * Parses a subscription's filter (`docs/internals/facts.md` A.8). The empty filter takes every
+ * message.
  * @returns `undefined` for syntax that this version does not know
  */
 export function parseFilter(source: string): Filter | undefined {

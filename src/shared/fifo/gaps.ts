@@ -2,43 +2,76 @@ import { textOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { type Cursor, cursorKeyOf, cursorOf, isDiverted, skippedNext } from './cursor.ts';
-import { gapBackOffMs, isAwaitingRedelivery, isDueAgain, longestGapBackOffMs, streamLeaseRemainingMs, triedMs } from './decide.ts';
+import {
+  gapBackOffMs,
+  isAwaitingRedelivery,
+  isDueAgain,
+  longestGapBackOffMs,
+  streamLeaseRemainingMs,
+  triedMs,
+} from './decide.ts';
 import type { FifoLayer, GapEntry, Gaps } from './options.ts';
 import type { StreamPosition } from './store.ts';
 
 /**
- * How long the next message has been missing. This counts from when it became next, because parked messages may have waited for earlier
- * gaps. A skipped sequence number is part of the same gap.
+ * How long the next message has been missing. This counts from when it became next, because parked
+ * messages may have waited for earlier gaps. A skipped sequence number is part of the same gap.
  */
 export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: number): number {
   if (!current || current.record.skipped?.at(-1) === current.record.last) return parkedForMs;
   return Math.min(parkedForMs, current.nowMs - current.writtenAtMs);
 }
 
-/** Reports a stream that makes no progress although its next message has arrived: the handler hangs or keeps failing. */
-export function reportIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: string, current: Stored<Cursor> | undefined): void {
+/**
+ * Reports a stream that makes no progress although its next message has arrived: the handler hangs
+ * or keeps failing.
+ */
+export function reportIfStuck(
+  { telemetry, gapTimeoutMs }: FifoLayer,
+  stream: string,
+  current: Stored<Cursor> | undefined,
+): void {
   const forMs = current ? triedMs(current) : 0;
   // Protection: a stream whose handler hangs is logged.
   if (!current || forMs < gapTimeoutMs) return;
   const { epoch, last, attempts } = current.record;
   telemetry.count('ptk.fifo.stuck');
-  telemetry.log.error({ stream, epoch, seq: last + 1, attempts, triedMs: forMs }, 'stream stands still: its next number is not done');
+  telemetry.log.error(
+    { stream, epoch, seq: last + 1, attempts, triedMs: forMs },
+    'stream stands still: its next number is not done',
+  );
 }
 
-/** When the delayed message of an entry is due, after any reschedule; `undefined` if it is not delayed. */
-export async function dueAtOf({ delayOf }: Pick<Gaps, 'delayOf'>, place: StreamPosition, { key, dueAtMs }: GapEntry) {
-  const delay = dueAtMs === undefined || key === undefined ? undefined : await delayOf?.(place, { key, dueAtMs });
+/**
+ * When the delayed message of an entry is due, after any reschedule; `undefined` if it is not
+ * delayed.
+ */
+export async function dueAtOf(
+  { delayOf }: Pick<Gaps, 'delayOf'>,
+  place: StreamPosition,
+  { key, dueAtMs }: GapEntry,
+) {
+  const delay =
+    dueAtMs === undefined || key === undefined
+      ? undefined
+      : await delayOf?.(place, { key, dueAtMs });
   return delay?.state === 'cancelled' ? 'cancelled' : (delay?.dueAtMs ?? dueAtMs);
 }
 
-/** One sweep repairs at most this many sequence numbers of a gap. It stops at the first that it cannot repair. */
+/**
+ * One sweep repairs at most this many sequence numbers of a gap. It stops at the first that it
+ * cannot repair.
+ */
 const numbersAtOnce = 100;
 
 /**
- * Looks up missing sequence numbers, republishes messages if possible, and may skip those never recorded (protocol 4.10).
+ * Looks up missing sequence numbers, republishes messages if possible, and may skip those never
+ * recorded (protocol 4.10).
  * @returns `closed` if the stream can continue, otherwise the time until the next check
  */
-export function createCloseGap(layer: FifoLayer): (first: StreamPosition, before: number, waitingMs: number) => Promise<'closed' | number> {
+export function createCloseGap(
+  layer: FifoLayer,
+): (first: StreamPosition, before: number, waitingMs: number) => Promise<'closed' | number> {
   const { consumer, gaps, telemetry, sweepAfterMs } = layer;
   const { log, count } = telemetry;
 
@@ -48,13 +81,28 @@ export function createCloseGap(layer: FifoLayer): (first: StreamPosition, before
     // Without a cursor the consumer's position is unknown, so an operator must decide.
     if (!current) return false;
     const cursor = cursorOf(current.record, `of stream ${stream}`);
-    if (cursor.epoch !== epoch || cursor.last + 1 !== seq || (cursor.blocked && !isDiverted(cursor)) || streamLeaseRemainingMs(current) > 0)
+    if (
+      cursor.epoch !== epoch ||
+      cursor.last + 1 !== seq ||
+      (cursor.blocked && !isDiverted(cursor)) ||
+      streamLeaseRemainingMs(current) > 0
+    )
       return false;
-    const put = await settledPut(layer, key, skippedNext(cursor, layer.system.randomId()), current.version, 'forever');
+    const put = await settledPut(
+      layer,
+      key,
+      skippedNext(cursor, layer.system.randomId()),
+      current.version,
+      'forever',
+    );
     return put.kind === 'applied';
   };
 
-  const lookUp = async (gaps: Gaps, place: StreamPosition, waitingMs: number): Promise<string | { readonly dueInMs: number }> => {
+  const lookUp = async (
+    gaps: Gaps,
+    place: StreamPosition,
+    waitingMs: number,
+  ): Promise<string | { readonly dueInMs: number }> => {
     const { ledger, publisher, onMissing } = gaps;
     const entry = await ledger.find(place.stream, place.epoch, place.seq);
     if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
@@ -72,7 +120,10 @@ export function createCloseGap(layer: FifoLayer): (first: StreamPosition, before
 
   return async (first, before, waitingMs) => {
     const current = await settledGet(layer, cursorKeyOf(consumer, first.stream));
-    if (current && isAwaitingRedelivery(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)) {
+    if (
+      current &&
+      isAwaitingRedelivery(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)
+    ) {
       reportIfStuck(layer, first.stream, current);
       return sweepAfterMs;
     }
@@ -81,18 +132,23 @@ export function createCloseGap(layer: FifoLayer): (first: StreamPosition, before
     const to = Math.min(before, first.seq + numbersAtOnce);
     for (let seq = first.seq; gaps && seq < to; seq++) {
       const fate = await lookUp(gaps, { ...first, seq }, waitingMs).catch((error: unknown) => {
-        log.warn({ stream: first.stream, seq, reason: textOf(error) }, 'could not look up a missing sequence number');
+        log.warn(
+          { stream: first.stream, seq, reason: textOf(error) },
+          'could not look up a missing sequence number',
+        );
         return 'not looked up';
       });
       const name = typeof fate === 'string' ? fate : 'delayed';
       found[name] = (found[name] ?? 0) + 1;
-      if (typeof fate !== 'string') backOffMs = Math.min(fate.dueInMs + sweepAfterMs, longestGapBackOffMs);
+      if (typeof fate !== 'string')
+        backOffMs = Math.min(fate.dueInMs + sweepAfterMs, longestGapBackOffMs);
       if (name === 'skipped' || name === 'not looked up') backOffMs = sweepAfterMs;
       if (name !== 'skipped' && name !== 'published again') break;
     }
     const { stream, epoch } = first;
     const gap = { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found };
-    if (found.delayed && !found['published again']) log.info(gap, 'a stream waits for a delayed message');
+    if (found.delayed && !found['published again'])
+      log.info(gap, 'a stream waits for a delayed message');
     else log.error(gap, 'a stream waits for a number that has not come');
     if (found.skipped) count('ptk.fifo.skipped');
     return found.skipped === before - first.seq ? 'closed' : backOffMs;

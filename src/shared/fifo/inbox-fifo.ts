@@ -1,4 +1,10 @@
-import { extendContext, type Handler, neverThrowing, notHandled, type VerdictHandler } from '../core/delivery.ts';
+import {
+  extendContext,
+  type Handler,
+  neverThrowing,
+  notHandled,
+  type VerdictHandler,
+} from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, hash, type Message } from '../core/message.ts';
@@ -8,11 +14,25 @@ import { settledPut } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
 import { contentionPauseMs, contentionTries } from '../dedup/commit.ts';
 import { type DedupRecord, decideClaim, effectKeyOf, releasedRecord } from '../dedup/decide.ts';
-import { claimedBy, isNumberedOnce, type KeyLayer, type KeyRules, nextAttemptOf, runLimitOf, validWorkOf } from '../dedup/dedup.ts';
+import {
+  claimedBy,
+  isNumberedOnce,
+  type KeyLayer,
+  type KeyRules,
+  nextAttemptOf,
+  runLimitOf,
+  validWorkOf,
+} from '../dedup/dedup.ts';
 import { createInboxLayer, type InboxContext, type InboxStore, recordsOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import { verdictOfRefusal } from '../dedup/outcomes.ts';
-import { consumerScope, createClaims, type RetryFacts, recordIdOf, unreadableRecord } from '../dedup/run.ts';
+import {
+  consumerScope,
+  createClaims,
+  type RetryFacts,
+  recordIdOf,
+  unreadableRecord,
+} from '../dedup/run.ts';
 import { createSenderKeys } from '../dedup/senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from '../dedup/shadow.ts';
 import type { Slot } from '../execution/admission.ts';
@@ -23,7 +43,16 @@ import type { Outbox } from '../outbox/outbox.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { createFifoHandler, type FifoHandler, requiredFifoParts } from './fifo.ts';
 import type { FifoLayer, FifoParts } from './options.ts';
-import { commitCursor, createRunBy, type Group, type GroupEnd, mayRun, performGroup, planCursorMove, streamLostError } from './run.ts';
+import {
+  commitCursor,
+  createRunBy,
+  type Group,
+  type GroupEnd,
+  mayRun,
+  performGroup,
+  planCursorMove,
+  streamLostError,
+} from './run.ts';
 import type { FifoTransactions, Step, Steps } from './store.ts';
 import type { StreamItem } from './waiting.ts';
 
@@ -41,8 +70,9 @@ export type InboxFifoParts<Transaction> = FifoParts &
   };
 
 /**
- * Ordered, exactly-once effects: a handler's writes, the message's dedup record and the stream's cursor commit together, for up to `commitEvery`
- * consecutive messages. A crash leaves all of it or nothing; the handler's code may run more than once. Handlers read before they write, as in
+ * Ordered, exactly-once effects: a handler's writes, the message's dedup record and the stream's
+ * cursor commit together, for up to `commitEvery` consecutive messages. A crash leaves all of it or
+ * nothing; the handler's code may run more than once. Handlers read before they write, as in
  * `createInbox`, which also handles messages without a stream.
  *
  * ```ts
@@ -58,7 +88,12 @@ export function createInboxFifo<Transaction>(
   checkParts('createInboxFifo', parts, { ...requiredFifoParts, inbox: 'inbox' });
   runLimitOf(parts, parts.dedup);
   const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
-  return (handle) => inCallersScope(withKeys(createInboxLayer({ ...parts, store: parts.inbox, options: parts.dedup ?? {} }, handle)));
+  return (handle) =>
+    inCallersScope(
+      withKeys(
+        createInboxLayer({ ...parts, store: parts.inbox, options: parts.dedup ?? {} }, handle),
+      ),
+    );
 }
 
 type TransactionalFifoParts<Transaction> = Omit<InboxFifoParts<Transaction>, 'inbox'> & {
@@ -80,11 +115,14 @@ type Performed = {
 const rollback = new Error('rolled back: nothing to commit');
 
 /**
- * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor. The stream's lease is the only claim. A
- * transaction commits only successes; any other outcome is recorded afterwards, as it is without a transaction.
+ * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor.
+ * The stream's lease is the only claim. A transaction commits only successes; any other outcome is
+ * recorded afterwards, as it is without a transaction.
  * @returns a function that takes the layer for messages without a stream
  */
-export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts<Transaction>): (keys: KeyLayer) => FifoHandler {
+export function transactionalFifoWith<Transaction>(
+  parts: TransactionalFifoParts<Transaction>,
+): (keys: KeyLayer) => FifoHandler {
   const { consumer, system, log, transactions } = parts;
   const { maxResultBytes, storeTimeoutMs, ...options } = readOptions(dedupOptions, parts.dedup);
   const claimOf = createClaims(parts, options);
@@ -92,38 +130,80 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
   const senders = createSenderKeys(records, claimOf);
   const withRun = createFifoHandler({ ...parts, fencesByCursor: true });
 
-  /** Runs a message in its step, unless it is a duplicate. @param prefetch how many further dedup records to read */
-  const runInStep = async (layer: FifoLayer, group: Group, slot: Slot, step: Step<Transaction>, one: Performed, prefetch: number) => {
+  /**
+   * Runs a message in its step, unless it is a duplicate.
+   * @param prefetch how many further dedup records to read
+   */
+  const runInStep = async (
+    layer: FifoLayer,
+    group: Group,
+    slot: Slot,
+    step: Step<Transaction>,
+    one: Performed,
+    prefetch: number,
+  ) => {
     const { message, place } = one.item;
     const [context, turn] = group.begin(one.item);
     const work = turn.work ?? claimedBy(message, parts);
-    const delivery = { message, context, ...claimOf(isSent(message) ? await senders.resolveIn(step, message, work) : work, context.round) };
+    const delivery = {
+      message,
+      context,
+      ...claimOf(
+        isSent(message) ? await senders.resolveIn(step, message, work) : work,
+        context.round,
+      ),
+    };
     const { documentId, claim } = delivery;
     const idAt = (seq: number) => {
       const next = group.peek({ ...place, seq });
       const key = next && validWorkOf(next, parts)?.key;
       return key === undefined ? [] : recordIdOf(consumerScope(consumer), hash(key), context.round);
     };
-    const marker = await step.marker(documentId, () => Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat());
+    const marker = await step.marker(documentId, () =>
+      Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),
+    );
     const decision = decideClaim(marker, claim);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
     if (decision.kind === 'claimed' || decision.kind === 'abandoned') return notStarted;
     if (decision.kind !== 'run' && !(parts.shadow && isCaught(decision)))
-      return outcomeOf(await verdictOfRefusal({ consumer, telemetry: layer.telemetry, maxResultBytes }, decision, delivery));
+      return outcomeOf(
+        await verdictOfRefusal(
+          { consumer, telemetry: layer.telemetry, maxResultBytes },
+          decision,
+          delivery,
+        ),
+      );
 
     const claimed = decision.kind === 'run' ? decision.write : undefined;
     const idempotencyKey = claimed ? effectKeyOf(claimed) : shadowKeyOf(claim);
-    one.job = { message, key: claim.key, context: extendContext(context, { idempotencyKey }), holds: [] };
+    one.job = {
+      message,
+      key: claim.key,
+      context: extendContext(context, { idempotencyKey }),
+      holds: [],
+    };
     one.record = async ({ kind, verdict, thrown }) => {
       if (!claimed || kind === 'deferred') return;
-      const retrying = await nextAttemptOf(parts, delivery, { verdict, attempt: context.attempt ?? 1, hasFailed: true });
-      const released = releasedRecord(claimed, { failure: thrown?.failure, retrying }, system.clock.nowMs());
+      const retrying = await nextAttemptOf(parts, delivery, {
+        verdict,
+        attempt: context.attempt ?? 1,
+        hasFailed: true,
+      });
+      const released = releasedRecord(
+        claimed,
+        { failure: thrown?.failure, retrying },
+        system.clock.nowMs(),
+      );
       await settledPut(records, documentId, released, marker?.version ?? 'absent', claim.ttlMs);
     };
-    const [outcome = notStarted] = await layer.dedup.executor.run([one.job], slot, step.transaction).finally(parts.watch?.(one.job));
+    const [outcome = notStarted] = await layer.dedup.executor
+      .run([one.job], slot, step.transaction)
+      .finally(parts.watch?.(one.job));
     if (outcome.kind !== 'done' || step.isStale()) return outcome;
-    const recordInCursor = !marker && isNumberedOnce(message, claim.key) ? turn.cursor?.recordInCursor : undefined;
-    if (claimed && !recordInCursor) await step.mark(documentId, { ...claimed, state: 'done' }, claim.ttlMs);
+    const recordInCursor =
+      !marker && isNumberedOnce(message, claim.key) ? turn.cursor?.recordInCursor : undefined;
+    if (claimed && !recordInCursor)
+      await step.mark(documentId, { ...claimed, state: 'done' }, claim.ttlMs);
     await step.keep();
     if (!claimed) reportShadowed(layer.telemetry, decision.kind, delivery);
     recordInCursor?.();
@@ -134,14 +214,24 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
   const keepUnsuccessful = ({ item, record }: Performed, outcome: Outcome): void => {
     item.unsuccessful = async () => {
       await record?.(outcome).catch((error: unknown) =>
-        log.warn({ key: item.work?.key, reason: textOf(error) }, 'attempt not recorded under its key'),
+        log.warn(
+          { key: item.work?.key, reason: textOf(error) },
+          'attempt not recorded under its key',
+        ),
       );
       return outcome;
     };
   };
 
-  /** @returns `undefined` if nothing is committed, because a message was unsuccessful or the messages must run one at a time */
-  const transactOnce = async (layer: FifoLayer, group: Group, slot: Slot): Promise<GroupEnd | 'contended' | undefined> => {
+  /**
+   * @returns `undefined` if nothing is committed, because a message was unsuccessful or the
+   * messages must run one at a time
+   */
+  const transactOnce = async (
+    layer: FifoLayer,
+    group: Group,
+    slot: Slot,
+  ): Promise<GroupEnd | 'contended' | undefined> => {
     const { executor } = layer.dedup;
     const performed: Performed[] = [];
     let move: Awaited<ReturnType<typeof planCursorMove>>;
@@ -150,12 +240,18 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
     const work = async (steps: Steps<Transaction>) => {
       const { passed } = await performGroup(layer, group, async (item) => {
         const [one, step]: [Performed, Step<Transaction>] = [{ item }, steps.begin()];
-        // Prefetch four records for each message run so far. If handlers read each other's writes, groups end early and few reads are wasted.
+        // Prefetch four records for each message run so far. If handlers read each other's writes,
+        // groups end early and few reads are wasted.
         const prefetch = Math.min(4 * performed.length, group.size - performed.push(one));
-        const outcome = await runInStep(layer, group, slot, step, one, prefetch).catch((error: unknown) => {
-          if (step.isStale()) return notStarted;
-          return (one.job && executor.commitFailed([one.job], error)[0]) ?? outcomeOf(notHandled(log, item.message, error));
-        });
+        const outcome = await runInStep(layer, group, slot, step, one, prefetch).catch(
+          (error: unknown) => {
+            if (step.isStale()) return notStarted;
+            return (
+              (one.job && executor.commitFailed([one.job], error)[0]) ??
+              outcomeOf(notHandled(log, item.message, error))
+            );
+          },
+        );
         if (!step.isStale() || outcome.isAbandoned) one.outcome = outcome;
         // A statement of the handler may still be running, so a savepoint cannot be restored.
         if (outcome.isAbandoned) throw rollback;
@@ -177,20 +273,25 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
     const last = performed.at(-1);
     const unsuccessful = last?.outcome?.kind === 'done' ? undefined : last?.outcome;
     // The database may end a transaction while its handler runs.
-    if (typeof answer === 'object') slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
+    if (typeof answer === 'object')
+      slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
     await working;
 
     const state = await move?.settle(answer === 'committed');
     if (state === 'lost') throw streamLostError();
-    const isRolledBack = unsuccessful?.isAbandoned || (typeof answer === 'object' && answer.error === rollback);
+    const isRolledBack =
+      unsuccessful?.isAbandoned || (typeof answer === 'object' && answer.error === rollback);
     // After a conflict, a handler may have failed because it read outdated data.
-    if (last && unsuccessful && (state === 'applied' || state === 'changed' || isRolledBack)) keepUnsuccessful(last, unsuccessful);
+    if (last && unsuccessful && (state === 'applied' || state === 'changed' || isRolledBack))
+      keepUnsuccessful(last, unsuccessful);
     if (state === 'applied') {
-      for (const { outcome } of performed) if (outcome?.kind === 'done') executor.report(outcome, 'ack');
+      for (const { outcome } of performed)
+        if (outcome?.kind === 'done') executor.report(outcome, 'ack');
       return move?.end;
     }
     if (isRolledBack || (state === 'changed' && unsuccessful)) return undefined;
-    // If the version has changed, a late lease renewal failed the commit, and no handler is at fault.
+    // If the version has changed, a late lease renewal failed the commit, and no handler is at
+    // fault.
     if (typeof answer !== 'object' || state === 'changed') return 'contended';
     const [first, second] = performed.filter(({ job, outcome }) => job && outcome?.kind === 'done');
     if (!first?.job) throw answer.error;
@@ -204,7 +305,11 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
   const commit = async (layer: FifoLayer, group: Group): Promise<GroupEnd | undefined> => {
     const head = await group.item(0);
     const withoutTransaction = async (outcomeOfHead: StreamItem['unsuccessful']) =>
-      commitCursor(layer, group, await performGroup(layer, { ...group, size: 1 }, async () => outcomeOfHead?.()));
+      commitCursor(
+        layer,
+        group,
+        await performGroup(layer, { ...group, size: 1 }, async () => outcomeOfHead?.()),
+      );
     if (head?.unsuccessful || !mayRun(layer, group)) return withoutTransaction(head?.unsuccessful);
     const slot = await layer.dedup.executor.acquire([group.hold]);
     if ('kind' in slot) return withoutTransaction(async () => slot);
@@ -214,9 +319,15 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
         if (end !== 'contended') return end;
         await pause(system.clock, jittered(system, contentionPauseMs));
       }
-      throw new ToolkitError('IN_PROGRESS', 'every attempt to commit conflicted with another transaction');
+      throw new ToolkitError(
+        'IN_PROGRESS',
+        'every attempt to commit conflicted with another transaction',
+      );
     };
-    return (await transact().finally(slot.release)) ?? (head?.unsuccessful && withoutTransaction(head.unsuccessful));
+    return (
+      (await transact().finally(slot.release)) ??
+      (head?.unsuccessful && withoutTransaction(head.unsuccessful))
+    );
   };
 
   return (keys) => {
@@ -227,9 +338,11 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
       if (work) await senders.resolve(message, work);
       return fifo(message, context);
     });
-    const deliver: VerdictHandler = (message, context) => (isSent(message) ? deliverSent : fifo)(message, context);
+    const deliver: VerdictHandler = (message, context) =>
+      (isSent(message) ? deliverSent : fifo)(message, context);
     return Object.assign(deliver, { sweep: fifo.sweep });
   };
 }
 
-const isSent = ({ attributes }: Message): boolean => attribute.sender in attributes && attribute.stream in attributes;
+const isSent = ({ attributes }: Message): boolean =>
+  attribute.sender in attributes && attribute.stream in attributes;

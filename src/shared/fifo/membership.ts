@@ -9,7 +9,10 @@ import { type ConsumerRecord, type ConsumerSubscription, replacing } from './con
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;
   readonly subscription: Pick<ConsumerSubscription, 'name' | 'topic' | 'filter' | 'absentMs'>;
-  /** For a push subscription: the longest time between two pushes of a message. Its processes may be short-lived, and have no CPU after a delivery. */
+  /**
+   * For a push subscription: the longest time between two pushes of a message. Its processes may be
+   * short-lived, and have no CPU after a delivery.
+   */
   readonly pushAgainMs?: number | undefined;
   readonly log: Log;
   readonly readClock: () => Promise<number>;
@@ -18,7 +21,10 @@ export type MembershipParts = StoreParts<ConsumerRecord> & {
 
 export type Membership = ReturnType<typeof createMembership>;
 
-/** Records since when a subscription belongs to its consumer, and whether its backlog from before then is still being delivered (protocol 4.13). */
+/**
+ * Records since when a subscription belongs to its consumer, and whether its backlog from before
+ * then is still being delivered (protocol 4.13).
+ */
 export function createMembership(parts: MembershipParts) {
   const { subscription, pushAgainMs, system, log } = parts;
   const { clock } = system;
@@ -27,7 +33,10 @@ export function createMembership(parts: MembershipParts) {
   let own: ConsumerSubscription | undefined;
   let earliestMs = Number.POSITIVE_INFINITY;
   let firstDeliveryAtMs: number | undefined;
-  /** Deliveries from the backlog that are being handled, and when the last one ended: by the wall clock, which manual time moves. */
+  /**
+   * Deliveries from the backlog that are being handled, and when the last one ended: by the wall
+   * clock, which manual time moves.
+   */
   const backlog = {
     running: 0,
     endedAtMs: pushAgainMs === undefined ? clock.nowMs() : Number.NEGATIVE_INFINITY,
@@ -43,20 +52,35 @@ export function createMembership(parts: MembershipParts) {
 
   /** @param change returns `undefined` to write nothing */
   const update = async (
-    change: (listed: readonly ConsumerSubscription[]) => Promise<readonly ConsumerSubscription[] | undefined>,
+    change: (
+      listed: readonly ConsumerSubscription[],
+    ) => Promise<readonly ConsumerSubscription[] | undefined>,
   ): Promise<void> => {
     for (;;) {
       const current = await read();
       const subscriptions = await change(current?.record.subscriptions ?? []);
       if (!subscriptions) return;
-      const record = { v: 1, rev: (current?.record.rev ?? 0) + 1, runId: '', opId: system.randomId(), subscriptions } as const;
-      if ((await settledPut(parts, key, record, current?.version ?? 'absent', 'forever')).kind !== 'applied') continue;
+      const record = {
+        v: 1,
+        rev: (current?.record.rev ?? 0) + 1,
+        runId: '',
+        opId: system.randomId(),
+        subscriptions,
+      } as const;
+      if (
+        (await settledPut(parts, key, record, current?.version ?? 'absent', 'forever')).kind !==
+        'applied'
+      )
+        continue;
       own = subscriptions.find(isOwn);
       return;
     }
   };
 
-  /** Once a registration has failed, the next one may be long after the creation, and the subscription may have a backlog from between. */
+  /**
+   * Once a registration has failed, the next one may be long after the creation, and the
+   * subscription may have a backlog from between.
+   */
   let isLate = false;
   const register = lazy(() =>
     update(async (listed) => {
@@ -66,13 +90,20 @@ export function createMembership(parts: MembershipParts) {
       const kept = others.filter((one) => !gone.includes(one)).map((one) => replacing(one, gone));
       const before = listed.find(isOwn);
       const { topic, filter, absentMs } = subscription;
-      // Topic and filter never change, so a difference means that the subscription was created again.
-      const isSame = before && absentMs <= before.absentMs && (topic === '' || (before.topic === topic && before.filter === filter));
+      // Topic and filter never change, so a difference means that the subscription was created
+      // again.
+      const isSame =
+        before &&
+        absentMs <= before.absentMs &&
+        (topic === '' || (before.topic === topic && before.filter === filter));
       if (isSame) return gone.length === 0 ? undefined : [...kept, replacing(before, gone)];
       const beganMs = await parts.readClock();
       const replaces = before?.topic === topic ? before.replaces : undefined;
       const times = { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs };
-      return [...kept, replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, gone)];
+      return [
+        ...kept,
+        replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, gone),
+      ];
     }).catch((error: unknown) => {
       isLate = true;
       throw error;
@@ -83,40 +114,70 @@ export function createMembership(parts: MembershipParts) {
     if (clock.monotonicMs() - backlog.reportedAtMs < everyMs) return;
     backlog.reportedAtMs = clock.monotonicMs();
     await update(async (listed) =>
-      listed.map((one) => (isOwn(one) ? { ...one, existedMs: Math.min(one.existedMs, earliestMs) } : one)),
+      listed.map((one) =>
+        isOwn(one) ? { ...one, existedMs: Math.min(one.existedMs, earliestMs) } : one,
+      ),
     ).catch((error: unknown) => log.debug({ reason: textOf(error) }, 'backlog not recorded'));
   };
 
   return {
     register,
-    /** An instant at which the subscription existed, without a read; `undefined` until it is registered. */
+    /**
+     * An instant at which the subscription existed, without a read; `undefined` until it is
+     * registered.
+     */
     existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
-    /** The full names of the deleted subscriptions whose place this one has taken; empty until it is registered. */
+    /**
+     * The full names of the deleted subscriptions whose place this one has taken; empty until it is
+     * registered.
+     */
     replaces: (): readonly string[] => own?.replaces ?? [],
     /** The time since the first delivery to this process. */
-    receivingMs: (): number => (firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs),
+    receivingMs: (): number =>
+      firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs,
 
-    /** The consumer's subscriptions of this topic, and for how long no process has seen their backlog. @throws STORE_UNAVAILABLE */
-    async read(): Promise<{ readonly subscriptions: readonly ConsumerSubscription[]; readonly quietMs: number; readonly nowMs: number }> {
+    /**
+     * The consumer's subscriptions of this topic, and for how long no process has seen their
+     * backlog.
+     * @throws STORE_UNAVAILABLE
+     */
+    async read(): Promise<{
+      readonly subscriptions: readonly ConsumerSubscription[];
+      readonly quietMs: number;
+      readonly nowMs: number;
+    }> {
       await register();
       // Only a message that has arrived asks. The write begins the quiet time.
       if (pushAgainMs !== undefined && !own?.isPushed)
         await update(async (listed) =>
-          listed.find(isOwn)?.isPushed ? undefined : listed.map((one) => (isOwn(one) ? { ...one, isPushed: true } : one)),
+          listed.find(isOwn)?.isPushed
+            ? undefined
+            : listed.map((one) => (isOwn(one) ? { ...one, isPushed: true } : one)),
         );
       const current = await read();
-      if (!current || !own) throw new Error('the record of the consumer was deleted; the next subscribe creates it again');
+      if (!current || !own)
+        throw new Error(
+          'the record of the consumer was deleted; the next subscribe creates it again',
+        );
       const { topic } = own;
-      const siblings = current.record.subscriptions.filter((one) => !isOwn(one) && (one.topic === topic || one.topic === ''));
+      const siblings = current.record.subscriptions.filter(
+        (one) => !isOwn(one) && (one.topic === topic || one.topic === ''),
+      );
       const quietHereMs = backlog.running > 0 ? 0 : clock.nowMs() - backlog.endedAtMs;
       return {
         subscriptions: [{ ...own, existedMs: Math.min(own.existedMs, earliestMs) }, ...siblings],
-        quietMs: Math.max(Math.min(quietHereMs, current.nowMs - current.writtenAtMs) - (pushAgainMs ?? 0), 0),
+        quietMs: Math.max(
+          Math.min(quietHereMs, current.nowMs - current.writtenAtMs) - (pushAgainMs ?? 0),
+          0,
+        ),
         nowMs: current.nowMs,
       };
     },
 
-    /** Records each delivery from the backlog, and reports it to other processes at most once per `everyMs`. */
+    /**
+     * Records each delivery from the backlog, and reports it to other processes at most once per
+     * `everyMs`.
+     */
     watching:
       (handle: VerdictHandler, everyMs: number): VerdictHandler =>
       (message, context) => {
@@ -131,7 +192,9 @@ export function createMembership(parts: MembershipParts) {
           backlog.running -= 1;
           backlog.endedAtMs = clock.nowMs();
         });
-        return pushAgainMs === undefined ? handling : Promise.all([handling, reporting]).then(([verdict]) => verdict);
+        return pushAgainMs === undefined
+          ? handling
+          : Promise.all([handling, reporting]).then(([verdict]) => verdict);
       },
   };
 }

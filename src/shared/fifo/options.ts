@@ -20,7 +20,8 @@ export const fifoOptions = {
     min: 100,
     max: 3_600_000,
     env: 'FIFO_LEASE_MS',
-    about: 'How long one process may hold a stream before another may take over. The lease is renewed while the handler runs.',
+    about:
+      'How long one process may hold a stream before another may take over. The lease is renewed while the handler runs.',
   },
   holdMs: {
     default: 0,
@@ -43,7 +44,8 @@ export const fifoOptions = {
     min: 1,
     max: 200,
     env: 'FIFO_COMMIT_EVERY',
-    about: 'Saves the cursor after up to this many messages instead of after each one. After a crash, the unsaved messages run again.',
+    about:
+      'Saves the cursor after up to this many messages instead of after each one. After a crash, the unsaved messages run again.',
   },
   maxAttempts: {
     default: 10,
@@ -58,66 +60,102 @@ export const fifoOptions = {
     min: 1_000,
     max: 3_600_000,
     env: 'FIFO_SWEEP_AFTER_MS',
-    about: 'How long after a message was parked or last checked a sweep checks whether it was left behind.',
+    about:
+      'How long after a message was parked or last checked a sweep checks whether it was left behind.',
   },
   gapTimeoutMs: {
     default: 300_000,
     min: 0,
     max: 86_400_000,
     env: 'FIFO_GAP_TIMEOUT_MS',
-    about: 'How long a stream may wait for a missing sequence number before a sweep looks it up and reports it. Later checks back off.',
+    about:
+      'How long a stream may wait for a missing sequence number before a sweep looks it up and reports it. Later checks back off.',
   },
   startSettleMs: {
     default: 1_000,
     min: 0,
     max: 30_000,
     env: 'FIFO_START_SETTLE_MS',
-    about: 'With `startAt: "firstSeen"`, how long the first message received in a stream waits for lower sequence numbers.',
+    about:
+      'With `startAt: "firstSeen"`, how long the first message received in a stream waits for lower sequence numbers.',
   },
   storeTimeoutMs: storeTimeout('FIFO_STORE_TIMEOUT_MS'),
 } satisfies OptionTable;
 
 export type FifoParts = LayerParts & {
   readonly store: FifoStore;
-  /** Receives stream messages that can never be handled. Their sequence numbers then count as done. */
+  /**
+   * Receives stream messages that can never be handled. Their sequence numbers then count as done.
+   */
   readonly deadLetters: DeadLetters;
-  /** For a consumer without a dead-letter destination: treats a dead-letter verdict as if the message had exhausted its attempts. */
+  /**
+   * For a consumer without a dead-letter destination: treats a dead-letter verdict as if the
+   * message had exhausted its attempts.
+   */
   readonly blocksOnDeadLetter?: boolean;
-  /** Whether the subscription may delete a failed message before its next delivery; that failure then uses up its attempts, and any other nack parks it. */
+  /**
+   * Whether the subscription may delete a failed message before its next delivery; that failure
+   * then uses up its attempts, and any other nack parks it.
+   */
   readonly isExpiring?: (message: Message) => boolean;
   /**
-   * What happens to a message that cannot run yet and is no longer held in memory. `park` (default) stores and acks it; `nack` leaves it to
-   * Pub/Sub to redeliver.
+   * What happens to a message that cannot run yet and is no longer held in memory. `park` (default)
+   * stores and acks it; `nack` leaves it to Pub/Sub to redeliver.
    */
   readonly early?: 'park' | 'nack';
   /**
-   * What happens when pulled messages arrive faster than their stream runs. `park` (default) parks those beyond `holdMessages` and
-   * `holdMs`. `wait` buffers them without occupying concurrency slots, as long as this process completes a message of the stream every
-   * `holdMs`. The buffer uses up to three quarters of the client's flow control limit.
+   * What happens when pulled messages arrive faster than their stream runs. `park` (default) parks
+   * those beyond `holdMessages` and `holdMs`. `wait` buffers them without occupying concurrency
+   * slots, as long as this process completes a message of the stream every `holdMs`. The buffer
+   * uses up to three quarters of the client's flow control limit.
    */
   readonly bursts?: 'park' | 'wait';
   /**
-   * What happens when a message exhausts its attempts. `block` (default) stops the stream until an operator resumes it, `deadLetter`
-   * continues without the message, and `divert` sends the stream to a diversion topic.
+   * What happens when a message exhausts its attempts. `block` (default) stops the stream until an
+   * operator resumes it, `deadLetter` continues without the message, and `divert` sends the stream
+   * to a diversion topic.
    */
   readonly onPoison?: 'block' | 'deadLetter' | { readonly divert: Lane };
-  /** What happens when a message of a newer epoch arrives. `block` (default) waits for an operator; `follow` switches immediately. */
+  /**
+   * What happens when a message of a newer epoch arrives. `block` (default) waits for an operator;
+   * `follow` switches immediately.
+   */
   readonly onNewEpoch?: 'block' | 'follow';
-  /** The sequence number at which this consumer starts a new stream (default 1), or `firstSeen` for the first one that it receives. */
+  /**
+   * The sequence number at which this consumer starts a new stream (default 1), or `firstSeen` for
+   * the first one that it receives.
+   */
   readonly startAt?: StartAt;
   /** How sweeps recover missing sequence numbers. By default, gaps are only reported. */
   readonly gaps?: Gaps;
-  /** The least time between attempts of a message, whatever triggers them. Without it, each delivery and each sweep is an attempt. */
+  /**
+   * The least time between attempts of a message, whatever triggers them. Without it, each delivery
+   * and each sweep is an attempt.
+   */
   readonly backOffMs?: BackOff | undefined;
-  /** If it has an attempt limit, which should be `maxAttempts`, a failed message is parked for its back-off. Messages without a stream always follow it. */
+  /**
+   * If it has an attempt limit, which should be `maxAttempts`, a failed message is parked for its
+   * back-off. Messages without a stream always follow it.
+   */
   readonly retry?: RetryPolicy | undefined;
-  /** Schedules a sweep of the stream for the end of a wait; must not reject, and may resolve to `false` if it failed. Without it, the retry runs with the next periodic sweep. */
+  /**
+   * Schedules a sweep of the stream for the end of a wait; must not reject, and may resolve to
+   * `false` if it failed. Without it, the retry runs with the next periodic sweep.
+   */
   readonly wake?: ((stream: string, wait: Wait) => Promise<unknown>) | undefined;
-  /** Set by `connect` for `settled`: receives a function that parks the early messages now, without waiting for `holdMs`. */
+  /**
+   * Set by `connect` for `settled`: receives a function that parks the early messages now, without
+   * waiting for `holdMs`.
+   */
   readonly onHolds?: ((end: () => void) => void) | undefined;
-  /** If several subscriptions share the consumer name, decides whether this layer's sweep may run a parked message. */
+  /**
+   * If several subscriptions share the consumer name, decides whether this layer's sweep may run a
+   * parked message.
+   */
   readonly owns?: ((place: StreamPosition, message: Message) => Promise<boolean>) | undefined;
-  /** Set by `connect`: the layer then skips sequence numbers that this subscription cannot receive. */
+  /**
+   * Set by `connect`: the layer then skips sequence numbers that this subscription cannot receive.
+   */
   readonly receives?: SubscriptionParts | undefined;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
@@ -128,7 +166,10 @@ export type SubscriptionParts = {
   readonly hasFilter: boolean;
   /** False if the subscription cannot be read. */
   readonly hasKnownBackOff?: boolean;
-  /** Whether the consumer name differs from the subscription name, in which case several subscriptions may share the consumer. */
+  /**
+   * Whether the consumer name differs from the subscription name, in which case several
+   * subscriptions may share the consumer.
+   */
   readonly mayHaveSiblings: boolean;
   readonly retentionMs: number;
   readonly membership: Membership;
@@ -136,24 +177,41 @@ export type SubscriptionParts = {
 };
 
 export type PassOver = {
-  /** Messages numbered by this instant may predate the subscription; `undefined` if it does not join running streams. Reads nothing. */
+  /**
+   * Messages numbered by this instant may predate the subscription; `undefined` if it does not join
+   * running streams. Reads nothing.
+   */
   joinsUntilMs(): number | undefined;
-  /** Whether the numbers after this cursor are worth a look-up even if no delivery asks for one. Reads nothing. */
+  /**
+   * Whether the numbers after this cursor are worth a look-up even if no delivery asks for one.
+   * Reads nothing.
+   */
   isLikely(cursor: Cursor): boolean;
   /**
-   * Moves the cursor towards an early message, over the numbers that cannot arrive. `changed`: the cursor must be read again.
+   * Moves the cursor towards an early message, over the numbers that cannot arrive. `changed`: the
+   * cursor must be read again.
    * @param waitingMs for how long a sweep has found the next number missing
    */
-  attempt(early: StreamPosition, current: Stored<Cursor> | undefined, waitingMs?: number): Promise<'changed' | 'undecided' | 'expected'>;
+  attempt(
+    early: StreamPosition,
+    current: Stored<Cursor> | undefined,
+    waitingMs?: number,
+  ): Promise<'changed' | 'undecided' | 'expected'>;
 };
 
-/** How to recover sequence numbers that have been missing for `gapTimeoutMs`. Without this, gaps are only reported. */
+/**
+ * How to recover sequence numbers that have been missing for `gapTimeoutMs`. Without this, gaps are
+ * only reported.
+ */
 export type Gaps = {
   /** The outbox in which the publisher records its sequence numbers. */
   readonly ledger: {
     find(stream: string, epoch: number, seq: number): Promise<GapEntry | undefined>;
   };
-  /** The delay ledger's record of a delayed sequence number: its message may have been rescheduled or cancelled since. */
+  /**
+   * The delay ledger's record of a delayed sequence number: its message may have been rescheduled
+   * or cancelled since.
+   */
   readonly delayOf?: (
     place: StreamPosition,
     entry: { readonly key: string; readonly dueAtMs: number },
@@ -161,21 +219,41 @@ export type Gaps = {
   /** Republishes a missing message if its outbox entry still holds the body. */
   readonly publisher: Publisher;
   /**
-   * What happens to a sequence number without an outbox entry, as in `direct` mode. `report` (default) logs it. `skip` skips it, and the
-   * message becomes a dead letter if it arrives later.
+   * What happens to a sequence number without an outbox entry, as in `direct` mode. `report`
+   * (default) logs it. `skip` skips it, and the message becomes a dead letter if it arrives later.
    */
   readonly onMissing?: 'report' | 'skip';
 };
 
-export type GapEntry = Pick<Entry, 'state' | 'topic' | 'message' | 'dueAtMs'> & Partial<Pick<Entry, 'key'>>;
-export type GapDelayState = Pick<DelayRecord, 'state' | 'dueAtMs'> & { readonly writtenAtMs: number };
+export type GapEntry = Pick<Entry, 'state' | 'topic' | 'message' | 'dueAtMs'> &
+  Partial<Pick<Entry, 'key'>>;
+export type GapDelayState = Pick<DelayRecord, 'state' | 'dueAtMs'> & {
+  readonly writtenAtMs: number;
+};
 
-/** A diversion topic. Once a message exhausts its attempts, it and the rest of its stream are forwarded there in order. */
+/**
+ * A diversion topic. Once a message exhausts its attempts, it and the rest of its stream are
+ * forwarded there in order.
+ */
 export type Lane = { readonly publisher: Publisher; readonly topic: string };
 
-/** The dependencies shared by a fifo layer's modules, with option defaults applied and a timeout on every store call. */
+/**
+ * The dependencies shared by a fifo layer's modules, with option defaults applied and a timeout on
+ * every store call.
+ */
 export type FifoLayer = Options<typeof fifoOptions> &
-  Pick<FifoParts, 'consumer' | 'store' | 'system' | 'log' | 'deadLetters' | 'blocksOnDeadLetter' | 'isExpiring' | 'onNewEpoch' | 'gaps'> &
+  Pick<
+    FifoParts,
+    | 'consumer'
+    | 'store'
+    | 'system'
+    | 'log'
+    | 'deadLetters'
+    | 'blocksOnDeadLetter'
+    | 'isExpiring'
+    | 'onNewEpoch'
+    | 'gaps'
+  > &
   Pick<FifoParts, 'backOffMs' | 'owns' | 'receives' | 'retry' | 'wake'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;

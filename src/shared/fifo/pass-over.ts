@@ -18,64 +18,123 @@ import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
 import type { StreamPosition } from './store.ts';
 
-/** Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the last page the cursor is saved. */
+/**
+ * Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the
+ * last page the cursor is saved.
+ */
 const pages = [2, 8, 32, 128, 500, 500, 500];
-/** A delivery that waits checks its cursor several times a second, and the outbox at most this often. */
+/**
+ * A delivery that waits checks its cursor several times a second, and the outbox at most this
+ * often.
+ */
 const lookUpEveryMs = 5_000;
-/** The same in the first seconds of deliveries, so that a new subscription joins a stream before its messages are parked. */
+/**
+ * The same in the first seconds of deliveries, so that a new subscription joins a stream before its
+ * messages are parked.
+ */
 const firstLookUpsEveryMs = creationWaitMs / 3;
 const rememberedStreams = 2_000;
 
-/** Skips the sequence numbers that a subscription can never receive: those that its filter excludes or that predate it (protocol 4.13). */
-export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription: SubscriptionParts): PassOver {
+/**
+ * Skips the sequence numbers that a subscription can never receive: those that its filter excludes
+ * or that predate it (protocol 4.13).
+ */
+export function createPassOver(
+  layer: Omit<FifoLayer, 'passOver'>,
+  subscription: SubscriptionParts,
+): PassOver {
   const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
   const { log } = layer.telemetry;
   const { membership, history, hasFilter } = subscription;
   const lookUps = new BoundedCache<
     string,
-    { readonly head: string; readonly atMs: number; readonly outcome: ReturnType<PassOver['attempt']> }
+    {
+      readonly head: string;
+      readonly atMs: number;
+      readonly outcome: ReturnType<PassOver['attempt']>;
+    }
   >(rememberedStreams);
 
-  /** False, without a read, for a stream that began after the subscription or has moved beyond that, and where an operator has placed the cursor. */
-  const mayJoin = ({ epoch, last, round, commanded = 0, recent }: Cursor, existedMs: number): boolean =>
-    subscription.joins && Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs && round === 0 && last >= commanded;
+  /**
+   * False, without a read, for a stream that began after the subscription or has moved beyond that,
+   * and where an operator has placed the cursor.
+   */
+  const mayJoin = (
+    { epoch, last, round, commanded = 0, recent }: Cursor,
+    existedMs: number,
+  ): boolean =>
+    subscription.joins &&
+    Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs &&
+    round === 0 &&
+    last >= commanded;
 
-  /** What the last handled message proves: the subscription receives whatever was published after it. */
+  /**
+   * What the last handled message proves: the subscription receives whatever was published after
+   * it.
+   */
   const evidenceOf = async (
     { stream, epoch }: StreamPosition,
     { last, start, skipped, recent }: Cursor,
   ): Promise<Pick<SubscriptionCoverage, 'joins' | 'handledMs'>> => {
-    const seq = skipped.reduceRight((highest, one) => (one === highest ? highest - 1 : highest), last);
+    const seq = skipped.reduceRight(
+      (highest, one) => (one === highest ? highest - 1 : highest),
+      last,
+    );
     if (seq < start) return { joins: true, handledMs: undefined };
     const [handled] = await history({ stream, epoch, from: seq, to: seq }, 1);
     return { joins: handled !== undefined, handledMs: handled && handledMsOf(handled, recent) };
   };
 
-  const reachOf = async (place: StreamPosition, cursor: Cursor, waitingMs: number): Promise<SubscriptionCoverage> => {
+  const reachOf = async (
+    place: StreamPosition,
+    cursor: Cursor,
+    waitingMs: number,
+  ): Promise<SubscriptionCoverage> => {
     const { subscriptions, quietMs, nowMs } = await membership.read();
-    const earliest = (field: 'existedMs' | 'absentMs' | 'beganMs') => Math.min(...subscriptions.map((one) => one[field]));
+    const earliest = (field: 'existedMs' | 'absentMs' | 'beganMs') =>
+      Math.min(...subscriptions.map((one) => one[field]));
     const existedMs = earliest('existedMs');
     // A subscription with another filter may be about to register.
-    const areAllKnown = !subscription.mayHaveSiblings || nowMs - earliest('beganMs') >= gapTimeoutMs;
+    const areAllKnown =
+      !subscription.mayHaveSiblings || nowMs - earliest('beganMs') >= gapTimeoutMs;
     return {
-      ...(mayJoin(cursor, existedMs) ? await evidenceOf(place, cursor) : { joins: false, handledMs: undefined }),
-      ...{ existedMs, quietMs, nowMs, waitingMs, gapTimeoutMs },
+      ...(mayJoin(cursor, existedMs)
+        ? await evidenceOf(place, cursor)
+        : { joins: false, handledMs: undefined }),
+      existedMs,
+      quietMs,
+      nowMs,
+      waitingMs,
+      gapTimeoutMs,
       receivingMs: membership.receivingMs(),
       isCreated: earliest('absentMs') > 0,
       isFiltered: areAllKnown && subscriptions.every(({ filter }) => filter !== ''),
       topic: subscriptions[0]?.topic ?? '',
-      filters: subscriptions.map(({ filter }) => (areAllKnown && parseFilter(filter)) || (() => undefined)),
+      filters: subscriptions.map(
+        ({ filter }) => (areAllKnown && parseFilter(filter)) || (() => undefined),
+      ),
       horizonMs: Math.max(earliest('absentMs'), nowMs - subscription.retentionMs),
     };
   };
 
-  const fateOf = async (place: StreamPosition, dated: DatedEntry, reach: SubscriptionCoverage): Promise<MissingMessageOutlook> => {
+  const fateOf = async (
+    place: StreamPosition,
+    dated: DatedEntry,
+    reach: SubscriptionCoverage,
+  ): Promise<MissingMessageOutlook> => {
     const { key, dueAtMs, seq } = dated.entry;
     const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(dated.entry, reach);
-    return decideMissing(dated, needsLedger ? await layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined, reach);
+    return decideMissing(
+      dated,
+      needsLedger ? await layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined,
+      reach,
+    );
   };
 
-  /** The first sequence number from `from` that cannot be skipped, at most `arrived.seq`, and why the search stopped there. */
+  /**
+   * The first sequence number from `from` that cannot be skipped, at most `arrived.seq`, and why
+   * the search stopped there.
+   */
   const search = async (
     arrived: StreamPosition,
     from: number,
@@ -86,7 +145,8 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
     for (const limit of pages) {
       const entries = await history({ stream, epoch, from: next, to }, limit);
       for (const dated of entries) {
-        const before = dated.entry.seq > next ? decideWithoutEntry(epoch, true, reach) : 'unreachable';
+        const before =
+          dated.entry.seq > next ? decideWithoutEntry(epoch, true, reach) : 'unreachable';
         if (before !== 'unreachable') return { next, fate: before };
         next = dated.entry.seq;
         const fate = next === to ? 'expected' : await fateOf(arrived, dated, reach);
@@ -101,21 +161,38 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
     return { next, fate: 'expected' };
   };
 
-  const pass = async (place: StreamPosition, cursor: Cursor, current: Stored<Cursor> | undefined, waitingMs: number) => {
+  const pass = async (
+    place: StreamPosition,
+    cursor: Cursor,
+    current: Stored<Cursor> | undefined,
+    waitingMs: number,
+  ) => {
     const { stream, epoch } = place;
     const from = cursor.last + 1;
     const reach = await reachOf(place, cursor, waitingMs);
     if (!reach.joins && !hasFilter) return 'expected';
-    // Never skip a message that has arrived. A parked duplicate of a completed message hides later ones until a sweep removes it.
+    // Never skip a message that has arrived. A parked duplicate of a completed message hides later
+    // ones until a sweep removes it.
     const parked = reach.joins ? await store.lowest(consumer, stream) : undefined;
-    if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from))) return 'expected';
+    if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from)))
+      return 'expected';
     const lowestHere = deliveries.lowestAfter({ ...place, seq: cursor.last });
-    const seq = Math.min(place.seq, lowestHere ?? place.seq, parked?.epoch === epoch ? parked.seq : place.seq);
+    const seq = Math.min(
+      place.seq,
+      lowestHere ?? place.seq,
+      parked?.epoch === epoch ? parked.seq : place.seq,
+    );
     if (seq === from) return 'expected';
     const { next, fate } = await search({ ...place, seq }, from, reach);
     if (next === from) return fate === 'undecided' ? fate : 'expected';
     const write = passedOver(cursor, layer.system.randomId(), next - 1);
-    const put = await settledPut(layer, cursorKeyOf(consumer, stream), write, current?.version ?? 'absent', 'forever');
+    const put = await settledPut(
+      layer,
+      cursorKeyOf(consumer, stream),
+      write,
+      current?.version ?? 'absent',
+      'forever',
+    );
     if (put.kind === 'applied')
       log[reach.joins ? 'info' : 'debug'](
         { stream, epoch, from, to: next - 1 },
@@ -126,27 +203,43 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
   };
 
   return {
-    joinsUntilMs: () => (subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined),
+    joinsUntilMs: () =>
+      subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined,
     isLikely: (cursor) => hasFilter || mayJoin(cursor, (membership.existedMs() ?? 0) - 1),
 
     async attempt(place, current, waitingMs) {
       const { stream, epoch } = place;
-      const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(epoch, Number(layer.startAt));
+      const cursor = current
+        ? cursorOf(current.record, `of stream ${stream}`)
+        : freshCursor(epoch, Number(layer.startAt));
       const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
       if (hasHeadArrived || streamLeaseRemainingMs(current) > 0) return 'expected';
-      if (!hasFilter && !mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY)) return 'expected';
+      if (!hasFilter && !mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY))
+        return 'expected';
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;
       const before = lookUps.get(stream);
-      const everyMs = membership.receivingMs() < lookUpEveryMs + creationWaitMs ? firstLookUpsEveryMs : lookUpEveryMs;
-      if (waitingMs === undefined && before?.head === head && clock.monotonicMs() - before.atMs < everyMs) return await before.outcome;
+      const everyMs =
+        membership.receivingMs() < lookUpEveryMs + creationWaitMs
+          ? firstLookUpsEveryMs
+          : lookUpEveryMs;
+      if (
+        waitingMs === undefined &&
+        before?.head === head &&
+        clock.monotonicMs() - before.atMs < everyMs
+      )
+        return await before.outcome;
       const outcome = pass(place, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
-        log.warn({ stream, seq: cursor.last + 1, reason: textOf(error) }, 'could not look up a missing sequence number');
+        log.warn(
+          { stream, seq: cursor.last + 1, reason: textOf(error) },
+          'could not look up a missing sequence number',
+        );
         return 'expected' as const;
       });
       lookUps.set(stream, { head, atMs: clock.monotonicMs(), outcome });
       // A cursor that is deleted later looks the same as before, so a change is not remembered.
-      if ((await outcome) === 'changed' && lookUps.get(stream)?.outcome === outcome) lookUps.delete(stream);
+      if ((await outcome) === 'changed' && lookUps.get(stream)?.outcome === outcome)
+        lookUps.delete(stream);
       return await outcome;
     },
   };

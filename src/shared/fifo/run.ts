@@ -1,5 +1,12 @@
 import type { DeliveryContext, Verdict } from '../core/delivery.ts';
-import { ack, anySignal, lazyContext, nack, nackWithWait, verdictOfError } from '../core/delivery.ts';
+import {
+  ack,
+  anySignal,
+  lazyContext,
+  nack,
+  nackWithWait,
+  verdictOfError,
+} from '../core/delivery.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
@@ -11,9 +18,27 @@ import { holdOn } from '../execution/admission.ts';
 import { phaseOf } from '../execution/decide.ts';
 import type { Hold, Outcome } from '../execution/job.ts';
 import { withoutConflicts } from './conflicts.ts';
-import { advancedTo, type Cursor, cursorKeyOf, failed, keptFor, withLeaseReleased } from './cursor.ts';
-import { arrivalOf, hasExhaustedAttempts, isRedrivenForOther, recentOf, shortFingerprintOf } from './decide.ts';
-import { createFailures, type HeadState, type SequenceDone, type SequenceStopped } from './failures.ts';
+import {
+  advancedTo,
+  type Cursor,
+  cursorKeyOf,
+  failed,
+  keptFor,
+  withLeaseReleased,
+} from './cursor.ts';
+import {
+  arrivalOf,
+  hasExhaustedAttempts,
+  isRedrivenForOther,
+  recentOf,
+  shortFingerprintOf,
+} from './decide.ts';
+import {
+  createFailures,
+  type HeadState,
+  type SequenceDone,
+  type SequenceStopped,
+} from './failures.ts';
 import type { FifoLayer } from './options.ts';
 import { type Parked, parkedFor, type StreamPosition } from './store.ts';
 import { createPrefetcher, type Guard, type StreamItem } from './waiting.ts';
@@ -32,10 +57,20 @@ export type Turn = {
   readonly readAtMs: number;
 };
 
-/** The result of a run: its last position, its guard delivery, how many messages ran, and in `stop` the verdict after a failure. */
-type StreamRunEnd = { readonly last: StreamPosition; readonly guard: Guard; readonly count: number; readonly stop: Verdict | undefined };
+/**
+ * The result of a run: its last position, its guard delivery, how many messages ran, and in `stop`
+ * the verdict after a failure.
+ */
+type StreamRunEnd = {
+  readonly last: StreamPosition;
+  readonly guard: Guard;
+  readonly count: number;
+  readonly stop: Verdict | undefined;
+};
 
-/** Runs a stream while the next message is available, and settles every delivery except the guard. */
+/**
+ * Runs a stream while the next message is available, and settles every delivery except the guard.
+ */
 export type RunStream = (turn: Turn, guard: Guard) => Promise<StreamRunEnd>;
 
 /** Consecutive messages that are committed together. */
@@ -59,7 +94,10 @@ export type Performed = {
   readonly stops: SequenceStopped | undefined;
 };
 
-/** `isHeld`: the lease is kept because the next message is available. Otherwise the lease has been released. */
+/**
+ * `isHeld`: the lease is kept because the next message is available. Otherwise the lease has been
+ * released.
+ */
 export type GroupEnd = Performed & { readonly guard: Guard; readonly isHeld: boolean };
 
 /**
@@ -81,15 +119,23 @@ async function checkLease(lease: Lease<Cursor>): Promise<void> {
   }
 }
 
-export const phaseOfNextRun = ({ dedup, maxAttempts }: FifoLayer) => dedup.executor.phaseOfClaim(maxAttempts === 1);
+export const phaseOfNextRun = ({ dedup, maxAttempts }: FifoLayer) =>
+  dedup.executor.phaseOfClaim(maxAttempts === 1);
 
-/** A cursor that provides fences keeps up with the clock, from which the fences of dedup records start. */
+/**
+ * A cursor that provides fences keeps up with the clock, from which the fences of dedup records
+ * start.
+ */
 export const withClockRevision = ({ fencesByCursor, clock }: FifoLayer, cursor: Cursor): Cursor =>
   fencesByCursor ? { ...cursor, rev: Math.max(cursor.rev, firstRev(clock.nowMs())) } : cursor;
 
-/** Whether a message only takes up its sequence number: a tombstone, or a message that this consumer has handled under another number. */
+/**
+ * Whether a message only takes up its sequence number: a tombstone, or a message that this consumer
+ * has handled under another number.
+ */
 export const isPlaceholder = ({ lease }: Group, { message }: StreamItem): boolean =>
-  message.attributes[attribute.tombstone] !== undefined || isRedrivenForOther(lease.record(), message);
+  message.attributes[attribute.tombstone] !== undefined ||
+  isRedrivenForOther(lease.record(), message);
 
 /** False if the stream is diverted, or the message has no attempt left. */
 export const mayRun = ({ maxAttempts }: FifoLayer, { attempts, blocked }: HeadState): boolean =>
@@ -106,12 +152,21 @@ export async function performGroup(
   run: (item: StreamItem) => Promise<Outcome | undefined>,
   onEnd?: (item: StreamItem, end: SequenceDone | SequenceStopped) => void,
 ): Promise<Performed> {
-  const perform = async (item: StreamItem, head: HeadState): Promise<SequenceDone | SequenceStopped | undefined> => {
+  const perform = async (
+    item: StreamItem,
+    head: HeadState,
+  ): Promise<SequenceDone | SequenceStopped | undefined> => {
     const isEmpty = isPlaceholder(group, item);
-    if (!mayRun(layer, head)) return createFailures(layer).inPlaceOfRun(isEmpty ? asTombstone(item) : item, head, group.lease.record());
+    if (!mayRun(layer, head))
+      return createFailures(layer).inPlaceOfRun(
+        isEmpty ? asTombstone(item) : item,
+        head,
+        group.lease.record(),
+      );
     if (isEmpty) return { kind: 'passes', verdict: ack('tombstone'), blocked: head.blocked };
     const outcome = await run(item);
-    if (outcome?.kind === 'done') return { kind: 'passes', verdict: outcome.verdict, blocked: head.blocked };
+    if (outcome?.kind === 'done')
+      return { kind: 'passes', verdict: outcome.verdict, blocked: head.blocked };
     return outcome && createFailures(layer).afterRun(item, head, outcome);
   };
   const passed: Performed['passed'][number][] = [];
@@ -133,14 +188,18 @@ export async function performGroup(
 
 const asTombstone = ({ message, ...item }: StreamItem): StreamItem => ({
   ...item,
-  message: { ...message, attributes: { [attribute.tombstone]: 'duplicate', ...message.attributes } },
+  message: {
+    ...message,
+    attributes: { [attribute.tombstone]: 'duplicate', ...message.attributes },
+  },
 });
 
 /** Plans a group's commit: the new cursor, the messages to unpark and the message to park. */
 async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Performed) {
   const { clock, sweepAfterMs, deliveries, passOver } = layer;
   const next = await group.item(passed.length);
-  const guard = next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;
+  const guard =
+    next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;
   const isHeld = !stops && next !== undefined;
   const last = passed.at(-1);
   const existedMs = passOver?.joinsUntilMs();
@@ -154,29 +213,58 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
     const held = withClockRevision(layer, before);
     // A batch's transaction that seemed to fail has moved the cursor further.
     if (next && held.last >= next.place.seq) return withLeaseReleased(held);
-    const behind = last ? { ...advancedTo(held, last.item.place.seq, recent), ...alone, blocked: last.blocked } : held;
+    const behind = last
+      ? { ...advancedTo(held, last.item.place.seq, recent), ...alone, blocked: last.blocked }
+      : held;
     return isHeld
-      ? keptFor(behind, guard.place.seq, clock.nowMs(), arrivalOf(next.message, next.place).soleKey, phase)
+      ? keptFor(
+          behind,
+          guard.place.seq,
+          clock.nowMs(),
+          arrivalOf(next.message, next.place).soleKey,
+          phase,
+        )
       : withLeaseReleased(stops ? stops.change(behind) : behind);
   };
   const park =
     stops?.parks && next
-      ? parkedFor(next.place, next.message, stops.wait || stops.verdict.kind === 'nack' ? 'busy' : 'blocked', clock.nowMs(), sweepAfterMs)
+      ? parkedFor(
+          next.place,
+          next.message,
+          stops.wait || stops.verdict.kind === 'nack' ? 'busy' : 'blocked',
+          clock.nowMs(),
+          sweepAfterMs,
+        )
       : undefined;
   const end: GroupEnd = { passed, stops, guard, isHeld };
   // The sweep removes parked copies that are unknown to this run.
-  const parked = passed.flatMap(({ item }) => (item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item] : []));
+  const parked = passed.flatMap(({ item }) =>
+    item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item] : [],
+  );
   const unpark = parked.length > 0 ? await withoutConflicts(layer, parked) : [];
   return { end, change, unpark, park };
 }
 
-/** The result if the message that stopped the group is too large to park: it is nacked and redelivered. */
+/**
+ * The result if the message that stopped the group is too large to park: it is nacked and
+ * redelivered.
+ */
 const notParked = (end: GroupEnd): GroupEnd =>
   end.stops?.verdict.kind === 'ack'
-    ? { ...end, stops: { ...end.stops, verdict: end.stops.wait ? nackWithWait(end.stops.wait) : nack('blocked') } }
+    ? {
+        ...end,
+        stops: {
+          ...end.stops,
+          verdict: end.stops.wait ? nackWithWait(end.stops.wait) : nack('blocked'),
+        },
+      }
     : end;
 
-/** Plans the cursor's write for a handler's transaction. The lease is not renewed until it is settled. @returns `undefined` if the lease is lost */
+/**
+ * Plans the cursor's write for a handler's transaction. The lease is not renewed until it is
+ * settled.
+ * @returns `undefined` if the lease is lost
+ */
 export async function planCursorMove(layer: FifoLayer, group: Group, passed: Performed['passed']) {
   const { end, change, unpark } = await planCommit(layer, group, { passed, stops: undefined });
   const lock = await group.lease.lock();
@@ -184,7 +272,12 @@ export async function planCursorMove(layer: FifoLayer, group: Group, passed: Per
   const cursor = change(lock.record);
   return {
     end,
-    write: { key: cursorKeyOf(layer.consumer, group.guard.place.stream), cursor, expected: lock.version, unpark },
+    write: {
+      key: cursorKeyOf(layer.consumer, group.guard.place.stream),
+      cursor,
+      expected: lock.version,
+      unpark,
+    },
     release: lock.release,
     // Once a commit has released the stream, the next run may overwrite the cursor at any time.
     settle: (isCommitted: boolean) => lock.settle(cursor, isCommitted && !end.isHeld),
@@ -192,11 +285,17 @@ export async function planCursorMove(layer: FifoLayer, group: Group, passed: Per
 }
 
 /** Advances the cursor past the completed messages in a separate write. */
-export async function commitCursor(layer: FifoLayer, group: Group, performed: Performed): Promise<GroupEnd> {
+export async function commitCursor(
+  layer: FifoLayer,
+  group: Group,
+  performed: Performed,
+): Promise<GroupEnd> {
   const { end, change, unpark, park } = await planCommit(layer, group, performed);
   const write = async (parked?: Parked) => {
     const store = layer.store.beside({ unpark, ...(parked && { park: parked }) });
-    const written = end.isHeld ? group.lease.write(change, store) : group.lease.end(change, 'forever', store);
+    const written = end.isHeld
+      ? group.lease.write(change, store)
+      : group.lease.end(change, 'forever', store);
     if ((await written) === 'lost') throw streamLostError();
   };
   try {
@@ -210,8 +309,13 @@ export async function commitCursor(layer: FifoLayer, group: Group, performed: Pe
   }
 }
 
-/** Lets the first attempt at each message use the cursor instead of a dedup record (protocol 6.5). */
-function createCursorCompletions({ commitEvery, consumer, dedup }: FifoLayer, { lease, touched, readAtMs }: Turn) {
+/**
+ * Lets the first attempt at each message use the cursor instead of a dedup record (protocol 6.5).
+ */
+function createCursorCompletions(
+  { commitEvery, consumer, dedup }: FifoLayer,
+  { lease, touched, readAtMs }: Turn,
+) {
   let begun = touched;
   let unrecorded: { readonly record: (() => Promise<unknown>) | undefined } | undefined;
   const recordInCursor: CursorTurn['recordInCursor'] = (record) => {
@@ -225,28 +329,51 @@ function createCursorCompletions({ commitEvery, consumer, dedup }: FifoLayer, { 
       begun = Math.max(begun, seq);
       unrecorded = undefined;
       const { tried, ousted } = lease.record();
-      if (commitEvery > 1 || dedup.executor.isBatched || dedup.rules.consumer !== consumer || tried?.seq !== seq) return undefined;
+      if (
+        commitEvery > 1 ||
+        dedup.executor.isBatched ||
+        dedup.rules.consumer !== consumer ||
+        tried?.seq !== seq
+      )
+        return undefined;
       const other = ousted?.findLast(({ key }) => key === arrivalOf(message, place).key);
-      return { sinceMs: tried.sinceMs, recordInCursor: isFirst ? recordInCursor : undefined, busyMs: other ? other.untilMs - readAtMs : 0 };
+      return {
+        sinceMs: tried.sinceMs,
+        recordInCursor: isFirst ? recordInCursor : undefined,
+        busyMs: other ? other.untilMs - readAtMs : 0,
+      };
     },
     isUnrecorded: () => unrecorded !== undefined,
-    /** Writes the dedup record if the cursor did not move. Otherwise the message would run again. */
+    /**
+     * Writes the dedup record if the cursor did not move. Otherwise the message would run again.
+     */
     record: async () => void (await unrecorded?.record?.()),
   };
 }
 
-/** Runs the handlers, then saves the cursor in a separate write. After a crash in between, the group runs again. */
+/**
+ * Runs the handlers, then saves the cursor in a separate write. After a crash in between, the group
+ * runs again.
+ */
 export const createRun = (layer: FifoLayer): RunStream =>
   createRunBy(layer, async (group) =>
-    commitCursor(layer, group, await performGroup(layer, group, (item) => layer.dedup.runInStream(item.message, ...group.begin(item)))),
+    commitCursor(
+      layer,
+      group,
+      await performGroup(layer, group, (item) =>
+        layer.dedup.runInStream(item.message, ...group.begin(item)),
+      ),
+    ),
   );
 
 /**
- * Runs a stream's messages in order under one lease, while the next message is waiting in this process or parked. Messages run in groups of
- * up to `commitEvery`. Each group is one commit, and its deliveries are acked only after that commit.
+ * Runs a stream's messages in order under one lease, while the next message is waiting in this
+ * process or parked. Messages run in groups of up to `commitEvery`. Each group is one commit, and
+ * its deliveries are acked only after that commit.
  *
- * One delivery, the guard, always stays unacked: that of the next message, or else of the last message that had a delivery. The guard may
- * change after each commit. If the process crashes, Pub/Sub redelivers the guard, which resumes the stream.
+ * One delivery, the guard, always stays unacked: that of the next message, or else of the last
+ * message that had a delivery. The guard may change after each commit. If the process crashes,
+ * Pub/Sub redelivers the guard, which resumes the stream.
  */
 export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
   const { deliveries, telemetry, maxAttempts } = layer;
@@ -257,7 +384,8 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     const { lease, cursor } = turn;
     const { round } = cursor;
     let { attempts, blocked } = cursor;
-    // After a crash, run one message at a time, so that a crash is not blamed on the first message of the group.
+    // After a crash, run one message at a time, so that a crash is not blamed on the first message
+    // of the group.
     let size = attempts > 0 || phaseOf(cursor) === 'suspect' ? 1 : layer.commitEvery;
     let guard = first;
     let count = 0;
@@ -265,13 +393,23 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     let hold: Hold;
     const following = createPrefetcher(layer, turn.isParked);
     const mayBeParked = turn.isParked || turn.place.seq <= turn.touched;
-    const identified = (one: StreamItem): StreamItem => ({ ...one, work: validWorkOf(one.message, layer.dedup.rules) });
+    const identified = (one: StreamItem): StreamItem => ({
+      ...one,
+      work: validWorkOf(one.message, layer.dedup.rules),
+    });
     /** The available, unfinished messages, starting at the head. */
-    let items: StreamItem[] = [identified({ ...turn, mayBeParked, delivery: first.place.seq === turn.place.seq ? first : undefined })];
+    let items: StreamItem[] = [
+      identified({
+        ...turn,
+        mayBeParked,
+        delivery: first.place.seq === turn.place.seq ? first : undefined,
+      }),
+    ];
     const after = ({ place }: StreamItem): StreamPosition => ({ ...place, seq: place.seq + 1 });
     const item = async (index: number): Promise<StreamItem | undefined> => {
       const last = items.at(-1);
-      const next = last && items.length === index ? await following.next(after(last), guard) : undefined;
+      const next =
+        last && items.length === index ? await following.next(after(last), guard) : undefined;
       if (next) items.push(identified(next));
       return items[index];
     };
@@ -280,13 +418,27 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
       following.prefetch(after(one));
       const { context } = one.delivery ?? guard;
       const isHead = one === items[0];
-      const known = { fence: lease.record().rev, attempt: isHead ? attempts + 1 : 1, scope: one.delivery?.context.scope };
-      // The cursor counts only the crashes of its head. After an operator's command, that message has a new attempt.
-      const runsOnce = maxAttempts === 1 && executor.isBatched && (cursor.commanded ?? 0) < one.place.seq;
+      const known = {
+        fence: lease.record().rev,
+        attempt: isHead ? attempts + 1 : 1,
+        scope: one.delivery?.context.scope,
+      };
+      // The cursor counts only the crashes of its head. After an operator's command, that message
+      // has a new attempt.
+      const runsOnce =
+        maxAttempts === 1 && executor.isBatched && (cursor.commanded ?? 0) < one.place.seq;
       return [
         // Protection: a replay uses new dedup keys.
-        lazyContext(() => anySignal(context.signal, lease.signal()), { ...known, ...(round > 0 && { round }) }),
-        { hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false }, work: one.work, runsOnce, cursor: turnOf(one) },
+        lazyContext(() => anySignal(context.signal, lease.signal()), {
+          ...known,
+          ...(round > 0 && { round }),
+        }),
+        {
+          hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false },
+          work: one.work,
+          runsOnce,
+          cursor: turnOf(one),
+        },
       ];
     };
     const { turnOf, isUnrecorded, record } = createCursorCompletions(layer, turn);
@@ -301,13 +453,25 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
       for (;;) {
         begun = 0;
         hold = holdOn(lease, recordsStart, attempts + 1 === maxAttempts);
-        const end = await commit({ lease, attempts, blocked, size, guard, hold, item, begin, isUnrecorded, peek: following.peek });
+        const end = await commit({
+          lease,
+          attempts,
+          blocked,
+          size,
+          guard,
+          hold,
+          item,
+          begin,
+          isUnrecorded,
+          peek: following.peek,
+        });
         if (!end) {
           size = 1;
           continue;
         }
         const { passed, stops, isHeld } = end;
-        for (const { item: done, verdict } of passed) if (done.delivery) done.delivery.verdict = verdict;
+        for (const { item: done, verdict } of passed)
+          if (done.delivery) done.delivery.verdict = verdict;
         for (const one of new Set([guard, ...passed.map(({ item: { delivery } }) => delivery)]))
           if (one && one !== end.guard) one.settle(one.verdict);
         ({ guard } = end);
@@ -324,26 +488,42 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
         giveBack(rest, nack('inProgress'));
         if (!stops || !stopped) return { last: place, guard, count, stop: undefined };
         // No delivery may come for a parked message that a pause or close has left.
-        const wait = stops.wait ?? (!stopped.delivery && stops.verdict.reason === 'inProgress' && executor.isStopped() && waitFor(0));
+        const wait =
+          stops.wait ??
+          (!stopped.delivery &&
+            stops.verdict.reason === 'inProgress' &&
+            executor.isStopped() &&
+            waitFor(0));
         // Protection: a timer ends the wait of a stream.
         const isTimerSet = wait && (await layer.wake?.(place.stream, wait));
         // The redelivery sets the timer.
-        if (wait && isTimerSet === false) return { last: stopped.place, guard, count, stop: nack('storeUnavailable') };
-        // A guard whose own message is done is acked if the message that stopped the stream is safely parked.
-        const stop = stops.verdict.kind === 'nack' || guard === stopped.delivery ? stops.verdict : guard.verdict;
+        if (wait && isTimerSet === false)
+          return { last: stopped.place, guard, count, stop: nack('storeUnavailable') };
+        // A guard whose own message is done is acked if the message that stopped the stream is
+        // safely parked.
+        const stop =
+          stops.verdict.kind === 'nack' || guard === stopped.delivery
+            ? stops.verdict
+            : guard.verdict;
         return { last: stopped.place, guard, count, stop };
       }
     } catch (error) {
       const verdict = verdictOfError(error);
       const { reason } = verdict;
       const place = items[0]?.place ?? turn.place;
-      telemetry.log.warn({ stream: place.stream, seq: place.seq, reason: textOf(error) }, 'cursor not moved');
+      telemetry.log.warn(
+        { stream: place.stream, seq: place.seq, reason: textOf(error) },
+        'cursor not moved',
+      );
       if (reason === 'leaseLost') telemetry.count('ptk.fifo.lease_lost');
-      // No part of the group is known to be written. A rejected handler write counts as a failure of its message.
+      // No part of the group is known to be written. A rejected handler write counts as a failure
+      // of its message.
       if (reason === 'leaseLost' || reason === 'storeUnavailable') await lease.drop();
       // If the stream were never released, this run would count as a crash.
-      if (reason === 'storeUnavailable') void retryFailedWrite(layer.system, layer.leaseMs, () => free(withLeaseReleased));
-      else if (reason === 'leaseLost') await record().catch(() => void retryFailedWrite(layer.system, layer.leaseMs, record));
+      if (reason === 'storeUnavailable')
+        void retryFailedWrite(layer.system, layer.leaseMs, () => free(withLeaseReleased));
+      else if (reason === 'leaseLost')
+        await record().catch(() => void retryFailedWrite(layer.system, layer.leaseMs, record));
       else await free(reason === 'failed' ? failed : withLeaseReleased).catch(() => lease.drop());
       giveBack(items.slice(0, begun), verdict);
       giveBack(items.slice(begun), nack('inProgress'));

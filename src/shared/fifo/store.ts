@@ -4,7 +4,12 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 
 /** A sequence number in one consumer's stream. */
-export type StreamPosition = { readonly consumer: string; readonly stream: string; readonly epoch: number; readonly seq: number };
+export type StreamPosition = {
+  readonly consumer: string;
+  readonly stream: string;
+  readonly epoch: number;
+  readonly seq: number;
+};
 
 /** The exported name of `StreamPosition`. */
 export type Place = StreamPosition;
@@ -36,36 +41,73 @@ export interface FifoStore extends RecordStore<Cursor> {
    * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE
    */
   park(parked: Parked): Promise<Message | undefined>;
-  /** Removes a parked message, if there is one. With `seen`, only if it has not been written or parked again since that version. */
-  unpark(place: StreamPosition, seen?: Version): Promise<void>;
-  /** Reads the cursor and the message parked at the place in one snapshot, with the message's version for `unpark`. */
-  look(cursorKey: string, place: StreamPosition): Promise<CursorAndParked>;
-  /** Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the place. */
-  ahead(place: StreamPosition, limit: number): Promise<readonly Message[]>;
-  /** The cursor store, in which each `put` also applies these changes to the parked messages in the same commit. */
-  beside(change: { readonly unpark: readonly StreamPosition[]; readonly park?: Parked }): RecordStore<Cursor>;
   /**
-   * The lowest parked message of each stream after `after`, if that message is due. A stream's backlog hides no other stream and costs no extra
-   * reads. Without `after` it lists all streams from an arbitrary start, so that interrupted sweeps that keep no state still reach every stream.
+   * Removes a parked message, if there is one. With `seen`, only if it has not been written or
+   * parked again since that version.
    */
-  due(consumer: string, nowMs: number, after?: string): AsyncIterable<StreamPosition & Pick<Parked, 'dueAtMs' | 'v'>>;
+  unpark(place: StreamPosition, seen?: Version): Promise<void>;
+  /**
+   * Reads the cursor and the message parked at the place in one snapshot, with the message's
+   * version for `unpark`.
+   */
+  look(cursorKey: string, place: StreamPosition): Promise<CursorAndParked>;
+  /**
+   * Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the
+   * place.
+   */
+  ahead(place: StreamPosition, limit: number): Promise<readonly Message[]>;
+  /**
+   * The cursor store, in which each `put` also applies these changes to the parked messages in the
+   * same commit.
+   */
+  beside(change: {
+    readonly unpark: readonly StreamPosition[];
+    readonly park?: Parked;
+  }): RecordStore<Cursor>;
+  /**
+   * The lowest parked message of each stream after `after`, if that message is due. A stream's
+   * backlog hides no other stream and costs no extra reads. Without `after` it lists all streams
+   * from an arbitrary start, so that interrupted sweeps that keep no state still reach every
+   * stream.
+   */
+  due(
+    consumer: string,
+    nowMs: number,
+    after?: string,
+  ): AsyncIterable<StreamPosition & Pick<Parked, 'dueAtMs' | 'v'>>;
   /** The lowest parked sequence number of a stream. */
-  lowest(consumer: string, stream: string): Promise<(StreamPosition & Pick<Parked, 'parkedAtMs'>) | undefined>;
+  lowest(
+    consumer: string,
+    stream: string,
+  ): Promise<(StreamPosition & Pick<Parked, 'parkedAtMs'>) | undefined>;
   /** Sets when a sweep next checks the parked message. */
   postpone(place: StreamPosition, dueAtMs: number): Promise<void>;
   /** How many messages of a stream are parked. */
   waiting(consumer: string, stream: string): Promise<number>;
   /**
-   * Reports whether a consumer has parked messages, immediately and on each change. Without it, every sweep queries the store.
+   * Reports whether a consumer has parked messages, immediately and on each change. Without it,
+   * every sweep queries the store.
    * @returns a function that stops watching
    */
-  watchParked?(consumer: string, onChange: (isAnyParked: boolean) => void, onError: (error: unknown) => void): () => void;
+  watchParked?(
+    consumer: string,
+    onChange: (isAnyParked: boolean) => void,
+    onError: (error: unknown) => void,
+  ): () => void;
   /** The streams of a consumer that are blocked or diverted. */
-  blockedStreams(consumer: string): Promise<readonly { readonly stream: string; readonly cursor: Stored<Cursor> }[]>;
+  blockedStreams(
+    consumer: string,
+  ): Promise<readonly { readonly stream: string; readonly cursor: Stored<Cursor> }[]>;
 }
 
 /** @param sweepAfterMs how long until a sweep checks whether the message was left behind */
-export const parkedFor = (place: StreamPosition, message: Message, reason: ParkReason, nowMs: number, sweepAfterMs: number): Parked => ({
+export const parkedFor = (
+  place: StreamPosition,
+  message: Message,
+  reason: ParkReason,
+  nowMs: number,
+  sweepAfterMs: number,
+): Parked => ({
   ...place,
   v: 1,
   message,
@@ -83,34 +125,57 @@ export type CursorWrite = {
   readonly park?: Parked;
 };
 
-/** One transaction for the handlers of consecutive messages, divided into steps. Firestore buffers a step's writes; SQL uses a savepoint. */
+/**
+ * One transaction for the handlers of consecutive messages, divided into steps. Firestore buffers a
+ * step's writes; SQL uses a savepoint.
+ */
 export type Steps<Transaction> = {
-  /** Opens a step. The toolkit opens one at a time, awaits `marker` first, and ends the step with `keep` or `discard`. */
+  /**
+   * Opens a step. The toolkit opens one at a time, awaits `marker` first, and ends the step with
+   * `keep` or `discard`.
+   */
   begin(): Step<Transaction>;
 };
 
 /** `mark`, `keep` and `discard` may return a promise, which callers must await. */
 export type Step<Transaction> = {
   readonly transaction: Transaction;
-  /** Reads a message's dedup record in the transaction. Later steps will probably ask for `following`, so a store may prefetch those. */
-  marker(documentId: string, following?: () => readonly string[]): Promise<Stored<DedupRecord> | undefined>;
+  /**
+   * Reads a message's dedup record in the transaction. Later steps will probably ask for
+   * `following`, so a store may prefetch those.
+   */
+  marker(
+    documentId: string,
+    following?: () => readonly string[],
+  ): Promise<Stored<DedupRecord> | undefined>;
   mark(documentId: string, record: DedupRecord, keepMs: number): void;
-  /** True if a read missed an earlier step's write, or was aborted. The step is then discarded and repeated in the next transaction. */
+  /**
+   * True if a read missed an earlier step's write, or was aborted. The step is then discarded and
+   * repeated in the next transaction.
+   */
   isStale(): boolean;
   /** Makes the step's writes part of the commit. If it throws, `discard` follows. */
   keep(): void;
-  /** Rolls the step back. Not needed where writes are buffered until `keep`. @throws STORE_UNAVAILABLE, which fails the transaction */
+  /**
+   * Rolls the step back. Not needed where writes are buffered until `keep`.
+   * @throws STORE_UNAVAILABLE, which fails the transaction
+   */
   discard?(): void;
 };
 
 /** Writes cursors and the user's own data in one transaction. */
 export interface FifoTransactions<Transaction> {
   /**
-   * One attempt: runs the work, then commits the kept steps and the cursor. It does not read the cursor, which a crash would leave locked for a minute.
+   * One attempt: runs the work, then commits the kept steps and the cursor. It does not read the
+   * cursor, which a crash would leave locked for a minute.
    * @returns `contended` if another transaction won or a read was aborted; nothing was written
-   * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work, or of a refused write
+   * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work,
+   * or of a refused write
    */
-  transact(cursorKey: string, work: (steps: Steps<Transaction>) => Promise<CursorWrite>): Promise<'committed' | 'contended'>;
+  transact(
+    cursorKey: string,
+    work: (steps: Steps<Transaction>) => Promise<CursorWrite>,
+  ): Promise<'committed' | 'contended'>;
 }
 
 /** The sequence number is zero-padded because ids sort as strings (**wire**). */

@@ -15,8 +15,16 @@ import type { StreamPosition } from './store.ts';
 import type { Drain, TakeTurn } from './turn.ts';
 import type { Guard } from './waiting.ts';
 
-/** The counts of one sweep: messages run, obsolete parked messages removed, streams with a gap, and blocked streams. */
-export type Sweep = { readonly run: number; readonly removed: number; readonly gaps: number; readonly blocked: number };
+/**
+ * The counts of one sweep: messages run, obsolete parked messages removed, streams with a gap, and
+ * blocked streams.
+ */
+export type Sweep = {
+  readonly run: number;
+  readonly removed: number;
+  readonly gaps: number;
+  readonly blocked: number;
+};
 
 /** How many streams a sweep checks concurrently. */
 const streamsAtOnce = 16;
@@ -28,12 +36,17 @@ const afterNackMs = 1_000;
 type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
 
 /**
- * Runs parked messages that were left behind because a process crashed after completing their predecessor (protocol 4.10). Parked messages
- * are acked, so Pub/Sub will not redeliver them, and without a sweep their stream would stall.
+ * Runs parked messages that were left behind because a process crashed after completing their
+ * predecessor (protocol 4.10). Parked messages are acked, so Pub/Sub will not redeliver them, and
+ * without a sweep their stream would stall.
  *
  * @returns a function that sweeps one stream, or all streams that are due
  */
-export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (stream?: string, slots?: SweepPlaces) => Promise<Sweep> {
+export function createSweep(
+  layer: FifoLayer,
+  take: TakeTurn,
+  drain: Drain,
+): (stream?: string, slots?: SweepPlaces) => Promise<Sweep> {
   const { consumer, store, clock, gapTimeoutMs, sweepAfterMs, owns } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
@@ -48,30 +61,52 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
 
   const limitDelay = limitImmediateRetries(log);
   /** The rest of the back-off of a message that keeps asking for an immediate retry. */
-  const extraWaitMs = ({ stream, seq }: StreamPosition, cursor: Stored<Cursor> | undefined): number => {
+  const extraWaitMs = (
+    { stream, seq }: StreamPosition,
+    cursor: Stored<Cursor> | undefined,
+  ): number => {
     const restMs = restOfWaitMs(cursor);
     if (restMs === undefined || restMs > 0 || cursor?.record.last !== seq - 1) return 0;
     const elapsedMs = cursor.nowMs - cursor.writtenAtMs;
     return limitDelay(`${stream} ${seq}`, cursor.record.rev, restMs + elapsedMs) - elapsedMs;
   };
 
-  /** Sets the stream's timer if it leaves a message that is runnable, or that waits only for time to pass. */
-  const sweepStream = async (stream: string, found: Found, bounds: Pick<Guard, 'context' | 'mayContinue'>): Promise<void> => {
+  /**
+   * Sets the stream's timer if it leaves a message that is runnable, or that waits only for time to
+   * pass.
+   */
+  const sweepStream = async (
+    stream: string,
+    found: Found,
+    bounds: Pick<Guard, 'context' | 'mayContinue'>,
+  ): Promise<void> => {
     const wakeIn = async (waitMs: number): Promise<void> => {
-      if ((await layer.wake?.(stream, waitFor(waitMs))) === false) throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
+      if ((await layer.wake?.(stream, waitFor(waitMs))) === false)
+        throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
     };
     const checkAgainIn = async (place: StreamPosition, waitMs: number): Promise<void> => {
       if (waitMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + waitMs);
     };
-    /** Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to false if it has set the timer. */
+    /**
+     * Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to
+     * false if it has set the timer.
+     */
     const run = async (place: StreamPosition, turn?: Turn): Promise<boolean> => {
       const answers: Verdict[] = [];
       const settle = (verdict: Verdict) => void answers.push(verdict);
-      const count = await drain({ ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle }, turn);
+      const count = await drain(
+        { ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle },
+        turn,
+      );
       found.run += count;
       const last = answers.at(-1);
       if (last?.kind !== 'nack' || !bounds.mayContinue()) return true;
-      await wakeIn(Math.max(limitDelay(`${stream} ${place.seq}`, clock.monotonicMs(), last.retryAfterMs ?? 0), afterNackMs));
+      await wakeIn(
+        Math.max(
+          limitDelay(`${stream} ${place.seq}`, clock.monotonicMs(), last.retryAfterMs ?? 0),
+          afterNackMs,
+        ),
+      );
       return false;
     };
     while (bounds.mayContinue()) {
@@ -92,7 +127,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
           return;
         case 'old':
         case 'lost': {
-          // The cursor may have skipped thousands of parked messages, so the next message does not wait for their cleanup.
+          // The cursor may have skipped thousands of parked messages, so the next message does not
+          // wait for their cleanup.
           const beside = run({ ...place, epoch: cursor?.record.epoch ?? place.epoch });
           try {
             for (
@@ -111,14 +147,22 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         }
         case 'early': {
           // The message at the head is too large to be parked, and waits elsewhere.
-          if ((restOfWaitMs(cursor) ?? 0) > 0) return await checkAgainIn(place, restOfWaitMs(cursor) ?? 0);
+          if ((restOfWaitMs(cursor) ?? 0) > 0)
+            return await checkAgainIn(place, restOfWaitMs(cursor) ?? 0);
           found.gaps += 1;
           if (taken.hasPassed) return;
           if (waitingMs < gapTimeoutMs) return reportIfStuck(layer, stream, cursor);
           if (taken.isUndecided)
-            return log.warn({ stream, waitingMs }, 'a stream waits until the backlog of its subscription is delivered');
+            return log.warn(
+              { stream, waitingMs },
+              'a stream waits until the backlog of its subscription is delivered',
+            );
           count('ptk.fifo.gaps');
-          const gap = await closeGap({ ...place, seq: place.seq - taken.delta + 1 }, place.seq, waitingMs);
+          const gap = await closeGap(
+            { ...place, seq: place.seq - taken.delta + 1 },
+            place.seq,
+            waitingMs,
+          );
           if (gap === 'closed') continue;
           return await checkAgainIn(place, gap);
         }
@@ -149,7 +193,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       signal: new AbortController().signal,
       inPlace: async (work) => void (await work()),
     };
-    // A sweep of one stream, or without concurrency slots, has the time limit of a request. The stream's timer continues a long backlog.
+    // A sweep of one stream, or without concurrency slots, has the time limit of a request. The
+    // stream's timer continues a long backlog.
     const hasTime = slots && only === undefined ? () => true : requestTimeLimit(clock);
     const mayContinue = () => (slots?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
     if (only !== undefined) {
@@ -163,11 +208,14 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       const hasTurn = requestTimeLimit(clock);
       const bounds = { context: { signal }, mayContinue: () => mayContinue() && hasTurn() };
       try {
-        // If this version postponed a message in a newer format, the newer version would never find it due.
+        // If this version postponed a message in a newer format, the newer version would never find
+        // it due.
         refuseUnreadable(lowest, 'the lowest parked message');
-        // If this sweep postponed another subscription's stream, that one's own sweep might never find it due.
+        // If this sweep postponed another subscription's stream, that one's own sweep might never
+        // find it due.
         if (await isForeign(lowest)) return;
-        // Postpone first, so that a stream that crashes this process cannot keep the next sweep from reaching other streams.
+        // Postpone first, so that a stream that crashes this process cannot keep the next sweep
+        // from reaching other streams.
         await store.postpone(lowest, clock.nowMs() + sweepAfterMs);
         await sweepStream(stream, found, bounds);
         isLeft ||= !hasTurn();
@@ -175,7 +223,10 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         log.error({ stream, reason: textOf(error) }, 'stream not swept');
       }
     };
-    /** Resolves once the sweep can move to another stream. A slower handler keeps its concurrency slot until it ends. */
+    /**
+     * Resolves once the sweep can move to another stream. A slower handler keeps its concurrency
+     * slot until it ends.
+     */
     const lookOrLeave = (lowest: StreamPosition & Formatted): Promise<void> =>
       new Promise((resolve, reject) => {
         inPlace(() => look(lowest).finally(clock.after(streamMs, resolve))).then(resolve, reject);
@@ -192,19 +243,30 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
 }
 
 /**
- * Removes a parked message that the cursor has passed, and dead-letters it if it was never handled. A replay may park the message again at
- * any time, so only the version that was read together with the cursor is removed.
+ * Removes a parked message that the cursor has passed, and dead-letters it if it was never handled.
+ * A replay may park the message again at any time, so only the version that was read together with
+ * the cursor is removed.
  * @returns whether there was such a message
  */
 export async function clearPassed(layer: FifoLayer, place: StreamPosition): Promise<boolean> {
   const { consumer, store, deadLetters, startAt } = layer;
-  const { cursor, parked, parkedVersion } = await store.look(cursorKeyOf(consumer, place.stream), place);
+  const { cursor, parked, parkedVersion } = await store.look(
+    cursorKeyOf(consumer, place.stream),
+    place,
+  );
   if (!parked) return false;
-  const decision = decideSequence(cursor, arrivalOf(parked, place), { runId: '', leaseMs: 0, by: 0 }, startAt);
+  const decision = decideSequence(
+    cursor,
+    arrivalOf(parked, place),
+    { runId: '', leaseMs: 0, by: 0 },
+    startAt,
+  );
   if (decision.kind !== 'old' && decision.kind !== 'lost') return false;
   // Protection: a parked message that a reset passes becomes a dead letter.
-  if (decision.kind === 'lost') await deadLetters.publish(parked, { ...decision, kind: 'deadLetter' });
-  const conflict = decision.kind === 'old' && (await conflictWithPassed(layer, cursor?.record, place, parked));
+  if (decision.kind === 'lost')
+    await deadLetters.publish(parked, { ...decision, kind: 'deadLetter' });
+  const conflict =
+    decision.kind === 'old' && (await conflictWithPassed(layer, cursor?.record, place, parked));
   if (conflict) await deadLetters.publish(parked, conflict);
   await store.unpark(place, parkedVersion);
   return true;

@@ -7,8 +7,23 @@ import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
 import { phaseOf, withPhase } from '../execution/decide.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor, highestTouchedSequence, isSmall, withLeaseReleased } from './cursor.ts';
-import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs, isShortBackOff } from './decide.ts';
+import {
+  type Cursor,
+  cursorKeyOf,
+  cursorOf,
+  freshCursor,
+  highestTouchedSequence,
+  isSmall,
+  withLeaseReleased,
+} from './cursor.ts';
+import {
+  arrivalOf,
+  decideNewEpoch,
+  decideSequence,
+  type FifoDecision,
+  guardedMs,
+  isShortBackOff,
+} from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
@@ -21,8 +36,16 @@ export type TurnTaken =
   | { readonly kind: 'turn'; readonly turn: Turn }
   | Exclude<FifoDecision, { kind: 'process' | 'unstarted' | 'early' | 'old' }>
   | { readonly kind: 'old'; readonly cursor: Cursor | undefined }
-  /** `hasPassed`: earlier sequence numbers were just skipped. `isUndecided`: the next one may be skipped later. */
-  | { readonly kind: 'early'; readonly delta: number; readonly hasPassed?: boolean; readonly isUndecided?: boolean };
+  /**
+   * `hasPassed`: earlier sequence numbers were just skipped. `isUndecided`: the next one may be
+   * skipped later.
+   */
+  | {
+      readonly kind: 'early';
+      readonly delta: number;
+      readonly hasPassed?: boolean;
+      readonly isUndecided?: boolean;
+    };
 
 export type TakeTurn = (
   place: StreamPosition,
@@ -30,38 +53,66 @@ export type TakeTurn = (
   /** The sequence number of the delivery on whose behalf the stream is held; 0 for none. */
   by: number,
   /** What the caller has just read. */
-  seen?: { readonly cursor: Stored<Cursor> | undefined; readonly isParked: boolean; readonly waitingMs?: number },
+  seen?: {
+    readonly cursor: Stored<Cursor> | undefined;
+    readonly isParked: boolean;
+    readonly waitingMs?: number;
+  },
 ) => Promise<TurnTaken>;
 
-/** Tries to lease a stream for a message. After a lost race, decides again based on what the winner wrote. */
+/**
+ * Tries to lease a stream for a message. After a lost race, decides again based on what the winner
+ * wrote.
+ */
 export function createTakeTurn(layer: FifoLayer): TakeTurn {
   const { consumer, store, system, clock, log, telemetry, leaseMs, startAt, sweepAfterMs } = layer;
   const follows = layer.onNewEpoch === 'follow';
   const timedOutClaims = createTimedOutClaims<Cursor>(layer, log, (cursor, writeId) =>
     cursor.runId === ''
       ? undefined
-      : { record: { ...withLeaseReleased({ ...cursor, runId: writeId }), rev: cursor.rev + 1 }, keepMs: 'forever' },
+      : {
+          record: { ...withLeaseReleased({ ...cursor, runId: writeId }), rev: cursor.rev + 1 },
+          keepMs: 'forever',
+        },
   );
 
   /**
-   * With `startAt: 'firstSeen'`, waits briefly and starts at the lowest sequence number received, because messages may arrive out of order.
-   * Each message is parked first so that other deliveries can see it.
+   * With `startAt: 'firstSeen'`, waits briefly and starts at the lowest sequence number received,
+   * because messages may arrive out of order. Each message is parked first so that other deliveries
+   * can see it.
    */
   const start = async (key: string, place: StreamPosition, message: Message): Promise<void> => {
     layer.deliveries.parks(place);
-    await store.park(parkedFor(place, message, 'start', clock.nowMs(), sweepAfterMs)).catch((error: unknown) => {
-      // Other deliveries cannot see a message that is too large to park, but this delivery still sees them.
-      if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-    });
+    await store
+      .park(parkedFor(place, message, 'start', clock.nowMs(), sweepAfterMs))
+      .catch((error: unknown) => {
+        // Other deliveries cannot see a message that is too large to park, but this delivery still
+        // sees them.
+        if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+      });
     await pause(clock, layer.startSettleMs);
     const parked = await store.lowest(consumer, place.stream);
-    const lowest = parked && (parked.epoch - place.epoch || parked.seq - place.seq) < 0 ? parked : place;
+    const lowest =
+      parked && (parked.epoch - place.epoch || parked.seq - place.seq) < 0 ? parked : place;
     // The first write wins.
-    await settledPut(layer, key, { ...freshCursor(lowest.epoch, lowest.seq), rev: 1, opId: system.randomId() }, 'absent', 'forever');
-    log.info({ stream: place.stream, epoch: lowest.epoch, seq: lowest.seq }, 'stream starts at the first sequence number seen');
+    await settledPut(
+      layer,
+      key,
+      { ...freshCursor(lowest.epoch, lowest.seq), rev: 1, opId: system.randomId() },
+      'absent',
+      'forever',
+    );
+    log.info(
+      { stream: place.stream, epoch: lowest.epoch, seq: lowest.seq },
+      'stream starts at the first sequence number seen',
+    );
   };
 
-  const newEpoch = async (key: string, current: Stored<Cursor>, { stream, epoch, seq }: StreamPosition): Promise<'changed' | 'waits'> => {
+  const newEpoch = async (
+    key: string,
+    current: Stored<Cursor>,
+    { stream, epoch, seq }: StreamPosition,
+  ): Promise<'changed' | 'waits'> => {
     const rules = { writeId: system.randomId(), follows, startAt, nowMs: clock.nowMs() };
     const write = decideNewEpoch(current, { epoch, sequence: seq }, rules);
     if (!write) return 'waits';
@@ -87,32 +138,57 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       backOffMs: layer.backOffMs,
       maxAttempts: layer.maxAttempts,
     };
-    let current = seen ? seen.cursor : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
+    let current = seen
+      ? seen.cursor
+      : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
     let hasPassed = false;
     for (;;) {
       // A run that never started holds no lease and does not count as an attempt.
       if (current?.record.runId && timedOutClaims.has(key, current.record.runId))
         current = { ...current, record: { ...current.record, runId: '' } };
       const decision = decideSequence(current, arrivalOf(message, place), taking, startAt);
-      if (decision.kind === 'early' && schemaAttribute in message.attributes && (await skipRefused(layer, place, current))) {
+      if (
+        decision.kind === 'early' &&
+        schemaAttribute in message.attributes &&
+        (await skipRefused(layer, place, current))
+      ) {
         current = await settledGet(layer, key);
         continue;
       }
       switch (decision.kind) {
         case 'process': {
           const { write } = decision;
-          const cursor = withClockRevision(layer, { ...write, ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)) });
-          const expected = current?.version ?? 'absent';
-          const put = await settledPut(layer, key, cursor, expected, 'forever').catch((error: unknown) => {
-            if (errorCodeOf(error) === 'STORE_UNAVAILABLE') timedOutClaims.releaseIfApplied(key, cursor, expected);
-            throw error;
+          const cursor = withClockRevision(layer, {
+            ...write,
+            ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)),
           });
+          const expected = current?.version ?? 'absent';
+          const put = await settledPut(layer, key, cursor, expected, 'forever').catch(
+            (error: unknown) => {
+              if (errorCodeOf(error) === 'STORE_UNAVAILABLE')
+                timedOutClaims.releaseIfApplied(key, cursor, expected);
+              throw error;
+            },
+          );
           if (put.kind === 'applied') {
-            const lease = new Lease<Cursor>(layer, log, { ...put, key, record: cursor, keepMs: 'forever' });
+            const lease = new Lease<Cursor>(layer, log, {
+              ...put,
+              key,
+              record: cursor,
+              keepMs: 'forever',
+            });
             const touched = current ? highestTouchedSequence(current.record) : 0;
             return {
               kind: 'turn',
-              turn: { place, message, lease, cursor, touched, readAtMs: current?.nowMs ?? 0, isParked: seen?.isParked ?? false },
+              turn: {
+                place,
+                message,
+                lease,
+                cursor,
+                touched,
+                readAtMs: current?.nowMs ?? 0,
+                isParked: seen?.isParked ?? false,
+              },
             };
           }
           current = put.current;
@@ -123,7 +199,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           break;
         case 'early': {
           const outcome = await layer.passOver?.attempt(place, current, seen?.waitingMs);
-          if (outcome !== 'changed') return { ...decision, hasPassed, isUndecided: outcome === 'undecided' };
+          if (outcome !== 'changed')
+            return { ...decision, hasPassed, isUndecided: outcome === 'undecided' };
           hasPassed = true;
           break;
         }
@@ -144,27 +221,42 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
   };
 }
 
-/** Runs a stream from a turn on, then the parked messages that follow, and settles the guard. Resolves to the number of messages run. */
+/**
+ * Runs a stream from a turn on, then the parked messages that follow, and settles the guard.
+ * Resolves to the number of messages run.
+ */
 export type Drain = (guard: Guard, turn?: Turn) => Promise<number>;
 
 /**
- * Runs a stream until no runnable message is left. Parked messages are acked, so Pub/Sub will not redeliver them, and after a run the next one may
- * be parked with no delivery to run it. The guard therefore stays unacked until a read shows that this is not so. If the process crashes first,
- * the guard is redelivered and checks again.
+ * Runs a stream until no runnable message is left. Parked messages are acked, so Pub/Sub will not
+ * redeliver them, and after a run the next one may be parked with no delivery to run it. The guard
+ * therefore stays unacked until a read shows that this is not so. If the process crashes first, the
+ * guard is redelivered and checks again.
  */
 export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): Drain {
   const { consumer, store, system, leaseMs, backOffMs, passOver, log, deliveries } = layer;
 
-  /** While the stream was held, a message could not skip the unreachable sequence numbers before it, and was parked. */
-  const passTowardsParked = async (head: StreamPosition, cursor: Stored<Cursor>): Promise<boolean> => {
+  /**
+   * While the stream was held, a message could not skip the unreachable sequence numbers before it,
+   * and was parked.
+   */
+  const passTowardsParked = async (
+    head: StreamPosition,
+    cursor: Stored<Cursor>,
+  ): Promise<boolean> => {
     if (!passOver?.isLikely(cursorOf(cursor.record, `of stream ${head.stream}`))) return false;
     const lowest = await store.lowest(consumer, head.stream);
     return (
-      lowest?.epoch === head.epoch && lowest.seq > head.seq && (await passOver.attempt({ ...head, seq: lowest.seq }, cursor)) === 'changed'
+      lowest?.epoch === head.epoch &&
+      lowest.seq > head.seq &&
+      (await passOver.attempt({ ...head, seq: lowest.seq }, cursor)) === 'changed'
     );
   };
 
-  /** Returns the next turn, or the guard's verdict if there is no next turn or another delivery takes it. */
+  /**
+   * Returns the next turn, or the guard's verdict if there is no next turn or another delivery
+   * takes it.
+   */
   const next = async (after: StreamPosition, guard: Guard): Promise<Turn | Verdict> => {
     for (let seq = after.seq + 1; ; ) {
       const place = { ...after, seq };
@@ -176,14 +268,20 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
         continue;
       }
       const taking = { runId: system.randomId(), leaseMs, by: guard.place.seq, backOffMs };
-      const decision = decideSequence(cursor, arrivalOf(parked ?? { attributes: {} }, place), taking, 1);
+      const decision = decideSequence(
+        cursor,
+        arrivalOf(parked ?? { attributes: {} }, place),
+        taking,
+        1,
+      );
       if (decision.kind === 'own') return nack('inProgress', decision.retryAfterMs);
       if (parked && decision.kind === 'backOff') {
         // The guard's redelivery then runs the parked message, sooner than a sweep would.
         if (isShortBackOff(decision.retryAfterMs)) return nack('inProgress', decision.retryAfterMs);
         await store.postpone(place, system.clock.nowMs() + decision.retryAfterMs);
       }
-      if (!parked && decision.kind === 'process' && (await passTowardsParked(place, cursor))) continue;
+      if (!parked && decision.kind === 'process' && (await passTowardsParked(place, cursor)))
+        continue;
       if (!parked && isSmall(cursor.record)) deliveries.rests(place.stream, cursor);
       if (!parked || decision.kind !== 'process') return guard.verdict;
       // A handler that began now might be stopped at once, which would count as its failure.
@@ -217,7 +315,10 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
         turn = found;
       }
     } catch (error) {
-      log.warn({ stream: last.stream, reason: textOf(error) }, 'could not check for remaining parked messages');
+      log.warn(
+        { stream: last.stream, reason: textOf(error) },
+        'could not check for remaining parked messages',
+      );
       guard.settle(verdictOfError(error));
     }
     // If sequence numbers can be skipped, the next delivery may not have the next sequence number.

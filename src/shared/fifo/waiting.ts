@@ -1,5 +1,11 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import { type Context, type DeliveryContext, nack, type ReleasableSlot, type Verdict } from '../core/delivery.ts';
+import {
+  type Context,
+  type DeliveryContext,
+  nack,
+  type ReleasableSlot,
+  type Verdict,
+} from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
@@ -12,8 +18,8 @@ import { canClaimWithCachedCursor } from './decide.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 
 /**
- * The delivery on whose behalf a stream runs. It stays unacked until the stream has no work left, so that after a crash its redelivery
- * resumes the stream.
+ * The delivery on whose behalf a stream runs. It stays unacked until the stream has no work left,
+ * so that after a crash its redelivery resumes the stream.
  */
 export type Guard = {
   readonly place: StreamPosition;
@@ -30,11 +36,17 @@ export type StreamItem = {
   readonly place: StreamPosition;
   readonly message: Message;
   readonly delivery: Guard | undefined;
-  /** Whether the message or a duplicate may be parked. This avoids needless deletes, which Firestore bills even for missing documents. */
+  /**
+   * Whether the message or a duplicate may be parked. This avoids needless deletes, which Firestore
+   * bills even for missing documents.
+   */
   readonly mayBeParked: boolean;
   /** Computed before the handler runs, which may change its message. */
   readonly work?: KeyedWork | undefined;
-  /** Set if its handler has already run without success, in the transaction of earlier messages. Records and returns that outcome. */
+  /**
+   * Set if its handler has already run without success, in the transaction of earlier messages.
+   * Records and returns that outcome.
+   */
   unsuccessful?: (() => Promise<Outcome>) | undefined;
 };
 
@@ -43,12 +55,15 @@ export type LocalDelivery = Guard & {
   readonly message: Message;
   readonly answer: Promise<Verdict>;
   /**
-   * Waits for the delivery's turn. `answered`: a local run took the delivery and will settle it. `again`: the caller must reread the
-   * cursor. `over`: the wait timed out or was aborted.
+   * Waits for the delivery's turn. `answered`: a local run took the delivery and will settle it.
+   * `again`: the caller must reread the cursor. `over`: the wait timed out or was aborted.
    * @param aside lets the delivery wait without occupying a concurrency slot
    */
   wait(waitMs: number, aside?: ReleasableSlot): Promise<'answered' | 'again' | 'over'>;
-  /** Whether it waits for a run or a lower delivery of this process, and so does not read the cursor meanwhile. */
+  /**
+   * Whether it waits for a run or a lower delivery of this process, and so does not read the cursor
+   * meanwhile.
+   */
   isInLine(): boolean;
   /** Set by `endHolds`. */
   isHoldOver: boolean;
@@ -57,7 +72,9 @@ export type LocalDelivery = Guard & {
 
 export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
 
-/** How often the lowest delivery of a stream polls the cursor. Later deliveries are woken instead. */
+/**
+ * How often the lowest delivery of a stream polls the cursor. Later deliveries are woken instead.
+ */
 const pollMs = 250;
 
 type Entered = LocalDelivery & {
@@ -75,7 +92,10 @@ type Stream = {
   movingUntilMs?: number;
 };
 
-/** The limit on prefetched parked messages across all runs of a process. A function has 512 MB by default. */
+/**
+ * The limit on prefetched parked messages across all runs of a process. A function has 512 MB by
+ * default.
+ */
 const maxAheadBytes = 64_000_000;
 /** The maximum size of a parked message. The actual size is known only after the read. */
 const maxParkedBytes = 1_048_576;
@@ -85,8 +105,8 @@ const rememberedParked = 2_000;
 const rememberedCursors = 2_000;
 
 /**
- * Tracks this process's deliveries by stream. A run takes its next message from here, so messages that arrive together need neither parking
- * nor redelivery.
+ * Tracks this process's deliveries by stream. A run takes its next message from here, so messages
+ * that arrive together need neither parking nor redelivery.
  */
 export function createLocalDeliveries(clock: Clock) {
   const streams = new Map<string, Stream>();
@@ -95,7 +115,13 @@ export function createLocalDeliveries(clock: Clock) {
   const lastCursors = new BoundedCache<string, Stored<Cursor>>(rememberedCursors);
   let waiting = 0;
   const streamOf = (name: string): Stream => {
-    const known = streams.get(name) ?? { deliveries: new Set<Entered>(), bySeq: new Map(), runs: 0, aheadBytes: 0, movedAtMs: 0 };
+    const known = streams.get(name) ?? {
+      deliveries: new Set<Entered>(),
+      bySeq: new Map(),
+      runs: 0,
+      aheadBytes: 0,
+      movedAtMs: 0,
+    };
     streams.set(name, known);
     return known;
   };
@@ -103,7 +129,8 @@ export function createLocalDeliveries(clock: Clock) {
     if (deliveries.size === 0 && runs === 0) streams.delete(name);
   };
   const isLowest = ({ place }: Entered, { deliveries }: Stream): boolean => {
-    for (const other of deliveries) if (other.state !== 'taken' && other.place.seq < place.seq) return false;
+    for (const other of deliveries)
+      if (other.state !== 'taken' && other.place.seq < place.seq) return false;
     return true;
   };
 
@@ -122,7 +149,10 @@ export function createLocalDeliveries(clock: Clock) {
     enter(place: StreamPosition, message: Message, context: Context): LocalDelivery {
       const stream = streamOf(place.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
-      const requestEndsAtMs = context.places === undefined ? clock.monotonicMs() + requestRunMs : Number.POSITIVE_INFINITY;
+      const requestEndsAtMs =
+        context.places === undefined
+          ? clock.monotonicMs() + requestRunMs
+          : Number.POSITIVE_INFINITY;
       const delivery: Entered = {
         place,
         message,
@@ -181,7 +211,10 @@ export function createLocalDeliveries(clock: Clock) {
       stream.bySeq.set(place.seq, [...(stream.bySeq.get(place.seq) ?? []), delivery]);
       return delivery;
     },
-    /** Calls back whenever a delivery of the stream starts waiting, so a run can take it. @returns a function that stops watching */
+    /**
+     * Calls back whenever a delivery of the stream starts waiting, so a run can take it.
+     * @returns a function that stops watching
+     */
     watch(stream: string, onWaiting: () => void): () => void {
       const ofStream = watchers.get(stream) ?? new Set();
       watchers.set(stream, ofStream.add(onWaiting));
@@ -211,15 +244,33 @@ export function createLocalDeliveries(clock: Clock) {
     lowestAfter({ stream, epoch, seq }: StreamPosition): number | undefined {
       let lowest: number | undefined;
       for (const { place } of streams.get(stream)?.deliveries ?? [])
-        if (place.epoch === epoch && place.seq > seq && place.seq < (lowest ?? Number.POSITIVE_INFINITY)) lowest = place.seq;
+        if (
+          place.epoch === epoch &&
+          place.seq > seq &&
+          place.seq < (lowest ?? Number.POSITIVE_INFINITY)
+        )
+          lowest = place.seq;
       return lowest;
     },
-    /** Replaces a run's prefetched messages. Reads fewer than `wanted` if they could exceed the memory limit. */
-    async readAhead(name: string, wanted: number, read: (limit: number) => Promise<readonly Message[]>): Promise<readonly Message[]> {
+    /**
+     * Replaces a run's prefetched messages. Reads fewer than `wanted` if they could exceed the
+     * memory limit.
+     */
+    async readAhead(
+      name: string,
+      wanted: number,
+      read: (limit: number) => Promise<readonly Message[]>,
+    ): Promise<readonly Message[]> {
       const stream = streamOf(name);
       stream.aheadBytes = 0;
-      const takenBytes = [...streams.values()].reduce((bytes, { runs, aheadBytes }) => bytes + (runs > 0 ? aheadBytes : 0), 0);
-      const limit = Math.max(Math.min(wanted, Math.floor((maxAheadBytes - takenBytes) / maxParkedBytes)), 1);
+      const takenBytes = [...streams.values()].reduce(
+        (bytes, { runs, aheadBytes }) => bytes + (runs > 0 ? aheadBytes : 0),
+        0,
+      );
+      const limit = Math.max(
+        Math.min(wanted, Math.floor((maxAheadBytes - takenBytes) / maxParkedBytes)),
+        1,
+      );
       stream.aheadBytes = limit * maxParkedBytes;
       const messages = await read(limit);
       stream.aheadBytes = messages.reduce((bytes, message) => bytes + sizeOf(message), 0);
@@ -233,7 +284,10 @@ export function createLocalDeliveries(clock: Clock) {
         delivery.wakeUp();
       }
     },
-    /** Ends the hold of each waiting delivery whose stream is not running here, so that it is parked now. */
+    /**
+     * Ends the hold of each waiting delivery whose stream is not running here, so that it is parked
+     * now.
+     */
     endHolds(): void {
       for (const { deliveries, runs } of streams.values())
         for (const delivery of runs === 0 ? deliveries : []) {
@@ -252,16 +306,26 @@ export function createLocalDeliveries(clock: Clock) {
     rests(stream: string, cursor: Stored<Cursor>): void {
       lastCursors.set(stream, cursor);
     },
-    /** Takes the cached cursor, if the message at this position can claim the stream with it and needs no new read. */
+    /**
+     * Takes the cached cursor, if the message at this position can claim the stream with it and
+     * needs no new read.
+     */
     lastCursorFor(place: StreamPosition): Stored<Cursor> | undefined {
       const last = lastCursors.get(place.stream);
-      return last && canClaimWithCachedCursor(last.record, place) && lastCursors.delete(place.stream) ? last : undefined;
+      return last &&
+        canClaimWithCachedCursor(last.record, place) &&
+        lastCursors.delete(place.stream)
+        ? last
+        : undefined;
     },
     /** Called by a run, after each commit. */
     moved(stream: string): void {
       streamOf(stream).movedAtMs = clock.monotonicMs();
     },
-    /** Marks the stream as progressing during a slow commit, for up to `forMs`. @returns a function that clears the mark */
+    /**
+     * Marks the stream as progressing during a slow commit, for up to `forMs`.
+     * @returns a function that clears the mark
+     */
     moving(name: string, forMs: number): () => void {
       const stream = streamOf(name);
       stream.movingUntilMs = clock.monotonicMs() + forMs;
@@ -288,16 +352,24 @@ export function createLocalDeliveries(clock: Clock) {
   };
 }
 
-/** Prefetching starts small, then asks for up to twice as many messages as the last read found. This limits wasted reads. */
+/**
+ * Prefetching starts small, then asks for up to twice as many messages as the last read found. This
+ * limits wasted reads.
+ */
 const readFirst = 4;
 const readAtOnce = 50;
 
-type FollowingParts = { readonly store: FifoStore; readonly deliveries: LocalDeliveries; readonly log: Log };
+type FollowingParts = {
+  readonly store: FifoStore;
+  readonly deliveries: LocalDeliveries;
+  readonly log: Log;
+};
 
 /**
  * Supplies the messages after the running one, prefetching parked messages while handlers run.
- * @param mayBeParked parked messages are read only if this is set, and only up to the first gap. A stream that never waits therefore costs
- *   no query. The check after the run finds anything that was missed
+ * @param mayBeParked parked messages are read only if this is set, and only up to the first gap. A
+ * stream that never waits therefore costs no query. The check after the run finds anything that was
+ * missed
  */
 export function createPrefetcher({ store, deliveries, log }: FollowingParts, mayBeParked: boolean) {
   /** The size of the next read; 0 once a read has found nothing. */
@@ -320,7 +392,10 @@ export function createPrefetcher({ store, deliveries, log }: FollowingParts, may
     try {
       known = await read(place);
     } catch (error) {
-      log.warn({ stream: place.stream, reason: textOf(error) }, 'could not prefetch parked messages');
+      log.warn(
+        { stream: place.stream, reason: textOf(error) },
+        'could not prefetch parked messages',
+      );
     }
     reading = undefined;
     wanted = Math.min(2 * known.length, readAtOnce);
@@ -328,14 +403,24 @@ export function createPrefetcher({ store, deliveries, log }: FollowingParts, may
   };
   return {
     /** The message at this position, if it is already in memory. */
-    peek: (place: StreamPosition): Message | undefined => deliveries.messageOf(place) ?? known[place.seq - from],
+    peek: (place: StreamPosition): Message | undefined =>
+      deliveries.messageOf(place) ?? known[place.seq - from],
     prefetch(place: StreamPosition): void {
       if (wanted > 0 && !known[place.seq - from] && !deliveries.messageOf(place)) void read(place);
     },
-    /** Takes the message from a waiting delivery, or from the parked messages if the guard may continue; `undefined` if neither has it. */
+    /**
+     * Takes the message from a waiting delivery, or from the parked messages if the guard may
+     * continue; `undefined` if neither has it.
+     */
     async next(place: StreamPosition, guard: Guard): Promise<StreamItem | undefined> {
       const delivery = deliveries.take(place);
-      if (delivery) return { place, message: delivery.message, delivery, mayBeParked: known[place.seq - from] !== undefined };
+      if (delivery)
+        return {
+          place,
+          message: delivery.message,
+          delivery,
+          mayBeParked: known[place.seq - from] !== undefined,
+        };
       if (wanted === 0 || !guard.mayContinue()) return undefined;
       const message = await parked(place);
       return message && { place, message, delivery: undefined, mayBeParked: true };

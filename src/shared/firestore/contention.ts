@@ -4,7 +4,10 @@ import { BoundedCache } from '../core/bounded-cache.ts';
 const calmCommits = 20;
 const maxStreams = 10_000;
 
-/** Remembers the streams whose counter others write or lock too. Their commits would make a shared commit fail or wait. */
+/**
+ * Remembers the streams whose counter others write or lock too. Their commits would make a shared
+ * commit fail or wait.
+ */
 export function createContention() {
   const commitsLeft = new BoundedCache<string, number>(maxStreams);
   return {

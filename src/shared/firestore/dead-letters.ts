@@ -4,27 +4,48 @@ import type { Clock } from '../core/ports.ts';
 import { encodeGroup, groupOf } from '../dead-letters/group-key.ts';
 import type { GroupKey } from '../dead-letters/inspection.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
-import { dueBy, firstDueAtMs, orderOf, retryOrderOf, withOrders, withoutOrders } from './due-order.ts';
+import {
+  dueBy,
+  firstDueAtMs,
+  orderOf,
+  retryOrderOf,
+  withOrders,
+  withoutOrders,
+} from './due-order.ts';
 import { withStoreErrors } from './errors.ts';
 import { firestoreRecordStore, storedOf } from './records.ts';
 
-const pathOf: Readonly<Record<string, string>> = { errorName: 'failure.name', errorCode: 'failure.code' };
+const pathOf: Readonly<Record<string, string>> = {
+  errorName: 'failure.name',
+  errorCode: 'failure.code',
+};
 
 export const matching = (letters: Query, query: DeadLetterQuery): Query =>
-  Object.entries(query).reduce((found, [name, value]) => found.where(pathOf[name] ?? name, '==', value), letters);
+  Object.entries(query).reduce(
+    (found, [name, value]) => found.where(pathOf[name] ?? name, '==', value),
+    letters,
+  );
 
 /** The `groupOrder` prefix of a subscription's dead letters. */
 export const groupPrefixOf = (subscription: string): string => hash(subscription).slice(0, 16);
 
-/** The field `groupOrder` (**wire**): subscription, group, and when the message became a dead letter. */
+/**
+ * The field `groupOrder` (**wire**): subscription, group, and when the message became a dead
+ * letter.
+ */
 export const groupOrderOf = (group: GroupKey, deadAtMs: number): string =>
   orderOf(groupPrefixOf(group.subscription) + hash(encodeGroup(group)).slice(0, 32), deadAtMs);
 
 /**
- * Dead letters in `ptk-dead-letters`. Every query uses single-field indexes only, so it also works on a database whose indexes were not updated.
+ * Dead letters in `ptk-dead-letters`. Every query uses single-field indexes only, so it also works
+ * on a database whose indexes were not updated.
  * @param prefix prepended to the collection's name
  */
-export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DeadLetterStore {
+export function firestoreDeadLetterStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): DeadLetterStore {
   const collection = db.collection(`${prefix}ptk-dead-letters`);
   const records = firestoreRecordStore<DeadLetterRecord>(db, clock, collection.path);
   return {
@@ -41,9 +62,14 @@ export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowM
           return stored ? [{ ...stored, id: document.id }] : [];
         });
       }),
-    count: (query) => withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),
+    count: (query) =>
+      withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),
     due: (owner, nowMs, limit) =>
-      withStoreErrors(async () => (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(({ id }) => id)),
+      withStoreErrors(async () =>
+        (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(
+          ({ id }) => id,
+        ),
+      ),
     watch: (owner, onNext, onError) =>
       dueBy(collection, owner)
         .limit(1)

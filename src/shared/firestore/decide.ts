@@ -1,25 +1,53 @@
 /** No document is due before `fromMs`, as far as the passes since the last full one can tell. */
 export type Floor = { readonly fromMs: number; readonly fullPassAtMs: number };
 
-/** A due time is never before the start of the transaction that writes it, and Firestore ends a transaction after 270 s. */
+/**
+ * A due time is never before the start of the transaction that writes it, and Firestore ends a
+ * transaction after 270 s.
+ */
 const lateCommitMs = 300_000;
-/** How long a document can go unnoticed if it was written below the floor, manually or by a machine whose clock is far behind. */
+/**
+ * How long a document can go unnoticed if it was written below the floor, manually or by a machine
+ * whose clock is far behind.
+ */
 const fullPassEveryMs = 600_000;
 
-/** Where the next pass starts; `undefined` for a full pass. A clock that was set back must not put that off. */
+/**
+ * Where the next pass starts; `undefined` for a full pass. A clock that was set back must not put
+ * that off.
+ */
 export const lowerBoundOf = (floor: Floor | undefined, nowMs: number): number | undefined =>
-  floor && nowMs >= floor.fullPassAtMs && nowMs < floor.fullPassAtMs + fullPassEveryMs ? floor.fromMs : undefined;
+  floor && nowMs >= floor.fullPassAtMs && nowMs < floor.fullPassAtMs + fullPassEveryMs
+    ? floor.fromMs
+    : undefined;
 
 /** `readAtMs` is by Firestore's clock; `firstMs` is the earliest due time that the pass found. */
-type Pass = { readonly untilMs: number; readonly readAtMs: number; readonly firstMs: number | undefined; readonly fullPassAtMs: number };
+type Pass = {
+  readonly untilMs: number;
+  readonly readAtMs: number;
+  readonly firstMs: number | undefined;
+  readonly fullPassAtMs: number;
+};
 
-export const floorAfter = ({ untilMs, readAtMs, firstMs = untilMs, fullPassAtMs }: Pass): Floor => ({
+export const floorAfter = ({
+  untilMs,
+  readAtMs,
+  firstMs = untilMs,
+  fullPassAtMs,
+}: Pass): Floor => ({
   fromMs: Math.min(firstMs, Math.min(untilMs, readAtMs) - lateCommitMs),
   fullPassAtMs,
 });
 
-/** The fields of a record that an update must send, given the record that the document holds. `rev` is always among them, so no update is empty. */
+/**
+ * The fields of a record that an update must send, given the record that the document holds. `rev`
+ * is always among them, so no update is empty.
+ */
 export function changedFields(record: object, stored: object | undefined): object {
   if (!stored || stored === record) return record;
-  return Object.fromEntries(Object.entries(record).filter(([name, value]) => name === 'rev' || value !== Reflect.get(stored, name)));
+  return Object.fromEntries(
+    Object.entries(record).filter(
+      ([name, value]) => name === 'rev' || value !== Reflect.get(stored, name),
+    ),
+  );
 }

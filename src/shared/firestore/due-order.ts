@@ -4,19 +4,32 @@ import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { DueWork } from '../scheduling/timer-driver.ts';
 
-/** A name and a number in one string that sorts by both (**wire**). A query on it needs no composite index. */
-export const orderOf = (scope: string, number: number): string => `${scope}~${String(Math.floor(number)).padStart(16, '0')}`;
+/**
+ * A name and a number in one string that sorts by both (**wire**). A query on it needs no composite
+ * index.
+ */
+export const orderOf = (scope: string, number: number): string =>
+  `${scope}~${String(Math.floor(number)).padStart(16, '0')}`;
 
 // Protection: a dead letter is retried only by its own consumer.
 // Protection: a stored retry runs only in its own subscription.
-const scopeOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
+const scopeOf = ({ consumer, subscription }: RetryOwner): string =>
+  hash(JSON.stringify([consumer, subscription])).slice(0, 32);
 
 /** The field `retryOrder`: owner and due time. */
-export const retryOrderOf = (owner: RetryOwner, dueAtMs: number): string => orderOf(scopeOf(owner), dueAtMs);
+export const retryOrderOf = (owner: RetryOwner, dueAtMs: number): string =>
+  orderOf(scopeOf(owner), dueAtMs);
 
 /** An owner's documents that are due at a timestamp, earliest first. */
-export const dueBy = (collection: CollectionReference, owner: RetryOwner, atMs = Number.MAX_SAFE_INTEGER): Query =>
-  collection.where('retryOrder', '>=', retryOrderOf(owner, 0)).where('retryOrder', '<=', retryOrderOf(owner, atMs)).orderBy('retryOrder');
+export const dueBy = (
+  collection: CollectionReference,
+  owner: RetryOwner,
+  atMs = Number.MAX_SAFE_INTEGER,
+): Query =>
+  collection
+    .where('retryOrder', '>=', retryOrderOf(owner, 0))
+    .where('retryOrder', '<=', retryOrderOf(owner, atMs))
+    .orderBy('retryOrder');
 
 export const firstDueAtMs = ({ docs: [first] }: Pick<QuerySnapshot, 'docs'>): number | undefined =>
   first && Number(first.get('retryOrder').split('~')[1]);
@@ -37,7 +50,10 @@ export function withoutOrders<R>(stored: Stored<R> | undefined): Stored<R> | und
 }
 
 /** Stores each record with its order fields, which callers never see. */
-export const withOrders = <R extends Revised>(records: RecordStore<R>, ordersOf: (record: R) => object): RecordStore<R> => ({
+export const withOrders = <R extends Revised>(
+  records: RecordStore<R>,
+  ordersOf: (record: R) => object,
+): RecordStore<R> => ({
   get: async (id) => withoutOrders(await records.get(id)),
   async put(id, record, expected, keepMs) {
     const result = await records.put(id, { ...record, ...ordersOf(record) }, expected, keepMs);

@@ -10,7 +10,12 @@ export const duplicatesInFirestore =
   (set: (path: string, fields: object) => Promise<unknown>, prefix: string): KeepDuplicates =>
   async ({ counter, hourAtMs, counts }) => {
     const collection = `${prefix}ptk-duplicates`;
-    const fields = { v: 1, hourAt: new Date(hourAtMs), counts: { ...counts }, expireAt: new Date(hourAtMs + duplicatesKeepMs) };
+    const fields = {
+      v: 1,
+      hourAt: new Date(hourAtMs),
+      counts: { ...counts },
+      expireAt: new Date(hourAtMs + duplicatesKeepMs),
+    };
     // Only this process writes the document, so overwriting never loses newer counts.
     await set(`${collection}/${documentId(counter, hourNameOf(hourAtMs))}`, fields);
   };

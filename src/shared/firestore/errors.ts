@@ -3,12 +3,21 @@ import { textWithGrant } from '../core/grants.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 
 /** A failed precondition returns any of four codes, which all mean the same (protocol 0.7). */
-const conflicts: readonly unknown[] = [grpcCode.notFound, grpcCode.alreadyExists, grpcCode.failedPrecondition, grpcCode.aborted];
+const conflicts: readonly unknown[] = [
+  grpcCode.notFound,
+  grpcCode.alreadyExists,
+  grpcCode.failedPrecondition,
+  grpcCode.aborted,
+];
 
 export const isConflict = (error: unknown): boolean => conflicts.includes(codeOf(error));
 
 export const storeError = (error: unknown): ToolkitError =>
-  new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textWithGrant(error, 'datastore.user')}`, error);
+  new ToolkitError(
+    'STORE_UNAVAILABLE',
+    `Firestore: ${textWithGrant(error, 'datastore.user')}`,
+    error,
+  );
 
 /** @throws STORE_UNAVAILABLE for whatever the call throws */
 export const withStoreErrors = <T>(call: () => Promise<T>): Promise<T> =>
@@ -23,21 +32,34 @@ export const unlessConflict = <T>(call: () => Promise<T>): Promise<T | undefined
     throw storeError(error);
   });
 
-/** Firestore also reports an expired transaction as an invalid argument, but a retry may be faster and succeed. */
+/**
+ * Firestore also reports an expired transaction as an invalid argument, but a retry may be faster
+ * and succeed.
+ */
 const expired = /transaction has expired/;
 
-/** An id that is too long, a document that is too large, or an unsupported value. A retry cannot fix these. */
+/**
+ * An id that is too long, a document that is too large, or an unsupported value. A retry cannot fix
+ * these.
+ */
 export const refusedWriteError = (error: unknown): ToolkitError | undefined =>
-  codeOf(error) === grpcCode.invalidArgument && !expired.test(textOf(error)) ? refused(error) : undefined;
+  codeOf(error) === grpcCode.invalidArgument && !expired.test(textOf(error))
+    ? refused(error)
+    : undefined;
 
 /**
- * Marks the error of a value that the client rejects before it sends anything. A client that is closed, or has no credentials, throws errors without a
- * code too.
+ * Marks the error of a value that the client rejects before it sends anything. A client that is
+ * closed, or has no credentials, throws errors without a code too.
  */
 const refusedValue = /\bValue for argument "/;
 
-/** Converts a write error other than a conflict, for commits that contain only the toolkit's writes. */
+/**
+ * Converts a write error other than a conflict, for commits that contain only the toolkit's writes.
+ */
 export const writeError = (error: unknown): ToolkitError =>
-  codeOf(error) === undefined && refusedValue.test(textOf(error)) ? refused(error) : (refusedWriteError(error) ?? storeError(error));
+  codeOf(error) === undefined && refusedValue.test(textOf(error))
+    ? refused(error)
+    : (refusedWriteError(error) ?? storeError(error));
 
-const refused = (error: unknown) => new ToolkitError('REFUSED', `Firestore: ${textOf(error)}`, error);
+const refused = (error: unknown) =>
+  new ToolkitError('REFUSED', `Firestore: ${textOf(error)}`, error);

@@ -9,7 +9,13 @@ import { type FifoStore, type Parked, parkedId, type StreamPosition } from '../f
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { createKnownRecords } from './known-records.ts';
 import { oldestFirst } from './oldest-first.ts';
-import { attributesOf, fieldsOf, recordStoreFactory, storedAttributes, storedOf } from './records.ts';
+import {
+  attributesOf,
+  fieldsOf,
+  recordStoreFactory,
+  storedAttributes,
+  storedOf,
+} from './records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -17,12 +23,17 @@ import { unchangedSince } from './versions.ts';
 const duePage = 20;
 
 /**
- * Stores stream cursors in the collection `ptk-cursors` and parked messages in `ptk-parked`, both with the given prefix.
+ * Stores stream cursors in the collection `ptk-cursors` and parked messages in `ptk-parked`, both
+ * with the given prefix.
  *
  * @example
  * const fifo = createFifo({ store: firestoreFifoStore(db, system.clock), deadLetters, consumer: 'billing', system, log });
  */
-export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoStore {
+export function firestoreFifoStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): FifoStore {
   const collection = `${prefix}ptk-cursors`;
   const known = createKnownRecords<Cursor>(isSmall);
   const cursorsWith = recordStoreFactory(db, clock, collection, { known });
@@ -31,7 +42,11 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
   const earliestOf = new Map<string, ReturnType<typeof oldestFirst>>();
   const documentOf = (place: StreamPosition) => park.doc(parkedId(place));
   const ofStream = (consumer: string, stream: string) =>
-    park.where('consumer', '==', consumer).where('stream', '==', stream).orderBy('epoch').orderBy('seq');
+    park
+      .where('consumer', '==', consumer)
+      .where('stream', '==', stream)
+      .orderBy('epoch')
+      .orderBy('seq');
   const beside: FifoStore['beside'] = (change) =>
     cursorsWith((batch) => {
       for (const place of change.unpark) batch.delete(documentOf(place));
@@ -47,8 +62,13 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
         if (await unlessConflict(() => document.create(fields))) return undefined;
         const there = storedOf<DocumentData>(await withStoreErrors(() => document.get()));
         const message = there && parkedMessageOf(there.record);
-        // This duplicate also needs the document, so change its version: another worker may be about to delete the old version.
-        const again = () => document.update({ dueAt: new Date(there?.record.dueAtMs + 1) }, unchangedSince(db, there?.version ?? ''));
+        // This duplicate also needs the document, so change its version: another worker may be
+        // about to delete the old version.
+        const again = () =>
+          document.update(
+            { dueAt: new Date(there?.record.dueAtMs + 1) },
+            unchangedSince(db, there?.version ?? ''),
+          );
         if (message && (await unlessConflict(again))) return message;
       }
     },
@@ -57,42 +77,65 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
       else await unlessConflict(() => documentOf(place).delete(unchangedSince(db, seen)));
     },
     async look(cursorKey, place) {
-      const [cursor, parked] = await withStoreErrors(() => calls.read([db.collection(collection).doc(cursorKey), documentOf(place)]));
+      const [cursor, parked] = await withStoreErrors(() =>
+        calls.read([db.collection(collection).doc(cursorKey), documentOf(place)]),
+      );
       const there = parked && storedOf<DocumentData>(parked);
       const stored = cursor && storedOf<Cursor>(cursor);
       if (stored) known.remember(cursorKey, stored);
-      return { cursor: stored, parked: there && parkedMessageOf(there.record), parkedVersion: there?.version };
+      return {
+        cursor: stored,
+        parked: there && parkedMessageOf(there.record),
+        parkedVersion: there?.version,
+      };
     },
     ahead: (place, limit) =>
       withStoreErrors(async () => {
         const { consumer, stream, epoch, seq } = place;
-        const inOrder = park.where('consumer', '==', consumer).where('stream', '==', stream).where('epoch', '==', epoch).orderBy('seq');
+        const inOrder = park
+          .where('consumer', '==', consumer)
+          .where('stream', '==', stream)
+          .where('epoch', '==', epoch)
+          .orderBy('seq');
         // Bounded, because any number of messages may be parked behind a gap.
         const to = seq + limit;
         const found = await inOrder.startAt(seq).endBefore(to).get();
-        const gap = found.docs.findIndex((document, index) => document.get('seq') !== seq + index || !isReadable({ v: document.get('v') }));
-        return found.docs.slice(0, gap === -1 ? found.size : gap).map((document) => parkedMessageOf(document.data()));
+        const gap = found.docs.findIndex(
+          (document, index) =>
+            document.get('seq') !== seq + index || !isReadable({ v: document.get('v') }),
+        );
+        return found.docs
+          .slice(0, gap === -1 ? found.size : gap)
+          .map((document) => parkedMessageOf(document.data()));
       }),
     async *due(consumer, nowMs, after) {
       const ofConsumer = park.where('consumer', '==', consumer);
       const earliest = earliestOf.get(consumer) ?? oldestFirst(clock);
       earliestOf.set(consumer, earliest);
       // Most sweeps find nothing, and a single read is enough to check.
-      if ((await withStoreErrors(() => earliest(ofConsumer.select('dueAt'), nowMs, 1))).empty) return;
-      // Ids begin with a hash of the stream, so starting at a hash of the current time picks an arbitrary stream.
+      if ((await withStoreErrors(() => earliest(ofConsumer.select('dueAt'), nowMs, 1))).empty)
+        return;
+      // Ids begin with a hash of the stream, so starting at a hash of the current time picks an
+      // arbitrary stream.
       const chance = hash(String(nowMs));
       const any = park.orderBy('__name__').startAt(chance).limit(1).select('stream');
-      let last: string = after ?? (await withStoreErrors(() => any.get())).docs[0]?.get('stream') ?? '';
+      let last: string =
+        after ?? (await withStoreErrors(() => any.get())).docs[0]?.get('stream') ?? '';
       const inOrder = ofConsumer.orderBy('stream').orderBy('epoch').orderBy('seq');
       const all = inOrder.select('consumer', 'stream', 'epoch', 'seq', 'dueAt', 'v');
       for (const range of after === undefined ? [all, all.where('stream', '<=', last)] : [all]) {
-        // Skips from stream to stream, because a stream that stalled for a weekend may have a million parked messages. The page size is at most twice
-        // the number of streams on the previous page, so each stream costs about two reads.
+        // Skips from stream to stream, because a stream that stalled for a weekend may have a
+        // million parked messages. The page size is at most twice the number of streams on the
+        // previous page, so each stream costs about two reads.
         for (let limit = 2; limit > 0; ) {
-          const { docs } = await withStoreErrors(() => range.where('stream', '>', last).limit(limit).get());
+          const { docs } = await withStoreErrors(() =>
+            range.where('stream', '>', last).limit(limit).get(),
+          );
           let streams = 0;
           for (const document of docs) {
-            const lowest = storedOf<StreamPosition & Pick<Parked, 'dueAtMs' | 'v'>>(document)?.record;
+            const lowest = storedOf<StreamPosition & Pick<Parked, 'dueAtMs' | 'v'>>(
+              document,
+            )?.record;
             if (!lowest || lowest.stream === last) continue;
             last = lowest.stream;
             streams += 1;
@@ -104,14 +147,17 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
       }
     },
     async lowest(consumer, stream) {
-      const lowest = ofStream(consumer, stream).limit(1).select('consumer', 'stream', 'epoch', 'seq', 'parkedAt');
+      const lowest = ofStream(consumer, stream)
+        .limit(1)
+        .select('consumer', 'stream', 'epoch', 'seq', 'parkedAt');
       const [document] = (await withStoreErrors(() => lowest.get())).docs;
       return document && storedOf<StreamPosition & Pick<Parked, 'parkedAtMs'>>(document)?.record;
     },
     async postpone(place, dueAtMs) {
       await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
     },
-    waiting: (consumer, stream) => withStoreErrors(async () => (await ofStream(consumer, stream).count().get()).data().count),
+    waiting: (consumer, stream) =>
+      withStoreErrors(async () => (await ofStream(consumer, stream).count().get()).data().count),
     watchParked(consumer, onChange, onError) {
       const first = park.where('consumer', '==', consumer).orderBy('dueAt').limit(1);
       return first.onSnapshot(({ docs }) => onChange(docs.length > 0), onError);
@@ -122,15 +168,17 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
         const found = await db.collection(collection).where('blocked.seq', '>', 0).get();
         return found.docs.flatMap((document) => {
           const stored = document.id.startsWith(scope) ? storedOf<Cursor>(document) : undefined;
-          return stored ? [{ stream: decodeURIComponent(document.id.slice(scope.length)), cursor: stored }] : [];
+          return stored
+            ? [{ stream: decodeURIComponent(document.id.slice(scope.length)), cursor: stored }]
+            : [];
         });
       }),
   };
 }
 
 /**
- * A document holds 1 MiB with its names and its own fields (`docs/internals/facts.md` B.8); a publisher accepts stream messages of a million bytes, and
- * hops add attributes.
+ * A document holds 1 MiB with its names and its own fields (`docs/internals/facts.md` B.8); a
+ * publisher accepts stream messages of a million bytes, and hops add attributes.
  */
 const messageBytes = 1_040_000;
 
@@ -147,13 +195,25 @@ export function parkedFields(parked: Parked, clock: Pick<Clock, 'nowMs'>): Recor
     ...fieldsOf(fields, clock, 'forever'),
     // No query reads it yet.
     shard: shardOf(parked.stream),
-    message: { ...kept, data: Buffer.from(message.data), attributes: storedAttributes(message.attributes), publishTimeMs },
+    message: {
+      ...kept,
+      data: Buffer.from(message.data),
+      attributes: storedAttributes(message.attributes),
+      publishTimeMs,
+    },
   };
 }
 
 /** @throws RECORD_UNREADABLE */
 function parkedMessageOf({ message, ...parked }: DocumentData): Message {
   refuseUnreadable(parked, 'a parked message');
-  const { publishTimeMs, attributes, ...kept } = message as Omit<Message, 'publishTimeMs'> & { readonly publishTimeMs: number | null };
-  return { ...kept, attributes: attributesOf(attributes), publishTimeMs: publishTimeMs ?? undefined, deliveryAttempt: undefined };
+  const { publishTimeMs, attributes, ...kept } = message as Omit<Message, 'publishTimeMs'> & {
+    readonly publishTimeMs: number | null;
+  };
+  return {
+    ...kept,
+    attributes: attributesOf(attributes),
+    publishTimeMs: publishTimeMs ?? undefined,
+    deliveryAttempt: undefined,
+  };
 }

@@ -10,27 +10,42 @@ import { storedOf } from './records.ts';
 
 /** All fields except `message`. */
 const rowFields = [
-  ...[
-    'v',
-    'rev',
-    'runId',
-    'opId',
-    'leaseMs',
-    'state',
-    'consumer',
-    'subscription',
-    'key',
-    'stream',
-    'epoch',
-    'seq',
-    'round',
-    'reason',
-    'detail',
-  ],
-  ...['attempts', 'failure', 'firstDeadAt', 'deadAt', 'retries', 'starts', 'dueAt', 'keepMs', 'topic', 'imported', 'batch', 'groupOrder'],
+  'v',
+  'rev',
+  'runId',
+  'opId',
+  'leaseMs',
+  'state',
+  'consumer',
+  'subscription',
+  'key',
+  'stream',
+  'epoch',
+  'seq',
+  'round',
+  'reason',
+  'detail',
+  'attempts',
+  'failure',
+  'firstDeadAt',
+  'deadAt',
+  'retries',
+  'starts',
+  'dueAt',
+  'keepMs',
+  'topic',
+  'imported',
+  'batch',
+  'groupOrder',
 ];
 
-export function deadLetterQueries({ collection, documents, list, page, count }: Reader): DeadLetterQueries {
+export function deadLetterQueries({
+  collection,
+  documents,
+  list,
+  page,
+  count,
+}: Reader): DeadLetterQueries {
   const letters = collection('ptk-dead-letters');
   const rows = letters.select(...rowFields);
   const within = (query: Query, { group, untilOrderMs = Number.MAX_SAFE_INTEGER }: GroupRange) =>
@@ -41,7 +56,11 @@ export function deadLetterQueries({ collection, documents, list, page, count }: 
   // A range of strings leaves out the records whose `groupOrder` is null.
   const lastBetween = async (from: string, before: string) => {
     const [document] = await list(
-      rows.where('groupOrder', '>=', from).where('groupOrder', '<', before).orderBy('groupOrder', 'desc').limit(1),
+      rows
+        .where('groupOrder', '>=', from)
+        .where('groupOrder', '<', before)
+        .orderBy('groupOrder', 'desc')
+        .limit(1),
     );
     return document && rowOf(document);
   };
@@ -56,8 +75,10 @@ export function deadLetterQueries({ collection, documents, list, page, count }: 
       const prefix = subscription === undefined ? '' : groupPrefixOf(subscription);
       return lastBetween(prefix, after ? groupOrderOf(after, 0) : `${prefix}~`);
     },
-    latestOfDeadLetterGroup: (group) => lastBetween(groupOrderOf(group, 0), groupOrderOf(group, Number.MAX_SAFE_INTEGER)),
-    deadLettersOfGroup: (range, limit, after) => page(within(rows, range), ['groupOrder'], limit, after, rowOf),
+    latestOfDeadLetterGroup: (group) =>
+      lastBetween(groupOrderOf(group, 0), groupOrderOf(group, Number.MAX_SAFE_INTEGER)),
+    deadLettersOfGroup: (range, limit, after) =>
+      page(within(rows, range), ['groupOrder'], limit, after, rowOf),
     countDeadLetterGroup: (range, limit) => count(within(letters, range), limit),
   };
 }

@@ -31,18 +31,28 @@ export function outboxQueries(reader: Reader): OutboxQueries {
   const outbox = collection('ptk-outbox');
   const entries = outbox.select(...entryFields);
 
-  /** The entry of a compact stream is pending while its counter carries it, whatever its own document says. */
+  /**
+   * The entry of a compact stream is pending while its counter carries it, whatever its own
+   * document says.
+   */
   async function withCarried(row: EntryRow): Promise<EntryRow> {
     const { message: _, ...carried } = { ...(await carriedEntry(reader, row)) };
     return { ...row, ...carried };
   }
 
   async function dueInCounters(dueByMs: number): Promise<LimitedRows<EntryRow>> {
-    const due = collection('ptk-streams').where(carriedDueAt, '<=', new Date(dueByMs)).orderBy(carriedDueAt);
+    const due = collection('ptk-streams')
+      .where(carriedDueAt, '<=', new Date(dueByMs))
+      .orderBy(carriedDueAt);
     const found = await some(due, mostCounters, (counter) =>
       readableCarried(counter).map(({ message: _, ...entry }): EntryRow => {
         const writtenAtMs = counter.updateTime.toMillis();
-        return { ...entry, createdAtMs: writtenAtMs, writtenAtMs, body: `ptk-outbox/${entryIdOf(entry)}` };
+        return {
+          ...entry,
+          createdAtMs: writtenAtMs,
+          writtenAtMs,
+          body: `ptk-outbox/${entryIdOf(entry)}`,
+        };
       }),
     );
     const rows = found.rows.flat();
@@ -57,22 +67,35 @@ export function outboxQueries(reader: Reader): OutboxQueries {
         page(due, ['nextAttemptAt'], limit, after, entryRowOf),
         after === undefined ? dueInCounters(dueByMs) : { rows: [], isMore: false },
       ]);
-      return { rows: [...carried.rows, ...own.rows], next: own.next, isMore: own.isMore || carried.isMore };
+      return {
+        rows: [...carried.rows, ...own.rows],
+        next: own.next,
+        isMore: own.isMore || carried.isMore,
+      };
     },
     deadEntries(limit, after) {
-      const dead = entries.where('state', '==', 'dead').orderBy('stream').orderBy('epoch').orderBy('seq');
+      const dead = entries
+        .where('state', '==', 'dead')
+        .orderBy('stream')
+        .orderBy('epoch')
+        .orderBy('seq');
       return page(dead, ['stream', 'epoch', 'seq'], limit, after, entryRowOf);
     },
     async entryAt({ stream, epoch, seq }) {
       const states: Entry['state'][] = ['pending', 'published', 'dead'];
       const ofStream = entries.where('stream', '==', stream).where('state', 'in', states);
-      const [row] = (await list(ofStream.where('epoch', '==', epoch).where('seq', '==', seq).limit(1))).map(entryRowOf);
+      const [row] = (
+        await list(ofStream.where('epoch', '==', epoch).where('seq', '==', seq).limit(1))
+      ).map(entryRowOf);
       return row && withCarried(row);
     },
     async entriesOfKeys(keys, limit, stream) {
       const found = await Promise.all([
         ...keys.map((key) => list(entries.where('keyHash', '==', keyHashOf(key)).limit(limit))),
-        documents(stream ? keys.map((key) => outbox.doc(entryIdOf({ stream, key }))) : [], entryFields),
+        documents(
+          stream ? keys.map((key) => outbox.doc(entryIdOf({ stream, key }))) : [],
+          entryFields,
+        ),
       ]);
       const distinct = new Map(found.flat().map((document) => [document.id, document]));
       const rows = [...distinct.values()].flatMap((document) => entryRowOf(document) ?? []);
@@ -82,9 +105,15 @@ export function outboxQueries(reader: Reader): OutboxQueries {
 }
 
 /** The entry with its message, if the counter of its stream still carries it. */
-export async function carriedEntry({ collection, documents }: Reader, entry: Omit<Entry, 'message' | 'nextAttemptAtMs'>) {
+export async function carriedEntry(
+  { collection, documents }: Reader,
+  entry: Omit<Entry, 'message' | 'nextAttemptAtMs'>,
+) {
   if (!mayBeCarried(entry) || entry.stream === '') return undefined;
-  const counters = await documents([collection('ptk-streams').doc(encodeName(entry.stream, attribute.stream))], ['v', 'carried']);
+  const counters = await documents(
+    [collection('ptk-streams').doc(encodeName(entry.stream, attribute.stream))],
+    ['v', 'carried'],
+  );
   return counters.flatMap(readableCarried).find(({ key }) => key === entry.key);
 }
 
@@ -99,5 +128,11 @@ function readableCarried(counter: DocumentSnapshot): readonly Entry[] {
 
 function entryRowOf(document: DocumentSnapshot): EntryRow | undefined {
   const stored = storedOf<Entry>(document);
-  return stored && { ...stored.record, ...writtenOf(document, stored), body: `ptk-outbox/${document.id}` };
+  return (
+    stored && {
+      ...stored.record,
+      ...writtenOf(document, stored),
+      body: `ptk-outbox/${document.id}`,
+    }
+  );
 }

@@ -1,4 +1,11 @@
-import type { DocumentReference, DocumentSnapshot, Firestore, Query, QueryDocumentSnapshot, Timestamp } from '@google-cloud/firestore';
+import type {
+  DocumentReference,
+  DocumentSnapshot,
+  Firestore,
+  Query,
+  QueryDocumentSnapshot,
+  Timestamp,
+} from '@google-cloud/firestore';
 import { malformed } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
@@ -16,7 +23,10 @@ const countedPerRead = 1_000;
 export type Reader = ReturnType<typeof createReader>;
 type RowOf<Row> = (document: QueryDocumentSnapshot) => Row | undefined;
 
-/** Runs the queries of one inspection, counts the documents that they read and tracks the store's clock. Each query throws STORE_UNAVAILABLE. */
+/**
+ * Runs the queries of one inspection, counts the documents that they read and tracks the store's
+ * clock. Each query throws STORE_UNAVAILABLE.
+ */
 export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string) {
   let reads = 0;
   let storeMs: number | undefined;
@@ -24,7 +34,10 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   const collection = (name: string) => db.collection(`${prefix}${name}`);
   const nowMs = () => storeMs ?? clock.nowMs();
 
-  async function run<T extends { readonly readTime: Timestamp }>(query: { get(): Promise<T> }, cost: (found: T) => number) {
+  async function run<T extends { readonly readTime: Timestamp }>(
+    query: { get(): Promise<T> },
+    cost: (found: T) => number,
+  ) {
     try {
       const found = await query.get();
       reads += Math.max(cost(found), 1);
@@ -39,7 +52,10 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   }
 
   /** In the order asked for. A missing document costs a read too. */
-  async function documents(refs: readonly DocumentReference[], fields: readonly string[]): Promise<DocumentSnapshot[]> {
+  async function documents(
+    refs: readonly DocumentReference[],
+    fields: readonly string[],
+  ): Promise<DocumentSnapshot[]> {
     if (refs.length === 0) return [];
     const found = await withStoreErrors(async () => db.getAll(...refs, { fieldMask: [...fields] }));
     reads += found.length;
@@ -47,48 +63,97 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     return found;
   }
 
-  /** A query must select the fields that it orders by: otherwise the client cannot resume a broken stream, and ends the process. */
-  const list = async (query: Query): Promise<QueryDocumentSnapshot[]> => (await run(query, ({ size }) => size))?.docs ?? [];
+  /**
+   * A query must select the fields that it orders by: otherwise the client cannot resume a broken
+   * stream, and ends the process.
+   */
+  const list = async (query: Query): Promise<QueryDocumentSnapshot[]> =>
+    (await run(query, ({ size }) => size))?.docs ?? [];
 
   /** The first documents of a query, without those for which `rowOf` returns nothing. */
-  async function some<Row>(query: Query, limit: number, rowOf: RowOf<Row>): Promise<LimitedRows<Row>> {
+  async function some<Row>(
+    query: Query,
+    limit: number,
+    rowOf: RowOf<Row>,
+  ): Promise<LimitedRows<Row>> {
     const found = await list(query.limit(limit + 1));
-    return { rows: found.slice(0, limit).flatMap((document) => rowOf(document) ?? []), isMore: found.length > limit };
+    return {
+      rows: found.slice(0, limit).flatMap((document) => rowOf(document) ?? []),
+      isMore: found.length > limit,
+    };
   }
 
   function listAfter(query: Query, orders: string[], limit: number, after: string | undefined) {
     const ordered = query.orderBy(idField);
-    return list((after === undefined ? ordered : ordered.startAfter(...decodePageCursor(db, after, orders.length + 1))).limit(limit + 1));
+    return list(
+      (after === undefined
+        ? ordered
+        : ordered.startAfter(...decodePageCursor(db, after, orders.length + 1))
+      ).limit(limit + 1),
+    );
   }
 
   /** @param orders the fields that the query orders by; the id follows them */
-  const page = async <Row>(query: Query, orders: string[], limit: number, after: string | undefined, rowOf: RowOf<Row>) =>
-    sliceOf(await listAfter(query, orders, limit, after), orders, limit, rowOf);
+  const page = async <Row>(
+    query: Query,
+    orders: string[],
+    limit: number,
+    after: string | undefined,
+    rowOf: RowOf<Row>,
+  ) => sliceOf(await listAfter(query, orders, limit, after), orders, limit, rowOf);
 
   /** One page of several queries that order by the same timestamp. Each may read a whole page. */
-  async function pageByTime<Row>(queries: Query[], order: string, limit: number, after: string | undefined, rowOf: RowOf<Row>) {
-    const found = (await Promise.all(queries.map((query) => listAfter(query, [order], limit, after)))).flat();
+  async function pageByTime<Row>(
+    queries: Query[],
+    order: string,
+    limit: number,
+    after: string | undefined,
+    rowOf: RowOf<Row>,
+  ) {
+    const found = (
+      await Promise.all(queries.map((query) => listAfter(query, [order], limit, after)))
+    ).flat();
     // A document that changes between the queries may be in two of them.
     const once = [...new Map(found.map((document) => [document.id, document])).values()];
-    once.sort((one, other) => one.get(order).toMillis() - other.get(order).toMillis() || (one.id < other.id ? -1 : 1));
+    once.sort(
+      (one, other) =>
+        one.get(order).toMillis() - other.get(order).toMillis() || (one.id < other.id ? -1 : 1),
+    );
     return sliceOf(once, [order], limit, rowOf);
   }
 
   /** `undefined` without its index. */
   async function countIfIndexed(query: Query, limit: number): Promise<Count | undefined> {
-    const counted = await run(query.limit(limit + 1).count(), (found) => Math.ceil(found.data().count / countedPerRead));
+    const counted = await run(query.limit(limit + 1).count(), (found) =>
+      Math.ceil(found.data().count / countedPerRead),
+    );
     const count = counted?.data().count;
-    return count === undefined ? undefined : { count: Math.min(count, limit), isMore: count > limit };
+    return count === undefined
+      ? undefined
+      : { count: Math.min(count, limit), isMore: count > limit };
   }
 
-  const count = async (query: Query, limit: number): Promise<Count> => (await countIfIndexed(query, limit)) ?? { count: 0, isMore: false };
+  const count = async (query: Query, limit: number): Promise<Count> =>
+    (await countIfIndexed(query, limit)) ?? { count: 0, isMore: false };
 
-  /** Ids begin with the consumer, so this jumps from one consumer to the next, for one read each. */
-  async function consumers(name: 'ptk-cursors' | 'ptk-dedup', limit: number, after?: string): Promise<readonly string[]> {
+  /**
+   * Ids begin with the consumer, so this jumps from one consumer to the next, for one read each.
+   */
+  async function consumers(
+    name: 'ptk-cursors' | 'ptk-dedup',
+    limit: number,
+    after?: string,
+  ): Promise<readonly string[]> {
     const ids = collection(name).orderBy(idField).limit(1).select();
     const found: string[] = [];
-    for (let from = after === undefined ? '' : encodeName(after, 'the consumer'), jumps = 0; jumps < limit; jumps++) {
-      const [document] = await list(from === '' ? ids : ids.startAfter(`${from}${afterNames}${afterNames}`));
+    for (
+      let from = after === undefined ? '' : encodeName(after, 'the consumer'), jumps = 0;
+      jumps < limit;
+      jumps++
+    ) {
+      const [document] = await list(
+        from === '' ? ids : ids.startAfter(`${from}${afterNames}${afterNames}`),
+      );
       if (!document) break;
       from = document.id.split('~')[0] || document.id;
       const consumer = consumerIn(document.id);
@@ -104,31 +169,60 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   }
 
   const summary = (): ReadSummary => ({ reads, nowMs: nowMs(), lacksIndex });
-  return { collection, documents, list, some, page, pageByTime, count, countIfIndexed, consumers, nowMs, fetchNowMs, summary };
+  return {
+    collection,
+    documents,
+    list,
+    some,
+    page,
+    pageByTime,
+    count,
+    countIfIndexed,
+    consumers,
+    nowMs,
+    fetchNowMs,
+    summary,
+  };
 }
 
-function sliceOf<Row>(found: QueryDocumentSnapshot[], orders: string[], limit: number, rowOf: RowOf<Row>): RowPage<Row> {
+function sliceOf<Row>(
+  found: QueryDocumentSnapshot[],
+  orders: string[],
+  limit: number,
+  rowOf: RowOf<Row>,
+): RowPage<Row> {
   const last = found.length > limit ? found[limit - 1] : undefined;
   const rows = found.slice(0, limit).flatMap((document) => rowOf(document) ?? []);
-  const next = last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
+  const next =
+    last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
   return { rows, next, isMore: next !== undefined };
 }
 
-export const writtenOf = (document: DocumentSnapshot, { writtenAtMs }: Stored<unknown>): Written => ({
+export const writtenOf = (
+  document: DocumentSnapshot,
+  { writtenAtMs }: Stored<unknown>,
+): Written => ({
   createdAtMs: document.createTime?.toMillis() ?? writtenAtMs,
   writtenAtMs,
 });
 
 /** A value in a page cursor. A timestamp keeps its nanoseconds, and is wrapped in an array. */
-const encodeValue = (value: unknown): unknown => (typeof value === 'object' && value !== null ? [versionOf(value as Timestamp)] : value);
+const encodeValue = (value: unknown): unknown =>
+  typeof value === 'object' && value !== null ? [versionOf(value as Timestamp)] : value;
 const isValue = (part: unknown): boolean =>
-  Array.isArray(part) ? part.length === 1 && /^\d{1,12}\.\d{1,9}$/.test(part[0]) : typeof part === 'string' || typeof part === 'number';
-const isId = (part: unknown): boolean => typeof part === 'string' && part !== '' && !part.includes('/');
+  Array.isArray(part)
+    ? part.length === 1 && /^\d{1,12}\.\d{1,9}$/.test(part[0])
+    : typeof part === 'string' || typeof part === 'number';
+const isId = (part: unknown): boolean =>
+  typeof part === 'string' && part !== '' && !part.includes('/');
 
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
 function decodePageCursor(db: Firestore, after: string, length: number): unknown[] {
   const parts = tryParseJson(after);
-  const isCursor = Array.isArray(parts) && parts.length === length && parts.every(isValue) && isId(parts.at(-1));
+  const isCursor =
+    Array.isArray(parts) && parts.length === length && parts.every(isValue) && isId(parts.at(-1));
   if (!isCursor) throw malformed('invalid page cursor');
-  return parts.map((part) => (Array.isArray(part) ? unchangedSince(db, part[0]).lastUpdateTime : part));
+  return parts.map((part) =>
+    Array.isArray(part) ? unchangedSince(db, part[0]).lastUpdateTime : part,
+  );
 }

@@ -5,18 +5,45 @@ import { longestNoteLeaseMs, type OpenRun } from '../dedup/open-runs.ts';
 import { redeliveryMs, retryingShards } from '../dedup/retrying.ts';
 import type { RetryRecord } from '../retries/store.ts';
 import type { DuplicatesRow, RecordQueries, RetryingRow } from '../store/inspection.ts';
-import { failedRowOf, retryingRowOf, runningRowOf, storedRetryRowOf, withOpenRuns } from '../store/run-rows.ts';
+import {
+  failedRowOf,
+  retryingRowOf,
+  runningRowOf,
+  storedRetryRowOf,
+  withOpenRuns,
+} from '../store/run-rows.ts';
 import { retryOrderOf } from './due-order.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
 /** All fields except `result`. */
 const recordFields = [
-  ...['v', 'rev', 'state', 'runId', 'key', 'seqRef', 'attempts', 'leaseMs', 'ttlMs', 'fingerprint', 'messageId', 'originId'],
-  ...['firstSeenAt', 'startedAt', 'renewedAt', 'process', 'failure', 'wait', 'givenUp', 'retrying'],
+  'v',
+  'rev',
+  'state',
+  'runId',
+  'key',
+  'seqRef',
+  'attempts',
+  'leaseMs',
+  'ttlMs',
+  'fingerprint',
+  'messageId',
+  'originId',
+  'firstSeenAt',
+  'startedAt',
+  'renewedAt',
+  'process',
+  'failure',
+  'wait',
+  'givenUp',
+  'retrying',
 ];
 
-/** A record that has never failed or waited has no `retrying`, and so no entry in the indexes of this query. */
+/**
+ * A record that has never failed or waited has no `retrying`, and so no entry in the indexes of
+ * this query.
+ */
 export const retryingIn = (records: Query, shards: readonly number[], nowMs: number): Query =>
   records
     .where('state', 'in', ['failed', 'running'])
@@ -31,20 +58,33 @@ const by =
     return stored && rowOf(document.id, stored);
   };
 
-export function recordQueries({ collection, documents, list, some, consumers, fetchNowMs }: Reader): RecordQueries {
+export function recordQueries({
+  collection,
+  documents,
+  list,
+  some,
+  consumers,
+  fetchNowMs,
+}: Reader): RecordQueries {
   const records = collection('ptk-dedup');
   const selected = records.select(...recordFields);
-  const byError = selected.where('state', '==', 'failed').orderBy('failure.name').orderBy('failure.code');
+  const byError = selected
+    .where('state', '==', 'failed')
+    .orderBy('failure.name')
+    .orderBy('failure.code');
   const renewedAfter = (state: DedupRecord['state'] | OpenRun['state'], afterMs: number) =>
-    selected.where('state', '==', state).where('renewedAt', '>', new Date(afterMs)).orderBy('renewedAt');
+    selected
+      .where('state', '==', state)
+      .where('renewedAt', '>', new Date(afterMs))
+      .orderBy('renewedAt');
 
   async function retryingRuns(limit: number): ReturnType<RecordQueries['retryingRuns']> {
     const nowMs = await fetchNowMs();
     const queries = [
       retryingIn(selected, retryingShards.failed, nowMs),
       retryingIn(selected, retryingShards.waiting, nowMs),
-      // These two find the records of version 0.2.0, and are the fallback while the index of the first two is missing. A failure keeps the `renewedAt`
-      // of its claim.
+      // These two find the records of version 0.2.0, and are the fallback while the index of the
+      // first two is missing. A failure keeps the `renewedAt` of its claim.
       renewedAfter('failed', nowMs - redeliveryMs),
       byError,
     ];
@@ -59,7 +99,11 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
         if (row) rows.set(document.id, row);
       }
     }
-    return { rows: [...rows.values()].slice(0, limit), isMore: rows.size > limit, isPartial: left === 0 };
+    return {
+      rows: [...rows.values()].slice(0, limit),
+      isMore: rows.size > limit,
+      isPartial: left === 0,
+    };
   }
 
   return {
@@ -79,7 +123,11 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
     retryingRuns,
     async retryingRunsOf(consumer, limit) {
       const own = selected.where('retrying.consumer', '==', consumer);
-      return some(retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs()), limit, by(retryingRowOf));
+      return some(
+        retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs()),
+        limit,
+        by(retryingRowOf),
+      );
     },
     async storedRetries(limit, after) {
       const query = collection('ptk-retries')
@@ -98,7 +146,9 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
           'message.source',
           'message.attributes',
         );
-      const found = (await list(query.limit(limit))).flatMap((document) => storedOf<RetryRecord>(document)?.record ?? []);
+      const found = (await list(query.limit(limit))).flatMap(
+        (document) => storedOf<RetryRecord>(document)?.record ?? [],
+      );
       return found.map(storedRetryRowOf);
     },
     async longRuns(limit) {
@@ -110,7 +160,9 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
       return { rows: [...claims.rows, ...notes.rows], isMore: notes.isMore };
     },
     duplicates(afterMs, limit) {
-      const hours = collection('ptk-duplicates').where('hourAt', '>', new Date(afterMs)).orderBy('hourAt', 'desc');
+      const hours = collection('ptk-duplicates')
+        .where('hourAt', '>', new Date(afterMs))
+        .orderBy('hourAt', 'desc');
       return some(hours, limit, (document) => storedOf<DuplicatesRow>(document)?.record);
     },
   };

@@ -5,7 +5,13 @@ import { isReadable } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
 import type { Counter } from '../outbox/decide.ts';
-import type { BlockedRow, ConsumerStream, CounterRow, ParkedRow, StreamQueries } from '../store/inspection.ts';
+import type {
+  BlockedRow,
+  ConsumerStream,
+  CounterRow,
+  ParkedRow,
+  StreamQueries,
+} from '../store/inspection.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { idField, storedOf } from './records.ts';
 
@@ -27,23 +33,57 @@ const cursorFields = [
   'skipped',
 ];
 const messageFields = ['message.messageId', `message.attributes.${attribute.key}`];
-const parkedFields = ['consumer', 'stream', 'epoch', 'seq', 'reason', 'parkedAt', 'dueAt', ...messageFields];
+const parkedFields = [
+  'consumer',
+  'stream',
+  'epoch',
+  'seq',
+  'reason',
+  'parkedAt',
+  'dueAt',
+  ...messageFields,
+];
 
-/** The first string that sorts after `text`: starting there skips all documents that hold `text`. */
+/**
+ * The first string that sorts after `text`: starting there skips all documents that hold `text`.
+ */
 const successor = (text: string): string => `${text}\0`;
 
-export function streamQueries({ collection, documents, list, some, count, consumers }: Reader): StreamQueries {
-  const [counters, cursors, parked] = [collection('ptk-streams'), collection('ptk-cursors'), collection('ptk-parked')];
-  const cursorRef = ({ consumer, stream }: ConsumerStream) => cursors.doc(cursorKeyOf(consumer, stream));
+export function streamQueries({
+  collection,
+  documents,
+  list,
+  some,
+  count,
+  consumers,
+}: Reader): StreamQueries {
+  const [counters, cursors, parked] = [
+    collection('ptk-streams'),
+    collection('ptk-cursors'),
+    collection('ptk-parked'),
+  ];
+  const cursorRef = ({ consumer, stream }: ConsumerStream) =>
+    cursors.doc(cursorKeyOf(consumer, stream));
   const parkedIn = ({ consumer, stream }: ConsumerStream) =>
-    parked.where('consumer', '==', consumer).where('stream', '==', stream).orderBy('epoch').orderBy('seq');
+    parked
+      .where('consumer', '==', consumer)
+      .where('stream', '==', stream)
+      .orderBy('epoch')
+      .orderBy('seq');
   const parkedRows = async (query: Query, limit: number) =>
-    (await list(query.limit(limit).select(...parkedFields))).flatMap((document) => parkedRowOf(document) ?? []);
+    (await list(query.limit(limit).select(...parkedFields))).flatMap(
+      (document) => parkedRowOf(document) ?? [],
+    );
   return {
     async counters(prefix, limit, after) {
       const begin = prefix === '' ? '' : encodeName(prefix, 'the prefix');
       const all = counters.orderBy(idField).endBefore(`${begin}${afterNames}`);
-      const from = after === undefined ? (begin === '' ? all : all.startAt(begin)) : all.startAfter(encodeName(after, 'the stream'));
+      const from =
+        after === undefined
+          ? begin === ''
+            ? all
+            : all.startAt(begin)
+          : all.startAfter(encodeName(after, 'the stream'));
       const { rows, isMore } = await some(from.select(...counterFields), limit, (document) => {
         const [stream, counter] = [decodeName(document.id), counterRowOf(document)];
         return stream === undefined ? undefined : counter && { stream, ...counter };
@@ -58,7 +98,9 @@ export function streamQueries({ collection, documents, list, some, count, consum
       }),
     async stream(asked) {
       const refs = [counters.doc(encodeName(asked.stream, 'the stream')), cursorRef(asked)];
-      const [counter, cursor] = await documents(refs, [...new Set([...counterFields, ...cursorFields])]);
+      const [counter, cursor] = await documents(refs, [
+        ...new Set([...counterFields, ...cursorFields]),
+      ]);
       return { counter: counter && counterRowOf(counter), cursor: cursor && storedOf(cursor) };
     },
     async places(places) {
@@ -69,16 +111,28 @@ export function streamQueries({ collection, documents, list, some, count, consum
         return { cursor: cursor && storedOf(cursor), parked: message && parkedRowOf(message) };
       });
     },
-    blocked: (limit) => some(cursors.orderBy('blocked.since').select('v', 'blocked'), limit, blockedRowOf),
-    parkedFrom: (place, limit) => parkedRows(parkedIn(place).startAt(place.epoch, place.seq), limit),
+    blocked: (limit) =>
+      some(cursors.orderBy('blocked.since').select('v', 'blocked'), limit, blockedRowOf),
+    parkedFrom: (place, limit) =>
+      parkedRows(parkedIn(place).startAt(place.epoch, place.seq), limit),
     parkedByStream({ consumer, stream }, limit) {
-      const ordered = parked.where('consumer', '==', consumer).orderBy('stream').orderBy('epoch').orderBy('seq');
+      const ordered = parked
+        .where('consumer', '==', consumer)
+        .orderBy('stream')
+        .orderBy('epoch')
+        .orderBy('seq');
       return parkedRows(ordered.startAt(successor(stream)), limit);
     },
     async parkedByDueTime(afterConsumer, limit) {
-      const ordered = parked.orderBy('consumer').orderBy('dueAt').select('consumer', 'dueAt', 'stream');
+      const ordered = parked
+        .orderBy('consumer')
+        .orderBy('dueAt')
+        .select('consumer', 'dueAt', 'stream');
       const found = await list(ordered.startAt(successor(afterConsumer)).limit(limit));
-      return found.map((document) => ({ consumer: String(document.get('consumer')), stream: String(document.get('stream')) }));
+      return found.map((document) => ({
+        consumer: String(document.get('consumer')),
+        stream: String(document.get('stream')),
+      }));
     },
     countParked: (stream, limit) => count(parkedIn(stream), limit),
   };
@@ -91,8 +145,12 @@ function counterRowOf(document: DocumentSnapshot): CounterRow | undefined {
 
 function blockedRowOf(document: DocumentSnapshot): BlockedRow | undefined {
   const cursor = storedOf<Cursor>(document)?.record;
-  const [consumer, stream] = [consumerIn(document.id), decodeName(document.id.slice(document.id.indexOf('~') + 1))];
-  if (!cursor?.blocked || !isReadable(cursor) || consumer === undefined || stream === undefined) return undefined;
+  const [consumer, stream] = [
+    consumerIn(document.id),
+    decodeName(document.id.slice(document.id.indexOf('~') + 1)),
+  ];
+  if (!cursor?.blocked || !isReadable(cursor) || consumer === undefined || stream === undefined)
+    return undefined;
   return { ...cursor.blocked, consumer, stream };
 }
 
@@ -101,5 +159,11 @@ function parkedRowOf(document: DocumentSnapshot): ParkedRow | undefined {
   if (!stored) return undefined;
   const { message, ...parked } = stored.record;
   const [key, messageId] = [message?.attributes?.[attribute.key], message?.messageId];
-  return { ...parked, ...writtenOf(document, stored), key, messageId, body: `ptk-parked/${document.id}` };
+  return {
+    ...parked,
+    ...writtenOf(document, stored),
+    key,
+    messageId,
+    body: `ptk-parked/${document.id}`,
+  };
 }

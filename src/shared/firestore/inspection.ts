@@ -14,13 +14,29 @@ import { streamQueries } from './inspect-streams.ts';
 import { attributesOf, storedOf } from './records.ts';
 
 /** @param prefix prepended to every collection's name */
-export const firestoreInspection = (db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string): Inspection => ({
+export const firestoreInspection = (
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix: string,
+): Inspection => ({
   begin() {
     const reader = createReader(db, clock, prefix);
     const { nowMs, fetchNowMs, summary } = reader;
-    const lists = { ...streamQueries(reader), ...outboxQueries(reader), ...delayQueries(reader), ...recordQueries(reader) };
+    const lists = {
+      ...streamQueries(reader),
+      ...outboxQueries(reader),
+      ...delayQueries(reader),
+      ...recordQueries(reader),
+    };
     const counts = { ...deadLetterQueries(reader), ...countQueries(reader) };
-    return { ...lists, ...counts, nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
+    return {
+      ...lists,
+      ...counts,
+      nowMs,
+      fetchNowMs,
+      summary,
+      message: (body) => readMessage(reader, body),
+    };
   },
   indexChecks: (definitions) =>
     definitions.map(({ table, fields }) => {
@@ -32,21 +48,37 @@ export const firestoreInspection = (db: Firestore, clock: Pick<Clock, 'nowMs'>, 
 /** A row's `body` is the path of its document, without the prefix. */
 async function readMessage(reader: Reader, body: string): ReturnType<Queries['message']> {
   const [, collection, id] = /^(ptk-(?:parked|outbox|delays))\/([^/]+)$/s.exec(body) ?? [];
-  if (collection === undefined || id === undefined) throw malformed('no message or result is stored at this path');
-  const [document] = await reader.documents([reader.collection(collection).doc(id)], ['message', 'payload', ...entryFields]);
-  const record = document && storedOf<Entry & { readonly payload?: PayloadRef | null }>(document)?.record;
+  if (collection === undefined || id === undefined)
+    throw malformed('no message or result is stored at this path');
+  const [document] = await reader.documents(
+    [reader.collection(collection).doc(id)],
+    ['message', 'payload', ...entryFields],
+  );
+  const record =
+    document && storedOf<Entry & { readonly payload?: PayloadRef | null }>(document)?.record;
   if (record?.message) {
     const { data, attributes, orderingKey } = record.message;
-    return { message: { data, attributes: attributesOf(attributes), ...(orderingKey && { orderingKey }) } };
+    return {
+      message: { data, attributes: attributesOf(attributes), ...(orderingKey && { orderingKey }) },
+    };
   }
-  const message = record && collection === 'ptk-outbox' && (await carriedEntry(reader, record))?.message;
+  const message =
+    record && collection === 'ptk-outbox' && (await carriedEntry(reader, record))?.message;
   if (message) return { message };
   return record?.payload ? { payload: record.payload } : undefined;
 }
 
-/** Runs a query that no other index serves: it compares all fields but the last, and orders by the last. */
-export async function hasIndex(db: Firestore, { table, fields }: IndexDefinition): Promise<boolean> {
-  const compared = fields.slice(0, -1).reduce((query, field) => query.where(field, '==', ''), db.collection(table).limit(1));
+/**
+ * Runs a query that no other index serves: it compares all fields but the last, and orders by the
+ * last.
+ */
+export async function hasIndex(
+  db: Firestore,
+  { table, fields }: IndexDefinition,
+): Promise<boolean> {
+  const compared = fields
+    .slice(0, -1)
+    .reduce((query, field) => query.where(field, '==', ''), db.collection(table).limit(1));
   try {
     await compared.orderBy(fields.at(-1) ?? '').get();
     return true;

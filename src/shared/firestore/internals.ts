@@ -1,11 +1,23 @@
-import type { DocumentReference, DocumentSnapshot, Firestore, Settings, Timestamp, Transaction, WriteBatch } from '@google-cloud/firestore';
+import type {
+  DocumentReference,
+  DocumentSnapshot,
+  Firestore,
+  Settings,
+  Timestamp,
+  Transaction,
+  WriteBatch,
+} from '@google-cloud/firestore';
 import { checkParts } from '../core/guards.ts';
 import type { Version } from '../core/ports.ts';
 import { type ClientConfig, firestoreServiceName, withoutStreamRetries } from './settings.ts';
 
-// Every use of a private member of Google's Firestore client. `test/contract/firestore-internals.long.test.ts` fails when one is no longer needed.
+// Every use of a private member of Google's Firestore client.
+// `test/contract/firestore-internals.long.test.ts` fails when one is no longer needed.
 
-/** The client's connections. A failed connection gets no new calls, and is closed when its running calls end. */
+/**
+ * The client's connections. A failed connection gets no new calls, and is closed when its running
+ * calls end.
+ */
 type ClientPool = {
   run?: (...call: unknown[]) => Promise<unknown>;
   readonly activeClients?: ReadonlyMap<object, unknown>;
@@ -14,21 +26,31 @@ type ClientPool = {
 const patchedPools = new WeakSet<ClientPool>();
 
 /**
- * Changes the client in place to work around three faults. Every store applies it to the client that it is given.
+ * Changes the client in place to work around three faults. Every store applies it to the client
+ * that it is given.
  *
- * - With `gaxServerStreamingRetries` alone, which the manual of 0.1.0 recommended, a broken stream is sent again and returns documents twice. Such a
- *   client gets the retry settings of `firestoreSettings`; the public `settings()` rejects a client that has been used.
- * - A read that is sent or retried on a closed client rejects a promise that the client does not await, which ends the process.
- * - A transaction without reads and writes sends no commit, so it accepts writes after its end and drops them. See `hasReturned`.
+ * - With `gaxServerStreamingRetries` alone, which the manual of 0.1.0 recommended, a broken stream
+ *   is sent again and returns documents twice. Such a client gets the retry settings of
+ *   `firestoreSettings`; the public `settings()` rejects a client that has been used.
+ * - A read that is sent or retried on a closed client rejects a promise that the client does not
+ *   await, which ends the process.
+ * - A transaction without reads and writes sends no commit, so it accepts writes after its end and
+ *   drops them. See `hasReturned`.
  */
 export function withWorkarounds(db: Firestore): Firestore {
   checkParts('a store', { db }, { db: 'firestore' });
-  const { _settings: settings, _clientPool: pool }: { _settings?: Settings; _clientPool?: ClientPool } = db as object;
+  const {
+    _settings: settings,
+    _clientPool: pool,
+  }: { _settings?: Settings; _clientPool?: ClientPool } = db as object;
   const run = pool?.run;
   if (!pool || !run || patchedPools.has(pool)) return db;
   patchedPools.add(pool);
   const own: ClientConfig | undefined = settings?.clientConfig;
-  if (settings?.gaxServerStreamingRetries && !own?.interfaces?.[firestoreServiceName]?.retry_codes?.ptk_once) {
+  if (
+    settings?.gaxServerStreamingRetries &&
+    !own?.interfaces?.[firestoreServiceName]?.retry_codes?.ptk_once
+  ) {
     settings.clientConfig = withoutStreamRetries(own);
     // A connection keeps the settings it was created with.
     for (const used of pool.activeClients?.keys() ?? []) pool.failedClients?.add(used);
@@ -44,7 +66,9 @@ export function withWorkarounds(db: Firestore): Firestore {
     const end: End = { mayHaveCommitted: false, work: [] };
     const running = runTransaction.call(this, notingReturn(update, end), options);
     // Protection: runTransaction waits for its messages.
-    return running.finally(() => (end.mayHaveCommitted ? Promise.all(end.work.map((work) => work())) : undefined)) as never;
+    return running.finally(() =>
+      end.mayHaveCommitted ? Promise.all(end.work.map((work) => work())) : undefined,
+    ) as never;
   };
   return db;
 }
@@ -69,21 +93,30 @@ const notingReturn =
     return result;
   };
 
-/** Makes `runTransaction` wait for `work` after a commit was sent. @returns false for a transaction of a client without `withWorkarounds` */
+/**
+ * Makes `runTransaction` wait for `work` after a commit was sent.
+ * @returns false for a transaction of a client without `withWorkarounds`
+ */
 export function afterCommit(transaction: Transaction, work: () => Promise<void>): boolean {
   const end: End | undefined = Reflect.get(transaction, endKey);
   return end?.work.push(work) !== undefined;
 }
 
-/** Whether the function of a transaction has returned or thrown. For a client without `withWorkarounds`: whether its commit was sent. */
+/**
+ * Whether the function of a transaction has returned or thrown. For a client without
+ * `withWorkarounds`: whether its commit was sent.
+ */
 export const hasReturned = (transaction: Transaction): boolean =>
   returned.has(transaction) || Reflect.get(transaction, '_writeBatch')?._committed === true;
 
 /**
- * Reads in a transaction that may have buffered writes. Only the client rejects that: the server gets the writes with the commit, so the read is valid
- * and does not see them.
+ * Reads in a transaction that may have buffered writes. Only the client rejects that: the server
+ * gets the writes with the commit, so the read is valid and does not see them.
  */
-export async function readAfterWrites(transaction: Transaction, refs: readonly DocumentReference[]): Promise<DocumentSnapshot[]> {
+export async function readAfterWrites(
+  transaction: Transaction,
+  refs: readonly DocumentReference[],
+): Promise<DocumentSnapshot[]> {
   const batch = Reflect.get(transaction, '_writeBatch');
   if (batch?.isEmpty !== false) return transaction.getAll(...refs);
   Reflect.set(transaction, '_writeBatch', { isEmpty: true });
@@ -95,21 +128,29 @@ export async function readAfterWrites(transaction: Transaction, refs: readonly D
 }
 
 /**
- * Calls the hooks before each further attempt, commit and rollback of one transaction. The client reuses the object when it retries, and has no public
- * sign of any of the three. An error of `commit` fails the attempt.
+ * Calls the hooks before each further attempt, commit and rollback of one transaction. The client
+ * reuses the object when it retries, and has no public sign of any of the three. An error of
+ * `commit` fails the attempt.
  * @returns false, and changes nothing, unless the object is a read-write transaction of the client
  */
 export function hookAttempts(
   transaction: Transaction,
   hooks: { begin(): unknown; commit(): Promise<void>; rollback(): Promise<void> },
 ): boolean {
-  const methods = Object.entries({ runTransactionOnce: hooks.begin, commit: hooks.commit, rollback: hooks.rollback });
-  const isOwn = Object.hasOwn(transaction, '_writeBatch') && Reflect.get(transaction, '_writeBatch');
-  if (!isOwn || !methods.every(([name]) => typeof Reflect.get(transaction, name) === 'function')) return false;
+  const methods = Object.entries({
+    runTransactionOnce: hooks.begin,
+    commit: hooks.commit,
+    rollback: hooks.rollback,
+  });
+  const isOwn =
+    Object.hasOwn(transaction, '_writeBatch') && Reflect.get(transaction, '_writeBatch');
+  if (!isOwn || !methods.every(([name]) => typeof Reflect.get(transaction, name) === 'function'))
+    return false;
   for (const [name, hook] of methods) {
     const method = Reflect.get(transaction, name);
     Reflect.set(transaction, name, async function (this: Transaction, ...args: unknown[]) {
-      // If the first read has failed, only `rollback` handles this promise, and the hook delays that.
+      // If the first read has failed, only `rollback` handles this promise, and the hook delays
+      // that.
       Reflect.get(this, '_transactionIdPromise')?.catch(() => undefined);
       await hook();
       return method.apply(this, args);
@@ -118,69 +159,112 @@ export function hookAttempts(
   return true;
 }
 
-/** An instance of the client's own `Timestamp` class, without a request. Preconditions accept no other copy's, and a proxy hides the constructor's. */
+/**
+ * An instance of the client's own `Timestamp` class, without a request. Preconditions accept no
+ * other copy's, and a proxy hides the constructor's.
+ */
 export const sampleTimestampOf = (db: Firestore): Timestamp | undefined =>
-  Reflect.get(db, 'snapshot_')?.call(db, 'projects/p/databases/d/documents/c/d', { seconds: 0, nanos: 0 }).readTime;
+  Reflect.get(db, 'snapshot_')?.call(db, 'projects/p/databases/d/documents/c/d', {
+    seconds: 0,
+    nanos: 0,
+  }).readTime;
 
 type ProtoTime = { readonly seconds?: unknown; readonly nanos?: unknown } | null;
-type CommitResponse = { readonly writeResults?: readonly { readonly updateTime?: ProtoTime }[] | null; readonly commitTime?: ProtoTime };
+type CommitResponse = {
+  readonly writeResults?: readonly { readonly updateTime?: ProtoTime }[] | null;
+  readonly commitTime?: ProtoTime;
+};
 
-/** Tags commits in the client's log. By default the client draws 40 random bytes for each, which costs 3 % of a release. */
+/**
+ * Tags commits in the client's log. By default the client draws 40 random bytes for each, which
+ * costs 3 % of a release.
+ */
 let commits = 0;
 
 /**
- * Commits without retrying ABORTED. `WriteBatch.commit` retries it for minutes, even if a precondition can never hold again, and over HTTP any
- * conflict may look like ABORTED. It also looks up a module in the file system on each call (0.1 of 0.7 ms).
- * @returns the version of each write; `undefined`, and nothing is sent, if the client lacks the private method
+ * Commits without retrying ABORTED. `WriteBatch.commit` retries it for minutes, even if a
+ * precondition can never hold again, and over HTTP any conflict may look like ABORTED. It also
+ * looks up a module in the file system on each call (0.1 of 0.7 ms).
+ * @returns the version of each write; `undefined`, and nothing is sent, if the client lacks the
+ * private method
  */
 export async function commitOnce(batch: WriteBatch): Promise<Version[] | undefined> {
   const commit: unknown = Reflect.get(batch, '_commit');
   if (typeof commit !== 'function') return undefined;
-  const { writeResults, commitTime }: CommitResponse = await commit.call(batch, { requestTag: `ptk-${++commits}` });
+  const { writeResults, commitTime }: CommitResponse = await commit.call(batch, {
+    requestTag: `ptk-${++commits}`,
+  });
   return (writeResults ?? []).map(({ updateTime }) => versionAt(updateTime ?? commitTime));
 }
 
-const versionAt = (time: ProtoTime | undefined): Version => `${Number(time?.seconds ?? 0)}.${Number(time?.nanos ?? 0)}`;
+const versionAt = (time: ProtoTime | undefined): Version =>
+  `${Number(time?.seconds ?? 0)}.${Number(time?.nanos ?? 0)}`;
 
 /** One write as the client sends it. */
 export type EncodedWrite = { readonly path: string; readonly proto: unknown };
 type Operation = { readonly docPath: string; op(): unknown };
 
-/** The writes of a batch, which the client has validated. @returns `undefined` if the client lacks the private members */
+/**
+ * The writes of a batch, which the client has validated.
+ * @returns `undefined` if the client lacks the private members
+ */
 export function encodedWritesOf(batch: WriteBatch): readonly EncodedWrite[] | undefined {
   const operations: readonly Operation[] | undefined = Reflect.get(batch, '_ops');
   const isKnown = Array.isArray(operations) && typeof Reflect.get(batch, '_commit') === 'function';
-  return isKnown ? operations.map(({ docPath, op }) => ({ path: docPath, proto: op() })) : undefined;
+  return isKnown
+    ? operations.map(({ docPath, op }) => ({ path: docPath, proto: op() }))
+    : undefined;
 }
 
-/** Whether a transaction already has a write of this document. True for a wrapper that hides the writes. */
+/**
+ * Whether a transaction already has a write of this document. True for a wrapper that hides the
+ * writes.
+ */
 export function mayHaveWritten(transaction: Transaction, { path }: DocumentReference): boolean {
-  const operations: readonly Operation[] | undefined = Reflect.get(transaction, '_writeBatch')?._ops;
+  const operations: readonly Operation[] | undefined = Reflect.get(
+    transaction,
+    '_writeBatch',
+  )?._ops;
   return operations?.some(({ docPath }) => docPath === path) ?? true;
 }
 
 function batchOf(db: Firestore, writes: readonly EncodedWrite[]): WriteBatch {
   const batch = db.batch();
-  Reflect.get(batch, '_ops').push(...writes.map(({ path, proto }): Operation => ({ docPath: path, op: () => proto })));
+  Reflect.get(batch, '_ops').push(
+    ...writes.map(({ path, proto }): Operation => ({ docPath: path, op: () => proto })),
+  );
   return batch;
 }
 
 /** One commit of writes from several batches. */
-export const commitTogether = async (db: Firestore, writes: readonly EncodedWrite[]): Promise<Version[]> =>
-  (await commitOnce(batchOf(db, writes))) ?? [];
+export const commitTogether = async (
+  db: Firestore,
+  writes: readonly EncodedWrite[],
+): Promise<Version[]> => (await commitOnce(batchOf(db, writes))) ?? [];
 
-type BatchWriteResponse = CommitResponse & { readonly status?: readonly { readonly code?: number; readonly message?: string }[] | null };
+type BatchWriteResponse = CommitResponse & {
+  readonly status?: readonly { readonly code?: number; readonly message?: string }[] | null;
+};
 
 /**
- * One BatchWrite, in which each write succeeds or fails by itself. The public `BulkWriter` sends at most 20 writes in a call, and retries on timers.
+ * One BatchWrite, in which each write succeeds or fails by itself. The public `BulkWriter` sends at
+ * most 20 writes in a call, and retries on timers.
  * @returns for each write its version, or an error with the status code
  */
-export async function writeEach(db: Firestore, writes: readonly EncodedWrite[]): Promise<(Version | Error)[]> {
+export async function writeEach(
+  db: Firestore,
+  writes: readonly EncodedWrite[],
+): Promise<(Version | Error)[]> {
   const batch = batchOf(db, writes);
   const options = { methodName: 'batchWrite', requestTag: `ptk-${++commits}` };
-  const { writeResults, status }: BatchWriteResponse = await Reflect.get(batch, '_commit').call(batch, options);
+  const { writeResults, status }: BatchWriteResponse = await Reflect.get(batch, '_commit').call(
+    batch,
+    options,
+  );
   return writes.map((_, index) => {
     const [{ code, message } = {}, time] = [status?.[index], writeResults?.[index]?.updateTime];
-    return !code && time ? versionAt(time) : Object.assign(new Error(message || 'the write has no result'), { code });
+    return !code && time
+      ? versionAt(time)
+      : Object.assign(new Error(message || 'the write has no result'), { code });
   });
 }

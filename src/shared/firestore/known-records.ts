@@ -7,8 +7,8 @@ export type KnownRecords<R> = ReturnType<typeof createKnownRecords<R>>;
 type Known<R> = { readonly record: R; readonly version: Version };
 
 /**
- * The records that a store has read or written lately. An update on such a version sends only the fields that differ, because encoding fields is
- * most of what a write costs the client.
+ * The records that a store has read or written lately. An update on such a version sends only the
+ * fields that differ, because encoding fields is most of what a write costs the client.
  * @param isUpdatedSoon which records are worth remembering; they must be small
  */
 export function createKnownRecords<R>(isUpdatedSoon: (record: R) => boolean) {
@@ -26,4 +26,5 @@ export function createKnownRecords<R>(isUpdatedSoon: (record: R) => boolean) {
   };
 }
 
-export const createKnownClaims = () => createKnownRecords<DedupRecord>(({ state }) => state === 'running');
+export const createKnownClaims = () =>
+  createKnownRecords<DedupRecord>(({ state }) => state === 'running');

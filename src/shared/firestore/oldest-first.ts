@@ -2,8 +2,9 @@ import type { Query, QuerySnapshot, Timestamp } from '@google-cloud/firestore';
 import { type Floor, floorAfter, lowerBoundOf } from './decide.ts';
 
 /**
- * Runs queries for the earliest documents that are due. Deleted documents stay in Firestore's index for a while, and a query from its start steps
- * over them all. So most passes start near where the last one ended, and an occasional one reads from the start.
+ * Runs queries for the earliest documents that are due. Deleted documents stay in Firestore's index
+ * for a while, and a query from its start steps over them all. So most passes start near where the
+ * last one ended, and an occasional one reads from the start.
  *
  * @returns one pass over `all`, which must be the same documents each time
  */
@@ -13,7 +14,11 @@ export function oldestFirst(clock: { nowMs(): number }) {
     const [before, startedAtMs] = [floor, clock.nowMs()];
     const fromMs = lowerBoundOf(before, startedAtMs);
     const above = fromMs === undefined ? all : all.where('dueAt', '>=', new Date(fromMs));
-    const found = await above.where('dueAt', '<=', new Date(untilMs)).orderBy('dueAt').limit(limit).get();
+    const found = await above
+      .where('dueAt', '<=', new Date(untilMs))
+      .orderBy('dueAt')
+      .limit(limit)
+      .get();
     const firstMs = (found.docs[0]?.get('dueAt') as Timestamp | undefined)?.toMillis();
     const fullPassAtMs = before && fromMs !== undefined ? before.fullPassAtMs : startedAtMs;
     floor = floorAfter({ untilMs, readAtMs: found.readTime.toMillis(), firstMs, fullPassAtMs });

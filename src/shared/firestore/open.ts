@@ -6,20 +6,33 @@ import { firestoreSettings } from './settings.ts';
 
 export type FirestoreClient = Firestore;
 
-export type FirestoreAddress = { readonly projectId: string; readonly databaseId: string; readonly emulatorHost: string | undefined };
+export type FirestoreAddress = {
+  readonly projectId: string;
+  readonly databaseId: string;
+  readonly emulatorHost: string | undefined;
+};
 
 /**
  * Loads the package.
- * @param isForHandlers handlers put their own references and `FieldValue`s into its transactions, and a bundled copy would reject those
+ * @param isForHandlers handlers put their own references and `FieldValue`s into its transactions,
+ * and a bundled copy would reject those
  * @returns a function that creates a client, without a request
  */
-export async function loadFirestore(isForHandlers: boolean): Promise<(address: FirestoreAddress) => Firestore> {
+export async function loadFirestore(
+  isForHandlers: boolean,
+): Promise<(address: FirestoreAddress) => Firestore> {
   const installed = () => import('@google-cloud/firestore');
   const { Firestore } = await (isForHandlers ? installed() : loadClient('firestore', installed));
   return ({ emulatorHost: host, ...database }) => {
     const create = () =>
       withWorkarounds(
-        new Firestore(firestoreSettings({ ...database, ...withoutChannelz, ...(host && { ...forEmulator, host, ssl: false }) })),
+        new Firestore(
+          firestoreSettings({
+            ...database,
+            ...withoutChannelz,
+            ...(host && { ...forEmulator, host, ssl: false }),
+          }),
+        ),
       );
     const other = process.env.FIRESTORE_EMULATOR_HOST;
     if (!host || other === undefined || other === host) return create();
@@ -33,7 +46,10 @@ export async function loadFirestore(isForHandlers: boolean): Promise<(address: F
   };
 }
 
-/** The client opens a listener a moment after it was asked to. If it is terminated before that, it throws an error that no caller can catch. */
+/**
+ * The client opens a listener a moment after it was asked to. If it is terminated before that, it
+ * throws an error that no caller can catch.
+ */
 const listenerOpensMs = 50;
 
 export async function closeFirestore(db: Firestore): Promise<void> {

@@ -15,10 +15,15 @@ const hourMs = 3_600_000;
 const maxScanned = 2_000;
 
 /** The lock is a document of `ptk-relays`, where every other id is a digest or random. */
-export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string): ProbeStore {
+export function firestoreProbeStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix: string,
+): ProbeStore {
   const collection = (name: string) => db.collection(`${prefix}${name}`);
   const withId = (name: string, id: string) => collection(name).where('__name__', '==', id);
-  const startingWith = (name: string, start: string) => collection(name).orderBy('__name__').startAt(start).endAt(`${start}\uf8ff`);
+  const startingWith = (name: string, start: string) =>
+    collection(name).orderBy('__name__').startAt(start).endAt(`${start}\uf8ff`);
 
   /** A probe whose index is missing is not sent, so there is nothing to find. */
   const found = async (query: Query, ...fields: string[]) => {
@@ -59,7 +64,9 @@ export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, 
     ]);
     return [
       ...marks.filter((mark) => entries.includes(mark.get('entry'))),
-      ...counts.filter((count) => Object.keys(count.get('counts') ?? {}).some((label) => label.startsWith(`${scope}~`))),
+      ...counts.filter((count) =>
+        Object.keys(count.get('counts') ?? {}).some((label) => label.startsWith(`${scope}~`)),
+      ),
       ...others.flat(),
     ];
   };
@@ -67,7 +74,9 @@ export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, 
   return {
     locks: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
     removeLock: async (key, version) =>
-      void (await unlessConflict(() => collection('ptk-relays').doc(key).delete(unchangedSince(db, version)))),
+      void (await unlessConflict(() =>
+        collection('ptk-relays').doc(key).delete(unchangedSince(db, version)),
+      )),
     erase: (names) =>
       withStoreErrors(async () => {
         const paths = new Set((await documentsOf(names)).map(({ ref }) => ref.path));

@@ -10,8 +10,8 @@ import { sharedCallsOf } from './shared-calls.ts';
 import { unchangedSince, versionSeen } from './versions.ts';
 
 /**
- * A record store backed by a Firestore collection. The caller creates and closes the client. `put` throws REFUSED for a record that Firestore can never
- * store.
+ * A record store backed by a Firestore collection. The caller creates and closes the client. `put`
+ * throws REFUSED for a record that Firestore can never store.
  *
  * @param beside adds writes to the commit of each `put`, and may throw to abort it
  * @param clearsExpiry whether a record that has an `expireAt` may later be written without one
@@ -34,7 +34,10 @@ type RecordStoreOptions<R> = {
   readonly known?: KnownRecords<R>;
 };
 
-/** `firestoreRecordStore`, with the options that only the toolkit uses. The setup is shared by the stores for every `beside`. */
+/**
+ * `firestoreRecordStore`, with the options that only the toolkit uses. The setup is shared by the
+ * stores for every `beside`.
+ */
 export function recordStoreFactory<R extends Revised>(
   db: Firestore,
   clock: Pick<Clock, 'nowMs'>,
@@ -62,12 +65,18 @@ export function recordStoreFactory<R extends Revised>(
         // Protection: a new record never overwrites an existing one.
         // Protection: a record is updated only if it is unchanged since the read.
         if (expected === 'absent') batch.create(ref, fields);
-        else batch.update(ref, clearsExpiry ? { expireAt: null, ...fields } : fields, unchangedSince(db, expected));
+        else
+          batch.update(
+            ref,
+            clearsExpiry ? { expireAt: null, ...fields } : fields,
+            unchangedSince(db, expected),
+          );
         const version = (await calls.commit(batch)).at(-1) ?? '';
         known?.remember(key, { record, version });
         return { version };
       } catch (error) {
-        // Firestore may have rejected one of the additional writes, which is not a permanent failure of the record itself.
+        // Firestore may have rejected one of the additional writes, which is not a permanent
+        // failure of the record itself.
         if (!isConflict(error)) throw beside ? storeError(error) : writeError(error);
         return { conflict: await get(key) };
       }
@@ -87,7 +96,10 @@ export function recordOf<R extends Revised>(snapshot: DocumentSnapshot): Stored<
 /** @throws RECORD_UNREADABLE */
 export function checkedRecord<R extends Revised>(path: string, stored: Stored<R>): Stored<R> {
   if (Number.isInteger(stored.record.rev) && typeof stored.record.runId === 'string') return stored;
-  throw new ToolkitError('RECORD_UNREADABLE', `the document ${path} is not a toolkit record: it has no rev and runId`);
+  throw new ToolkitError(
+    'RECORD_UNREADABLE',
+    `the document ${path} is not a toolkit record: it has no rev and runId`,
+  );
 }
 
 /** A document as a stored record, with the store's own clock. */
@@ -104,10 +116,19 @@ export function storedOf<R>(snapshot: DocumentSnapshot): Stored<R> | undefined {
 
 /** By shape: a second copy of the client has its own class. */
 const isTimestamp = (value: unknown): value is { toMillis(): number } =>
-  typeof value === 'object' && value !== null && typeof (value as { toMillis?: unknown }).toMillis === 'function';
+  typeof value === 'object' &&
+  value !== null &&
+  typeof (value as { toMillis?: unknown }).toMillis === 'function';
 
-/** A record as the fields of a document. Timestamps are written as `Date`: a client rejects the `Timestamp` of a second copy of the package. */
-export function fieldsOf(record: object, clock: Pick<Clock, 'nowMs'>, keepMs: number | 'forever'): Record<string, unknown> {
+/**
+ * A record as the fields of a document. Timestamps are written as `Date`: a client rejects the
+ * `Timestamp` of a second copy of the package.
+ */
+export function fieldsOf(
+  record: object,
+  clock: Pick<Clock, 'nowMs'>,
+  keepMs: number | 'forever',
+): Record<string, unknown> {
   const fields = toWire(record, (atMs) => new Date(atMs));
   // Protection: a record has a TTL.
   return keepMs === 'forever' ? fields : { ...fields, expireAt: expiryOf(clock, keepMs) };
@@ -116,17 +137,25 @@ export function fieldsOf(record: object, clock: Pick<Clock, 'nowMs'>, keepMs: nu
 /** The last ms of the year 9999, which is the last that Firestore holds. */
 const latestMs = 253_402_300_799_999;
 
-/** `expireAt` only lets the TTL policy collect garbage, so the worker's clock is good enough for it. */
-export const expiryOf = (clock: Pick<Clock, 'nowMs'>, keepMs: number): Date => new Date(Math.min(clock.nowMs() + keepMs, latestMs));
+/**
+ * `expireAt` only lets the TTL policy collect garbage, so the worker's clock is good enough for it.
+ */
+export const expiryOf = (clock: Pick<Clock, 'nowMs'>, keepMs: number): Date =>
+  new Date(Math.min(clock.nowMs() + keepMs, latestMs));
 
 /**
- * Stored records carry the names of the wire contract: a property `firstSeenAtMs` is stored as the timestamp `firstSeenAt`, `publishTimeMs` as
- * `publishTime`, and `sinceMs` as `since`; in objects within a record too.
+ * Stored records carry the names of the wire contract: a property `firstSeenAtMs` is stored as the
+ * timestamp `firstSeenAt`, `publishTimeMs` as `publishTime`, and `sinceMs` as `since`; in objects
+ * within a record too.
  */
-export function toWire<Instant>(record: object, instant: (atMs: number) => Instant): Record<string, unknown> {
+export function toWire<Instant>(
+  record: object,
+  instant: (atMs: number) => Instant,
+): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(record)) {
-    if (typeof value === 'number' && name.endsWith('Ms') && isInstant(name.slice(0, -2))) fields[name.slice(0, -2)] = instant(value);
+    if (typeof value === 'number' && name.endsWith('Ms') && isInstant(name.slice(0, -2)))
+      fields[name.slice(0, -2)] = instant(value);
     else fields[name] = isPlain(value) ? toWire(value, instant) : value;
   }
   return fields;
@@ -140,7 +169,10 @@ export function fromWire<R>(
   return named(fields, ms) as R;
 }
 
-function named(fields: Readonly<Record<string, unknown>>, ms: (value: unknown) => number | undefined): Record<string, unknown> {
+function named(
+  fields: Readonly<Record<string, unknown>>,
+  ms: (value: unknown) => number | undefined,
+): Record<string, unknown> {
   const record: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields)) {
     const atMs = isInstant(name) ? ms(value) : undefined;
@@ -150,7 +182,8 @@ function named(fields: Readonly<Record<string, unknown>>, ms: (value: unknown) =
   return record;
 }
 
-const isInstant = (name: string): boolean => name.endsWith('At') || name.endsWith('Time') || name === 'since';
+const isInstant = (name: string): boolean =>
+  name.endsWith('At') || name.endsWith('Time') || name === 'since';
 
 const isPlain = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
@@ -162,12 +195,25 @@ const reserved = /^~*__.*__$/s;
 
 const renamed = (attributes: Attributes, rename: (name: string) => string): Attributes =>
   Object.keys(attributes).some((name) => reserved.test(name))
-    ? Object.fromEntries(Object.entries(attributes).map(([name, value]) => [reserved.test(name) ? rename(name) : name, value]))
+    ? Object.fromEntries(
+        Object.entries(attributes).map(([name, value]) => [
+          reserved.test(name) ? rename(name) : name,
+          value,
+        ]),
+      )
     : attributes;
 
-/** Encodes a message's attributes for a document: reserved names get an extra leading `~` (**wire**). */
-export const storedAttributes = (attributes: Attributes): Attributes => renamed(attributes, (name) => `~${name}`);
-export const attributesOf = (stored: Attributes): Attributes => renamed(stored, (name) => name.slice(1));
+/**
+ * Encodes a message's attributes for a document: reserved names get an extra leading
+ * `~` (**wire**).
+ */
+export const storedAttributes = (attributes: Attributes): Attributes =>
+  renamed(attributes, (name) => `~${name}`);
+export const attributesOf = (stored: Attributes): Attributes =>
+  renamed(stored, (name) => name.slice(1));
 
-/** The document id field as a string, because a client rejects a `FieldPath` from another copy of its package. */
+/**
+ * The document id field as a string, because a client rejects a `FieldPath` from another copy of
+ * its package.
+ */
 export const idField = '__name__';

@@ -26,17 +26,28 @@ type BatchGetResponse = {
 type CommitResponse = { readonly writeResults: readonly [{ readonly updateTime: string }] };
 
 type RestDatabase = {
-  /** Reads and writes the same documents as `firestoreRecordStore`. A version is the update time in Firestore's own format. */
+  /**
+   * Reads and writes the same documents as `firestoreRecordStore`. A version is the update time in
+   * Firestore's own format.
+   */
   records<R extends Revised>(collection: string): RecordStore<R>;
   /** Creates or overwrites a document. */
   set(path: string, fields: object): Promise<unknown>;
 };
 
 /** The two Firestore calls that dedup needs, over REST instead of Google's client. */
-export function restDatabase(rest: Rest, projectId: string, databaseId: string, clock: Pick<Clock, 'nowMs'>): RestDatabase {
+export function restDatabase(
+  rest: Rest,
+  projectId: string,
+  databaseId: string,
+  clock: Pick<Clock, 'nowMs'>,
+): RestDatabase {
   const database = `projects/${projectId}/databases/${databaseId}`;
   const documents = `${database}/documents`;
-  const headers = { 'google-cloud-resource-prefix': database, 'x-goog-request-params': `database=${encodeURIComponent(database)}` };
+  const headers = {
+    'google-cloud-resource-prefix': database,
+    'x-goog-request-params': `database=${encodeURIComponent(database)}`,
+  };
 
   const write = async (path: string, fields: Fields, condition?: object): Promise<Version> => {
     const body = { writes: [{ update: { name: `${documents}/${path}`, fields }, ...condition }] };
@@ -53,7 +64,12 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
   const read = async (path: string): Promise<BatchGetResponse> => {
     const body = { documents: [`${documents}/${path}`] };
     const retryOn = ['DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE'];
-    const responses = await rest<readonly BatchGetResponse[]>({ path: `${documents}:batchGet`, headers, body, retryOn });
+    const responses = await rest<readonly BatchGetResponse[]>({
+      path: `${documents}:batchGet`,
+      headers,
+      body,
+      retryOn,
+    });
     const response = responses.find(({ found, missing }) => found ?? missing);
     if (!response) throw new Error(`the response has no result for ${path}`);
     return response;
@@ -62,7 +78,9 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
   const get = async <R extends Revised>(path: string): Promise<Stored<R> | undefined> => {
     const { found, readTime } = await withStoreErrors(() => read(path));
     if (!found) return undefined;
-    const record = fromWire<R>(mapValues(found.fields ?? {}, decode), (value) => (value instanceof Date ? value.getTime() : undefined));
+    const record = fromWire<R>(mapValues(found.fields ?? {}, decode), (value) =>
+      value instanceof Date ? value.getTime() : undefined,
+    );
     return checkedRecord(path, {
       record,
       version: found.updateTime,
@@ -81,7 +99,10 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
         const condition =
           expected === 'absent'
             ? { currentDocument: { exists: false } }
-            : { currentDocument: { updateTime: expected }, updateMask: { fieldPaths: Object.keys(fields).map(fieldPath) } };
+            : {
+                currentDocument: { updateTime: expected },
+                updateMask: { fieldPaths: Object.keys(fields).map(fieldPath) },
+              };
         try {
           return { version: await write(path, fields, condition) };
         } catch (error) {
@@ -93,12 +114,16 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
   };
 }
 
-const fieldPath = (name: string): string => (/^[a-z_]\w*$/i.test(name) ? name : `\`${name.replace(/[`\\]/g, '\\$&')}\``);
+const fieldPath = (name: string): string =>
+  /^[a-z_]\w*$/i.test(name) ? name : `\`${name.replace(/[`\\]/g, '\\$&')}\``;
 
 const mapValues = <From, To>(fields: object, map: (value: From) => To): Record<string, To> =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, map(value)]));
 
-/** A value of a type that records never use, such as a field added by another program. It is written back unchanged. */
+/**
+ * A value of a type that records never use, such as a field added by another program. It is written
+ * back unchanged.
+ */
 class OpaqueValue {
   readonly value: Value;
   constructor(value: Value) {
@@ -108,10 +133,14 @@ class OpaqueValue {
 
 /** @throws REFUSED */
 function encode(value: unknown): Value {
-  // An error message may be truncated inside a surrogate pair, and Google rejects JSON with a lone surrogate.
+  // An error message may be truncated inside a surrogate pair, and Google rejects JSON with a lone
+  // surrogate.
   if (typeof value === 'string') return { stringValue: value.toWellFormed() };
   if (typeof value === 'boolean') return { booleanValue: value };
-  if (typeof value === 'number') return Number.isSafeInteger(value) ? { integerValue: String(value) } : { doubleValue: String(value) };
+  if (typeof value === 'number')
+    return Number.isSafeInteger(value)
+      ? { integerValue: String(value) }
+      : { doubleValue: String(value) };
   if (value === null) return { nullValue: null };
   if (value instanceof Date) return { timestampValue: value.toISOString() };
   if (value instanceof OpaqueValue) return value.value;
@@ -126,7 +155,11 @@ function decode(value: Value): unknown {
   if (value.timestampValue) return new Date(value.timestampValue);
   if (value.arrayValue) return (value.arrayValue.values ?? []).map(decode);
   if (value.mapValue) return mapValues(value.mapValue.fields ?? {}, decode);
-  return value.stringValue ?? value.booleanValue ?? ('nullValue' in value ? null : new OpaqueValue(value));
+  return (
+    value.stringValue ??
+    value.booleanValue ??
+    ('nullValue' in value ? null : new OpaqueValue(value))
+  );
 }
 
 /** The Firestore storage for deduplication, without Google's client. */

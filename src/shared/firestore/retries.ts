@@ -1,17 +1,29 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import type { RetryRecord, RetryStore } from '../retries/store.ts';
-import { dueBy, firstDueAtMs, orderOf, retryOrderOf, withOrders, withoutOrders } from './due-order.ts';
+import {
+  dueBy,
+  firstDueAtMs,
+  orderOf,
+  retryOrderOf,
+  withOrders,
+  withoutOrders,
+} from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { firestoreRecordStore, storedOf } from './records.ts';
 import { storeClock } from './store-clock.ts';
 import { unchangedSince } from './versions.ts';
 
 /**
- * Waiting messages in `ptk-retries`. Every query uses single-field indexes only, so it also works on a database whose indexes were not updated.
+ * Waiting messages in `ptk-retries`. Every query uses single-field indexes only, so it also works
+ * on a database whose indexes were not updated.
  * @param prefix prepended to the collection's name
  */
-export function firestoreRetryStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): RetryStore {
+export function firestoreRetryStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): RetryStore {
   const collection = db.collection(`${prefix}ptk-retries`);
   const records = firestoreRecordStore<RetryRecord>(db, clock, collection.path);
   const { nowMs, asked } = storeClock(clock);
@@ -21,12 +33,17 @@ export function firestoreRetryStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, 
       retryOrder: retryOrderOf(record, record.dueAtMs),
       ...(record.queue !== '' && { queueOrder: orderOf(record.queue, record.position) }),
     })),
-    remove: async (id, version) => (await unlessConflict(() => collection.doc(id).delete(unchangedSince(db, version)))) !== undefined,
+    remove: async (id, version) =>
+      (await unlessConflict(() => collection.doc(id).delete(unchangedSince(db, version)))) !==
+      undefined,
     async due(owner, limit) {
-      const { docs } = await asked(() => dueBy(collection, owner, nowMs()).limit(limit).select().get());
+      const { docs } = await asked(() =>
+        dueBy(collection, owner, nowMs()).limit(limit).select().get(),
+      );
       return docs.map(({ id }) => id);
     },
-    nextDueAtMs: async (owner) => firstDueAtMs(await asked(() => dueBy(collection, owner).limit(1).select('retryOrder').get())),
+    nextDueAtMs: async (owner) =>
+      firstDueAtMs(await asked(() => dueBy(collection, owner).limit(1).select('retryOrder').get())),
     watch: (owner, onNext, onError) =>
       dueBy(collection, owner)
         .limit(1)

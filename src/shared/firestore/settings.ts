@@ -2,8 +2,9 @@ import type { Settings } from '@google-cloud/firestore';
 import { keepalive } from '../google/grpc.ts';
 
 /**
- * Calls with a streamed response. When the stream breaks, the client's transport would repeat the whole call and deliver responses twice. The layer
- * above it handles this correctly: it resumes after the last response, or fails the transaction.
+ * Calls with a streamed response. When the stream breaks, the client's transport would repeat the
+ * whole call and deliver responses twice. The layer above it handles this correctly: it resumes
+ * after the last response, or fails the transaction.
  */
 const streamed = ['BatchGetDocuments', 'ExecutePipeline', 'RunAggregationQuery', 'RunQuery'];
 export const firestoreServiceName = 'google.firestore.v1.Firestore';
@@ -27,12 +28,23 @@ type InterfaceConfig = {
  * getFirestore().settings(firestoreSettings()); // of `firebase-admin`, before its first call
  */
 export function firestoreSettings(own: Settings = {}): Settings {
-  return { gaxServerStreamingRetries: true, ...keepalive, ...own, clientConfig: withoutStreamRetries(own.clientConfig) };
+  return {
+    gaxServerStreamingRetries: true,
+    ...keepalive,
+    ...own,
+    clientConfig: withoutStreamRetries(own.clientConfig),
+  };
 }
 
 export function withoutStreamRetries(own: ClientConfig = {}): ClientConfig {
   const { retry_codes, methods, ...others } = own.interfaces?.[firestoreServiceName] ?? {};
-  const once = Object.fromEntries(streamed.map((method) => [method, { ...methods?.[method], retry_codes_name: 'ptk_once' }]));
-  const config = { ...others, retry_codes: { ...retry_codes, ptk_once: [] }, methods: { ...methods, ...once } };
+  const once = Object.fromEntries(
+    streamed.map((method) => [method, { ...methods?.[method], retry_codes_name: 'ptk_once' }]),
+  );
+  const config = {
+    ...others,
+    retry_codes: { ...retry_codes, ptk_once: [] },
+    methods: { ...methods, ...once },
+  };
   return { ...own, interfaces: { ...own.interfaces, [firestoreServiceName]: config } };
 }

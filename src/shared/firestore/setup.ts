@@ -16,13 +16,23 @@ export const neededIndexes: readonly IndexDefinition[] = [
 ];
 
 /** Costs one read for each index. @throws STORE_UNAVAILABLE */
-export async function checkFirestoreSetup(db: Firestore, prefix: string, projectId: string): Promise<SetupFault[]> {
+export async function checkFirestoreSetup(
+  db: Firestore,
+  prefix: string,
+  projectId: string,
+): Promise<SetupFault[]> {
   const database = `'${db.databaseId}'`;
   const faultsOf = async ({ table, fields }: IndexDefinition): Promise<SetupFault[]> => {
     const index = { table: `${prefix}${table}`, fields };
     if (await hasIndex(db, index)) return [];
     const command = `gcloud ${createIndexArguments(database, index)} --project=${projectId}`;
-    return [{ what: `an index of ${index.table} is missing`, command, stopsRelay: table === 'ptk-outbox' }];
+    return [
+      {
+        what: `an index of ${index.table} is missing`,
+        command,
+        stopsRelay: table === 'ptk-outbox',
+      },
+    ];
   };
   try {
     return (await Promise.all(neededIndexes.map(faultsOf))).flat();

@@ -1,4 +1,9 @@
-import type { DocumentReference, DocumentSnapshot, Firestore, WriteBatch } from '@google-cloud/firestore';
+import type {
+  DocumentReference,
+  DocumentSnapshot,
+  Firestore,
+  WriteBatch,
+} from '@google-cloud/firestore';
 import type { Version } from '../core/ports.ts';
 import { type SharedResult, type SharingClock, shareCalls } from '../core/shared-calls.ts';
 import { codeOf, grpcCode, isUnwritable } from '../google/grpc.ts';
@@ -6,20 +11,30 @@ import { isConflict } from './errors.ts';
 import { commitTogether, type EncodedWrite, encodedWritesOf, writeEach } from './internals.ts';
 import { committed, isInstantKnown } from './versions.ts';
 
-/** Reads and writes outside transactions. Those that a process makes at the same moment share a call, and each has the result that it would have alone. */
+/**
+ * Reads and writes outside transactions. Those that a process makes at the same moment share a
+ * call, and each has the result that it would have alone.
+ */
 type SharedCalls = {
   /** One snapshot of the documents, in their order. */
   read(refs: readonly DocumentReference[]): Promise<readonly DocumentSnapshot[]>;
   /**
-   * Applies all writes of the batch or none. They may be sent twice, so a conflict may be with this very commit.
+   * Applies all writes of the batch or none. They may be sent twice, so a conflict may be with this
+   * very commit.
    * @returns the version of each write
    */
   commit(batch: WriteBatch): Promise<readonly Version[]>;
 };
 
-/** A request holds 500 writes and 10 MiB, and 4 MiB in Google's emulator (`docs/internals/facts.md` B.8). Smaller calls let client and server work side by side. */
+/**
+ * A request holds 500 writes and 10 MiB, and 4 MiB in Google's emulator (`docs/internals/facts.md`
+ * B.8). Smaller calls let client and server work side by side.
+ */
 const limits = { items: 100, bytes: 2 * 1024 * 1024 };
-/** A write waits for a transaction that has locked its document, and so does the response to its call. This is a fifth of the default store timeout. */
+/**
+ * A write waits for a transaction that has locked its document, and so does the response to its
+ * call. This is a fifth of the default store timeout.
+ */
 export const slowWriteMs = 2_000;
 
 type Commit = { readonly batch: WriteBatch; readonly writes: readonly EncodedWrite[] };
@@ -35,13 +50,17 @@ export function sharedCallsOf(db: Firestore, clock: SharingClock): SharedCalls {
 }
 
 function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
-  const isInvalid = (error: unknown) => codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
+  const isInvalid = (error: unknown) =>
+    codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
   const readAlone = (refs: readonly DocumentReference[]) => db.getAll(...refs);
   // Without a timer a locked document would hold up the others.
   if (!clock.after) return { read: readAlone, commit: (batch) => committed(batch, db) };
 
   const read = shareCalls({
-    ...{ clock, limits, isDueToOne: isInvalid, sendAlone: readAlone },
+    clock,
+    limits,
+    isDueToOne: isInvalid,
+    sendAlone: readAlone,
     sizeOf: (refs) => ({ items: refs.length, bytes: 0 }),
     async sendTogether(requests) {
       const snapshots = await db.getAll(...requests.flat());
@@ -50,9 +69,15 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   });
 
   const writing = {
-    ...{ clock, limits, resendAfterMs: slowWriteMs },
+    clock,
+    limits,
+    resendAfterMs: slowWriteMs,
     isDueToOne: (error: unknown) => isInvalid(error) || isConflict(error),
-    sizeOf: ({ writes }: Commit) => ({ items: writes.length, bytes: bytesOf(writes), ids: writes.map(({ path }) => path) }),
+    sizeOf: ({ writes }: Commit) => ({
+      items: writes.length,
+      bytes: bytesOf(writes),
+      ids: writes.map(({ path }) => path),
+    }),
     sendAlone: ({ batch }: Commit): Promise<readonly Version[]> => committed(batch, db),
   };
   const writesOf = (commits: readonly Commit[]) => commits.flatMap(({ writes }) => writes);
@@ -83,7 +108,10 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   };
 }
 
-/** After any error other than a conflict, the write is sent alone, so that the client retries it and reports the error as usual. */
+/**
+ * After any error other than a conflict, the write is sent alone, so that the client retries it and
+ * reports the error as usual.
+ */
 function resultOf(status: Version | Error): SharedResult<readonly Version[]> {
   if (typeof status === 'string') return { response: [status] };
   // Protection: a write that fails in a shared call is sent again.

@@ -19,14 +19,24 @@ import { firestoreServiceStore } from './services.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
-import { firestoreBatchTransactions, firestoreFifoTransactions, firestoreInbox, isHandlerTransaction } from './transactions.ts';
+import {
+  firestoreBatchTransactions,
+  firestoreFifoTransactions,
+  firestoreInbox,
+  isHandlerTransaction,
+} from './transactions.ts';
 import { runUserTransaction } from './user-transaction.ts';
 
 /**
- * The store on Firestore. It has no `migrate` and no `expire`: Terraform creates the indexes, and TTL policies delete expired documents.
+ * The store on Firestore. It has no `migrate` and no `expire`: Terraform creates the indexes, and
+ * TTL policies delete expired documents.
  * @param prefix prepended to every collection's name
  */
-export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): Store<Transaction> {
+export function firestoreStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): Store<Transaction> {
   const keys = `${prefix}ptk-dedup`;
   return {
     records: recordStoreFactory(db, clock, keys, { known: createKnownClaims() })(),
@@ -51,7 +61,8 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     lateness: firestoreLatenessStore(db, prefix),
     inspect: firestoreInspection(db, clock, prefix),
     probes: firestoreProbeStore(db, clock, prefix),
-    afterCommit: (transaction, work) => afterCommit(transaction, isHandlerTransaction(transaction) ? async () => void work() : work),
+    afterCommit: (transaction, work) =>
+      afterCommit(transaction, isHandlerTransaction(transaction) ? async () => void work() : work),
     transaction: (work, how) =>
       how?.isUsers
         ? runUserTransaction({ db, clock, collection: `${prefix}ptk-relays` }, work)

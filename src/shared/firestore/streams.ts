@@ -1,9 +1,22 @@
-import type { DocumentSnapshot, Firestore, Query, Timestamp, Transaction } from '@google-cloud/firestore';
+import type {
+  DocumentSnapshot,
+  Firestore,
+  Query,
+  Timestamp,
+  Transaction,
+} from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { type Counter, type CounterState, carriedBy, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
+import {
+  type Counter,
+  type CounterState,
+  carriedBy,
+  counterFault,
+  type Entry,
+  type Numbering,
+} from '../outbox/decide.ts';
 import {
   type DatedEntry,
   delayedIdOf,
@@ -29,22 +42,55 @@ import { committed, unchangedSince } from './versions.ts';
 const duePage = 100;
 /** A smaller clock difference has no effect on a relay. */
 const clockErrorMs = 1_000;
-/** The fields to read from a pending entry. Fields that the query implies are omitted, because each field has a cost. */
-const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'fingerprint', 'sender', 'nextAttemptAt', 'attempts'];
+/**
+ * The fields to read from a pending entry. Fields that the query implies are omitted, because each
+ * field has a cost.
+ */
+const pendingFields = [
+  'v',
+  'epoch',
+  'seq',
+  'key',
+  'topic',
+  'message',
+  'keepBody',
+  'fingerprint',
+  'sender',
+  'nextAttemptAt',
+  'attempts',
+];
 
-const historyFields = ['v', 'state', 'stream', 'epoch', 'seq', 'key', 'topic', 'messageId', 'dueAt', 'attributes', 'message.attributes'];
+const historyFields = [
+  'v',
+  'state',
+  'stream',
+  'epoch',
+  'seq',
+  'key',
+  'topic',
+  'messageId',
+  'dueAt',
+  'attributes',
+  'message.attributes',
+];
 
 /** With microseconds, which order the writes of one millisecond. */
-const preciseMs = ({ seconds, nanoseconds }: Timestamp): number => seconds * 1_000 + nanoseconds / 1e6;
+const preciseMs = ({ seconds, nanoseconds }: Timestamp): number =>
+  seconds * 1_000 + nanoseconds / 1e6;
 
 /**
- * Stores stream counters in the collection `ptk-streams` and outbox entries in `ptk-outbox`, both with the given prefix. The required composite indexes
- * and index exemptions are defined in `terraform/firestore.indexes.json`.
+ * Stores stream counters in the collection `ptk-streams` and outbox entries in `ptk-outbox`, both
+ * with the given prefix. The required composite indexes and index exemptions are defined in
+ * `terraform/firestore.indexes.json`.
  *
  * @example
  * const outbox = createOutbox({ streams: firestoreStreamStore(db, system.clock), system });
  */
-export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): StreamStore<Transaction> {
+export function firestoreStreamStore(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): StreamStore<Transaction> {
   withWorkarounds(db);
   const { nowMs: storeMs, aheadMs, asked } = storeClock(clock);
   const calls = sharedCallsOf(db, clock);
@@ -52,13 +98,19 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');
   const ofEpoch = (stream: string, epoch: number) =>
-    outbox.where('stream', '==', stream).where('state', 'in', ['pending', 'published', 'dead']).where('epoch', '==', epoch);
+    outbox
+      .where('stream', '==', stream)
+      .where('state', 'in', ['pending', 'published', 'dead'])
+      .where('epoch', '==', epoch);
   const counters = db.collection(`${prefix}ptk-streams`);
   const counterOf = (stream: string) => counters.doc(encodeName(stream, attribute.stream));
   const entryOf = (stream: string, key: string) => outbox.doc(entryIdOf({ stream, key }));
   const refsOf = (stream: string, group: readonly { readonly key: string }[]) =>
     [counterOf(stream), ...group.map(({ key }) => entryOf(stream, key))] as const;
-  const fieldsOfEntry = (entry: Omit<Entry, 'nextAttemptAtMs'>, keepMs: number | 'forever' = 'forever') => ({
+  const fieldsOfEntry = (
+    entry: Omit<Entry, 'nextAttemptAtMs'>,
+    keepMs: number | 'forever' = 'forever',
+  ) => ({
     ...fieldsOf(withAttributes(entry, storedAttributes), clock, keepMs),
     shard: shardOf(entry.stream || entry.key),
     keyHash: keyHashOf(entry.key),
@@ -75,7 +127,13 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     const entries = docs.flatMap((document): PendingEntry[] => {
       const stored = storedEntryOf(document);
       if (!stored) return [];
-      return [{ id: document.id, entry: { ...stored.record, state: 'pending', stream, messageId: null }, version: stored.version }];
+      return [
+        {
+          id: document.id,
+          entry: { ...stored.record, state: 'pending', stream, messageId: null },
+          version: stored.version,
+        },
+      ];
     });
     return { entries, last: docs.at(-1) };
   };
@@ -87,10 +145,17 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       const fields = fieldsOfPublished(entry, messageId, keepMs);
       // Use `set`, not `update`: if this entry is gone, the other entries must still be marked.
       if (version === undefined) batch.set(outbox.doc(id), fields);
-      // A second copy of the Firestore client would not know our `FieldValue.delete()`, so the field becomes null.
-      else batch.update(outbox.doc(id), { ...fields, nextAttemptAt: null }, unchangedSince(db, version));
+      // A second copy of the Firestore client would not know our `FieldValue.delete()`, so the
+      // field becomes null.
+      else
+        batch.update(
+          outbox.doc(id),
+          { ...fields, nextAttemptAt: null },
+          unchangedSince(db, version),
+        );
     }
-    if (marks.every(({ version }) => version === undefined)) await withStoreErrors(() => calls.commit(batch));
+    if (marks.every(({ version }) => version === undefined))
+      await withStoreErrors(() => calls.commit(batch));
     else if (!(await unlessConflict(() => committed(batch, db))) && marks.length > 1)
       await Promise.all(marks.map((mark) => markPublished([mark], keepMs)));
   };
@@ -98,20 +163,28 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   return {
     nowMs: storeMs,
 
-    look: async (stream, group) => lookOf(await asked(() => calls.read(refsOf(stream, group))), group),
+    look: async (stream, group) =>
+      lookOf(await asked(() => calls.read(refsOf(stream, group))), group),
 
     async append(stream, { counter, expected, entries, keepMs }) {
       const batch = db.batch();
-      const fields = { ...counter, ...(counter.carried && { carried: carriedFields(counter.carried) }) };
+      const fields = {
+        ...counter,
+        ...(counter.carried && { carried: carriedFields(counter.carried) }),
+      };
       // Protection: a counter assigns each sequence number once.
       if (expected === 'absent') batch.create(counterOf(stream), fields);
       else batch.update(counterOf(stream), fields, unchangedSince(db, expected));
-      const stored = (entry: Entry) => (keepMs === undefined ? fieldsOfEntry(entry) : fieldsOfPublished(entry, null, keepMs));
+      const stored = (entry: Entry) =>
+        keepMs === undefined ? fieldsOfEntry(entry) : fieldsOfPublished(entry, null, keepMs);
       for (const entry of entries) batch.create(entryOf(stream, entry.key), stored(entry));
-      // Without an entry, nothing would tell a publisher that a resent commit has conflicted with its own first copy.
+      // Without an entry, nothing would tell a publisher that a resent commit has conflicted with
+      // its own first copy.
       const isAlone = entries.length === 0 || contention.isLikely(stream);
       const sentAtMs = clock.nowMs();
-      const versions = await unlessConflict(async () => (isAlone ? committed(batch, db) : calls.commit(batch)));
+      const versions = await unlessConflict(async () =>
+        isAlone ? committed(batch, db) : calls.commit(batch),
+      );
       if (versions && clock.nowMs() - sentAtMs < slowWriteMs) contention.eased(stream);
       else contention.seen(stream);
       return versions && { counter, version: versions[0] ?? '' };
@@ -126,8 +199,13 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       const counter = attempt.written<Counter>(counterOf(stream));
       if (!counter) return { state, entries };
       return {
-        state: 'counter' in state ? { ...state, counter: { ...state.counter, ...counter } } : { counter, version: '' },
-        entries: group.map(({ key }, at) => attempt.written<Entry>(entryOf(stream, key)) ?? entries[at]),
+        state:
+          'counter' in state
+            ? { ...state, counter: { ...state.counter, ...counter } }
+            : { counter, version: '' },
+        entries: group.map(
+          ({ key }, at) => attempt.written<Entry>(entryOf(stream, key)) ?? entries[at],
+        ),
       };
     },
 
@@ -148,14 +226,21 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     },
 
     setWithin(transaction, id, entry) {
-      // `create` would need a read, or fail the user's transaction if a key is reused after it has expired.
-      firestoreAttemptOf(transaction).write({ kind: 'set', ref: outbox.doc(id), fields: fieldsOfNew(entry) });
+      // `create` would need a read, or fail the user's transaction if a key is reused after it has
+      // expired.
+      firestoreAttemptOf(transaction).write({
+        kind: 'set',
+        ref: outbox.doc(id),
+        fields: fieldsOfNew(entry),
+      });
     },
 
     markPublished,
 
     async find(stream, epoch, seq) {
-      const { docs } = await asked(() => ofEpoch(stream, epoch).where('seq', '==', seq).limit(1).get());
+      const { docs } = await asked(() =>
+        ofEpoch(stream, epoch).where('seq', '==', seq).limit(1).get(),
+      );
       const entry = docs[0] && storedEntryOf(docs[0])?.record;
       if (entry) refuseUnreadable(entry, `the entry for sequence number ${seq}`);
       if (entry && !mayBeCarried(entry)) return entry;
@@ -164,17 +249,28 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     },
 
     async history({ stream, epoch, from, to }, limit) {
-      // The counter first: a relay that takes its group makes the entries pending in the same commit.
+      // The counter first: a relay that takes its group makes the entries pending in the same
+      // commit.
       const carried = carriedIn(await asked(() => counterOf(stream).get()));
-      const inRange = ofEpoch(stream, epoch).where('seq', '>=', from).where('seq', '<=', to).orderBy('seq');
+      const inRange = ofEpoch(stream, epoch)
+        .where('seq', '>=', from)
+        .where('seq', '<=', to)
+        .orderBy('seq');
       const page = inRange.select(...historyFields).limit(limit);
       const { docs } = await asked(() => page.get());
       return docs.flatMap((document): DatedEntry[] => {
         const stored = storedEntryOf(document)?.record;
         if (!stored) return [];
         refuseUnreadable(stored, `the entry for sequence number ${stored.seq}`);
-        const entry = carried.find((one) => one.epoch === epoch && one.seq === stored.seq) ?? stored;
-        return [{ entry, createdAtMs: preciseMs(document.createTime), writtenAtMs: preciseMs(document.updateTime) }];
+        const entry =
+          carried.find((one) => one.epoch === epoch && one.seq === stored.seq) ?? stored;
+        return [
+          {
+            entry,
+            createdAtMs: preciseMs(document.createTime),
+            writtenAtMs: preciseMs(document.updateTime),
+          },
+        ];
       });
     },
 
@@ -185,7 +281,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       const behindMs = storeMs() - nowMs;
       for (let last: DocumentSnapshot | undefined; ; ) {
         const [atMs, aheadBeforeMs] = [storeMs() - behindMs, aheadMs()];
-        const due = counters.where(carriedDueAt, '<=', new Date(atMs)).orderBy(carriedDueAt).select(carriedDueAt).limit(duePage);
+        const due = counters
+          .where(carriedDueAt, '<=', new Date(atMs))
+          .orderBy(carriedDueAt)
+          .select(carriedDueAt)
+          .limit(duePage);
         const { docs } = await asked(() => (last ? due.startAfter(last) : due).get());
         yield* docs.map(({ id }) => decodeURIComponent(id));
         last = docs.at(-1) ?? last;
@@ -195,23 +295,28 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
 
     watchCounters: watchingField(counters, carriedDueAt),
 
-    // In a transaction: a write on the counter's version might lose against a busy publisher each time.
+    // In a transaction: a write on the counter's version might lose against a busy publisher each
+    // time.
     unload: (stream, nowMs) =>
       withStoreErrors(() =>
         db.runTransaction(async (transaction) => {
           const snapshot = await transaction.get(counterOf(stream));
           const carried = carriedBy(stateOf(snapshot));
           if (!carried || carried.dueAtMs > nowMs) return;
-          for (const entry of carried.entries) transaction.set(entryOf(stream, entry.key), fieldsOfEntry(entry));
+          for (const entry of carried.entries)
+            transaction.set(entryOf(stream, entry.key), fieldsOfEntry(entry));
           transaction.update(counterOf(stream), { rev: snapshot.get('rev') + 1, carried: null });
         }),
       ),
 
     async *dueStreams(nowMs, after) {
-      // If ordered by time alone, all entries of a stuck stream would be read before the next stream is found.
+      // If ordered by time alone, all entries of a stuck stream would be read before the next
+      // stream is found.
       const inOrder = pendingOnes.orderBy('stream').orderBy('nextAttemptAt');
-      // Select all ordering fields: without them the client cannot resume a broken query, and crashes the process.
-      const dueAt = (atMs: number) => inOrder.where('nextAttemptAt', '<=', new Date(atMs)).select('stream', 'nextAttemptAt');
+      // Select all ordering fields: without them the client cannot resume a broken query, and
+      // crashes the process.
+      const dueAt = (atMs: number) =>
+        inOrder.where('nextAttemptAt', '<=', new Date(atMs)).select('stream', 'nextAttemptAt');
       const behindMs = storeMs() - nowMs;
       for (let last = after; ; ) {
         const [atMs, aheadBeforeMs] = [storeMs() - behindMs, aheadMs()];
@@ -223,31 +328,42 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
         const streams = docs.map((document) => String(document.get('stream')));
         yield* new Set(streams);
         last = streams.at(-1) ?? last;
-        // If the response showed that the local clock is behind, query again with the corrected time.
+        // If the response showed that the local clock is behind, query again with the corrected
+        // time.
         if (streams.length < duePage && aheadMs() - aheadBeforeMs < clockErrorMs) return;
       }
     },
 
     async pending(stream, limit) {
-      const inOrder = pendingOnes.where('stream', '==', stream).orderBy('epoch').orderBy('seq').limit(limit);
+      const inOrder = pendingOnes
+        .where('stream', '==', stream)
+        .orderBy('epoch')
+        .orderBy('seq')
+        .limit(limit);
       const { entries } = await found(stream, inOrder.select(...pendingFields));
       return untilUnreadable(entries);
     },
 
     async dueUnordered(nowMs, limit, accepts = () => true) {
-      const due = pendingOnes.where('stream', '==', '').where('nextAttemptAt', '<=', new Date(nowMs)).orderBy('nextAttemptAt');
+      const due = pendingOnes
+        .where('stream', '==', '')
+        .where('nextAttemptAt', '<=', new Date(nowMs))
+        .orderBy('nextAttemptAt');
       const page = due.limit(limit).select(...pendingFields);
       const readable: PendingEntry[] = [];
       let later: PendingEntry | undefined;
       for (let query = page; readable.length < limit; ) {
         const { entries, last } = await found('', query);
-        readable.push(...entries.filter((pending) => isReadable(pending.entry) && accepts(pending)));
+        readable.push(
+          ...entries.filter((pending) => isReadable(pending.entry) && accepts(pending)),
+        );
         later ??= entries.find((pending) => !isReadable(pending.entry) && accepts(pending));
         if (entries.length < limit || !last) break;
         query = page.startAfter(last);
       }
       // Throw only when nothing else is due.
-      if (later && readable.length === 0) refuseUnreadable(later.entry, 'an entry without a stream');
+      if (later && readable.length === 0)
+        refuseUnreadable(later.entry, 'an entry without a stream');
       return readable.slice(0, limit);
     },
 
@@ -256,7 +372,9 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       return documents.flatMap((document): PendingEntry[] => {
         const stored = storedEntryOf(document);
         const isPending = stored?.record.state === 'pending' && isReadable(stored.record);
-        return isPending ? [{ id: document.id, entry: stored.record, version: stored.version }] : [];
+        return isPending
+          ? [{ id: document.id, entry: stored.record, version: stored.version }]
+          : [];
       });
     },
 
@@ -264,7 +382,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       const batch = db.batch();
       const claimed = entries.map(({ id, entry, version }) => {
         const attempts = entry.attempts + 1;
-        batch.update(outbox.doc(id), { attempts, nextAttemptAt: new Date(nextAttemptAtMs) }, unchangedSince(db, version));
+        batch.update(
+          outbox.doc(id),
+          { attempts, nextAttemptAt: new Date(nextAttemptAtMs) },
+          unchangedSince(db, version),
+        );
         return { id, entry: { ...entry, attempts, nextAttemptAtMs } };
       });
       const versions = await unlessConflict(() => committed(batch, db));
@@ -273,7 +395,8 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
 
     async note({ id, version }, change) {
       // A dead entry is no longer due: queries for due entries do not match null.
-      const fields = 'state' in change ? { ...change, nextAttemptAt: null } : fieldsOf(change, clock, 'forever');
+      const fields =
+        'state' in change ? { ...change, nextAttemptAt: null } : fieldsOf(change, clock, 'forever');
       await unlessConflict(() => outbox.doc(id).update(fields, unchangedSince(db, version)));
     },
 
@@ -285,7 +408,9 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
 const withAttributes = <E extends Partial<Entry>>(entry: E, change: typeof attributesOf): E => ({
   ...entry,
   ...(entry.attributes && { attributes: change(entry.attributes) }),
-  ...(entry.message?.attributes && { message: { ...entry.message, attributes: change(entry.message.attributes) } }),
+  ...(entry.message?.attributes && {
+    message: { ...entry.message, attributes: change(entry.message.attributes) },
+  }),
 });
 
 function storedEntryOf(snapshot: DocumentSnapshot): Stored<Entry> | undefined {
@@ -301,14 +426,31 @@ function stateOf(snapshot: DocumentSnapshot | undefined): CounterState {
   if (fault === undefined) {
     const entries = carriedIn(snapshot);
     const carried = entries[0] && { dueAtMs: entries[0].nextAttemptAtMs, entries };
-    return { counter: { ...stored.record, ...('carried' in stored.record && { carried: carried ?? null }) }, version: stored.version };
+    return {
+      counter: {
+        ...stored.record,
+        ...('carried' in stored.record && { carried: carried ?? null }),
+      },
+      version: stored.version,
+    };
   }
-  throw new ToolkitError('RECORD_UNREADABLE', `the document ${snapshot.ref.path} is not a valid stream counter: ${fault}`);
+  throw new ToolkitError(
+    'RECORD_UNREADABLE',
+    `the document ${snapshot.ref.path} is not a valid stream counter: ${fault}`,
+  );
 }
 
 /** An entry that the counter carries is pending, whatever its own document says. */
-function lookOf([counter, ...entries]: readonly DocumentSnapshot[], group: readonly Pick<Entry, 'key'>[]) {
+function lookOf(
+  [counter, ...entries]: readonly DocumentSnapshot[],
+  group: readonly Pick<Entry, 'key'>[],
+) {
   const state = stateOf(counter);
   const carried = new Map(carriedBy(state)?.entries.map((entry) => [entry.key, entry]));
-  return { state, entries: entries.map((snapshot, at) => carried.get(group[at]?.key ?? '') ?? storedEntryOf(snapshot)?.record) };
+  return {
+    state,
+    entries: entries.map(
+      (snapshot, at) => carried.get(group[at]?.key ?? '') ?? storedEntryOf(snapshot)?.record,
+    ),
+  };
 }

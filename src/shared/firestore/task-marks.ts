@@ -14,8 +14,15 @@ import { fieldsOf, recordOf } from './records.ts';
 import { storeClock } from './store-clock.ts';
 import { unchangedSince, versionSeen } from './versions.ts';
 
-/** The ledger `ptk-delays` inside transactions, with its marks in `ptk-untasked`. @param prefix prepended to both collection names */
-export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayTransactions<Transaction> {
+/**
+ * The ledger `ptk-delays` inside transactions, with its marks in `ptk-untasked`.
+ * @param prefix prepended to both collection names
+ */
+export function firestoreDelayTransactions(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): DelayTransactions<Transaction> {
   withWorkarounds(db);
   const entryOf = (key: string) => db.collection(`${prefix}ptk-delays`).doc(key);
   const marks = db.collection(`${prefix}ptk-untasked`);
@@ -30,16 +37,29 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
         const nowMs = snapshot.readTime.toMillis();
         const record = attempt.written<DelayRecord>(entryOf(keys[at] ?? ''));
         if (!record) return { nowMs, stored: recordOf<DelayRecord>(snapshot) };
-        return { nowMs, stored: { record, version: '', writtenAtMs: nowMs, nowMs }, isUncommitted: true };
+        return {
+          nowMs,
+          stored: { record, version: '', writtenAtMs: nowMs, nowMs },
+          isUncommitted: true,
+        };
       });
     },
     setWithin(transaction, record, markId, dueAtMs, release) {
       const named = release && { release: releaseIn(release) };
       const key = ledgerKeyOf(record.id);
       const { write } = firestoreAttemptOf(transaction);
-      write({ kind: 'set', ref: entryOf(key), fields: fieldsOf(withKeyHash(record), clock, entryRetentionMs(record)), value: record });
+      write({
+        kind: 'set',
+        ref: entryOf(key),
+        fields: fieldsOf(withKeyHash(record), clock, entryRetentionMs(record)),
+        value: record,
+      });
       // Protection: a transaction stores a mark for each task to be created.
-      write({ kind: 'create', ref: marks.doc(markId), fields: { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named } });
+      write({
+        kind: 'create',
+        ref: marks.doc(markId),
+        fields: { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named },
+      });
     },
     async marks(nowMs, limit) {
       const { docs } = await asked(() => earliest(marks, nowMs, limit));
@@ -59,7 +79,9 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
     async claim(mark, dueAtMs) {
       const unchanged = unchangedSince(db, versions.get(mark) ?? '');
       const change = { dueAt: new Date(dueAtMs), attempts: mark.attempts + 1 };
-      return (await unlessConflict(() => marks.doc(mark.id).update(change, unchanged))) !== undefined;
+      return (
+        (await unlessConflict(() => marks.doc(mark.id).update(change, unchanged))) !== undefined
+      );
     },
     unmark: (id) => withStoreErrors(async () => void (await marks.doc(id).delete())),
     watch: watchingField(marks, 'dueAt'),
@@ -68,4 +90,6 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
 
 /** A release target with exactly the fields that are stored: Firestore rejects `undefined`. */
 const releaseIn = (target: ReleaseTarget): ReleaseTarget =>
-  'url' in target ? { url: target.url ?? '', account: target.account ?? '' } : { service: target.service ?? '' };
+  'url' in target
+    ? { url: target.url ?? '', account: target.account ?? '' }
+    : { service: target.service ?? '' };

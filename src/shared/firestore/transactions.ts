@@ -13,10 +13,16 @@ import { readAfterWrites, withWorkarounds } from './internals.ts';
 import { fieldsOf, firestoreRecordStore, recordOf, storedOf } from './records.ts';
 import { unchangedSince } from './versions.ts';
 
-/** Thrown to roll a transaction back. It must be an Error: the client records it on its span, and the OpenTelemetry SDK throws on a symbol. */
+/**
+ * Thrown to roll a transaction back. It must be an Error: the client records it on its span, and
+ * the OpenTelemetry SDK throws on a symbol.
+ */
 const nothing = new Error('rolled back: nothing to commit');
 
-/** Makes one attempt of a handler's transaction. @param fail throws the error to report for anything but contention */
+/**
+ * Makes one attempt of a handler's transaction.
+ * @param fail throws the error to report for anything but contention
+ */
 async function transactOnce(
   db: Firestore,
   work: (transaction: Transaction, reads: Reads) => Promise<void>,
@@ -32,13 +38,22 @@ async function transactOnce(
   }
 }
 
-/** Like a conflict, a rejected write or a transaction that was too large or too slow is a failure of the handler. */
+/**
+ * Like a conflict, a rejected write or a transaction that was too large or too slow is a failure of
+ * the handler.
+ */
 function failCommit(error: unknown, isWorking: boolean): never {
-  throw isWorking || isConflict(error) || codeOf(error) === grpcCode.invalidArgument ? error : storeError(error);
+  throw isWorking || isConflict(error) || codeOf(error) === grpcCode.invalidArgument
+    ? error
+    : storeError(error);
 }
 
 /** Runs a handler and waits for its pending calls. Rolls back if it returns nothing to write. */
-async function runHandler<Writes>(client: Transaction, reads: Reads, work: (transaction: Transaction) => Promise<Writes | undefined>) {
+async function runHandler<Writes>(
+  client: Transaction,
+  reads: Reads,
+  work: (transaction: Transaction) => Promise<Writes | undefined>,
+) {
   const attempt = attemptIn(client, reads);
   let writes: Writes | undefined;
   try {
@@ -58,7 +73,11 @@ async function runHandler<Writes>(client: Transaction, reads: Reads, work: (tran
  * @example
  * const inbox = createInbox({ store: firestoreInbox(db, system.clock, 'ptk-dedup'), consumer: 'billing', system, log });
  */
-export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, collection: string): InboxStore<Transaction> {
+export function firestoreInbox(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  collection: string,
+): InboxStore<Transaction> {
   const { get, put } = firestoreRecordStore<DedupRecord>(db, clock, collection);
   return {
     get,
@@ -70,7 +89,9 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
       const once = async (transaction: Transaction, reads: Reads) => {
         const snapshot = await transaction.get(ref);
         isHandling = true;
-        const { writes: record, published } = await runHandler(transaction, reads, (watched) => work(recordOf(snapshot), watched));
+        const { writes: record, published } = await runHandler(transaction, reads, (watched) =>
+          work(recordOf(snapshot), watched),
+        );
         isHandling = false;
         hasPublished = published.length > 0;
         for (const one of published) writeTo(transaction, one);
@@ -78,7 +99,12 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
         transaction.set(ref, fieldsOf(record, clock, keepMs));
       };
       return transactOnce(db, once, (error) => {
-        if (isConflict(error) || isHandling || (codeOf(error) === grpcCode.invalidArgument && !refusedWriteError(error))) throw error;
+        if (
+          isConflict(error) ||
+          isHandling ||
+          (codeOf(error) === grpcCode.invalidArgument && !refusedWriteError(error))
+        )
+          throw error;
         // Firestore does not say which write it rejected, and it may be what the handler published.
         if (hasPublished) failOwnWrite(writeError(error));
         throw writeError(error);
@@ -87,13 +113,24 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
   };
 }
 
-/** Firestore ends an idle transaction, but begins one only with its first read. A handler has the same limit whether or not anything is read. */
+/**
+ * Firestore ends an idle transaction, but begins one only with its first read. A handler has the
+ * same limit whether or not anything is read.
+ */
 const idleLimitMs = 60_000;
 
-/** One transaction for a handler call, with the dedup records of its messages and the cursors of their streams. */
-export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): BatchTransactions<Transaction> {
+/**
+ * One transaction for a handler call, with the dedup records of its messages and the cursors of
+ * their streams.
+ */
+export function firestoreBatchTransactions(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): BatchTransactions<Transaction> {
   withWorkarounds(db);
-  const documentIn = (collection: string, id: string) => db.collection(`${prefix}${collection}`).doc(id);
+  const documentIn = (collection: string, id: string) =>
+    db.collection(`${prefix}${collection}`).doc(id);
   return {
     allowsRenewals: true,
     async transact(documentIds, work) {
@@ -101,21 +138,35 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
       const once = async (transaction: Transaction, reads: Reads) => {
         const sinceMs = clock.nowMs();
         const ids = [...new Set(documentIds)];
-        const found = ids.length > 0 ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id))) : [];
-        const markers = new Map(found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]));
+        const found =
+          ids.length > 0
+            ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id)))
+            : [];
+        const markers = new Map(
+          found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]),
+        );
         isWorking = true;
         const inOrder = documentIds.map((id) => markers.get(id));
-        const { writes, published } = await runHandler(transaction, reads, (watched) => work(inOrder, watched));
+        const { writes, published } = await runHandler(transaction, reads, (watched) =>
+          work(inOrder, watched),
+        );
         if (!reads.hasAny && clock.nowMs() - sinceMs > idleLimitMs)
           throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
         for (const one of published) writeTo(transaction, one);
         for (const { documentId, record, keepMs, expected } of writes.records) {
-          const [ref, fields] = [documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs)];
+          const [ref, fields] = [
+            documentIn('ptk-dedup', documentId),
+            fieldsOf(record, clock, keepMs),
+          ];
           if (expected === undefined) transaction.set(ref, fields);
           else transaction.update(ref, fields, unchangedSince(db, expected));
         }
         for (const { key, cursor, expected, unpark } of writes.cursors) {
-          transaction.update(documentIn('ptk-cursors', key), fieldsOf(cursor, clock, 'forever'), unchangedSince(db, expected));
+          transaction.update(
+            documentIn('ptk-cursors', key),
+            fieldsOf(cursor, clock, 'forever'),
+            unchangedSince(db, expected),
+          );
           for (const place of unpark) transaction.delete(documentIn('ptk-parked', parkedId(place)));
         }
         isWorking = false;
@@ -128,14 +179,19 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
 type Write = { readonly name: PropertyKey; readonly args: readonly unknown[] };
 
 /**
- * Runs the handlers of several messages in one transaction, using `ptk-cursors`, `ptk-parked` and `ptk-dedup`, each with the prefix. Firestore allows no
- * read after a write, so each handler's writes are buffered until the last handler has finished.
+ * Runs the handlers of several messages in one transaction, using `ptk-cursors`, `ptk-parked` and
+ * `ptk-dedup`, each with the prefix. Firestore allows no read after a write, so each handler's
+ * writes are buffered until the last handler has finished.
  *
  * @example
  * const transactions = firestoreFifoTransactions(db, system.clock);
  * const inboxFifo = createInboxFifo({ store, transactions, inbox, deadLetters, consumer: 'billing', system, log });
  */
-export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoTransactions<Transaction> {
+export function firestoreFifoTransactions(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+): FifoTransactions<Transaction> {
   withWorkarounds(db);
   const park = db.collection(`${prefix}ptk-parked`);
   return {
@@ -147,15 +203,23 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         const markers = new Map<string, DocumentSnapshot>();
         isWorking = true;
         const attempt = attemptIn(transaction, reads);
-        const write = await work({ begin: () => step(transaction, attempt, kept, reads, markers) }).finally(attempt.end);
+        const write = await work({
+          begin: () => step(transaction, attempt, kept, reads, markers),
+        }).finally(attempt.end);
         // A handler may have caught the error of an aborted read, and continued without its data.
         if (reads.areLost) throw nothing;
-        for (const { name, args } of kept) (Reflect.get(transaction, name) as Method).apply(transaction, [...args]);
+        for (const { name, args } of kept)
+          (Reflect.get(transaction, name) as Method).apply(transaction, [...args]);
         for (const one of attempt.end()) writeTo(transaction, one);
         const parked = write.park && parkedFields(write.park, clock);
         isWorking = false;
-        // A precondition instead of a read: after a crash, a read would keep the cursor locked until Firestore ends the transaction a minute later.
-        transaction.update(cursorRef, fieldsOf(write.cursor, clock, 'forever'), unchangedSince(db, write.expected));
+        // A precondition instead of a read: after a crash, a read would keep the cursor locked
+        // until Firestore ends the transaction a minute later.
+        transaction.update(
+          cursorRef,
+          fieldsOf(write.cursor, clock, 'forever'),
+          unchangedSince(db, write.expected),
+        );
         for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
         if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
       };
@@ -166,7 +230,8 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
 
   /**
    * @param shared what earlier steps have published, which this step's own publishing sees
-   * @param kept the other buffered writes of earlier steps. This step cannot see them, so it is stale if it reads what they change.
+   * @param kept the other buffered writes of earlier steps. This step cannot see them, so it is
+   * stale if it reads what they change.
    */
   function step(
     client: Transaction,
@@ -195,11 +260,19 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         const ref = markerRef(documentId);
         stale ||= mayFind(ref, kept);
         if (!markers.has(documentId))
-          for (const one of await trackedRead(client.getAll(ref, ...(following?.() ?? []).map(markerRef)), reads)) markers.set(one.id, one);
+          for (const one of await trackedRead(
+            client.getAll(ref, ...(following?.() ?? []).map(markerRef)),
+            reads,
+          ))
+            markers.set(one.id, one);
         const snapshot = markers.get(documentId);
         return snapshot && storedOf<DedupRecord>(snapshot);
       },
-      mark: (documentId, record, keepMs) => void own.push({ name: 'set', args: [markerRef(documentId), fieldsOf(record, clock, keepMs)] }),
+      mark: (documentId, record, keepMs) =>
+        void own.push({
+          name: 'set',
+          args: [markerRef(documentId), fieldsOf(record, clock, keepMs)],
+        }),
       // Protection: a message that reads an uncommitted write gets its own transaction.
       isStale: () => stale || reads.areLost,
       keep: () => (attempt.calls.isIdle() ? keep() : attempt.calls.finish().then(keep)),
@@ -208,9 +281,17 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
   }
 }
 
-/** Whether an argument of a read may match a buffered write. A query may match any document; read options match none. */
+/**
+ * Whether an argument of a read may match a buffered write. A query may match any document; read
+ * options match none.
+ */
 function mayFind(asked: unknown, written: readonly Write[]): boolean {
-  if (typeof asked !== 'object' || asked === null || !('path' in asked || 'where' in asked || 'query' in asked)) return false;
+  if (
+    typeof asked !== 'object' ||
+    asked === null ||
+    !('path' in asked || 'where' in asked || 'query' in asked)
+  )
+    return false;
   const path = 'where' in asked ? undefined : pathOf(asked);
   return written.some(({ args }) => path === undefined || path === pathOf(args[0]));
 }
@@ -224,9 +305,15 @@ function pathOf(target: unknown): string | undefined {
 const readNames: readonly PropertyKey[] = ['get', 'getAll', 'execute'];
 const writeNames: readonly PropertyKey[] = ['create', 'set', 'update', 'delete'];
 
-/** Whether a read of the transaction was aborted, by contention or by Firestore. The handler may have caught that error. */
+/**
+ * Whether a read of the transaction was aborted, by contention or by Firestore. The handler may
+ * have caught that error.
+ */
 type Reads = { areLost: boolean; hasAny?: boolean };
-/** With RESOURCE_EXHAUSTED, INTERNAL and UNAVAILABLE. These codes say nothing about the stored data, and a retry may succeed. */
+/**
+ * With RESOURCE_EXHAUSTED, INTERNAL and UNAVAILABLE. These codes say nothing about the stored data,
+ * and a retry may succeed.
+ */
 const lostCodes: readonly unknown[] = [grpcCode.aborted, 8, 13, 14];
 
 function trackedRead<T>(read: Promise<T>, reads: Reads): Promise<T> {
@@ -238,20 +325,26 @@ function trackedRead<T>(read: Promise<T>, reads: Reads): Promise<T> {
 }
 
 const handlersKey = Symbol('a transaction that the toolkit runs for a handler');
-export const isHandlerTransaction = (transaction: Transaction): boolean => Reflect.get(transaction, handlersKey) === true;
+export const isHandlerTransaction = (transaction: Transaction): boolean =>
+  Reflect.get(transaction, handlersKey) === true;
 
 const attemptIn = (client: Transaction, reads: Reads) =>
   createAttempt({ read: (refs) => trackedRead(readAfterWrites(client, refs), reads) });
 
 /**
- * Wraps a transaction so that a read after a write throws an error that names both documents; the client's own error names neither.
- * @param instead is notified of each read before it is sent, and receives each write instead of the client
+ * Wraps a transaction so that a read after a write throws an error that names both documents; the
+ * client's own error names neither.
+ * @param instead is notified of each read before it is sent, and receives each write instead of the
+ * client
  */
 function watchedTransaction(
   client: Transaction,
   reads: Reads,
   attempt: FirestoreAttempt,
-  instead?: { read(args: readonly unknown[]): void; write(name: PropertyKey, args: readonly unknown[]): void },
+  instead?: {
+    read(args: readonly unknown[]): void;
+    write(name: PropertyKey, args: readonly unknown[]): void;
+  },
 ): Transaction {
   let written: string | undefined;
   const watched =
@@ -260,7 +353,9 @@ function watchedTransaction(
       const what = pathOf(args[0]) ?? 'a query';
       if (readNames.includes(name)) {
         if (written !== undefined)
-          throw new Error(`${what} is read after ${written} was written: in a transaction all reads come before all writes`);
+          throw new Error(
+            `${what} is read after ${written} was written: in a transaction all reads come before all writes`,
+          );
         instead?.read(args);
         return trackedRead(Promise.resolve(method.apply(client, args)), reads);
       }

@@ -5,7 +5,9 @@ import { codeOf, grpcCode } from '../google/grpc.ts';
 import { refusedWriteError } from './errors.ts';
 import { fieldsOf, firestoreRecordStore } from './records.ts';
 
-/** Names the attempt that committed, from 1; 0 if none did or ever will (**wire**, protocol 3.11). */
+/**
+ * Names the attempt that committed, from 1; 0 if none did or ever will (**wire**, protocol 3.11).
+ */
 type Receipt = Revised & { readonly v: 1; readonly attempt: number };
 
 const receiptOf = (attempt: number): Receipt => ({ v: 1, rev: 1, runId: '', attempt });
@@ -15,15 +17,23 @@ const keepMs = 86_400_000;
 
 /** Whether the commit was never sent, or no copy of it can have been applied. */
 const isDefinite = (error: unknown): boolean =>
-  typeof codeOf(error) !== 'number' || codeOf(error) === grpcCode.permissionDenied || refusedWriteError(error) !== undefined;
+  typeof codeOf(error) !== 'number' ||
+  codeOf(error) === grpcCode.permissionDenied ||
+  refusedWriteError(error) !== undefined;
 
 /**
- * Runs a user's transaction so that it commits at most once. After a lost response, Google's client sends the commit again or runs the function
- * again. Every attempt therefore creates the same receipt document, which only one commit can do.
- * @throws the error of `work` or of the client if nothing was committed; STORE_UNAVAILABLE with `committed: 'unknown'`
+ * Runs a user's transaction so that it commits at most once. After a lost response, Google's client
+ * sends the commit again or runs the function again. Every attempt therefore creates the same
+ * receipt document, which only one commit can do.
+ * @throws the error of `work` or of the client if nothing was committed; STORE_UNAVAILABLE with
+ * `committed: 'unknown'`
  */
 export async function runUserTransaction<T>(
-  { db, clock, collection }: { readonly db: Firestore; readonly clock: Pick<Clock, 'nowMs'>; readonly collection: string },
+  {
+    db,
+    clock,
+    collection,
+  }: { readonly db: Firestore; readonly clock: Pick<Clock, 'nowMs'>; readonly collection: string },
   work: (transaction: Transaction) => Promise<T>,
 ): Promise<T> {
   const ref = db.collection(collection).doc();

@@ -2,14 +2,18 @@ import type { Firestore, Timestamp, WriteBatch } from '@google-cloud/firestore';
 import type { Version } from '../core/ports.ts';
 import { commitOnce, sampleTimestampOf } from './internals.ts';
 
-export const versionOf = (updateTime: Timestamp): Version => `${updateTime.seconds}.${updateTime.nanoseconds}`;
+export const versionOf = (updateTime: Timestamp): Version =>
+  `${updateTime.seconds}.${updateTime.nanoseconds}`;
 
 export function instantIn(version: Version, Instant: typeof Timestamp): Timestamp {
   const [seconds = '0', nanoseconds = '0'] = version.split('.');
   return new Instant(Number(seconds), Number(nanoseconds));
 }
 
-/** Each client's own `Timestamp` class, which its preconditions need. It is taken from a timestamp that the client returns. */
+/**
+ * Each client's own `Timestamp` class, which its preconditions need. It is taken from a timestamp
+ * that the client returns.
+ */
 const instants = new WeakMap<Firestore, typeof Timestamp>();
 
 /** The version of a write, which `unchangedSince` can take from now on. */
@@ -20,7 +24,10 @@ export function versionSeen(db: Firestore, updateTime: Timestamp): Version {
 
 /** The precondition of a write. */
 export const unchangedSince = (db: Firestore, version: Version) => ({
-  lastUpdateTime: instantIn(version, (isInstantKnown(db) && instants.get(db)) || Reflect.get(db.constructor, 'Timestamp')),
+  lastUpdateTime: instantIn(
+    version,
+    (isInstantKnown(db) && instants.get(db)) || Reflect.get(db.constructor, 'Timestamp'),
+  ),
 });
 
 /**
@@ -29,7 +36,12 @@ export const unchangedSince = (db: Firestore, version: Version) => ({
  */
 export async function committed(batch: WriteBatch, db?: Firestore): Promise<Version[]> {
   const versions = !db || isInstantKnown(db) ? await commitOnce(batch) : undefined;
-  return versions ?? (await batch.commit()).map(({ writeTime }) => (db ? versionSeen(db, writeTime) : versionOf(writeTime)));
+  return (
+    versions ??
+    (await batch.commit()).map(({ writeTime }) =>
+      db ? versionSeen(db, writeTime) : versionOf(writeTime),
+    )
+  );
 }
 
 /** Whether `unchangedSince` can take a version that was not read from a `Timestamp`. */

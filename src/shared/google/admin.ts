@@ -4,33 +4,51 @@ import { defaultCredentials, type RestCall, restAt } from './rest.ts';
 export type FieldSetting = {
   readonly collection: string;
   readonly field: string;
-  /** False for a policy in the state NEEDS_REPAIR, which Firestore could not apply to the existing documents. */
+  /**
+   * False for a policy in the state NEEDS_REPAIR, which Firestore could not apply to the existing
+   * documents.
+   */
   readonly hasTtl: boolean;
   /** The orders of its single-field indexes; `undefined` if it inherits them. */
   readonly orders: readonly string[] | undefined;
 };
 
-export type Binding = { readonly role?: string | null; readonly members?: readonly string[] | null };
+export type Binding = {
+  readonly role?: string | null;
+  readonly members?: readonly string[] | null;
+};
 
 export type TaskState = {
   readonly dispatchCount?: number;
   /** An attempt that is under way has no `responseStatus`. */
-  readonly lastAttempt?: { readonly responseStatus?: { readonly code?: number; readonly message?: string } };
+  readonly lastAttempt?: {
+    readonly responseStatus?: { readonly code?: number; readonly message?: string };
+  };
 };
 
 type CloudAdminParts = {
   readonly projectId: string;
   readonly database: string;
-  readonly emulators: { readonly pubsub?: string; readonly firestore?: string; readonly tasks?: string };
+  readonly emulators: {
+    readonly pubsub?: string;
+    readonly firestore?: string;
+    readonly tasks?: string;
+  };
   readonly timeoutMs: number;
   /** The headers that authenticate a call; by default those of Application Default Credentials. */
   readonly credentials?: (() => Promise<Record<string, string>>) | undefined;
 };
 
-type Index = { readonly queryScope?: string; readonly fields?: readonly { readonly order?: string }[] };
+type Index = {
+  readonly queryScope?: string;
+  readonly fields?: readonly { readonly order?: string }[];
+};
 type Field = {
   readonly name: string;
-  readonly indexConfig?: { readonly usesAncestorConfig?: boolean; readonly indexes?: readonly Index[] };
+  readonly indexConfig?: {
+    readonly usesAncestorConfig?: boolean;
+    readonly indexes?: readonly Index[];
+  };
   readonly ttlConfig?: { readonly state?: string };
 };
 
@@ -38,25 +56,43 @@ export type CloudAdmin = ReturnType<typeof cloudAdmin>;
 
 export const cloudScope = 'https://www.googleapis.com/auth/cloud-platform';
 
-/** The administrative calls of `doctor`, over REST. Each fails with the gRPC status of the service. */
-export function cloudAdmin({ projectId, database, emulators, timeoutMs, credentials }: CloudAdminParts) {
+/**
+ * The administrative calls of `doctor`, over REST. Each fails with the gRPC status of the service.
+ */
+export function cloudAdmin({
+  projectId,
+  database,
+  emulators,
+  timeoutMs,
+  credentials,
+}: CloudAdminParts) {
   const cloud = credentials ?? defaultCredentials(cloudScope);
   const service = (name: string, emulator?: string) => {
     const rest = emulator
       ? restAt(`http://${emulator}`, async () => ({}), timeoutMs)
       : restAt(`https://${name}.googleapis.com`, cloud, timeoutMs);
-    return <Result>(call: Omit<RestCall, 'retryOn'>) => rest<Result>({ ...call, retryOn: ['UNAVAILABLE'] });
+    return <Result>(call: Omit<RestCall, 'retryOn'>) =>
+      rest<Result>({ ...call, retryOn: ['UNAVAILABLE'] });
   };
-  const [firestore, tasks] = [service('firestore', emulators.firestore), service('cloudtasks', emulators.tasks)];
+  const [firestore, tasks] = [
+    service('firestore', emulators.firestore),
+    service('cloudtasks', emulators.tasks),
+  ];
   const [iam, projects] = [service('iam', emulators.pubsub), service('cloudresourcemanager')];
   const name = `projects/${projectId}/databases/${database}`;
   const headers = { 'x-goog-request-params': `name=${encodeURIComponent(name)}` };
 
-  const list = async <Item>(member: 'indexes' | 'fields', collection: string, query: Record<string, string> = {}): Promise<Item[]> => {
+  const list = async <Item>(
+    member: 'indexes' | 'fields',
+    collection: string,
+    query: Record<string, string> = {},
+  ): Promise<Item[]> => {
     const items: Item[] = [];
     let pageToken = '';
     do {
-      const page = await firestore<{ [Member in typeof member]?: Item[] } & { nextPageToken?: string }>({
+      const page = await firestore<
+        { [Member in typeof member]?: Item[] } & { nextPageToken?: string }
+      >({
         path: `${name}/collectionGroups/${collection}/${member}`,
         query: { ...query, ...(pageToken && { pageToken }) },
         headers,
@@ -67,33 +103,64 @@ export function cloudAdmin({ projectId, database, emulators, timeoutMs, credenti
     return items;
   };
 
-  const granted = async (ask: typeof iam, version: string, resource: string, permissions: readonly string[]) =>
-    (await ask<{ permissions?: string[] }>({ version, path: `${resource}:testIamPermissions`, body: { permissions } })).permissions ?? [];
+  const granted = async (
+    ask: typeof iam,
+    version: string,
+    resource: string,
+    permissions: readonly string[],
+  ) =>
+    (
+      await ask<{ permissions?: string[] }>({
+        version,
+        path: `${resource}:testIamPermissions`,
+        body: { permissions },
+      })
+    ).permissions ?? [];
 
   return {
     /** `FIRESTORE_NATIVE` or `DATASTORE_MODE`. */
     databaseType: async () => (await firestore<{ type?: string }>({ path: name, headers })).type,
     countCompositeIndexes: async () => (await list('indexes', '-')).length,
-    /** The fields that have a TTL policy or index settings of their own. @param collection `-` for all */
+    /**
+     * The fields that have a TTL policy or index settings of their own.
+     * @param collection `-` for all
+     */
     fields: async (collection: string) =>
-      (await list<Field>('fields', collection, { filter: 'indexConfig.usesAncestorConfig=false OR ttlConfig:*' })).map(settingOf),
+      (
+        await list<Field>('fields', collection, {
+          filter: 'indexConfig.usesAncestorConfig=false OR ttlConfig:*',
+        })
+      ).map(settingOf),
     /** Those of `permissions` that the caller has. */
-    queuePermissions: (queue: string, permissions: readonly string[]) => granted(tasks, 'v2', queue, permissions),
+    queuePermissions: (queue: string, permissions: readonly string[]) =>
+      granted(tasks, 'v2', queue, permissions),
     accountPermissions(email: string, permissions: readonly string[]) {
       const [, project = '-'] = /@([^.]+)\.iam\.gserviceaccount\.com$/.exec(email) ?? [];
       return granted(iam, 'v1', `projects/${project}/serviceAccounts/${email}`, permissions);
     },
     /** Google Cloud only. */
     projectBindings: async () =>
-      (await projects<{ bindings?: Binding[] }>({ path: `projects/${projectId}:getIamPolicy`, body: {} })).bindings ?? [],
+      (
+        await projects<{ bindings?: Binding[] }>({
+          path: `projects/${projectId}:getIamPolicy`,
+          body: {},
+        })
+      ).bindings ?? [],
     task: (task: string) => tasks<TaskState>({ version: 'v2', path: task }),
     deleteQueue: (queue: string) => tasks({ version: 'v2', path: queue, method: 'DELETE' }),
   };
 }
 
-function settingOf({ name, indexConfig = { usesAncestorConfig: true }, ttlConfig }: Field): FieldSetting {
-  const [, collection = '', field = ''] = /\/collectionGroups\/([^/]+)\/fields\/(.+)$/s.exec(name) ?? [];
-  const indexes = (indexConfig.indexes ?? []).filter(({ queryScope }) => queryScope === 'COLLECTION');
+function settingOf({
+  name,
+  indexConfig = { usesAncestorConfig: true },
+  ttlConfig,
+}: Field): FieldSetting {
+  const [, collection = '', field = ''] =
+    /\/collectionGroups\/([^/]+)\/fields\/(.+)$/s.exec(name) ?? [];
+  const indexes = (indexConfig.indexes ?? []).filter(
+    ({ queryScope }) => queryScope === 'COLLECTION',
+  );
   const orders = indexes.flatMap(({ fields }) => fields?.[0]?.order ?? []);
   const hasTtl = ttlConfig !== undefined && ttlConfig.state !== 'NEEDS_REPAIR';
   return { collection, field, hasTtl, orders: indexConfig.usesAncestorConfig ? undefined : orders };

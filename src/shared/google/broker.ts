@@ -22,7 +22,11 @@ export type SchemaSettings = {
   readonly firstRevisionId?: string;
   readonly lastRevisionId?: string;
 };
-export type SchemaRevision = { readonly revisionId: string; readonly type: 'AVRO' | 'PROTOCOL_BUFFER'; readonly definition: string };
+export type SchemaRevision = {
+  readonly revisionId: string;
+  readonly type: 'AVRO' | 'PROTOCOL_BUFFER';
+  readonly definition: string;
+};
 
 /** From the response of `getTopic`; `undefined` for a topic without a schema. */
 export function schemaSettingsOf(response: unknown): SchemaSettings | undefined {
@@ -30,7 +34,9 @@ export function schemaSettingsOf(response: unknown): SchemaSettings | undefined 
   return settings?.schema ? settings : undefined;
 }
 
-/** Topics and subscriptions. Apart from `publisher`, calls fail with the gRPC status of the service. */
+/**
+ * Topics and subscriptions. Apart from `publisher`, calls fail with the gRPC status of the service.
+ */
 export interface Broker {
   readonly publisher: Publisher;
   getTopic(name: string): Promise<unknown>;
@@ -62,7 +68,10 @@ export const pubsubSettings = (projectId: string, emulatorHost: string | undefin
 
 type PubsubBrokerParts = {
   readonly projectId: string;
-  /** Called at each use. Many functions publish nothing but a rare dead letter, and never load the client. */
+  /**
+   * Called at each use. Many functions publish nothing but a rare dead letter, and never load the
+   * client.
+   */
   readonly client: () => Promise<PubSub>;
   /** Publishes and reads subscriptions without the client, where that is possible. */
   readonly rest?: Rest | undefined;
@@ -70,7 +79,12 @@ type PubsubBrokerParts = {
   readonly system: System;
 };
 
-export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerParts): Broker & { close(): Promise<void> } {
+export function pubsubBroker({
+  projectId,
+  client,
+  rest,
+  system,
+}: PubsubBrokerParts): Broker & { close(): Promise<void> } {
   const pulls = createPullConnections();
   // A short topic name is in the project of the client, which a user may have brought.
   let pubsub: PubSub | undefined;
@@ -86,11 +100,19 @@ export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerPa
     createTopic: async (name) => (await client()).createTopic(name),
     schemas: {
       async revisions(name) {
-        const [revisions] = await (await (await client()).getSchemaClient()).listSchemaRevisions({ name, view: 'FULL' });
+        const [revisions] = await (await (await client()).getSchemaClient()).listSchemaRevisions({
+          name,
+          view: 'FULL',
+        });
         return revisions as SchemaRevision[];
       },
       async validate({ type, definition }, encoding, message) {
-        const request = { parent: `projects/${projectId}`, schema: { type, definition }, encoding: encoding as 'JSON' | 'BINARY', message };
+        const request = {
+          parent: `projects/${projectId}`,
+          schema: { type, definition },
+          encoding: encoding as 'JSON' | 'BINARY',
+          message,
+        };
         return (await (await client()).getSchemaClient()).validateMessage(request);
       },
     },
@@ -99,8 +121,10 @@ export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerPa
       rest && !/[%+]/.test(name)
         ? restSubscription(rest, name)
         : { name, getMetadata: async () => (await client()).subscription(name).getMetadata() },
-    createSubscription: async (topic, name, settings) => (await client()).createSubscription(topic, name, settings),
-    setPushEndpoint: async (name, endpoint) => (await client()).subscription(name).modifyPushConfig(pushConfigOf(endpoint)),
+    createSubscription: async (topic, name, settings) =>
+      (await client()).createSubscription(topic, name, settings),
+    setPushEndpoint: async (name, endpoint) =>
+      (await client()).subscription(name).modifyPushConfig(pushConfigOf(endpoint)),
     async pull(name) {
       const given = await client();
       const extraStream = () => pulls.subscription(given, name);

@@ -2,7 +2,8 @@ import type { PubSub } from '@google-cloud/pubsub';
 import { invalid, textOf } from '../core/errors.ts';
 
 /**
- * Without credentials Google's clients throw at their first call, where nobody can catch the error, and end the process.
+ * Without credentials Google's clients throw at their first call, where nobody can catch the error,
+ * and end the process.
  * @throws INVALID_SETTINGS
  */
 export async function checkCredentials({ auth }: Pick<PubSub, 'auth'>): Promise<void> {

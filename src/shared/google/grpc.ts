@@ -1,6 +1,7 @@
 /**
- * gRPC keepalive settings for Google's clients: `new PubSub({ projectId, ...keepalive })`. They replace an unresponsive connection after 15
- * s instead of about 15 minutes. If a server reports too many pings, the client halves their frequency.
+ * gRPC keepalive settings for Google's clients: `new PubSub({ projectId, ...keepalive })`. They
+ * replace an unresponsive connection after 15 s instead of about 15 minutes. If a server reports
+ * too many pings, the client halves their frequency.
  */
 export const keepalive: Readonly<Record<`grpc.${string}`, number>> = {
   // With 30 s a message would wait for 35 s on a connection that died.
@@ -18,27 +19,48 @@ export const grpcCode = {
   aborted: 10,
 } as const;
 
-/** The gRPC status of a client error, or `undefined` if the client failed before sending a request. */
-export const codeOf = (error: unknown): unknown => (error as { code?: unknown } | null | undefined)?.code;
+/**
+ * The gRPC status of a client error, or `undefined` if the client failed before sending a request.
+ */
+export const codeOf = (error: unknown): unknown =>
+  (error as { code?: unknown } | null | undefined)?.code;
 
-/** Otherwise gRPC keeps statistics of every call, for a diagnostic service that nothing here serves. */
+/**
+ * Otherwise gRPC keeps statistics of every call, for a diagnostic service that nothing here serves.
+ */
 export const withoutChannelz: typeof keepalive = { 'grpc.enable_channelz': 0 };
 
 /**
- * Settings for a client of an emulator. Older clients look for credentials, at the metadata server too, only to learn their universe domain. And gRPC would
- * wait up to two minutes before it connects to an emulator that has restarted.
+ * Settings for a client of an emulator. Older clients look for credentials, at the metadata server
+ * too, only to learn their universe domain. And gRPC would wait up to two minutes before it
+ * connects to an emulator that has restarted.
  */
-export const forEmulator = { clientOptions: { universeDomain: 'googleapis.com' }, 'grpc.max_reconnect_backoff_ms': 1_000 };
+export const forEmulator = {
+  clientOptions: { universeDomain: 'googleapis.com' },
+  'grpc.max_reconnect_backoff_ms': 1_000,
+};
 
 const connectMs = 5_000;
 
-/** Opens the connection of one of Google's generated clients, which would otherwise wait for its first call. */
-export async function untilConnected(client: { initialize(): Promise<unknown> }, clock: { nowMs(): number }): Promise<void> {
-  const stub = (await client.initialize()) as { waitForReady(untilMs: number, done: (error?: Error) => void): void };
+/**
+ * Opens the connection of one of Google's generated clients, which would otherwise wait for its
+ * first call.
+ */
+export async function untilConnected(
+  client: { initialize(): Promise<unknown> },
+  clock: { nowMs(): number },
+): Promise<void> {
+  const stub = (await client.initialize()) as {
+    waitForReady(untilMs: number, done: (error?: Error) => void): void;
+  };
   await new Promise<void>((resolve, reject) =>
     stub.waitForReady(clock.nowMs() + connectMs, (error) => (error ? reject(error) : resolve())),
   );
 }
 
-/** Whether a client could not serialize a request, which it reports under several codes. The request was not sent, and never will be. */
-export const isUnwritable = (error: unknown): boolean => /Request message serialization failure/.test(String(Object(error).message));
+/**
+ * Whether a client could not serialize a request, which it reports under several codes. The request
+ * was not sent, and never will be.
+ */
+export const isUnwritable = (error: unknown): boolean =>
+  /Request message serialization failure/.test(String(Object(error).message));

@@ -16,14 +16,24 @@ export type Identity = {
  */
 export async function findIdentity(impersonated: string | undefined): Promise<Identity> {
   if (impersonated !== undefined && !/^[\w.-]+@[\w.-]+$/.test(impersonated))
-    throw invalid(`the account to impersonate is ${JSON.stringify(impersonated)}; it must be the email of a service account`);
+    throw invalid(
+      `the account to impersonate is ${JSON.stringify(impersonated)}; it must be the email of a service account`,
+    );
   const { GoogleAuth, Impersonated } = await import('google-auth-library');
   const auth = new GoogleAuth({ scopes: [cloudScope] });
   const own = await auth.getClient().catch((error: unknown) => {
-    throw invalid(`no credentials for Google Cloud: run gcloud auth application-default login (${textOf(error)})`);
+    throw invalid(
+      `no credentials for Google Cloud: run gcloud auth application-default login (${textOf(error)})`,
+    );
   });
   const client =
-    impersonated === undefined ? own : new Impersonated({ sourceClient: own, targetPrincipal: impersonated, targetScopes: [cloudScope] });
+    impersonated === undefined
+      ? own
+      : new Impersonated({
+          sourceClient: own,
+          targetPrincipal: impersonated,
+          targetScopes: [cloudScope],
+        });
   await client.getAccessToken().catch((error: unknown) => {
     const fix =
       impersonated === undefined

@@ -1,42 +1,66 @@
 import type { Message, v1 } from '@google-cloud/pubsub';
 
-// Every use of a private member of Google's Pub/Sub client. `test/contract/pubsub-internals.test.ts` fails when one is no longer needed.
+// Every use of a private member of Google's Pub/Sub client.
+// `test/contract/pubsub-internals.test.ts` fails when one is no longer needed.
 
-/** The members that are used of a `PubSub` of `@google-cloud/pubsub`. A structural type, so that any version or copy of the package fits. */
+/**
+ * The members that are used of a `PubSub` of `@google-cloud/pubsub`. A structural type, so that any
+ * version or copy of the package fits.
+ */
 export type PublishingClient = {
   readonly isOpen: boolean;
   readonly projectId: string;
   getClientAsync_(config: { readonly client: string }): Promise<object>;
 };
-export const publishingClient = { members: ['getClientAsync_'], from: 'a PubSub client of @google-cloud/pubsub' };
+export const publishingClient = {
+  members: ['getClientAsync_'],
+  from: 'a PubSub client of @google-cloud/pubsub',
+};
 
 /**
- * The generated client behind a `PubSub`, which shares its connection and credentials. Every public way to publish goes through `pubsub.request`,
- * which replaces `{{projectId}}` in a user's attributes, scans each body for it, and copies each message.
+ * The generated client behind a `PubSub`, which shares its connection and credentials. Every public
+ * way to publish goes through `pubsub.request`, which replaces `{{projectId}}` in a user's
+ * attributes, scans each body for it, and copies each message.
  */
 export const publisherClientOf = (pubsub: PublishingClient): Promise<v1.PublisherClient> =>
   pubsub.getClientAsync_({ client: 'PublisherClient' }) as Promise<v1.PublisherClient>;
 
-/** A subscription's flow control limits, by default 1,000 messages and 100 MB. The client has no public way to read them. */
-export function outstandingOf(subscription: object): { readonly messages: number; readonly bytes: number } {
-  const subscriber: { readonly maxMessages?: unknown; readonly maxBytes?: unknown } | undefined = Reflect.get(subscription, '_subscriber');
-  const limitOf = (value: unknown) => (typeof value === 'number' ? value : Number.POSITIVE_INFINITY);
+/**
+ * A subscription's flow control limits, by default 1,000 messages and 100 MB. The client has no
+ * public way to read them.
+ */
+export function outstandingOf(subscription: object): {
+  readonly messages: number;
+  readonly bytes: number;
+} {
+  const subscriber: { readonly maxMessages?: unknown; readonly maxBytes?: unknown } | undefined =
+    Reflect.get(subscription, '_subscriber');
+  const limitOf = (value: unknown) =>
+    typeof value === 'number' ? value : Number.POSITIVE_INFINITY;
   return { messages: limitOf(subscriber?.maxMessages), bytes: limitOf(subscriber?.maxBytes) };
 }
 
-/** Whether a subscription has message ordering, as Pub/Sub has said on its stream. The public way needs the permission to read the subscription. */
+/**
+ * Whether a subscription has message ordering, as Pub/Sub has said on its stream. The public way
+ * needs the permission to read the subscription.
+ */
 export const orderingReportedByStream = (subscription: object): boolean | undefined =>
-  Reflect.get(subscription, '_subscriber')?.subscriptionProperties?.messageOrderingEnabled ?? undefined;
+  Reflect.get(subscription, '_subscriber')?.subscriptionProperties?.messageOrderingEnabled ??
+  undefined;
 
-/** Whether the client waits to open a new stream after the last one has ended. It reports each end, but never that it is connected again. */
+/**
+ * Whether the client waits to open a new stream after the last one has ended. It reports each end,
+ * but never that it is connected again.
+ */
 export function isBetweenStreams(subscription: object): boolean {
   const streams: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
   return Array.isArray(streams) && streams.every(({ stream }) => !stream);
 }
 
 /**
- * Reports that Pub/Sub refused to extend a delivery's ack deadline. The client only drops the delivery, and its `debug` events do not identify it.
- * The method is wrapped on this one object, because the prototype is shared with subscriptions that are not the toolkit's.
+ * Reports that Pub/Sub refused to extend a delivery's ack deadline. The client only drops the
+ * delivery, and its `debug` events do not identify it. The method is wrapped on this one object,
+ * because the prototype is shared with subscriptions that are not the toolkit's.
  */
 export function onExtensionRefused(received: Message, listener: (error: unknown) => void): void {
   const { modAckWithResponse } = received;

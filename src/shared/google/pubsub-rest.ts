@@ -5,10 +5,21 @@ import type { ReadSubscription, SubscriptionMetadata } from '../core/pubsub-clie
 import { publisherOver } from './pubsub.ts';
 import type { Rest } from './rest.ts';
 
-/** JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count those. */
+/**
+ * JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count
+ * those.
+ */
 const maxBytes = 1_000_000;
 
-const retryOn = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE', 'UNKNOWN'];
+const retryOn = [
+  'ABORTED',
+  'CANCELLED',
+  'DEADLINE_EXCEEDED',
+  'INTERNAL',
+  'RESOURCE_EXHAUSTED',
+  'UNAVAILABLE',
+  'UNKNOWN',
+];
 
 /**
  * Publishes without Google's client, with the checks and errors of `pubsubPublisher`.
@@ -16,32 +27,58 @@ const retryOn = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOU
  */
 export function restPublisher(rest: Rest, projectId: string, byClient: Publisher): Publisher {
   const client = {
-    publish: async ({ topic, messages }: { readonly topic: string; readonly messages: readonly OutgoingMessage[] }) =>
-      [await rest<{ messageIds?: string[] }>({ path: `${topic}:publish`, body: { messages: messages.map(inJson) }, retryOn })] as const,
+    publish: async ({
+      topic,
+      messages,
+    }: {
+      readonly topic: string;
+      readonly messages: readonly OutgoingMessage[];
+    }) =>
+      [
+        await rest<{ messageIds?: string[] }>({
+          path: `${topic}:publish`,
+          body: { messages: messages.map(inJson) },
+          retryOn,
+        }),
+      ] as const,
   };
   const byRest = publisherOver(
     () => projectId,
     async () => client,
   );
-  return { publish: (topic, messages) => (fits(topic, messages) ? byRest : byClient).publish(topic, messages) };
+  return {
+    publish: (topic, messages) =>
+      (fits(topic, messages) ? byRest : byClient).publish(topic, messages),
+  };
 }
 
 const fits = (topic: string, messages: readonly OutgoingMessage[]): boolean =>
   !/[%+]/.test(topic) && messages.reduce((sum, message) => sum + sizeOf(message), 0) <= maxBytes;
 
-const inJson = (message: OutgoingMessage) => ({ ...message, data: Buffer.from(message.data).toString('base64') });
+const inJson = (message: OutgoingMessage) => ({
+  ...message,
+  data: Buffer.from(message.data).toString('base64'),
+});
 
 /** A subscription as Google's client reads it. */
 export const restSubscription = (rest: Rest, name: string): ReadSubscription => ({
   name,
   async getMetadata() {
-    const read = await rest<SubscriptionMetadata>({ path: name, retryOn: ['ABORTED', 'UNAVAILABLE', 'UNKNOWN'] });
-    return [{ ...withDurations(read), retryPolicy: read.retryPolicy && withDurations(read.retryPolicy) }];
+    const read = await rest<SubscriptionMetadata>({
+      path: name,
+      retryOn: ['ABORTED', 'UNAVAILABLE', 'UNKNOWN'],
+    });
+    return [
+      { ...withDurations(read), retryPolicy: read.retryPolicy && withDurations(read.retryPolicy) },
+    ];
   },
 });
 
 /** JSON spells a duration as `1.5s`. */
 const withDurations = (fields: object): object =>
   Object.fromEntries(
-    Object.entries(fields).map(([name, value]) => [name, /(Duration|Backoff)$/.test(name) ? { seconds: Number.parseFloat(value) } : value]),
+    Object.entries(fields).map(([name, value]) => [
+      name,
+      /(Duration|Backoff)$/.test(name) ? { seconds: Number.parseFloat(value) } : value,
+    ]),
   );

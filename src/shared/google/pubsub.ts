@@ -19,8 +19,9 @@ type RequestClient = {
 };
 
 /**
- * Publishes with a connected client, `pubsubPublisher(new PubSub({ projectId, ...keepalive }))`. Each call is one request, so its messages keep their
- * order. Unlike the client's own methods, it leaves `{{projectId}}` in attributes unchanged.
+ * Publishes with a connected client, `pubsubPublisher(new PubSub({ projectId, ...keepalive }))`.
+ * Each call is one request, so its messages keep their order. Unlike the client's own methods, it
+ * leaves `{{projectId}}` in attributes unchanged.
  */
 export function pubsubPublisher(pubsub: PublishingClient): Publisher {
   checkParts('pubsubPublisher', { pubsub }, { pubsub: publishingClient });
@@ -35,9 +36,13 @@ export function pubsubPublisher(pubsub: PublishingClient): Publisher {
 
 /**
  * Validates each request, sends it through `client`, and maps errors to the toolkit's codes.
- * @param projectId called after `client` has resolved, because Google's client discovers its project while it connects
+ * @param projectId called after `client` has resolved, because Google's client discovers its
+ * project while it connects
  */
-export function publisherOver(projectId: () => string, client: () => Promise<RequestClient>): Publisher {
+export function publisherOver(
+  projectId: () => string,
+  client: () => Promise<RequestClient>,
+): Publisher {
   return {
     async publish(topic, messages) {
       // Copied before the first await: the caller may reuse its buffers.
@@ -57,15 +62,21 @@ export function publisherOver(projectId: () => string, client: () => Promise<Req
 /** @throws MALFORMED_MESSAGE */
 function checkedRequest(topic: unknown, messages: unknown): OutgoingMessage[] {
   checkedText(topic, 'topic');
-  if (!Array.isArray(messages)) throw malformed(`messages is of type ${typeNameOf(messages)}; it must be a list`);
+  if (!Array.isArray(messages))
+    throw malformed(`messages is of type ${typeNameOf(messages)}; it must be a list`);
   return messages.map(checkedMessage);
 }
 
 function publishError(error: unknown, topic: string): ToolkitError {
   // A missing topic or permission may be fixed later, so those errors are retryable.
   const isRefused = codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
-  // An error without a code is never about the message, which was checked: the client is closed or has no credentials.
+  // An error without a code is never about the message, which was checked: the client is closed or
+  // has no credentials.
   return isRefused
     ? new ToolkitError('REFUSED', `topic ${topic} refused the message: ${textOf(error)}`, error)
-    : new ToolkitError('SERVICE_UNAVAILABLE', `publishing to ${topic}: ${textWithGrant(error, 'pubsub.publisher')}`, error);
+    : new ToolkitError(
+        'SERVICE_UNAVAILABLE',
+        `publishing to ${topic}: ${textWithGrant(error, 'pubsub.publisher')}`,
+        error,
+      );
 }

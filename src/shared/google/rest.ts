@@ -16,32 +16,52 @@ export type RestCall = {
   /** By default POST for a call with a body, and GET otherwise. */
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** The statuses to retry, matching those of Google's client for this method. A broken connection counts as UNAVAILABLE. */
+  /**
+   * The statuses to retry, matching those of Google's client for this method. A broken connection
+   * counts as UNAVAILABLE.
+   */
   readonly retryOn: readonly string[];
 };
 
-/** Calls a Google API with JSON over HTTP. @throws an error with the `code` and message that a gRPC client would give it */
+/**
+ * Calls a Google API with JSON over HTTP.
+ * @throws an error with the `code` and message that a gRPC client would give it
+ */
 export type Rest = <Result>(call: RestCall) => Promise<Result>;
 
-const scopes = { firestore: 'https://www.googleapis.com/auth/datastore', pubsub: 'https://www.googleapis.com/auth/pubsub' };
+const scopes = {
+  firestore: 'https://www.googleapis.com/auth/datastore',
+  pubsub: 'https://www.googleapis.com/auth/pubsub',
+};
 
 /** Environment variables that change the endpoint or the transport of Google's clients. */
-const clientOverrides = `CLOUDSDK_API_ENDPOINT_OVERRIDES_PUBSUB GOOGLE_API_USE_CLIENT_CERTIFICATE GOOGLE_API_USE_MTLS_ENDPOINT
-  GOOGLE_CLOUD_UNIVERSE_DOMAIN GRPC_DEFAULT_SSL_ROOTS_FILE_PATH grpc_proxy http_proxy https_proxy`.split(/\s+/);
+const clientOverrides =
+  `CLOUDSDK_API_ENDPOINT_OVERRIDES_PUBSUB GOOGLE_API_USE_CLIENT_CERTIFICATE GOOGLE_API_USE_MTLS_ENDPOINT
+  GOOGLE_CLOUD_UNIVERSE_DOMAIN GRPC_DEFAULT_SSL_ROOTS_FILE_PATH grpc_proxy http_proxy https_proxy`.split(
+    /\s+/,
+  );
 
-/** A REST client for a service or its emulator; undefined if the process is configured for something that only Google's client supports. */
+/**
+ * A REST client for a service or its emulator; undefined if the process is configured for something
+ * that only Google's client supports.
+ */
 export function restOf(service: keyof typeof scopes, environment: Environment): Rest | undefined {
   if (!isLean()) return undefined;
   const emulator = environment[`${service.toUpperCase()}_EMULATOR_HOST`];
   if (emulator)
-    return /^[\w.-]+:\d+$/.test(emulator) ? restAt(`http://${emulator}`, async () => ({ authorization: 'Bearer owner' })) : undefined;
+    return /^[\w.-]+:\d+$/.test(emulator)
+      ? restAt(`http://${emulator}`, async () => ({ authorization: 'Bearer owner' }))
+      : undefined;
   if (clientOverrides.some((name) => environment[name])) return undefined;
   return restAt(`https://${service}.googleapis.com`, defaultCredentials(scopes[service]));
 }
 
 type Credentials = () => Promise<OutgoingHttpHeaders>;
 
-/** Auth headers from Application Default Credentials. Google's library caches and refreshes the token. */
+/**
+ * Auth headers from Application Default Credentials. Google's library caches and refreshes the
+ * token.
+ */
 export function defaultCredentials(scope: string): Credentials {
   let auth: { getRequestHeaders(): Promise<Headers> } | undefined;
   return async () => {
@@ -57,11 +77,17 @@ const initialBackoffMs = 100;
 /** Closes an idle connection long before a NAT gateway would drop it. */
 const idleMs = 60_000;
 
-/** @param timeoutMs for a call including its retries; defaults to the time that the gRPC clients take to replace an unresponsive connection */
+/**
+ * @param timeoutMs for a call including its retries; defaults to the time that the gRPC clients
+ * take to replace an unresponsive connection
+ */
 export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_000): Rest {
   const { clock } = system;
   const { protocol, hostname, port } = new URL(origin);
-  const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
+  const http =
+    protocol === 'https:'
+      ? process.getBuiltinModule('node:https')
+      : process.getBuiltinModule('node:http');
   const agent = new http.Agent({ keepAlive: true, timeout: idleMs });
 
   const sendOnce = (
@@ -80,16 +106,27 @@ export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_
       reject(statusError(status, reason));
     };
     const onError = (error: unknown) => fail('UNAVAILABLE', textOf(error));
-    const cancel = clock.after(remainingMs, () => fail('DEADLINE_EXCEEDED', `${origin} gave no answer within ${timeoutMs} ms`));
+    const cancel = clock.after(remainingMs, () =>
+      fail('DEADLINE_EXCEEDED', `${origin} gave no answer within ${timeoutMs} ms`),
+    );
     const send = (authHeaders: OutgoingHttpHeaders) => {
       if (hasFailed) return;
       const all = { 'content-type': 'application/json', ...authHeaders, ...headers };
       const search = query ? `?${new URLSearchParams(query)}` : '';
-      request = http.request({ agent, hostname, port, method, path: `/${version}/${encodeURI(path)}${search}`, headers: all });
+      request = http.request({
+        agent,
+        hostname,
+        port,
+        method,
+        path: `/${version}/${encodeURI(path)}${search}`,
+        headers: all,
+      });
       request.on('error', onError).on('response', (response) => {
         const chunks: Buffer[] = [];
         response.on('error', onError).on('data', (chunk: Buffer) => chunks.push(chunk));
-        response.on('end', () => resolve(parseResponse(response.statusCode, Buffer.concat(chunks).toString())));
+        response.on('end', () =>
+          resolve(parseResponse(response.statusCode, Buffer.concat(chunks).toString())),
+        );
       });
       request.end(json);
     };
@@ -105,17 +142,25 @@ export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_
       try {
         return (await sendOnce(call, remainingMs)) as Result;
       } catch (error) {
-        if (!call.retryOn.includes((error as StatusError).status) || clock.monotonicMs() + backoffMs >= deadlineMs) throw error;
+        if (
+          !call.retryOn.includes((error as StatusError).status) ||
+          clock.monotonicMs() + backoffMs >= deadlineMs
+        )
+          throw error;
         await pause(clock, jittered(system, backoffMs));
         remainingMs = deadlineMs - clock.monotonicMs();
-        // If the process was frozen during the back-off, the caller may already have given up, so do not retry.
+        // If the process was frozen during the back-off, the caller may already have given up, so
+        // do not retry.
         if (remainingMs <= 0) throw error;
       }
     }
   };
 }
 
-/** Whatever broke one connection probably broke the idle connections too, and each of them would fail another call. */
+/**
+ * Whatever broke one connection probably broke the idle connections too, and each of them would
+ * fail another call.
+ */
 function closeIdle({ freeSockets }: Agent): void {
   for (const socket of Object.values(freeSockets).flat()) socket?.destroy();
 }
@@ -127,14 +172,20 @@ function statusError(status: string, reason: string): StatusError {
   return Object.assign(new Error(`${code} ${status}: ${reason}`), { code, status });
 }
 
-type ResponseBody = { readonly error?: { readonly status?: string; readonly message?: string } } | null;
+type ResponseBody = {
+  readonly error?: { readonly status?: string; readonly message?: string };
+} | null;
 
-/** Trusts only errors from the service itself: a 400 or 404 from a proxy must not be mistaken for a rejection or a conflict. */
+/**
+ * Trusts only errors from the service itself: a 400 or 404 from a proxy must not be mistaken for a
+ * rejection or a conflict.
+ */
 async function parseResponse(httpStatus: number | undefined, text: string): Promise<unknown> {
   const body = tryParseJson(text) as ResponseBody | readonly ResponseBody[] | undefined;
   // A streamed response is an array whose last item may be an error.
   const error = [body].flat().at(-1)?.error;
   if (httpStatus === 200 && body && !error) return body;
-  if (error?.status && grpcNames.includes(error.status)) throw statusError(error.status, error.message ?? '');
+  if (error?.status && grpcNames.includes(error.status))
+    throw statusError(error.status, error.message ?? '');
   throw statusError('UNAVAILABLE', `the HTTP ${httpStatus} response did not come from the service`);
 }

@@ -4,10 +4,18 @@ import type { ReleaseTarget } from '../delay/tasks.ts';
 import { loadClient } from '../packages.ts';
 import { untilConnected, withoutChannelz } from './grpc.ts';
 import { safeQueue } from './safe-resources.ts';
-import { type CloudTasksParts, cloudTasksScheduler, type TasksClient, tasksSettings } from './tasks.ts';
+import {
+  type CloudTasksParts,
+  cloudTasksScheduler,
+  type TasksClient,
+  tasksSettings,
+} from './tasks.ts';
 import { type QueuesClient, restTasksClient } from './tasks-rest.ts';
 
-/** The queues that hold delayed messages. `getQueue` and `createQueue` fail with the gRPC status of the service. */
+/**
+ * The queues that hold delayed messages. `getQueue` and `createQueue` fail with the gRPC status of
+ * the service.
+ */
 export interface TaskQueues {
   /** Creates tasks that call this release service. */
   schedulerFor(release: ReleaseTarget): Scheduler;
@@ -35,11 +43,18 @@ export function cloudTaskQueues({
   ...parts
 }: CloudTaskQueuesParts): TaskQueues & { close(): Promise<void> } {
   const loaded = lazy<QueuesClient & { initialize?(): Promise<unknown> }>(async () => {
-    const installed = async () => ({ ...(await import('@google-cloud/tasks')), grpc: await import('@grpc/grpc-js') });
+    const installed = async () => ({
+      ...(await import('@google-cloud/tasks')),
+      grpc: await import('@grpc/grpc-js'),
+    });
     // Google's client fails to load in a user's bundle, with an error that depends on the bundler.
     const google = await loadClient('tasks', installed).catch(() => undefined);
     if (!google?.CloudTasksClient) return restTasksClient(emulatorHost);
-    return new google.CloudTasksClient({ ...withoutChannelz, ...auth, ...tasksSettings(projectId, emulatorHost, google.grpc) });
+    return new google.CloudTasksClient({
+      ...withoutChannelz,
+      ...auth,
+      ...tasksSettings(projectId, emulatorHost, google.grpc),
+    });
   });
   const client: TasksClient = {
     createTask: async (request, options) => (await loaded()).createTask(request, options),
@@ -50,11 +65,13 @@ export function cloudTaskQueues({
   return {
     schedulerFor: (release) => cloudTasksScheduler({ ...parts, client, release }),
     getQueue: (name) => client.getQueue({ name }, {}),
-    createQueue: async (parent, name) => (await loaded()).createQueue({ parent, queue: { name, ...safeQueue.fields } }),
+    createQueue: async (parent, name) =>
+      (await loaded()).createQueue({ parent, queue: { name, ...safeQueue.fields } }),
     load: loaded,
     async warmUp() {
       const opened = await loaded();
-      if (opened.initialize) await untilConnected({ initialize: opened.initialize.bind(opened) }, parts.system.clock);
+      if (opened.initialize)
+        await untilConnected({ initialize: opened.initialize.bind(opened) }, parts.system.clock);
     },
     close: async () => (await loaded.opened())?.close(),
   };

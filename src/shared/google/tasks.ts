@@ -9,35 +9,56 @@ import type { ReleaseTarget } from '../delay/tasks.ts';
 import { codeOf, forEmulator, grpcCode, keepalive } from './grpc.ts';
 import { oidcFieldsOf } from './safe-resources.ts';
 
-/** Status codes for which task creation is retried under the same name. The client never retries it. */
+/**
+ * Status codes for which task creation is retried under the same name. The client never retries it.
+ */
 const mayPass = new Set<unknown>([1, 2, 4, 8, 10, 13, 14]);
 const tries = 4;
 const retryPauseMs = 200;
 /** The service refuses a deadline more than 30 s ahead (`docs/internals/facts.md` C.1). */
 const callTimeoutMs = 10_000;
 
-/** @param own the copy of gRPC for the client to use; it rejects credentials created by another copy */
-export function tasksSettings(projectId: string, emulatorHost: string | undefined, own: Omit<typeof grpc, 'default'>) {
+/**
+ * @param own the copy of gRPC for the client to use; it rejects credentials created by another copy
+ */
+export function tasksSettings(
+  projectId: string,
+  emulatorHost: string | undefined,
+  own: Omit<typeof grpc, 'default'>,
+) {
   if (!emulatorHost) return { projectId, ...keepalive };
   const [apiEndpoint = '', port] = emulatorHost.split(':');
-  return { projectId, ...forEmulator, apiEndpoint, port: Number(port), grpc: own, sslCreds: own.credentials.createInsecure() };
+  return {
+    projectId,
+    ...forEmulator,
+    apiEndpoint,
+    port: Number(port),
+    grpc: own,
+    sslCreds: own.credentials.createInsecure(),
+  };
 }
 
 /**
- * The members of a `@google-cloud/tasks` `CloudTasksClient` that the toolkit uses. The type is structural, so any version or copy of the
- * package fits.
+ * The members of a `@google-cloud/tasks` `CloudTasksClient` that the toolkit uses. The type is
+ * structural, so any version or copy of the package fits.
  */
 export type TasksClient = {
   createTask(request: object, options: object): Promise<unknown>;
   getTask(request: object, options: object): Promise<unknown>;
   deleteTask(request: object, options: object): Promise<unknown>;
-  getQueue(request: object, options: object): Promise<readonly [{ readonly state?: unknown }, ...unknown[]]>;
+  getQueue(
+    request: object,
+    options: object,
+  ): Promise<readonly [{ readonly state?: unknown }, ...unknown[]]>;
 };
 
 export type CloudTasksParts = {
   readonly client: TasksClient;
   readonly release: ReleaseTarget;
-  /** For tasks that publish directly: the URL of the Pub/Sub REST API and the service account to publish as. */
+  /**
+   * For tasks that publish directly: the URL of the Pub/Sub REST API and the service account to
+   * publish as.
+   */
   readonly publishing?: { readonly url: string; readonly account: string };
   readonly system: System;
 };
@@ -45,7 +66,8 @@ export type CloudTasksParts = {
 const pubsubScope = 'https://www.googleapis.com/auth/pubsub';
 
 /**
- * A scheduler backed by Cloud Tasks: `cloudTasksScheduler({ client, release: { service: 'release' }, system })`. The caller closes the
+ * A scheduler backed by Cloud Tasks:
+ * `cloudTasksScheduler({ client, release: { service: 'release' }, system })`. The caller closes the
  * client.
  */
 export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
@@ -55,9 +77,15 @@ export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
   const targetOf = ({ body, publishTo, callTo }: Task) => {
     const request = { httpMethod: 'POST' as const, headers: json, body };
     if (publishTo !== undefined) {
-      if (!publishing) throw new ToolkitError('REFUSED', `no service account is set for tasks that publish to ${publishTo}`);
+      if (!publishing)
+        throw new ToolkitError(
+          'REFUSED',
+          `no service account is set for tasks that publish to ${publishTo}`,
+        );
       const oauthToken = { serviceAccountEmail: publishing.account, scope: pubsubScope };
-      return { httpRequest: { ...request, url: `${publishing.url}/v1/${publishTo}:publish`, oauthToken } };
+      return {
+        httpRequest: { ...request, url: `${publishing.url}/v1/${publishTo}:publish`, oauthToken },
+      };
     }
     if (callTo) return { httpRequest: { ...request, url: callTo.url, ...oidcFieldsOf(callTo) } };
     if ('url' in release) {
@@ -70,7 +98,10 @@ export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
   const create = async (task: Task) => {
     const seconds = Math.floor(task.scheduledForMs / 1000);
     const scheduleTime = { seconds, nanos: (task.scheduledForMs - seconds * 1000) * 1_000_000 };
-    const request = { parent: task.queue, task: { name: fullName(task), scheduleTime, ...targetOf(task) } };
+    const request = {
+      parent: task.queue,
+      task: { name: fullName(task), scheduleTime, ...targetOf(task) },
+    };
     await client.createTask(request, { timeout: callTimeoutMs });
   };
   return {
@@ -83,10 +114,17 @@ export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
           if (code === grpcCode.alreadyExists) return task.onTaken?.();
           if (code === grpcCode.invalidArgument) {
             const isTooLarge = /too large/i.test(textOf(error));
-            throw new ToolkitError(isTooLarge ? 'MESSAGE_TOO_LARGE' : 'REFUSED', `Cloud Tasks refused the task: ${textOf(error)}`, error);
+            throw new ToolkitError(
+              isTooLarge ? 'MESSAGE_TOO_LARGE' : 'REFUSED',
+              `Cloud Tasks refused the task: ${textOf(error)}`,
+              error,
+            );
           }
           if (!mayPass.has(code) || attempt === tries)
-            throw unavailable(error, /actAs/.test(textOf(error)) ? 'iam.serviceAccountUser' : 'cloudtasks.enqueuer');
+            throw unavailable(
+              error,
+              /actAs/.test(textOf(error)) ? 'iam.serviceAccountUser' : 'cloudtasks.enqueuer',
+            );
           await pause(system.clock, jittered(system, exponentialBackOff(attempt, retryPauseMs)));
         }
       }
@@ -94,10 +132,14 @@ export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
     remove: (name) =>
       unlessGone(
         undefined,
-        () => client.deleteTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => {}),
+        () =>
+          client.deleteTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => {}),
         'cloudtasks.taskDeleter',
       ),
-    exists: (name) => unlessGone(false, () => client.getTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => true)),
+    exists: (name) =>
+      unlessGone(false, () =>
+        client.getTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => true),
+      ),
     stateOf: (queue) =>
       unlessGone<QueueState>('missing', async () => {
         const [{ state }] = await client.getQueue({ name: queue }, { timeout: callTimeoutMs });
@@ -106,23 +148,42 @@ export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
   };
 }
 
-/** Returns the call's result, or `gone` if the task or queue does not exist. @throws SERVICE_UNAVAILABLE */
-async function unlessGone<T>(gone: T, call: () => Promise<T>, role = 'cloudtasks.viewer'): Promise<T> {
+/**
+ * Returns the call's result, or `gone` if the task or queue does not exist.
+ * @throws SERVICE_UNAVAILABLE
+ */
+async function unlessGone<T>(
+  gone: T,
+  call: () => Promise<T>,
+  role = 'cloudtasks.viewer',
+): Promise<T> {
   try {
     return await call();
   } catch (error) {
-    // A completed task returns FAILED_PRECONDITION for a while, and then NOT_FOUND (`docs/internals/facts.md` C.3).
-    if (codeOf(error) === grpcCode.notFound || codeOf(error) === grpcCode.failedPrecondition) return gone;
+    // A completed task returns FAILED_PRECONDITION for a while, and then NOT_FOUND
+    // (`docs/internals/facts.md` C.3).
+    if (codeOf(error) === grpcCode.notFound || codeOf(error) === grpcCode.failedPrecondition)
+      return gone;
     throw unavailable(error, role);
   }
 }
 
-const queueStates: Readonly<Record<string, QueueState>> = { RUNNING: 'running', PAUSED: 'paused', DISABLED: 'disabled' };
+const queueStates: Readonly<Record<string, QueueState>> = {
+  RUNNING: 'running',
+  PAUSED: 'paused',
+  DISABLED: 'disabled',
+};
 
-/** The URL may already end in a slash or the path. The audience is not normalized, because queued tasks use it as it was given. */
-const releaseUrlOf = (url: string): string => `${url.replace(/(\/tasks\/release)?\/*$/, '')}/tasks/release`;
+/**
+ * The URL may already end in a slash or the path. The audience is not normalized, because queued
+ * tasks use it as it was given.
+ */
+const releaseUrlOf = (url: string): string =>
+  `${url.replace(/(\/tasks\/release)?\/*$/, '')}/tasks/release`;
 
 const fullName = ({ queue, id }: TaskName): string => `${queue}/tasks/${id}`;
 
 const unavailable = (error: unknown, role: string): ToolkitError =>
-  error instanceof ToolkitError ? error : new ToolkitError('SERVICE_UNAVAILABLE', `Cloud Tasks: ${textWithGrant(error, role)}`, error);
+  error instanceof ToolkitError
+    ? error
+    : new ToolkitError('SERVICE_UNAVAILABLE', `Cloud Tasks: ${textWithGrant(error, role)}`, error);

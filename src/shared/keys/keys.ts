@@ -1,13 +1,32 @@
 import { invalid, textOf } from '../core/errors.ts';
-import { dataFingerprintOf, dedupKeyOf, fingerprintOf, hash, type KeyOf, type Message } from '../core/message.ts';
+import {
+  dataFingerprintOf,
+  dedupKeyOf,
+  fingerprintOf,
+  hash,
+  type KeyOf,
+  type Message,
+} from '../core/message.ts';
 import { anyContent } from '../dedup/decide.ts';
 import type { KeyRules } from '../dedup/dedup.ts';
 import { withDefaultFingerprint } from './key-rules.ts';
-import { canonical, canonicalFieldsOf, compiled, eventDataOf, eventIdentityOf, keyPart, missing, parsed, valueAt } from './payload.ts';
+import {
+  canonical,
+  canonicalFieldsOf,
+  compiled,
+  eventDataOf,
+  eventIdentityOf,
+  keyPart,
+  missing,
+  parsed,
+  valueAt,
+} from './payload.ts';
 
 /**
- * Builds the dedup key from one or more attribute values, as a JSON array: `createDedup({ keyOf: attributeKey('tenant', 'order'), … })`.
- * @returns a function that @throws KEY_MISSING if an attribute is missing, or MALFORMED_MESSAGE if it is empty
+ * Builds the dedup key from one or more attribute values, as a JSON array:
+ * `createDedup({ keyOf: attributeKey('tenant', 'order'), … })`.
+ * @returns a function that
+ * @throws KEY_MISSING if an attribute is missing, or MALFORMED_MESSAGE if it is empty
  * @throws INVALID_SETTINGS if no name is given or a name is empty
  */
 export function attributeKey(...names: readonly string[]): KeyOf {
@@ -17,8 +36,10 @@ export function attributeKey(...names: readonly string[]): KeyOf {
 }
 
 /**
- * Builds the dedup key from a CloudEvent's source and id, in binary or structured mode: `keyOf: cloudEventKey()`.
- * @returns a function that @throws KEY_MISSING if either is missing or the message is a batch of events; MALFORMED_MESSAGE
+ * Builds the dedup key from a CloudEvent's source and id, in binary or structured mode:
+ * `keyOf: cloudEventKey()`.
+ * @returns a function that
+ * @throws KEY_MISSING if either is missing or the message is a batch of events; MALFORMED_MESSAGE
  */
 export function cloudEventKey(): KeyOf {
   return withDefaultFingerprint(cloudEventFingerprint(), (message) => {
@@ -27,17 +48,23 @@ export function cloudEventKey(): KeyOf {
   });
 }
 
-/** Builds the dedup key from the subscription and message id, so that only redeliveries are duplicates: `keyOf: messageIdKey()`. */
+/**
+ * Builds the dedup key from the subscription and message id, so that only redeliveries are
+ * duplicates: `keyOf: messageIdKey()`.
+ */
 export function messageIdKey(): KeyOf {
   return (message) => dedupKeyOf({ ...message, attributes: {} });
 }
 
 /**
- * Builds the dedup key from values in the JSON payload: `keyOf: payloadKey('$.order.id')`. Each JSONPath (RFC 9535) must match exactly one
- * non-null value, and the key is a JSON array of the matches. With no paths, the key is a digest of the whole payload. Values are
- * canonicalized (RFC 8785), so whitespace and property order do not matter. If a property is repeated, the last value wins.
- * @returns a function that @throws KEY_MISSING if a path matches nothing; MALFORMED_MESSAGE if it matches several values or an empty
- * string, or if the payload is not JSON
+ * Builds the dedup key from values in the JSON payload: `keyOf: payloadKey('$.order.id')`. Each
+ * JSONPath (RFC 9535) must match exactly one non-null value, and the key is a JSON array of the
+ * matches. With no paths, the key is a digest of the whole payload. Values are canonicalized (RFC
+ * 8785), so whitespace and property order do not matter. If a property is repeated, the last value
+ * wins.
+ * @returns a function that
+ * @throws KEY_MISSING if a path matches nothing; MALFORMED_MESSAGE if it matches several values or
+ * an empty string, or if the payload is not JSON
  * @throws INVALID_SETTINGS for an invalid path
  */
 export function payloadKey(...paths: readonly string[]): KeyOf {
@@ -50,25 +77,38 @@ export function payloadKey(...paths: readonly string[]): KeyOf {
   });
 }
 
-/** Requires messages with the same key to have byte-identical data. This is the default: `fingerprintOf: dataFingerprint()`. */
+/**
+ * Requires messages with the same key to have byte-identical data. This is the default:
+ * `fingerprintOf: dataFingerprint()`.
+ */
 export const dataFingerprint = (): ((message: Message) => string) => dataFingerprintOf;
 
-/** Requires messages with the same key to have the same data and user attributes: `fingerprintOf: messageFingerprint()`. */
+/**
+ * Requires messages with the same key to have the same data and user attributes:
+ * `fingerprintOf: messageFingerprint()`.
+ */
 export const messageFingerprint = (): ((message: Message) => string) => fingerprintOf;
 
 /**
- * Requires CloudEvents with the same key to have the same event data, in binary or structured mode. Event metadata, such as trace ids, is
- * ignored. Use it with `cloudEventKey`: `fingerprintOf: cloudEventFingerprint()`.
+ * Requires CloudEvents with the same key to have the same event data, in binary or structured mode.
+ * Event metadata, such as trace ids, is ignored. Use it with `cloudEventKey`:
+ * `fingerprintOf: cloudEventFingerprint()`.
  */
-export const cloudEventFingerprint = (): ((message: Message) => string) => (message) => dataFingerprintOf({ data: eventDataOf(message) });
+export const cloudEventFingerprint = (): ((message: Message) => string) => (message) =>
+  dataFingerprintOf({ data: eventDataOf(message) });
 
-/** Treats all messages with the same key as duplicates, regardless of content: `fingerprintOf: keyFingerprint()`. */
+/**
+ * Treats all messages with the same key as duplicates, regardless of content:
+ * `fingerprintOf: keyFingerprint()`.
+ */
 export const keyFingerprint = (): ((message: Message) => string) => () => anyContent;
 
 /**
- * Requires messages with the same key to have the same values at these JSONPaths: `fingerprintOf: payloadFingerprint('$.order')`.
- * Whitespace and property order do not matter. If no path matches, the whole payload is compared. With no paths, both the payload and the
- * user attributes are compared; use `$` for the payload only. A payload that is not JSON is compared byte for byte.
+ * Requires messages with the same key to have the same values at these JSONPaths:
+ * `fingerprintOf: payloadFingerprint('$.order')`. Whitespace and property order do not matter. If
+ * no path matches, the whole payload is compared. With no paths, both the payload and the user
+ * attributes are compared; use `$` for the payload only. A payload that is not JSON is compared
+ * byte for byte.
  * @throws INVALID_SETTINGS for an invalid path
  */
 export function payloadFingerprint(...paths: readonly string[]): (message: Message) => string {
@@ -88,8 +128,8 @@ export function payloadFingerprint(...paths: readonly string[]): (message: Messa
 const forms = 'message-id, cloudevent, attribute:NAME[,NAME…], payload or payload:PATH[;PATH…]';
 
 /**
- * Parses a `DEDUP_KEY` value into a key function: `keyOfSetting('payload:$.order.id')`. Returns `undefined` if the value is unset or empty.
- * Escape a `;` inside a path as `\u003b`.
+ * Parses a `DEDUP_KEY` value into a key function: `keyOfSetting('payload:$.order.id')`. Returns
+ * `undefined` if the value is unset or empty. Escape a `;` inside a path as `\u003b`.
  * @throws INVALID_SETTINGS
  */
 export function keyOfSetting(text: string | undefined): KeyOf | undefined {
@@ -102,28 +142,43 @@ export function keyOfSetting(text: string | undefined): KeyOf | undefined {
 }
 
 /**
- * Builds key and fingerprint rules from environment settings: `createDedup({ ...readingOfSettings({ DEDUP_KEY, DEDUP_FINGERPRINT }), … })`.
+ * Builds key and fingerprint rules from environment settings:
+ * `createDedup({ ...readingOfSettings({ DEDUP_KEY, DEDUP_FINGERPRINT }), … })`.
  * @throws INVALID_SETTINGS
  */
-export function readingOfSettings(settings: { readonly DEDUP_KEY: string; readonly DEDUP_FINGERPRINT: string }): KeyRules {
+export function readingOfSettings(settings: {
+  readonly DEDUP_KEY: string;
+  readonly DEDUP_FINGERPRINT: string;
+}): KeyRules {
   const { DEDUP_KEY, DEDUP_FINGERPRINT } = settings;
   const keyOf = keyOfSetting(DEDUP_KEY);
   // With a payload key, the fingerprint also ignores whitespace and property order.
   const isPayload = DEDUP_KEY.startsWith('payload');
   const ofMessage = isPayload ? payloadFingerprint() : messageFingerprint();
-  const ofData = isPayload ? payloadFingerprint('$') : DEDUP_KEY === 'cloudevent' ? cloudEventFingerprint() : dataFingerprint();
+  const ofData = isPayload
+    ? payloadFingerprint('$')
+    : DEDUP_KEY === 'cloudevent'
+      ? cloudEventFingerprint()
+      : dataFingerprint();
   const fingerprints = { data: ofData, message: ofMessage, none: keyFingerprint() };
   return {
     ...(keyOf && { keyOf }),
     fingerprintOf: fingerprintNamed(DEDUP_FINGERPRINT, fingerprints),
     // If attributes are compared, matching data alone does not prove a duplicate.
-    formerFingerprintsOf: (message) => [ofMessage(message), ...(DEDUP_FINGERPRINT === 'message' ? [] : [ofData(message)])],
+    formerFingerprintsOf: (message) => [
+      ofMessage(message),
+      ...(DEDUP_FINGERPRINT === 'message' ? [] : [ofData(message)]),
+    ],
   };
 }
 
-function fingerprintNamed(text: string, named: Readonly<Record<string, (message: Message) => string>>): (message: Message) => string {
+function fingerprintNamed(
+  text: string,
+  named: Readonly<Record<string, (message: Message) => string>>,
+): (message: Message) => string {
   try {
-    if (text.startsWith('payload:')) return payloadFingerprint(...listed(text.slice('payload:'.length), ';'));
+    if (text.startsWith('payload:'))
+      return payloadFingerprint(...listed(text.slice('payload:'.length), ';'));
     const fingerprint = Object.hasOwn(named, text) ? named[text] : undefined;
     if (fingerprint) return fingerprint;
     throw invalid('it must be data, message, none or payload:PATH[;PATH…]');
@@ -132,11 +187,15 @@ function fingerprintNamed(text: string, named: Readonly<Record<string, (message:
   }
 }
 
-const listed = (list: string, separator: string): string[] => list.split(separator).map((part) => part.trim());
+const listed = (list: string, separator: string): string[] =>
+  list.split(separator).map((part) => part.trim());
 
 function keyNamed(text: string): KeyOf {
   const [, kind = text, list] = /^(attribute|payload):(.*)$/s.exec(text) ?? [];
-  if (list !== undefined) return kind === 'attribute' ? attributeKey(...listed(list, ',')) : payloadKey(...listed(list, ';'));
+  if (list !== undefined)
+    return kind === 'attribute'
+      ? attributeKey(...listed(list, ','))
+      : payloadKey(...listed(list, ';'));
   if (kind === 'message-id') return messageIdKey();
   if (kind === 'cloudevent') return cloudEventKey();
   if (kind === 'payload') return payloadKey();

@@ -8,11 +8,14 @@ export const missing = (message: string): ToolkitError => new ToolkitError('KEY_
 
 /** @throws INVALID_SETTINGS */
 export function compiled(path: string): JSONPathQuery {
-  if (typeof path !== 'string') throw invalid(`a JSONPath must be a string such as $.id, not ${describeType(path)}`);
+  if (typeof path !== 'string')
+    throw invalid(`a JSONPath must be a string such as $.id, not ${describeType(path)}`);
   try {
     return compile(path);
   } catch (error) {
-    throw invalid(`the JSONPath ${JSON.stringify(path)} cannot be read: ${textOf(error)}; write a path such as $.id`);
+    throw invalid(
+      `the JSONPath ${JSON.stringify(path)} cannot be read: ${textOf(error)}; write a path such as $.id`,
+    );
   }
 }
 
@@ -32,17 +35,23 @@ export function valueAt(query: JSONPathQuery, path: string, payload: JSONValue):
   } catch {
     throw malformed(`the payload is nested too deeply for ${path}`);
   }
-  if (count > 1) throw malformed(`${path} finds ${count} values in the payload; a key needs exactly one`);
+  if (count > 1)
+    throw malformed(`${path} finds ${count} values in the payload; a key needs exactly one`);
   if (count === 0) throw missing(`the payload has nothing at ${path}`);
   return value;
 }
 
 /**
- * A canonical string of all values at the given paths, or `undefined` if there are no non-null matches.
+ * A canonical string of all values at the given paths, or `undefined` if there are no non-null
+ * matches.
  * @throws if a value cannot be read or serialized
  */
-export function canonicalFieldsOf(queries: readonly JSONPathQuery[], payload: JSONValue): string | undefined {
-  const valuesIn = (value: JSONValue, query: JSONPathQuery) => Array.from(query.lazyQuery(value), (node) => node.value);
+export function canonicalFieldsOf(
+  queries: readonly JSONPathQuery[],
+  payload: JSONValue,
+): string | undefined {
+  const valuesIn = (value: JSONValue, query: JSONPathQuery) =>
+    Array.from(query.lazyQuery(value), (node) => node.value);
   const fields = queries.map((query) => {
     const values = valuesIn(payload, query);
     // The order of multiple matches depends on property order, so query the canonical form.
@@ -56,7 +65,10 @@ export function canonicalFieldsOf(queries: readonly JSONPathQuery[], payload: JS
 /** RFC 8785. @throws for a lone surrogate */
 const written = (value: JSONValue): string => canonicalize(value) ?? '';
 
-/** Canonical JSON (RFC 8785). Errors name the location but never quote the payload. @throws KEY_MISSING for null; MALFORMED_MESSAGE */
+/**
+ * Canonical JSON (RFC 8785). Errors name the location but never quote the payload.
+ * @throws KEY_MISSING for null; MALFORMED_MESSAGE
+ */
 export function canonical(value: JSONValue, place: string): string {
   if (value === null) throw missing(`${place} is null`);
   if (typeof value === 'string' && value.trim() === '') throw malformed(`${place} is empty`);
@@ -80,8 +92,9 @@ export function keyPart(value: string, what: string): string {
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * Parses the payload, turning numbers that a double cannot represent into strings. RFC 8785 supports only doubles, so 9007199254740993 and
- * …992 would otherwise give the same key. Rejecting them would exclude common 64-bit ids, and a custom serializer would mean giving up
+ * Parses the payload, turning numbers that a double cannot represent into strings. RFC 8785
+ * supports only doubles, so 9007199254740993 and …992 would otherwise give the same key. Rejecting
+ * them would exclude common 64-bit ids, and a custom serializer would mean giving up
  * `canonicalize`, the reference implementation.
  * @throws MALFORMED_MESSAGE
  */
@@ -96,10 +109,12 @@ export function parsed(data: Uint8Array): JSONValue {
   try {
     payload = mayNeedMarks.test(text) ? JSON.parse(text, marked) : JSON.parse(text);
   } catch (error) {
-    // The original error message quotes the payload. Any error other than a SyntaxError is a stack overflow.
+    // The original error message quotes the payload. Any error other than a SyntaxError is a stack
+    // overflow.
     if (error instanceof SyntaxError) throw malformed('the payload is not JSON');
   }
-  if (payload === undefined || isDeeper(payload, levels)) throw malformed(`the payload is nested more than ${levels} levels deep`);
+  if (payload === undefined || isDeeper(payload, levels))
+    throw malformed(`the payload is nested more than ${levels} levels deep`);
   return payload;
 }
 
@@ -111,7 +126,10 @@ function isDeeper(value: JSONValue, left: number): boolean {
   return left === 0 || Object.values(value).some((inner) => isDeeper(inner, left - 1));
 }
 
-/** Prefixes numbers that a double cannot represent. It is doubled at the start of a string, so that the two never collide. */
+/**
+ * Prefixes numbers that a double cannot represent. It is doubled at the start of a string, so that
+ * the two never collide.
+ */
 const mark = '\0';
 /** Fifteen digits fit a double; a reviver makes parsing five times as slow. */
 const mayNeedMarks = /[\d.]{16}|\d[eE]|\\u0000/;
@@ -125,7 +143,8 @@ function marked(_name: string, value: unknown, context?: { readonly source?: str
 
 /** Normalizes a number literal: `1.50` and `15e-1` both become `15e-1`. */
 function decimal(source: string): string {
-  const [, sign, whole, fraction = '', power = 0] = /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(source) ?? [];
+  const [, sign, whole, fraction = '', power = 0] =
+    /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(source) ?? [];
   if (whole === undefined) return source;
   const digits = (whole + fraction).replace(/^0+/, '');
   if (digits === '') return '0';
@@ -139,19 +158,25 @@ function decimal(source: string): string {
 type EventIdentity = { readonly source: string; readonly id: string };
 
 /**
- * Reads a CloudEvent's source and id from the attributes (binary mode) or else the JSON payload (structured mode), following the Pub/Sub
- * binding.
- * @throws KEY_MISSING if the message is not a CloudEvent, is a batch or has a non-JSON format; MALFORMED_MESSAGE
+ * Reads a CloudEvent's source and id from the attributes (binary mode) or else the JSON payload
+ * (structured mode), following the Pub/Sub binding.
+ * @throws KEY_MISSING if the message is not a CloudEvent, is a batch or has a non-JSON format;
+ * MALFORMED_MESSAGE
  */
 export function eventIdentityOf(message: Message): EventIdentity {
   const { source, id } = namedByAttributes(message);
-  if (source !== undefined && id !== undefined) return { source: keyPart(source, 'ce-source'), id: keyPart(id, 'ce-id') };
+  if (source !== undefined && id !== undefined)
+    return { source: keyPart(source, 'ce-source'), id: keyPart(id, 'ce-id') };
   const event = structuredEvent(message);
-  if (!event) throw missing(`the attribute ${source === undefined ? 'ce-source' : 'ce-id'} is missing`);
+  if (!event)
+    throw missing(`the attribute ${source === undefined ? 'ce-source' : 'ce-id'} is missing`);
   return { source: memberOf(event, 'source'), id: memberOf(event, 'id') };
 }
 
-/** A CloudEvent's data as binary mode would carry it, without event attributes. For other messages, the whole payload. */
+/**
+ * A CloudEvent's data as binary mode would carry it, without event attributes. For other messages,
+ * the whole payload.
+ */
 export function eventDataOf(message: Message): Uint8Array {
   const { source, id } = namedByAttributes(message);
   if (source !== undefined && id !== undefined) return message.data;
@@ -169,18 +194,22 @@ export function eventDataOf(message: Message): Uint8Array {
   return Buffer.from(isText ? data : JSON.stringify(data));
 }
 
-const namedByAttributes = ({ attributes }: Message): Partial<Record<keyof EventIdentity, string | undefined>> => ({
+const namedByAttributes = ({
+  attributes,
+}: Message): Partial<Record<keyof EventIdentity, string | undefined>> => ({
   source: attributeNamed('ce-source', attributes),
   id: attributeNamed('ce-id', attributes),
 });
 
 type Members = { readonly [name: string]: JSONValue };
 
-const batch = () => missing('the message is a batch of CloudEvents, which has no key; publish them one by one');
+const batch = () =>
+  missing('the message is a batch of CloudEvents, which has no key; publish them one by one');
 
 /** The binding's attribute names are case-insensitive. */
 const attributeNamed = (name: string, attributes: Message['attributes']): string | undefined =>
-  attributes[name] ?? Object.entries(attributes).find(([other]) => other.toLowerCase() === name)?.[1];
+  attributes[name] ??
+  Object.entries(attributes).find(([other]) => other.toLowerCase() === name)?.[1];
 
 const mediaType = /^application\/cloudevents(-batch)?(?:\+([\w.-]+))?/i;
 
@@ -190,7 +219,8 @@ function structuredEvent({ data, attributes }: Message): Members | undefined {
   if (called) {
     const [, isBatch, format = 'json'] = called;
     if (isBatch) throw batch();
-    if (format.toLowerCase() !== 'json') throw missing(`the CloudEvent is in the format ${format}; keys can only be read from JSON`);
+    if (format.toLowerCase() !== 'json')
+      throw missing(`the CloudEvent is in the format ${format}; keys can only be read from JSON`);
     return Object(parsed(data));
   }
   let payload: JSONValue;

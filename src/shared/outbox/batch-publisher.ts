@@ -2,26 +2,39 @@ import { bisect } from '../core/bisect.ts';
 import type { Publisher } from '../core/ports.ts';
 import type { SharingClock } from '../core/shared-calls.ts';
 import type { Unnumbered } from './decide.ts';
-import { countThatFits, destinationOf, isPermanentPublishError, publishRequest } from './publishing.ts';
+import {
+  countThatFits,
+  destinationOf,
+  isPermanentPublishError,
+  publishRequest,
+} from './publishing.ts';
 import { sharedPublisher } from './shared-publisher.ts';
 
 type Published = { readonly key: string; readonly messageId: string };
 type Queued = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
 
 /**
- * Publishes messages that have no stream, batching those of one event loop turn up to the request limits. Pub/Sub rejects a request as a whole without naming
- * the bad message, so a rejected request is bisected until that message is isolated.
+ * Publishes messages that have no stream, batching those of one event loop turn up to the request
+ * limits. Pub/Sub rejects a request as a whole without naming the bad message, so a rejected
+ * request is bisected until that message is isolated.
  *
- * The requests of an ordering key are sent one at a time. When one fails, so do the messages that wait behind it; the next message is sent as usual.
+ * The requests of an ordering key are sent one at a time. When one fails, so do the messages that
+ * wait behind it; the next message is sent as usual.
  */
-export function createBatchPublisher(publisher: Publisher, clock: SharingClock): (message: Unnumbered) => Promise<Published> {
+export function createBatchPublisher(
+  publisher: Publisher,
+  clock: SharingClock,
+): (message: Unnumbered) => Promise<Published> {
   const shared = sharedPublisher(publisher, clock);
   /** By topic and ordering key. */
   const queues = new Map<string, Queued[]>();
 
   const send = async (request: readonly Queued[]): Promise<void> => {
     const messageIds = await publishRequest(publisher, request);
-    request.forEach(({ entry: { key }, resolve }, index) => void resolve({ key, messageId: messageIds[index] ?? '' }));
+    request.forEach(
+      ({ entry: { key }, resolve }, index) =>
+        void resolve({ key, messageId: messageIds[index] ?? '' }),
+    );
   };
 
   /** Empties the queue, which may grow meanwhile. */

@@ -6,7 +6,10 @@ export type PublishRun<T> = () => readonly Promise<T>[];
 type Step = {
   /** The step starts after all earlier steps that name one of these, such as a stream. */
   readonly queues: readonly unknown[];
-  /** Identifies a pipeline that preserves order itself, so the step need not wait for earlier steps of that pipeline to finish. */
+  /**
+   * Identifies a pipeline that preserves order itself, so the step need not wait for earlier steps
+   * of that pipeline to finish.
+   */
   readonly pipeline: string | undefined;
 };
 
@@ -18,8 +21,9 @@ type Waiting = Step & {
 type Queue = { readonly waiting: Waiting[]; running: number; pipeline: Step['pipeline'] };
 
 /**
- * Runs steps in the order in which they were added, however long each takes to get ready. After a retryable failure, the steps queued
- * behind it fail too, or they would overtake the retry. A permanently rejected message blocks nothing.
+ * Runs steps in the order in which they were added, however long each takes to get ready. After a
+ * retryable failure, the steps queued behind it fail too, or they would overtake the retry. A
+ * permanently rejected message blocks nothing.
  *
  * @returns a function that enqueues a step immediately and resolves to the outcomes of its messages
  */
@@ -29,7 +33,10 @@ export function createCallOrder() {
   const mayStart = (step: Waiting): boolean =>
     step.queues.every((name) => {
       const queue = queues.get(name);
-      return queue?.waiting[0] === step && (queue.running === 0 || (step.pipeline !== undefined && queue.pipeline === step.pipeline));
+      return (
+        queue?.waiting[0] === step &&
+        (queue.running === 0 || (step.pipeline !== undefined && queue.pipeline === step.pipeline))
+      );
     });
 
   const start = async (step: Waiting): Promise<void> => {
@@ -70,7 +77,10 @@ export function createCallOrder() {
     advance([...failed].flatMap((step) => step.queues));
   };
 
-  return <T>(ready: Promise<PublishRun<T>>, { queues: names, pipeline }: Step): Promise<PromiseSettledResult<T>[]> => {
+  return <T>(
+    ready: Promise<PublishRun<T>>,
+    { queues: names, pipeline }: Step,
+  ): Promise<PromiseSettledResult<T>[]> => {
     if (names.length === 0) return ready.then((run) => Promise.allSettled(run()));
     const { promise, resolve, reject } = Promise.withResolvers<PromiseSettledResult<T>[]>();
     const step: Waiting = { queues: [...new Set(names)], pipeline, reject };

@@ -5,32 +5,47 @@ import type { Entry } from './decide.ts';
 import type { Carrying, Numberer } from './numbering.ts';
 import type { StreamStore } from './store.ts';
 
-type CarryingParts = { readonly streams: StreamStore; readonly clock: Clock; readonly log: Log; readonly handoffMs: number };
+type CarryingParts = {
+  readonly streams: StreamStore;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly handoffMs: number;
+};
 
 /** A group that is published and still in its counter. `untilMs` is monotonic. */
 type Spent = { readonly entries: readonly Entry[]; readonly untilMs: number; wakeUp?: () => void };
 
 /**
- * The publisher's side of groups carried in counters (protocol 3.9). The commit that numbers the next group removes the previous group at
- * no cost, so a stream waits briefly for that commit before paying for a separate write.
+ * The publisher's side of groups carried in counters (protocol 3.9). The commit that numbers the
+ * next group removes the previous group at no cost, so a stream waits briefly for that commit
+ * before paying for a separate write.
  * @throws INVALID_SETTINGS
  */
-export function createCarrier(parts: CarryingParts & Pick<Numberer, 'drop'> & Pick<Carrying, 'keepMs'>) {
+export function createCarrier(
+  parts: CarryingParts & Pick<Numberer, 'drop'> & Pick<Carrying, 'keepMs'>,
+) {
   const { streams, clock, log, handoffMs, drop, keepMs } = parts;
-  if (!streams.dueCounters || !streams.unload) throw invalid('mode "compact" needs a stream store that implements dueCounters and unload');
+  if (!streams.dueCounters || !streams.unload)
+    throw invalid('mode "compact" needs a stream store that implements dueCounters and unload');
   const spent = new Map<string, Spent>();
   let flushes = 0;
   let isFound: Promise<boolean> | undefined;
   let askAgainAtMs = 0;
 
-  /** Probes with the relay's query: without its index, no relay would find the messages that this publisher leaves in a counter. */
+  /**
+   * Probes with the relay's query: without its index, no relay would find the messages that this
+   * publisher leaves in a counter.
+   */
   const ask = async (): Promise<boolean> => {
     askAgainAtMs = Number.POSITIVE_INFINITY;
     try {
       for await (const _ of streams.dueCounters?.(0) ?? []) break;
       return true;
     } catch (error) {
-      log.warn({ reason: textOf(error) }, 'counters cannot be searched; messages get pending entries meanwhile');
+      log.warn(
+        { reason: textOf(error) },
+        'counters cannot be searched; messages get pending entries meanwhile',
+      );
       askAgainAtMs = clock.monotonicMs() + handoffMs;
       return false;
     }
@@ -44,9 +59,15 @@ export function createCarrier(parts: CarryingParts & Pick<Numberer, 'drop'> & Pi
     },
     /** @param sinceMs monotonic, before they were numbered */
     published(stream: string, entries: readonly Entry[], sinceMs: number): void {
-      spent.set(stream, { entries: entries.map((entry) => ({ ...entry, message: null })), untilMs: sinceMs + handoffMs / 3 });
+      spent.set(stream, {
+        entries: entries.map((entry) => ({ ...entry, message: null })),
+        untilMs: sinceMs + handoffMs / 3,
+      });
     },
-    /** Resolves when the stream has more messages to number, or the published group has been removed from its counter. */
+    /**
+     * Resolves when the stream has more messages to number, or the published group has been removed
+     * from its counter.
+     */
     async rest(stream: string, hasMore: () => boolean): Promise<void> {
       const group = spent.get(stream);
       if (!group) return;
@@ -59,7 +80,10 @@ export function createCarrier(parts: CarryingParts & Pick<Numberer, 'drop'> & Pi
       if (leftMs > 0 && hasMore()) return;
       spent.delete(stream);
       await drop(stream, group.entries).catch((error: unknown) =>
-        log.warn({ stream, reason: textOf(error) }, 'published group not removed from its counter; the relay will publish copies'),
+        log.warn(
+          { stream, reason: textOf(error) },
+          'published group not removed from its counter; the relay will publish copies',
+        ),
       );
     },
     wake: (stream: string): void => spent.get(stream)?.wakeUp?.(),
@@ -78,8 +102,10 @@ export function createCarrier(parts: CarryingParts & Pick<Numberer, 'drop'> & Pi
 const countersAtOnce = 16;
 
 /**
- * The relay's side: converts messages that a publisher left in a counter into ordinary pending entries.
- * @returns a function that searches for such counters, at most once per `handoffMs` unless `isAsked`, and resolves to the failure count
+ * The relay's side: converts messages that a publisher left in a counter into ordinary pending
+ * entries.
+ * @returns a function that searches for such counters, at most once per `handoffMs` unless
+ * `isAsked`, and resolves to the failure count
  */
 export function createUnloading({ streams, clock, log, handoffMs }: CarryingParts) {
   let nextAtMs = Number.NEGATIVE_INFINITY;
@@ -91,14 +117,27 @@ export function createUnloading({ streams, clock, log, handoffMs }: CarryingPart
     const unload = async (stream: string) =>
       streams.unload?.(stream, clock.nowMs()).catch((error: unknown) => {
         failed += 1;
-        log.warn({ stream, reason: textOf(error) }, 'could not move messages from their counter to the outbox');
+        log.warn(
+          { stream, reason: textOf(error) },
+          'could not move messages from their counter to the outbox',
+        );
       });
     try {
-      await forEachConcurrently(countersAtOnce, streams.dueCounters(clock.nowMs()), unload, () => !signal.aborted);
+      await forEachConcurrently(
+        countersAtOnce,
+        streams.dueCounters(clock.nowMs()),
+        unload,
+        () => !signal.aborted,
+      );
       isTold = false;
     } catch (error) {
-      // A database with the indexes of 0.1.0 always rejects this query. It has no carried groups, so the relay continues.
-      if (!isTold) log.warn({ reason: textOf(error) }, 'counters not searched for messages of compact streams');
+      // A database with the indexes of 0.1.0 always rejects this query. It has no carried groups,
+      // so the relay continues.
+      if (!isTold)
+        log.warn(
+          { reason: textOf(error) },
+          'counters not searched for messages of compact streams',
+        );
       isTold = true;
     }
     return failed;

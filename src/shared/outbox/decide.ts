@@ -13,25 +13,40 @@ export type Counter = {
   readonly next: number;
   readonly epoch: number;
   readonly rev: number;
-  /** The stream's topic, fixed by the first message. If a stream used two topics, each would have gaps. */
+  /**
+   * The stream's topic, fixed by the first message. If a stream used two topics, each would have
+   * gaps.
+   */
   readonly topic?: string;
-  /** The sequence numbers only order the entries and are not published. Publishing one later would leave a gap before it. */
+  /**
+   * The sequence numbers only order the entries and are not published. Publishing one later would
+   * leave a gap before it.
+   */
   readonly isPlain?: true;
-  /** A handler's `send` created the counter. Messages that `send` adds for another topic go into a separate stream. */
+  /**
+   * A handler's `send` created the counter. Messages that `send` adds for another topic go into a
+   * separate stream.
+   */
   readonly bySend?: true;
-  /** The run that last wrote the counter. Used in direct mode, which has no entries to identify it. */
+  /**
+   * The run that last wrote the counter. Used in direct mode, which has no entries to identify it.
+   */
   readonly runId?: string;
   /** A write that omits this field leaves it unchanged. */
   readonly carried?: Carried | null;
 };
 
 /**
- * A group stored in its counter until it is published (**wire**, protocol 3.9). Its outbox documents are written once, in their final form,
- * and the counter's next write removes the group. After `dueAtMs`, a relay converts the group into pending entries.
+ * A group stored in its counter until it is published (**wire**, protocol 3.9). Its outbox
+ * documents are written once, in their final form, and the counter's next write removes the group.
+ * After `dueAtMs`, a relay converts the group into pending entries.
  */
 export type Carried = { readonly dueAtMs: number; readonly entries: readonly Entry[] };
 
-/** A message in the outbox (**wire**). After publishing, the entry still records the sequence number. */
+/**
+ * A message in the outbox (**wire**). After publishing, the entry still records the sequence
+ * number.
+ */
 export type Entry = {
   /** Format version. */
   readonly v?: 1;
@@ -46,14 +61,23 @@ export type Entry = {
   readonly message: OutgoingMessage | null;
   /** Stored in the entry so that the publisher decides, regardless of the relay's settings. */
   readonly keepBody?: boolean;
-  /** Digest of the message's data, which outlives the body. May be absent without a stream, and where 0.2.0 or earlier wrote the entry last. */
+  /**
+   * Digest of the message's data, which outlives the body. May be absent without a stream, and
+   * where 0.2.0 or earlier wrote the entry last.
+   */
   readonly fingerprint?: string;
-  /** The consumer that derived the key. Another sender's message with that key is a different message, whatever its data. */
+  /**
+   * The consumer that derived the key. Another sender's message with that key is a different
+   * message, whatever its data.
+   */
   readonly sender?: string;
   readonly nextAttemptAtMs: number;
   readonly attempts: number;
   readonly messageId: string | null;
-  /** The due time of a message held in the delay ledger. Such an entry starts as `published`, because no relay publishes it. */
+  /**
+   * The due time of a message held in the delay ledger. Such an entry starts as `published`,
+   * because no relay publishes it.
+   */
   readonly dueAtMs?: number;
   /** `keptAttributesOf` its message, once that is dropped. Absent in entries of 0.2.0. */
   readonly attributes?: OutgoingMessage['attributes'];
@@ -61,37 +85,62 @@ export type Entry = {
 
 /** The user's own attributes, which no hop changes, and those that ask for a delay. */
 export const isKeptAttribute = (name: string): boolean =>
-  name === attribute.deliverAt || name === attribute.delayMs || !/^(ptk-|goog|traceparent$|tracestate$)/.test(name);
+  name === attribute.deliverAt ||
+  name === attribute.delayMs ||
+  !/^(ptk-|goog|traceparent$|tracestate$)/.test(name);
 
-/** The attributes that a consumer uses to decide whether a missing message can still arrive; `undefined` if unknown. */
-export const keptAttributesOf = ({ message, attributes }: Pick<Entry, 'message' | 'attributes'>): Entry['attributes'] =>
-  message?.attributes ? Object.fromEntries(Object.entries(message.attributes).filter(([name]) => isKeptAttribute(name))) : attributes;
+/**
+ * The attributes that a consumer uses to decide whether a missing message can still arrive;
+ * `undefined` if unknown.
+ */
+export const keptAttributesOf = ({
+  message,
+  attributes,
+}: Pick<Entry, 'message' | 'attributes'>): Entry['attributes'] =>
+  message?.attributes
+    ? Object.fromEntries(
+        Object.entries(message.attributes).filter(([name]) => isKeptAttribute(name)),
+      )
+    : attributes;
 
 /** A message that is to be numbered. */
-export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs' | 'fingerprint' | 'sender'> & {
+export type Unnumbered = Pick<
+  Entry,
+  'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs' | 'fingerprint' | 'sender'
+> & {
   readonly message: OutgoingMessage;
-  /** The sequence number only orders the entry and is not published, so the stream may span several topics. */
+  /**
+   * The sequence number only orders the entry and is not published, so the stream may span several
+   * topics.
+   */
   readonly plain?: boolean;
 };
 
 /** The counter of a stream, or the instant of the read that found none, by the store's clock. */
-export type CounterState = { readonly counter: Counter; readonly version: Version } | { readonly absentAtMs: number };
+export type CounterState =
+  | { readonly counter: Counter; readonly version: Version }
+  | { readonly absentAtMs: number };
 
 export type Numbering = {
   readonly counter: Counter;
   readonly expected: Version | 'absent';
   readonly entries: readonly Entry[];
-  /** Set if the counter carries the entries. They are then stored as published and kept for this long. */
+  /**
+   * Set if the counter carries the entries. They are then stored as published and kept for this
+   * long.
+   */
   readonly keepMs?: number;
 };
 
-const counterOf = (state: CounterState | undefined): Counter | undefined => (state && 'counter' in state ? state.counter : undefined);
+const counterOf = (state: CounterState | undefined): Counter | undefined =>
+  state && 'counter' in state ? state.counter : undefined;
 
 const pending = { v: 1, state: 'pending', attempts: 0, messageId: null } as const;
 
 /**
- * Assigns a stream's next sequence numbers to a group (protocol 3.3). A new counter starts at 1. Its epoch is the time of the read that
- * found no counter, so a recreated counter never reuses an epoch.
+ * Assigns a stream's next sequence numbers to a group (protocol 3.3). A new counter starts at 1.
+ * Its epoch is the time of the read that found no counter, so a recreated counter never reuses an
+ * epoch.
  * @throws RECORD_UNREADABLE if the sequence numbers are exhausted
  */
 export function planNumbers(
@@ -99,7 +148,8 @@ export function planNumbers(
   group: readonly Unnumbered[],
   { nowMs, handoffMs, isSent }: { nowMs: number; handoffMs: number; isSent?: boolean },
 ): Numbering {
-  const before: Counter = 'counter' in state ? state.counter : { next: 1, epoch: state.absentAtMs, rev: 0 };
+  const before: Counter =
+    'counter' in state ? state.counter : { next: 1, epoch: state.absentAtMs, rev: 0 };
   const { epoch } = before;
   const next = before.next + group.length;
   // JavaScript cannot distinguish consecutive integers above this limit.
@@ -112,11 +162,24 @@ export function planNumbers(
     const seq = before.next + index;
     const message = plain ? unnumbered.message : numbered(unnumbered, { epoch, seq }, nowMs);
     const state = unnumbered.dueAtMs === undefined ? 'pending' : 'published';
-    return { ...unnumbered, ...pending, state, epoch, seq, message, nextAttemptAtMs: nowMs + handoffMs };
+    return {
+      ...unnumbered,
+      ...pending,
+      state,
+      epoch,
+      seq,
+      message,
+      nextAttemptAtMs: nowMs + handoffMs,
+    };
   });
   const topic = topicOf(state, group);
-  const kind = { ...(topic !== undefined && { topic }), ...(group.every(({ plain }) => plain) && { isPlain: true as const }) };
-  const origin = ('counter' in state ? before.bySend : isSent && !kind.isPlain) && { bySend: true as const };
+  const kind = {
+    ...(topic !== undefined && { topic }),
+    ...(group.every(({ plain }) => plain) && { isPlain: true as const }),
+  };
+  const origin = ('counter' in state ? before.bySend : isSent && !kind.isPlain) && {
+    bySend: true as const,
+  };
   const counter: Counter = { v: 1, next, epoch, rev: before.rev + 1, ...kind, ...origin };
   return { counter, expected: 'version' in state ? state.version : 'absent', entries };
 }
@@ -124,7 +187,8 @@ export function planNumbers(
 /** A counter is one document, limited to 1 MiB including field names. */
 export const carriedBytes = 768_000;
 
-export const carriedBy = (state: CounterState | undefined): Carried | undefined => counterOf(state)?.carried ?? undefined;
+export const carriedBy = (state: CounterState | undefined): Carried | undefined =>
+  counterOf(state)?.carried ?? undefined;
 
 /** Whether the counter carries exactly these entries. */
 export function carries(state: CounterState | undefined, entries: readonly Entry[]): boolean {
@@ -135,21 +199,37 @@ export function carries(state: CounterState | undefined, entries: readonly Entry
 }
 
 /**
- * Stores a group in the counter if it fits and no other group is waiting there. Otherwise the group gets pending entries.
+ * Stores a group in the counter if it fits and no other group is waiting there. Otherwise the group
+ * gets pending entries.
  * @param published the group that this publisher has published last, which the counter may drop
  */
-export function planCarrying(state: CounterState, planned: Numbering, published: readonly Entry[], keepMs: number): Numbering {
+export function planCarrying(
+  state: CounterState,
+  planned: Numbering,
+  published: readonly Entry[],
+  keepMs: number,
+): Numbering {
   // Protection: a counter drops only published messages.
   if (carriedBy(state) && !carries(state, published)) return planned;
   const { counter, entries } = planned;
-  const bytes = entries.reduce((sum, { message, topic }) => sum + topic.length + (message ? sizeOf(message) : 0), 0);
-  if (!entries[0] || bytes > carriedBytes) return { ...planned, counter: { ...counter, carried: null } };
-  return { ...planned, counter: { ...counter, carried: { dueAtMs: entries[0].nextAttemptAtMs, entries } }, keepMs };
+  const bytes = entries.reduce(
+    (sum, { message, topic }) => sum + topic.length + (message ? sizeOf(message) : 0),
+    0,
+  );
+  if (!entries[0] || bytes > carriedBytes)
+    return { ...planned, counter: { ...counter, carried: null } };
+  return {
+    ...planned,
+    counter: { ...counter, carried: { dueAtMs: entries[0].nextAttemptAtMs, entries } },
+    keepMs,
+  };
 }
 
 /** Whether an entry comes later in its stream than another. */
-export const isAfter = (entry: Pick<Entry, 'epoch' | 'seq'>, other: Pick<Entry, 'epoch' | 'seq'>): boolean =>
-  entry.epoch > other.epoch || (entry.epoch === other.epoch && entry.seq > other.seq);
+export const isAfter = (
+  entry: Pick<Entry, 'epoch' | 'seq'>,
+  other: Pick<Entry, 'epoch' | 'seq'>,
+): boolean => entry.epoch > other.epoch || (entry.epoch === other.epoch && entry.seq > other.seq);
 
 /** Adds the stream, epoch and sequence number attributes to a message. */
 export function numbered(
@@ -157,8 +237,19 @@ export function numbered(
   { epoch, seq }: Pick<Entry, 'epoch' | 'seq'>,
   nowMs: number,
 ): OutgoingMessage {
-  const place = { [attribute.stream]: stream, [attribute.sequence]: String(seq), [attribute.epoch]: String(epoch) };
-  return { ...message, attributes: { [attribute.originTime]: new Date(nowMs).toISOString(), ...message.attributes, ...place } };
+  const place = {
+    [attribute.stream]: stream,
+    [attribute.sequence]: String(seq),
+    [attribute.epoch]: String(epoch),
+  };
+  return {
+    ...message,
+    attributes: {
+      [attribute.originTime]: new Date(nowMs).toISOString(),
+      ...message.attributes,
+      ...place,
+    },
+  };
 }
 
 /** An entry without a stream, which is unordered and due immediately. */
@@ -170,30 +261,52 @@ export const unorderedEntry = ({ plain: _, ...unnumbered }: Unnumbered, nowMs: n
   nextAttemptAtMs: nowMs,
 });
 
-/** The stream in which the outbox keeps the messages of an ordering key (**wire**, protocol 3.10); `undefined` without an ordering key. */
-export const orderingStreamOf = ({ topic, message: { orderingKey } }: Pick<Unnumbered, 'topic' | 'message'>): string | undefined =>
+/**
+ * The stream in which the outbox keeps the messages of an ordering key (**wire**, protocol 3.10);
+ * `undefined` without an ordering key.
+ */
+export const orderingStreamOf = ({
+  topic,
+  message: { orderingKey },
+}: Pick<Unnumbered, 'topic' | 'message'>): string | undefined =>
   orderingKey === undefined ? undefined : `ptk-ordering-key~${hash(`${topic} ${orderingKey}`)}`;
 
 /**
- * The entry of a message with an ordering key and no stream. The store's clock orders it: a counter would make all transactions of the key contend.
+ * The entry of a message with an ordering key and no stream. The store's clock orders it: a counter
+ * would make all transactions of the key contend.
  * @param last the entry that this process made before, under any ordering key
  */
-export const orderedEntry = (unnumbered: Unnumbered, last: Pick<Entry, 'epoch' | 'seq'>, nowMs: number): Entry => ({
+export const orderedEntry = (
+  unnumbered: Unnumbered,
+  last: Pick<Entry, 'epoch' | 'seq'>,
+  nowMs: number,
+): Entry => ({
   ...unorderedEntry(unnumbered, Math.floor(nowMs)),
   stream: orderingStreamOf(unnumbered) ?? '',
   epoch: Math.max(last.epoch, Math.round(nowMs * 1_000)),
   seq: last.seq + 1,
 });
 
-/** Whether the message must use the stream's topic: its sequence number is published, and no delay routes it through another topic. */
-const isBound = ({ plain, message }: Unnumbered): boolean => !plain && message.attributes[attribute.deliverAt] === undefined;
+/**
+ * Whether the message must use the stream's topic: its sequence number is published, and no delay
+ * routes it through another topic.
+ */
+const isBound = ({ plain, message }: Unnumbered): boolean =>
+  !plain && message.attributes[attribute.deliverAt] === undefined;
 
 /** A stream's topic, from its counter or else from the first message to be numbered. */
 const topicOf = (state: CounterState, group: readonly Unnumbered[]): string | undefined =>
   counterOf(state)?.topic ?? group.find(isBound)?.topic;
 
-/** Why a message cannot be numbered in its stream, or `undefined`. All sequence numbers of a stream must be published to one topic. */
-export function streamConflict(state: CounterState, group: readonly Unnumbered[], message: Unnumbered): string | undefined {
+/**
+ * Why a message cannot be numbered in its stream, or `undefined`. All sequence numbers of a stream
+ * must be published to one topic.
+ */
+export function streamConflict(
+  state: CounterState,
+  group: readonly Unnumbered[],
+  message: Unnumbered,
+): string | undefined {
   const { stream, topic } = message;
   const counter = counterOf(state);
   const named = `stream ${stream.slice(0, 100)}`;
@@ -215,7 +328,13 @@ function isSameTopic(one: string, other: string): boolean {
 }
 
 /** What is wrong with a counter as it is stored, or `undefined`. */
-export function counterFault({ next, epoch, rev, topic, ...counter }: Partial<Record<keyof Counter, unknown>>): string | undefined {
+export function counterFault({
+  next,
+  epoch,
+  rev,
+  topic,
+  ...counter
+}: Partial<Record<keyof Counter, unknown>>): string | undefined {
   const later = unreadable(counter, 'it');
   if (later) return later.message;
   if (!isWhole(next, 1)) return `next is ${shown(next)}, but must be a positive integer`;
@@ -226,7 +345,8 @@ export function counterFault({ next, epoch, rev, topic, ...counter }: Partial<Re
     : `topic is ${shown(topic)}, but must be a non-empty string`;
 }
 
-const isWhole = (value: unknown, least: number): boolean => Number.isSafeInteger(value) && (value as number) >= least;
+const isWhole = (value: unknown, least: number): boolean =>
+  Number.isSafeInteger(value) && (value as number) >= least;
 const shown = (value: unknown): string =>
   value === undefined ? 'missing' : typeof value === 'number' ? String(value) : `a ${typeof value}`;
 
@@ -241,12 +361,16 @@ export type RelayLease = Revised & {
   /** Format version. */
   readonly v?: 1;
   readonly leaseMs: number;
-  /** If `runId` is empty: how long after this write relays can ignore the stream, because its lowest entry is in back-off. */
+  /**
+   * If `runId` is empty: how long after this write relays can ignore the stream, because its lowest
+   * entry is in back-off.
+   */
   readonly restMs?: number;
 };
 
 /**
- * The lease to write, or `undefined` if another relay holds the stream or its lowest entry is in back-off.
+ * The lease to write, or `undefined` if another relay holds the stream or its lowest entry is in
+ * back-off.
  * @param isAsked the stream was requested explicitly, so back-off is ignored
  * @throws RECORD_UNREADABLE
  */
@@ -256,26 +380,38 @@ export function decideRelay(
   isAsked = false,
 ): RelayLease | undefined {
   if (current) refuseUnreadable(current.record, 'the lease of a relay');
-  const held = current && (current.record.runId ? current.record.leaseMs : isAsked ? 0 : current.record.restMs);
+  const held =
+    current &&
+    (current.record.runId ? current.record.leaseMs : isAsked ? 0 : current.record.restMs);
   if (current && held && current.nowMs < current.writtenAtMs + held) return undefined;
   return { v: 1, rev: (current?.record.rev ?? 0) + 1, runId, leaseMs };
 }
 
 /**
- * Decides whether a relay publishes a stream's pending entries, given in sequence order, or waits for the lowest. `restMs` is that entry's
- * remaining back-off. It is 0 for an entry that never failed, which its publisher may still be publishing.
+ * Decides whether a relay publishes a stream's pending entries, given in sequence order, or waits
+ * for the lowest. `restMs` is that entry's remaining back-off. It is 0 for an entry that never
+ * failed, which its publisher may still be publishing.
  */
-export function planRelay(pending: readonly Entry[], nowMs: number): { kind: 'publish' } | { kind: 'wait'; restMs: number } {
+export function planRelay(
+  pending: readonly Entry[],
+  nowMs: number,
+): { kind: 'publish' } | { kind: 'wait'; restMs: number } {
   const lowest = pending[0];
   if (!lowest) return { kind: 'wait', restMs: 0 };
   if (lowest.nextAttemptAtMs <= nowMs) return { kind: 'publish' };
   return { kind: 'wait', restMs: lowest.attempts > 0 ? lowest.nextAttemptAtMs - nowMs : 0 };
 }
 
-/** How long a relay leaves an entry to the process that wrote it. That process is normally woken within 100 ms. */
+/**
+ * How long a relay leaves an entry to the process that wrote it. That process is normally woken
+ * within 100 ms.
+ */
 export const headStartMs = 2_000;
 
-/** Whether an entry became due so recently that a relay which has never published to its topic leaves it to its writer. */
+/**
+ * Whether an entry became due so recently that a relay which has never published to its topic
+ * leaves it to its writer.
+ */
 export const isInHeadStart = (entry: Pick<Entry, 'nextAttemptAtMs'>, nowMs: number): boolean =>
   Math.abs(nowMs - entry.nextAttemptAtMs) < headStartMs;
 
@@ -292,14 +428,23 @@ export const standbyRules = {
   neededMs: 600_000,
 } as const;
 
-/** @param idleWakeupsAtMs when the relay was woken by entries that it did not publish @returns those that still count */
+/**
+ * @param idleWakeupsAtMs when the relay was woken by entries that it did not publish
+ * @returns those that still count
+ */
 export const recentIdleWakeups = (idleWakeupsAtMs: readonly number[], nowMs: number): number[] =>
-  idleWakeupsAtMs.filter((atMs) => nowMs - atMs < standbyRules.idleWakeupWindowMs).slice(-standbyRules.idleWakeupCount);
+  idleWakeupsAtMs
+    .filter((atMs) => nowMs - atMs < standbyRules.idleWakeupWindowMs)
+    .slice(-standbyRules.idleWakeupCount);
 
 /** 1 s, doubled each time, 5 min at most. */
-export const relayBackoffMs = (attempts: number): number => exponentialBackOff(attempts - 1, 1_000, 300_000);
+export const relayBackoffMs = (attempts: number): number =>
+  exponentialBackOff(attempts - 1, 1_000, 300_000);
 
-/** The error for a repeated key if the topic permanently rejected its message, or a later version wrote its entry. */
+/**
+ * The error for a repeated key if the topic permanently rejected its message, or a later version
+ * wrote its entry.
+ */
 export function refusalOf(entry: Entry | undefined): ToolkitError | undefined {
   const later = entry && unreadable(entry, 'the entry of the key');
   if (later || entry?.state !== 'dead') return later;
@@ -310,10 +455,18 @@ export function refusalOf(entry: Entry | undefined): ToolkitError | undefined {
   );
 }
 
-/** Whether a derived key already belongs to another message in its stream. Earlier versions stored no sender, so the data counts too. */
-export const isDerivedKeyTaken = (first: Pick<Entry, 'sender' | 'fingerprint'> | undefined, message: Unnumbered): boolean =>
+/**
+ * Whether a derived key already belongs to another message in its stream. Earlier versions stored
+ * no sender, so the data counts too.
+ */
+export const isDerivedKeyTaken = (
+  first: Pick<Entry, 'sender' | 'fingerprint'> | undefined,
+  message: Unnumbered,
+): boolean =>
   message.sender !== undefined &&
-  (first?.sender === undefined ? keyConflictOf(first, message) !== undefined : first.sender !== message.sender);
+  (first?.sender === undefined
+    ? keyConflictOf(first, message) !== undefined
+    : first.sender !== message.sender);
 
 const withAttribute = (message: OutgoingMessage, name: string, value: string): OutgoingMessage => ({
   ...message,
@@ -333,20 +486,44 @@ export function keyedBy(consumer: string, unnumbered: Unnumbered): Unnumbered {
   return { ...unnumbered, key, message: withAttribute(unnumbered.message, attribute.key, key) };
 }
 
-/** The error for a message whose key already belongs to other data in its stream. An entry without a fingerprint matches any data. */
-export function keyConflictOf(first: Pick<Entry, 'fingerprint'> | undefined, message: Unnumbered): ToolkitError | undefined {
+/**
+ * The error for a message whose key already belongs to other data in its stream. An entry without a
+ * fingerprint matches any data.
+ */
+export function keyConflictOf(
+  first: Pick<Entry, 'fingerprint'> | undefined,
+  message: Unnumbered,
+): ToolkitError | undefined {
   const { key, stream, fingerprint } = message;
   // Protection: reusing a key of a stream with different data is rejected.
-  if (first?.fingerprint === undefined || fingerprint === undefined || first.fingerprint === fingerprint) return undefined;
+  if (
+    first?.fingerprint === undefined ||
+    fingerprint === undefined ||
+    first.fingerprint === fingerprint
+  )
+    return undefined;
   const used = `key ${JSON.stringify(key.slice(0, 100))} is already used for other data in stream ${JSON.stringify(stream.slice(0, 100))}`;
-  return new ToolkitError('KEY_CONFLICT', `${used}; this message was not published. Use a different key, or retry with the same data`);
+  return new ToolkitError(
+    'KEY_CONFLICT',
+    `${used}; this message was not published. Use a different key, or retry with the same data`,
+  );
 }
 
-/** The revisions of a schema that a topic accepts, of a list with the newest first. A bound that was deleted excludes none, so that no sound message is refused. */
+/**
+ * The revisions of a schema that a topic accepts, of a list with the newest first. A bound that was
+ * deleted excludes none, so that no sound message is refused.
+ */
 export function allowedRevisions<Revision extends { readonly revisionId: string }>(
   revisions: readonly Revision[],
-  { firstRevisionId, lastRevisionId }: { readonly firstRevisionId?: string; readonly lastRevisionId?: string },
+  {
+    firstRevisionId,
+    lastRevisionId,
+  }: { readonly firstRevisionId?: string; readonly lastRevisionId?: string },
 ): Revision[] {
-  const indexOf = (id: string | undefined) => revisions.findIndex(({ revisionId }) => revisionId === id);
-  return revisions.slice(Math.max(indexOf(lastRevisionId), 0), indexOf(firstRevisionId) + 1 || undefined);
+  const indexOf = (id: string | undefined) =>
+    revisions.findIndex(({ revisionId }) => revisionId === id);
+  return revisions.slice(
+    Math.max(indexOf(lastRevisionId), 0),
+    indexOf(firstRevisionId) + 1 || undefined,
+  );
 }

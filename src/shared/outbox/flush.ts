@@ -5,14 +5,22 @@ import { forEachConcurrently, pause, withStoreClock, withStoreTimeouts } from '.
 import { type Entry, isAfter } from './decide.ts';
 import { outboxOptions } from './options.ts';
 import { createMarker, publisherWithTopicBackOff } from './publishing.ts';
-import { createStreamRelay, createUnorderedPublisher, emptyTurn, type RelayParts, type RelayTurn } from './relay-turns.ts';
+import {
+  createStreamRelay,
+  createUnorderedPublisher,
+  emptyTurn,
+  type RelayParts,
+  type RelayTurn,
+} from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
 
 /** The entries that one process wrote and left to a relay. */
 export type OwnEntries = {
   isEmpty(): boolean;
   /** Where all of them are, if they are few: the rest of the outbox is then not read. */
-  listed?(): { readonly streams: readonly string[]; readonly unorderedIds: readonly string[] } | undefined;
+  listed?():
+    | { readonly streams: readonly string[]; readonly unorderedIds: readonly string[] }
+    | undefined;
   /** Whether it has left a group in a counter, as compact streams do. */
   hasCarried(): boolean;
   /** Whether the process may have an entry in a stream; `''` means entries without a stream. */
@@ -28,21 +36,34 @@ const streamsAtOnce = 16;
 const entriesAtOnce = 100;
 /** Longer than any hand-off, claim or back-off, so that every pending entry is due by then. */
 const horizonMs = 3_600_000;
-/** An entry without a stream that is not due may be claimed by a running relay. After this time it is published anyway, at worst as a duplicate. */
+/**
+ * An entry without a stream that is not due may be claimed by a running relay. After this time it
+ * is published anyway, at worst as a duplicate.
+ */
 const claimWaitMs = 5_000;
 
 /**
- * Publishes one process's pending entries, ignoring their back-off. If another relay is publishing them, waits for that relay.
- * @returns `all` resolves once none is pending or the signal aborts, and calls `onProgress` as entries complete; `one` flushes one stream
+ * Publishes one process's pending entries, ignoring their back-off. If another relay is publishing
+ * them, waits for that relay.
+ * @returns `all` resolves once none is pending or the signal aborts, and calls `onProgress` as
+ * entries complete; `one` flushes one stream
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic permanently rejected a message
  */
 export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
   const system = withStoreClock(given.streams, given.system);
   const { clock } = system;
-  const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(outboxOptions, given.options);
+  const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(
+    outboxOptions,
+    given.options,
+  );
   const streams = withStoreTimeouts(given.streams, clock, storeTimeoutMs);
   const mark = createMarker(streams, stubTtlSeconds * 1000);
-  const parts = { ...given, streams, system, publisher: publisherWithTopicBackOff(given.publisher, system) };
+  const parts = {
+    ...given,
+    streams,
+    system,
+    publisher: publisherWithTopicBackOff(given.publisher, system),
+  };
   const relayStream = createStreamRelay(parts, mark, true);
   const publishClaimed = createUnorderedPublisher(parts, mark);
   const backOff = (waits: number) => pause(clock, exponentialBackOff(waits, 20, 500));
@@ -56,13 +77,21 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
     return isHandedOff ? (await streams.pending(stream, entriesAtOnce)).at(-1)?.entry : undefined;
   };
 
-  /** A transaction that would have started the stream, and did not commit, leaves a target in an epoch that the stream never reaches. */
+  /**
+   * A transaction that would have started the stream, and did not commit, leaves a target in an
+   * epoch that the stream never reaches.
+   */
   const reachable = async (stream: string, last: Pick<Entry, 'epoch' | 'seq'>) => {
     const { state } = await streams.look(stream, []);
-    return 'counter' in state && state.counter.epoch < last.epoch ? { epoch: state.counter.epoch, seq: state.counter.next - 1 } : last;
+    return 'counter' in state && state.counter.epoch < last.epoch
+      ? { epoch: state.counter.epoch, seq: state.counter.next - 1 }
+      : last;
   };
 
-  const flushStream = async (stream: string, { signal, failures, onProgress }: PublishRun): Promise<void> => {
+  const flushStream = async (
+    stream: string,
+    { signal, failures, onProgress }: PublishRun,
+  ): Promise<void> => {
     const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
     let lowest = await lowestPending();
     let last = lowest && (await targetOf(stream, lowest));
@@ -100,8 +129,11 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       }
       if (pending.length === 0) return;
       const isWaitOver = clock.monotonicMs() - startMs >= claimWaitMs;
-      const due = pending.filter(({ entry }) => isWaitOver || entry.attempts === 0 || entry.nextAttemptAtMs <= clock.nowMs());
-      const claimed = due.length > 0 && (await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs));
+      const due = pending.filter(
+        ({ entry }) => isWaitOver || entry.attempts === 0 || entry.nextAttemptAtMs <= clock.nowMs(),
+      );
+      const claimed =
+        due.length > 0 && (await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs));
       if (!claimed || claimed.length === 0) await backOff(waits++);
       else {
         const turn = emptyTurn();
@@ -128,19 +160,29 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       await (stream === '' ? flushUnordered(run) : flushStream(stream, run));
     };
     const unload = async (stream: string) => {
-      if (own.lastOf(stream)) await streams.unload?.(stream, clock.nowMs() + horizonMs).then(onProgress);
+      if (own.lastOf(stream))
+        await streams.unload?.(stream, clock.nowMs() + horizonMs).then(onProgress);
     };
     const carrying = own.hasCarried() && streams.dueCounters?.(clock.nowMs() + horizonMs);
     if (carrying) await forEachConcurrently(streamsAtOnce, carrying, unload, mayContinue);
     const listed = own.listed?.()?.streams;
-    await forEachConcurrently(streamsAtOnce, listed ? ['', ...listed] : streams.dueStreams(clock.nowMs() + horizonMs), flush, mayContinue);
+    await forEachConcurrently(
+      streamsAtOnce,
+      listed ? ['', ...listed] : streams.dueStreams(clock.nowMs() + horizonMs),
+      flush,
+      mayContinue,
+    );
     failures.throwFirst();
   };
   return { one, all };
 }
 
 /** What the parts of one flush share. */
-type PublishRun = { readonly signal: AbortSignal; readonly failures: Failures; readonly onProgress: () => void };
+type PublishRun = {
+  readonly signal: AbortSignal;
+  readonly failures: Failures;
+  readonly onProgress: () => void;
+};
 
 type Failures = ReturnType<typeof createFailures>;
 
@@ -151,10 +193,20 @@ function createFailures() {
     /** @returns whether the turn's stream can continue */
     add({ failed, dead, error }: RelayTurn): boolean {
       const reason = error instanceof Error ? error.message : 'see the log';
-      // An error that asks for a retry comes first: after REFUSED the caller may assume that the rest was published.
+      // An error that asks for a retry comes first: after REFUSED the caller may assume that the
+      // rest was published.
       if (failed > 0 && first?.code !== 'SERVICE_UNAVAILABLE')
-        first = new ToolkitError('SERVICE_UNAVAILABLE', `a message stays in the outbox, for a relay: ${reason}`, error);
-      else if (dead > 0) first ??= new ToolkitError('REFUSED', `an outbox message can never be published: ${reason}`, error);
+        first = new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `a message stays in the outbox, for a relay: ${reason}`,
+          error,
+        );
+      else if (dead > 0)
+        first ??= new ToolkitError(
+          'REFUSED',
+          `an outbox message can never be published: ${reason}`,
+          error,
+        );
       return failed === 0;
     },
     throwFirst(): void {

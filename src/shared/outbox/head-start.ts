@@ -7,15 +7,18 @@ export type OwnOutbox = { hasStream(stream: string): boolean; hasTopic(topic: st
 export type HeadStart = ReturnType<typeof createHeadStart>;
 
 /**
- * Leaves new entries to their writer if this process has never used their topic. They probably belong to another service that shares the database:
- * claiming them would delay that service, and the publish would be denied.
+ * Leaves new entries to their writer if this process has never used their topic. They probably
+ * belong to another service that shares the database: claiming them would delay that service, and
+ * the publish would be denied.
  */
 export function createHeadStart(own: OwnOutbox, clock: Pick<Clock, 'nowMs'>) {
   const relayedTopics = new Set<string>();
   return {
     mayApplyTo: (stream: string): boolean => !own.hasStream(stream),
     appliesTo: (entry: Entry): boolean =>
-      !own.hasTopic(entry.topic) && !relayedTopics.has(entry.topic) && isInHeadStart(entry, clock.nowMs()),
+      !own.hasTopic(entry.topic) &&
+      !relayedTopics.has(entry.topic) &&
+      isInHeadStart(entry, clock.nowMs()),
     /** The publisher, with each topic that accepts a request recorded here. */
     observing: (publisher: Publisher): Publisher => ({
       async publish(topic, messages) {

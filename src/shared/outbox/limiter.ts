@@ -4,10 +4,11 @@ import type { Clock } from '../core/ports.ts';
 type Waiting = PromiseWithResolvers<void> & { readonly sinceMs: number };
 
 /**
- * Runs at most `most` calls of a store at a time, in the order in which they came. A call's own timeout starts only when it runs.
+ * Runs at most `most` calls of a store at a time, in the order in which they came. A call's own
+ * timeout starts only when it runs.
  *
- * If a call fails and none has succeeded for `timeoutMs`, the store is down. Then the calls that have waited as long fail with the same error,
- * instead of timing out one batch after the other.
+ * If a call fails and none has succeeded for `timeoutMs`, the store is down. Then the calls that
+ * have waited as long fail with the same error, instead of timing out one batch after the other.
  */
 export function createLimiter(clock: Pick<Clock, 'monotonicMs'>, most: number, timeoutMs: number) {
   const waiting: Waiting[] = [];
@@ -18,7 +19,8 @@ export function createLimiter(clock: Pick<Clock, 'monotonicMs'>, most: number, t
     const overdueMs = clock.monotonicMs() - timeoutMs;
     if (succeededAtMs > overdueMs) return;
     const recent = waiting.findIndex(({ sinceMs }) => sinceMs > overdueMs);
-    for (const { reject } of waiting.splice(0, recent === -1 ? waiting.length : recent)) reject(error);
+    for (const { reject } of waiting.splice(0, recent === -1 ? waiting.length : recent))
+      reject(error);
   };
 
   return async <T>(call: () => Promise<T>): Promise<T> => {

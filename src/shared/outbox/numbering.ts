@@ -25,7 +25,10 @@ type NumberingParts = {
   readonly isDirect: boolean;
 };
 
-/** `fresh` entries were numbered by this call, and `old` entries earlier. `refused` has the errors of rejected messages, by key. */
+/**
+ * `fresh` entries were numbered by this call, and `old` entries earlier. `refused` has the errors
+ * of rejected messages, by key.
+ */
 export type NumberedGroup = {
   readonly fresh: readonly Entry[];
   readonly old: readonly Entry[];
@@ -34,7 +37,9 @@ export type NumberedGroup = {
   readonly isCarried: boolean;
 };
 
-/** `published`: the last group that this publisher published. `keepMs`: how long an entry is kept. */
+/**
+ * `published`: the last group that this publisher published. `keepMs`: how long an entry is kept.
+ */
 export type Carrying = { readonly published: readonly Entry[]; readonly keepMs: number };
 
 /**
@@ -62,11 +67,12 @@ function withoutBodies(state: CounterState): CounterState {
 }
 
 /**
- * Assigns sequence numbers one group at a time. The counter and the entries are written in one commit, conditional on the counter version
- * from the previous commit (protocol 3.3).
+ * Assigns sequence numbers one group at a time. The counter and the entries are written in one
+ * commit, conditional on the counter version from the previous commit (protocol 3.3).
  *
- * A commit is rejected if another publisher won the race, or a key in the group is already numbered. Its response may also be lost. In each
- * case, the counter and the entries are read in one snapshot: existing entries keep their sequence numbers, and the rest are retried.
+ * A commit is rejected if another publisher won the race, or a key in the group is already
+ * numbered. Its response may also be lost. In each case, the counter and the entries are read in
+ * one snapshot: existing entries keep their sequence numbers, and the rest are retried.
  */
 export function createNumbering(parts: NumberingParts): Numberer {
   const { handoffMs, storeTimeoutMs, isDirect } = parts;
@@ -74,11 +80,13 @@ export function createNumbering(parts: NumberingParts): Numberer {
   const { clock } = system;
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
   const counters = new BoundedCache<string, CounterState>(rememberedCounters);
-  const remember = (stream: string, state: CounterState) => void counters.set(stream, withoutBodies(state));
+  const remember = (stream: string, state: CounterState) =>
+    void counters.set(stream, withoutBodies(state));
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
     const seen = await streams.look(stream, isDirect ? [] : group);
-    // Only a publisher with a cached counter detects this. Checking the entries would need an index, and a query at every startup.
+    // Only a publisher with a cached counter detects this. Checking the entries would need an
+    // index, and a query at every startup.
     if (isSetBack(counters.get(stream), seen.state))
       throw new ToolkitError(
         'RECORD_UNREADABLE',
@@ -89,20 +97,30 @@ export function createNumbering(parts: NumberingParts): Numberer {
   };
 
   /**
-   * Rereads after an unsuccessful commit. Commits are atomic, so after a lost race it is enough to read the first entry. All entries are
-   * read if the first exists, if the counter has not moved (an existing entry must have caused the rejection), and periodically regardless.
+   * Rereads after an unsuccessful commit. Commits are atomic, so after a lost race it is enough to
+   * read the first entry. All entries are read if the first exists, if the counter has not moved
+   * (an existing entry must have caused the rejection), and periodically regardless.
    */
-  const lookAfter = async (stream: string, rest: readonly Unnumbered[], before: CounterState | undefined, isRace: boolean) => {
+  const lookAfter = async (
+    stream: string,
+    rest: readonly Unnumbered[],
+    before: CounterState | undefined,
+    isRace: boolean,
+  ) => {
     if (isRace && before && rest.length > 1) {
       const seen = await look(stream, rest.slice(0, 1));
-      const hasMoved = 'version' in seen.state && !('version' in before && before.version === seen.state.version);
+      const hasMoved =
+        'version' in seen.state && !('version' in before && before.version === seen.state.version);
       if (hasMoved && !seen.entries[0]) return { ...seen, entries: rest.map(() => undefined) };
     }
     return await look(stream, rest);
   };
 
   const contended = (stream: string) =>
-    new ToolkitError('STREAM_CONTENDED', `stream ${stream}: ${commitTries} commits lost to other publishers or an open transaction`);
+    new ToolkitError(
+      'STREAM_CONTENDED',
+      `stream ${stream}: ${commitTries} commits lost to other publishers or an open transaction`,
+    );
 
   const drop: Numberer['drop'] = async (stream, published) => {
     let state = counters.get(stream);
@@ -110,7 +128,11 @@ export function createNumbering(parts: NumberingParts): Numberer {
       state ??= (await look(stream, [])).state;
       if (!('counter' in state && carries(state, published))) return;
       const counter = { ...state.counter, rev: state.counter.rev + 1, carried: null };
-      const written = await streams.append(stream, { counter, expected: state.version, entries: [] });
+      const written = await streams.append(stream, {
+        counter,
+        expected: state.version,
+        entries: [],
+      });
       if (written) return remember(stream, written);
     }
     throw contended(stream);
@@ -129,7 +151,9 @@ export function createNumbering(parts: NumberingParts): Numberer {
     const refused = new Map<string, ToolkitError>();
     const old: Entry[] = [];
     const ended = (fresh: readonly Entry[], others: readonly Entry[]): NumberedGroup => ({
-      ...{ fresh, old: others, refused },
+      fresh,
+      old: others,
+      refused,
       isCarried: carries(counters.get(stream), fresh),
     });
     const done = () =>
@@ -149,17 +173,24 @@ export function createNumbering(parts: NumberingParts): Numberer {
         }
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
         if (rest.length === 0) return done();
-        // A retry on the same version is identical. On a new version it gets a new timestamp, so timestamps increase with sequence numbers.
-        if (planned?.expected !== ('version' in state ? state.version : 'absent')) nowMs = clock.nowMs();
+        // A retry on the same version is identical. On a new version it gets a new timestamp, so
+        // timestamps increase with sequence numbers.
+        if (planned?.expected !== ('version' in state ? state.version : 'absent'))
+          nowMs = clock.nowMs();
         planned = planNumbers(state, rest, { nowMs, handoffMs });
         if (carrying) planned = planCarrying(state, planned, carrying.published, carrying.keepMs);
         failure = undefined;
         const sentAtMs = clock.monotonicMs();
         try {
-          const written = isDirect ? { ...planned, counter: { ...planned.counter, runId }, entries: [] } : planned;
+          const written = isDirect
+            ? { ...planned, counter: { ...planned.counter, runId }, entries: [] }
+            : planned;
           const counter = await streams.append(stream, written);
           if (counter) {
-            remember(stream, { ...counter, counter: { carried: carriedBy(state) ?? null, ...counter.counter } });
+            remember(stream, {
+              ...counter,
+              counter: { carried: carriedBy(state) ?? null, ...counter.counter },
+            });
             return ended(planned.entries, old);
           }
         } catch (error) {
@@ -167,13 +198,20 @@ export function createNumbering(parts: NumberingParts): Numberer {
           failure = error;
         }
         for (const entry of planned.entries) sent.set(entry.key, entry);
-        // The back-off scales with the commit latency, because faster retries only cause more conflicts.
+        // The back-off scales with the commit latency, because faster retries only cause more
+        // conflicts.
         const tookMs = Math.max(clock.monotonicMs() - sentAtMs, 10);
         await pause(clock, jittered(system, Math.min(tookMs * tries, longestPauseMs)));
       }
-      const seen = await lookAfter(stream, rest, state, failure === undefined && tries % fullLookEvery !== 0);
+      const seen = await lookAfter(
+        stream,
+        rest,
+        state,
+        failure === undefined && tries % fullLookEvery !== 0,
+      );
       if (isDirect) {
-        // The counter shows the last commit of this call. Those before it can no longer be applied: they started from an older version.
+        // The counter shows the last commit of this call. Those before it can no longer be applied:
+        // they started from an older version.
         const isApplied = 'counter' in seen.state && seen.state.counter.runId === runId;
         if (planned && isApplied) return ended(planned.entries, old);
         continue;

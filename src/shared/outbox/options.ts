@@ -6,14 +6,16 @@ export const outboxOptions = {
     min: 1_000,
     max: 600_000,
     env: 'OUTBOX_HANDOFF_MS',
-    about: 'How long a publisher has to publish a message after assigning its sequence number, before the relay takes over.',
+    about:
+      'How long a publisher has to publish a message after assigning its sequence number, before the relay takes over.',
   },
   relayLeaseMs: {
     default: 30_000,
     min: 1_000,
     max: 600_000,
     env: 'OUTBOX_RELAY_LEASE_MS',
-    about: 'How long one relay may hold a stream before another may take over. The lease is renewed after a third of this time.',
+    about:
+      'How long one relay may hold a stream before another may take over. The lease is renewed after a third of this time.',
   },
   relayPollMs: {
     default: 10_000,
@@ -28,7 +30,8 @@ export const outboxOptions = {
     min: 691_200,
     max: 8_640_000,
     env: 'OUTBOX_STUB_TTL_SECONDS',
-    about: 'How long a published outbox entry is kept. During this time, publishing the same key returns the same sequence number.',
+    about:
+      'How long a published outbox entry is kept. During this time, publishing the same key returns the same sequence number.',
   },
   storeTimeoutMs: storeTimeout('OUTBOX_STORE_TIMEOUT_MS'),
 } satisfies OptionTable;

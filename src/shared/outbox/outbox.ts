@@ -24,13 +24,19 @@ import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store
 import { callsIn } from './transaction-calls.ts';
 
 export type SequencedDraft = Draft & { readonly stream: string; readonly topic: string };
-/** A message for the outbox. Messages with the same `stream` are published in the order in which they were added. */
+/**
+ * A message for the outbox. Messages with the same `stream` are published in the order in which
+ * they were added.
+ */
 export type OutboxDraft = Draft & { readonly topic: string; readonly stream?: string };
 
 export type OutboxParts<Transaction> = {
   readonly streams: StreamStore<Transaction>;
   readonly system: System;
-  /** Keeps message bodies in the outbox after publishing, so that a lost message can be republished. Default: `false`. */
+  /**
+   * Keeps message bodies in the outbox after publishing, so that a lost message can be republished.
+   * Default: `false`.
+   */
   readonly keepBodies?: boolean;
 };
 
@@ -40,36 +46,56 @@ export type Sent = { readonly key: string };
 /** The property by which an inbox names the sender of a draft whose key it has derived. */
 export const derivedBy = Symbol('sender');
 
-/** A message's id in the map that `write` returns. A delayed message gets a new sequence number each time its key is used. */
+/**
+ * A message's id in the map that `write` returns. A delayed message gets a new sequence number each
+ * time its key is used.
+ */
 export const collectedIdOf = (message: Pick<Unnumbered, 'stream' | 'key' | 'dueAtMs'>): string =>
   `${entryIdOf(message)}${message.dueAtMs === undefined ? '' : '~delayed'}`;
 
 // Protection: the entry of a delayed message keeps its attributes.
-/** The body of a delayed message is stored in the ledger. The entry keeps its attributes for filtered subscriptions. */
+/**
+ * The body of a delayed message is stored in the ledger. The entry keeps its attributes for
+ * filtered subscriptions.
+ */
 const withoutDelayedBody = (entry: Entry): Entry =>
-  entry.dueAtMs === undefined ? entry : { ...entry, message: null, attributes: keptAttributesOf(entry) ?? {} };
+  entry.dueAtMs === undefined
+    ? entry
+    : { ...entry, message: null, attributes: keptAttributesOf(entry) ?? {} };
 
-/** A transactional outbox: the relay publishes the messages if and only if your transaction commits. */
+/**
+ * A transactional outbox: the relay publishes the messages if and only if your transaction commits.
+ */
 export type Outbox<Transaction> = {
   /**
-   * Adds messages to the outbox in your transaction. Each message needs an explicit key. You can call this any number of times, before or
-   * after your own writes.
+   * Adds messages to the outbox in your transaction. Each message needs an explicit key. You can
+   * call this any number of times, before or after your own writes.
    *
-   * Messages with a `stream` are published in the order in which they were added, once per key. The stream must not be shared with a
-   * sequencer. Messages without a `stream` are unordered, and adding a key again either publishes it again or replaces its pending message.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE; KEY_CONFLICT if the stream has different data under the key; REFUSED
-   *   if the key's message was permanently rejected; any error of the transaction
+   * Messages with a `stream` are published in the order in which they were added, once per key. The
+   * stream must not be shared with a sequencer. Messages without a `stream` are unordered, and
+   * adding a key again either publishes it again or replaces its pending message.
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE; KEY_CONFLICT if the stream has
+   * different data under the key; REFUSED if the key's message was permanently rejected; any error
+   * of the transaction
    */
-  add(transaction: Transaction, drafts: WithBody<OutboxDraft> | readonly WithBody<OutboxDraft>[]): Promise<void>;
+  add(
+    transaction: Transaction,
+    drafts: WithBody<OutboxDraft> | readonly WithBody<OutboxDraft>[],
+  ): Promise<void>;
   /**
-   * Buffers the messages that one transaction attempt sends. Nothing is written until `write` is called.
+   * Buffers the messages that one transaction attempt sends. Nothing is written until `write` is
+   * called.
    * @param sender scopes the keys, so that two senders can use the same key
    */
-  within(transaction: Transaction, sender: string): { send(draft: WithBody<OutboxDraft>): Promise<Sent>; write(): Promise<void> };
+  within(
+    transaction: Transaction,
+    sender: string,
+  ): { send(draft: WithBody<OutboxDraft>): Promise<Sent>; write(): Promise<void> };
 };
 
 /**
- * Creates a transactional outbox. It uses the same counters and entries as the sequencer, but publishes no sequence numbers.
+ * Creates a transactional outbox. It uses the same counters and entries as the sequencer, but
+ * publishes no sequence numbers.
  *
  * @example
  * const outbox = createOutbox({ streams: firestoreStreamStore(db, system.clock), system });
@@ -82,7 +108,9 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
   checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
   return {
     async add(transaction, drafts) {
-      const group = toDraftList(drafts).map((draft) => prepareUnsequenced(requireKey(draft), parts));
+      const group = toDraftList(drafts).map((draft) =>
+        prepareUnsequenced(requireKey(draft), parts),
+      );
       await writeWithin(transaction, parts, group);
     },
     within(transaction, sender) {
@@ -91,7 +119,10 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
       return {
         async send(draft) {
           const name: string | undefined = Reflect.get(draft, derivedBy);
-          const unnumbered = name === undefined ? prepareUnsequenced(draft, parts) : withSender(prepareUnsequenced(draft, parts), name);
+          const unnumbered =
+            name === undefined
+              ? prepareUnsequenced(draft, parts)
+              : withSender(prepareUnsequenced(draft, parts), name);
           await calls().run(() => collection.add([unnumbered]));
           return { key: collection.stored(unnumbered).key };
         },
@@ -104,8 +135,15 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
   };
 }
 
-/** Writes messages into a transaction, after the earlier calls in it. @returns every numbered entry by its id */
-export const writeWithin = <Transaction>(transaction: Transaction, parts: OutboxParts<Transaction>, group: readonly Unnumbered[]) =>
+/**
+ * Writes messages into a transaction, after the earlier calls in it.
+ * @returns every numbered entry by its id
+ */
+export const writeWithin = <Transaction>(
+  transaction: Transaction,
+  parts: OutboxParts<Transaction>,
+  group: readonly Unnumbered[],
+) =>
   callsIn(parts.streams, transaction).run(async () => {
     const collection = collectedIn(transaction, parts);
     await collection.add(group);
@@ -113,15 +151,19 @@ export const writeWithin = <Transaction>(transaction: Transaction, parts: Outbox
   });
 
 /** One draft or several, as a list. */
-export const toDraftList = <D>(given: D | readonly D[]): readonly D[] => (Array.isArray(given) ? given : [given as D]);
+export const toDraftList = <D>(given: D | readonly D[]): readonly D[] =>
+  Array.isArray(given) ? given : [given as D];
 
 /**
- * Requires an explicit key. A generated key would change when the transaction is retried, even after a commit whose response was lost.
+ * Requires an explicit key. A generated key would change when the transaction is retried, even
+ * after a commit whose response was lost.
  * @throws MALFORMED_MESSAGE
  */
 export function requireKey<D extends WithBody<Draft>>(draft: D): D {
   if (draft.key === undefined && draft.attributes?.[attribute.key] === undefined)
-    throw malformed('a message that is written in a transaction needs an explicit key, because the transaction may run more than once');
+    throw malformed(
+      'a message that is written in a transaction needs an explicit key, because the transaction may run more than once',
+    );
   return draft;
 }
 
@@ -129,8 +171,9 @@ export type DraftParts = Pick<OutboxParts<unknown>, 'system' | 'keepBodies'> & {
   /** `stream`: the native ordering key is the stream's name, for subscribers that pull and park. */
   readonly orderingKey?: 'stream';
   /**
-   * `outbox` (default) stores an entry for each message. `compact` halves the writes from publisher to consumer, but each key must be used
-   * in only one stream (`docs/low-level.md`). `direct` stores no entries, so a sequence number may never be published.
+   * `outbox` (default) stores an entry for each message. `compact` halves the writes from publisher
+   * to consumer, but each key must be used in only one stream (`docs/low-level.md`). `direct`
+   * stores no entries, so a sequence number may never be published.
    */
   readonly mode?: 'outbox' | 'compact' | 'direct';
 };
@@ -142,21 +185,39 @@ type DraftRules = DraftParts & { readonly mostBytes?: number; readonly log?: Log
  * Prepares a message that is published with its sequence number.
  * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered
  */
-export function prepareSequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts: DraftRules): Unnumbered {
+export function prepareSequenced(
+  { stream, ...draft }: WithBody<SequencedDraft>,
+  parts: DraftRules,
+): Unnumbered {
   documentId(encodeName(checkedText(stream, 'stream'), attribute.stream));
   // The stream name must fit the usual attribute limits.
   const unnumbered = outgoing(draft, parts, { [attribute.stream]: stream });
-  const once = parts.mode === 'compact' && { attributes: { ...unnumbered.message.attributes, [attribute.numberedOnce]: 'true' } };
+  const once = parts.mode === 'compact' && {
+    attributes: { ...unnumbered.message.attributes, [attribute.numberedOnce]: 'true' },
+  };
   const message = { ...unnumbered.message, ...once };
   const fingerprint = dataFingerprintOf(message);
-  return { ...unnumbered, stream, fingerprint, message: parts.orderingKey ? { ...message, orderingKey: stream } : message };
+  return {
+    ...unnumbered,
+    stream,
+    fingerprint,
+    message: parts.orderingKey ? { ...message, orderingKey: stream } : message,
+  };
 }
 
-/** Prepares a message that is published without a sequence number. In a stream, the number only orders the entries. */
-export function prepareUnsequenced({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftRules): Unnumbered {
+/**
+ * Prepares a message that is published without a sequence number. In a stream, the number only
+ * orders the entries.
+ */
+export function prepareUnsequenced(
+  { stream, ...draft }: WithBody<OutboxDraft>,
+  parts: DraftRules,
+): Unnumbered {
   if (stream !== undefined) documentId(encodeName(checkedText(stream, 'stream'), 'the stream'));
   const unnumbered = { ...outgoing(draft, parts), stream: stream ?? '', plain: true };
-  return stream === undefined ? unnumbered : { ...unnumbered, fingerprint: dataFingerprintOf(unnumbered.message) };
+  return stream === undefined
+    ? unnumbered
+    : { ...unnumbered, fingerprint: dataFingerprintOf(unnumbered.message) };
 }
 
 function outgoing(
@@ -169,24 +230,47 @@ function outgoing(
   const message = drafted(draft, system);
   refuseUnpublishable({ attributes: more });
   refuseTooLarge({ ...message, attributes: { ...message.attributes, ...more } }, mostBytes);
-  return { key: message.attributes[attribute.key] ?? '', topic, message, ...(keepBodies && { keepBody: true }) };
+  return {
+    key: message.attributes[attribute.key] ?? '',
+    topic,
+    message,
+    ...(keepBodies && { keepBody: true }),
+  };
 }
 
-/** A document is limited to 1 MiB, including names and other fields (`docs/internals/facts.md` B.8). */
+/**
+ * A document is limited to 1 MiB, including names and other fields (`docs/internals/facts.md` B.8).
+ */
 export const messageBytes = 1_000_000;
 
-/** @throws MESSAGE_TOO_LARGE if the message exceeds `mostBytes`, which defaults to the limit of an outbox entry */
+/**
+ * @throws MESSAGE_TOO_LARGE if the message exceeds `mostBytes`, which defaults to the limit of an
+ * outbox entry
+ */
 export function refuseTooLarge(message: Unnumbered['message'], mostBytes?: number): void {
   const bytes = sizeOf(message);
   if (bytes <= (mostBytes ?? messageBytes)) return;
-  const limit = mostBytes === undefined ? `an outbox entry holds at most ${messageBytes}` : `at most ${mostBytes} can be published`;
+  const limit =
+    mostBytes === undefined
+      ? `an outbox entry holds at most ${messageBytes}`
+      : `at most ${mostBytes} can be published`;
   throw new ToolkitError('MESSAGE_TOO_LARGE', `the message takes ${bytes} bytes; ${limit}`);
 }
 
-/** A stream's counter as it was read, its `counterWrites` when the read began, and the messages that need a sequence number. */
-type Collected = { readonly state: CounterState; readonly writesBefore: number; readonly fresh: Map<string, Unnumbered> };
+/**
+ * A stream's counter as it was read, its `counterWrites` when the read began, and the messages that
+ * need a sequence number.
+ */
+type Collected = {
+  readonly state: CounterState;
+  readonly writesBefore: number;
+  readonly fresh: Map<string, Unnumbered>;
+};
 
-/** For each transaction and stream, how often the counter was written. Only changes count, so a client may reuse the object when it retries. */
+/**
+ * For each transaction and stream, how often the counter was written. Only changes count, so a
+ * client may reuse the object when it retries.
+ */
 const counterWrites = new WeakMap<object, Map<string, number>>();
 
 function counterWritesOf(transaction: unknown): Map<string, number> {
@@ -196,10 +280,16 @@ function counterWritesOf(transaction: unknown): Map<string, number> {
 }
 
 /**
- * What one transaction sends. `add` reads counters and keys, and `write` writes all entries. Run both through the transaction's `callsIn`.
- * @returns `write` returns every numbered entry by its id, including those that existed already and are left unchanged
+ * What one transaction sends. `add` reads counters and keys, and `write` writes all entries. Run
+ * both through the transaction's `callsIn`.
+ * @returns `write` returns every numbered entry by its id, including those that existed already and
+ * are left unchanged
  */
-export function collectedIn<Transaction>(transaction: Transaction, { streams, system }: OutboxParts<Transaction>, sender = '') {
+export function collectedIn<Transaction>(
+  transaction: Transaction,
+  { streams, system }: OutboxParts<Transaction>,
+  sender = '',
+) {
   const { clock } = withStoreClock(streams, system);
   const writes = counterWritesOf(transaction);
   const byStream = new Map<string, Collected>();
@@ -214,11 +304,19 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     const known = group.filter(({ dueAtMs }) => dueAtMs === undefined);
     const writesBefore = writes.get(stream) ?? 0;
     const { state, entries: stored } = await streams.lookWithin(transaction, stream, known);
-    const collected = byStream.get(stream) ?? { state, writesBefore, fresh: new Map<string, Unnumbered>() };
+    const collected = byStream.get(stream) ?? {
+      state,
+      writesBefore,
+      fresh: new Map<string, Unnumbered>(),
+    };
     byStream.set(stream, collected);
     for (const unnumbered of group) {
       const entry = stored[known.indexOf(unnumbered)];
-      const first = entry ?? (unnumbered.dueAtMs === undefined ? collected.fresh.get(collectedIdOf(unnumbered)) : undefined);
+      const first =
+        entry ??
+        (unnumbered.dueAtMs === undefined
+          ? collected.fresh.get(collectedIdOf(unnumbered))
+          : undefined);
       if (isDerivedKeyTaken(first, unnumbered)) {
         const own = keyedBy(sender, unnumbered);
         rekeyed.set(unnumbered, own);
@@ -239,10 +337,17 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
   };
 
   const append = async (stream: string, { state, writesBefore, fresh }: Collected) => {
-    const numbering = planNumbers(state, [...fresh.values()], { nowMs: clock.nowMs(), handoffMs: 0, isSent: sender !== '' });
+    const numbering = planNumbers(state, [...fresh.values()], {
+      nowMs: clock.nowMs(),
+      handoffMs: 0,
+      isSent: sender !== '',
+    });
     for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
     writes.set(stream, writesBefore + 1);
-    await streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
+    await streams.appendWithin(transaction, stream, {
+      ...numbering,
+      entries: numbering.entries.map(withoutDelayedBody),
+    });
   };
 
   return {
@@ -250,13 +355,18 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
       const looking: Promise<void>[] = [];
       for (const [stream, ones] of Map.groupBy(group, ({ stream }) => stream)) {
         if (stream !== '') looking.push(look(stream, ones));
-        else for (const one of ones) uncounted.set(unorderedIdOf(one, sender), unorderedEntry(one, clock.nowMs()));
+        else
+          for (const one of ones)
+            uncounted.set(unorderedIdOf(one, sender), unorderedEntry(one, clock.nowMs()));
       }
       looks.push(...looking);
       await Promise.all(looking);
     },
 
-    /** A message as `add` has stored it: under another key if its derived key belongs to another sender in its stream. */
+    /**
+     * A message as `add` has stored it: under another key if its derived key belongs to another
+     * sender in its stream.
+     */
     stored,
 
     /** The entries that existed already, and are not published yet. */
@@ -285,7 +395,8 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
           if (conflict !== undefined) throw malformed(conflict);
         }
       }
-      // All writes start in the tick of the checks, so a commit cannot split a call that was not awaited. All end before the caller can roll back.
+      // All writes start in the tick of the checks, so a commit cannot split a call that was not
+      // awaited. All end before the caller can roll back.
       const results = await Promise.allSettled([
         ...changed.map(([stream, collected]) => append(stream, collected)),
         ...[...uncounted].map(async ([id, entry]) => streams.setWithin(transaction, id, entry)),

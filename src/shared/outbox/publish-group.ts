@@ -3,15 +3,25 @@ import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
 import { withTimeout } from '../core/time.ts';
 import type { Entry } from './decide.ts';
-import { isPermanentPublishError, publishRequest, publishTombstoneFor, requestsOf } from './publishing.ts';
+import {
+  isPermanentPublishError,
+  publishRequest,
+  publishTombstoneFor,
+  requestsOf,
+} from './publishing.ts';
 import type { StreamStore } from './store.ts';
 
 type Parts = { readonly publisher: Publisher; readonly log: Log };
-type PublishingParts = Parts & { readonly system: System; readonly timeoutMs: number; readonly isDirect: boolean };
+type PublishingParts = Parts & {
+  readonly system: System;
+  readonly timeoutMs: number;
+  readonly isDirect: boolean;
+};
 
 /**
- * Publishes entries in their order, one request at a time. A refused request is bisected down to the message at fault. After any other failure the rest is
- * left to the relay. In direct mode there is no relay: each request is tried, and a refused message leaves a tombstone.
+ * Publishes entries in their order, one request at a time. A refused request is bisected down to
+ * the message at fault. After any other failure the rest is left to the relay. In direct mode there
+ * is no relay: each request is tried, and a refused message leaves a tombstone.
  *
  * @returns by key the message's id, or why the message will never be in its topic
  */
@@ -25,11 +35,20 @@ export async function publishInOrder(
     const first = request[0]?.entry;
     if (!first) return 'done';
     try {
-      const messageIds = await withTimeout(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'publish', publishRequest(publisher, request));
+      const messageIds = await withTimeout(
+        system.clock,
+        timeoutMs,
+        'SERVICE_UNAVAILABLE',
+        'publish',
+        publishRequest(publisher, request),
+      );
       request.forEach(({ entry }, index) => void outcomes.set(entry.key, messageIds[index] ?? ''));
     } catch (error) {
       if (!isDirect && !isPermanentPublishError(error)) {
-        log.warn({ stream: first.stream, from: first.seq, reason: textOf(error) }, 'left to the relay');
+        log.warn(
+          { stream: first.stream, from: first.seq, reason: textOf(error) },
+          'left to the relay',
+        );
         return 'stop';
       }
       if (isPermanentPublishError(error) && request.length > 1) return 'split';
@@ -40,30 +59,46 @@ export async function publishInOrder(
       }
       if (isDirect && isPermanentPublishError(error))
         await publishTombstoneFor(parts, first).catch((reason: unknown) => {
-          log.error({ stream: first.stream, seq: first.seq, reason: textOf(reason) }, 'a number was not given back to its stream');
+          log.error(
+            { stream: first.stream, seq: first.seq, reason: textOf(reason) },
+            'a number was not given back to its stream',
+          );
         });
     }
     return 'done';
   };
-  for (const request of requestsOf(entries.map((entry) => ({ entry })))) if ((await bisect(request, publish)) === 'stop') break;
+  for (const request of requestsOf(entries.map((entry) => ({ entry }))))
+    if ((await bisect(request, publish)) === 'stop') break;
   return outcomes;
 }
 
-/** How many pending entries are read to find the refused ones: a whole group, and some that were left before it. */
+/**
+ * How many pending entries are read to find the refused ones: a whole group, and some that were
+ * left before it.
+ */
 const pendingAtOnce = 500;
 
 /**
- * Ends the entries of one stream that the topic has refused, as a relay would: a tombstone, then the state `dead`. Never throws: the relay ends an entry that
- * is still pending.
+ * Ends the entries of one stream that the topic has refused, as a relay would: a tombstone, then
+ * the state `dead`. Never throws: the relay ends an entry that is still pending.
  * @param isCarried the counter carries their group, which is turned into pending entries first
  */
-export async function markDead(parts: Parts & { readonly streams: StreamStore }, refused: readonly Entry[], isCarried: boolean) {
+export async function markDead(
+  parts: Parts & { readonly streams: StreamStore },
+  refused: readonly Entry[],
+  isCarried: boolean,
+) {
   const { streams, log } = parts;
   const stream = refused[0]?.stream ?? '';
   try {
     if (isCarried) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
     for (const pending of await streams.pending(stream, pendingAtOnce)) {
-      if (!refused.some(({ epoch, seq }) => epoch === pending.entry.epoch && seq === pending.entry.seq)) continue;
+      if (
+        !refused.some(
+          ({ epoch, seq }) => epoch === pending.entry.epoch && seq === pending.entry.seq,
+        )
+      )
+        continue;
       await publishTombstoneFor(parts, pending.entry);
       await streams.note(pending, { state: 'dead' });
     }

@@ -8,7 +8,10 @@ import { withTimeout } from '../core/time.ts';
 import { type Entry, relayBackoffMs } from './decide.ts';
 import type { Mark, StreamStore } from './store.ts';
 
-/** A commit holds 500 writes in older clients and 10 MiB in all (`docs/internals/facts.md` B.8); a publish request 1,000 messages and 10 MB. */
+/**
+ * A commit holds 500 writes in older clients and 10 MiB in all (`docs/internals/facts.md` B.8); a
+ * publish request 1,000 messages and 10 MB.
+ */
 export const requestLimits = { items: 400, bytes: 8 * 1024 * 1024 } as const;
 
 /** How many leading items fit in one commit and one publish request; at least one. */
@@ -29,11 +32,20 @@ export function countThatFits<T>(
 /** What is published of an entry. */
 type Publishable = Pick<Entry, 'topic' | 'message'>;
 
-/** Topic and ordering key: only messages that have both in common share a request, since the service refuses two ordering keys in one. */
-export const destinationOf = ({ topic, message }: Publishable): string => `${topic} ${message?.orderingKey ?? ''}`;
+/**
+ * Topic and ordering key: only messages that have both in common share a request, since the service
+ * refuses two ordering keys in one.
+ */
+export const destinationOf = ({ topic, message }: Publishable): string =>
+  `${topic} ${message?.orderingKey ?? ''}`;
 
-/** Splits entries into requests, preserving order. Adjacent entries with the same topic and ordering key share a request if they fit. */
-export function requestsOf<E extends { readonly entry: Publishable }>(entries: readonly E[]): E[][] {
+/**
+ * Splits entries into requests, preserving order. Adjacent entries with the same topic and ordering
+ * key share a request if they fit.
+ */
+export function requestsOf<E extends { readonly entry: Publishable }>(
+  entries: readonly E[],
+): E[][] {
   const requests: E[][] = [];
   for (let rest = entries; rest[0]; rest = rest.slice(requests.at(-1)?.length)) {
     const place = destinationOf(rest[0].entry);
@@ -46,30 +58,52 @@ export function requestsOf<E extends { readonly entry: Publishable }>(entries: r
 }
 
 /** Publishes one request of `requestsOf`. */
-export function publishRequest(publisher: Publisher, request: readonly { readonly entry: Publishable }[]): Promise<readonly string[]> {
+export function publishRequest(
+  publisher: Publisher,
+  request: readonly { readonly entry: Publishable }[],
+): Promise<readonly string[]> {
   const messages = request.flatMap(({ entry }) => entry.message ?? []);
   return publisher.publish(request[0]?.entry.topic ?? '', messages);
 }
 
 /** The relay's publish timeout, which is longer than the client's own retries. */
 const answerMs = 20_000;
-/** After this long without a response, a topic counts as unresponsive, and a busy stream no longer delays the others. */
+/**
+ * After this long without a response, a topic counts as unresponsive, and a busy stream no longer
+ * delays the others.
+ */
 export const slowMs = 2_000;
 
-/** A publisher for relays. An unresponsive topic gets one request at a time, with exponential back-off, so it cannot block other topics. */
-export function publisherWithTopicBackOff(publisher: Publisher, { clock }: Pick<System, 'clock'>): Publisher {
+/**
+ * A publisher for relays. An unresponsive topic gets one request at a time, with exponential
+ * back-off, so it cannot block other topics.
+ */
+export function publisherWithTopicBackOff(
+  publisher: Publisher,
+  { clock }: Pick<System, 'clock'>,
+): Publisher {
   const silent = new Map<string, { readonly failures: number; readonly untilMs: number }>();
   return {
     async publish(topic, messages) {
       const { failures, untilMs } = silent.get(topic) ?? { failures: 0, untilMs: 0 };
       const sentAtMs = clock.monotonicMs();
       if (failures > 0 && sentAtMs < untilMs)
-        throw new ToolkitError('SERVICE_UNAVAILABLE', `topic ${topic} is not responding; publishing is retried later`);
-      const rest = (restMs: number) => silent.set(topic, { failures: failures + 1, untilMs: clock.monotonicMs() + restMs });
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `topic ${topic} is not responding; publishing is retried later`,
+        );
+      const rest = (restMs: number) =>
+        silent.set(topic, { failures: failures + 1, untilMs: clock.monotonicMs() + restMs });
       if (failures > 0) rest(answerMs);
       const cancel = clock.after(slowMs, () => rest(answerMs));
       try {
-        const messageIds = await withTimeout(clock, answerMs, 'SERVICE_UNAVAILABLE', `topic ${topic}`, publisher.publish(topic, messages));
+        const messageIds = await withTimeout(
+          clock,
+          answerMs,
+          'SERVICE_UNAVAILABLE',
+          `topic ${topic}`,
+          publisher.publish(topic, messages),
+        );
         silent.delete(topic);
         return messageIds;
       } catch (error) {
@@ -85,17 +119,33 @@ export function publisherWithTopicBackOff(publisher: Publisher, { clock }: Pick<
 }
 
 /** Whether a publish error is permanent. */
-export const isPermanentPublishError = (error: unknown): boolean => verdictOfError(error).kind === 'deadLetter';
+export const isPermanentPublishError = (error: unknown): boolean =>
+  verdictOfError(error).kind === 'deadLetter';
 
-/** The tombstone for a rejected entry; `undefined` if its sequence number is internal, so no consumer waits for it. */
-export function tombstoneOfEntry({ stream, epoch, seq: sequence, key, message }: Entry): OutgoingMessage | undefined {
+/**
+ * The tombstone for a rejected entry; `undefined` if its sequence number is internal, so no
+ * consumer waits for it.
+ */
+export function tombstoneOfEntry({
+  stream,
+  epoch,
+  seq: sequence,
+  key,
+  message,
+}: Entry): OutgoingMessage | undefined {
   const attributes: unknown = message?.attributes;
-  const isPlain = typeof attributes === 'object' && attributes !== null && !(attribute.sequence in attributes);
-  return stream === '' || isPlain ? undefined : tombstoneFor(key, { stream, epoch, sequence }, 'refused', message?.attributes);
+  const isPlain =
+    typeof attributes === 'object' && attributes !== null && !(attribute.sequence in attributes);
+  return stream === '' || isPlain
+    ? undefined
+    : tombstoneFor(key, { stream, epoch, sequence }, 'refused', message?.attributes);
 }
 
 /** Publishes the tombstone for a rejected entry, if it needs one. @throws SERVICE_UNAVAILABLE */
-export async function publishTombstoneFor(parts: { readonly publisher: Publisher; readonly log: Log }, entry: Entry): Promise<void> {
+export async function publishTombstoneFor(
+  parts: { readonly publisher: Publisher; readonly log: Log },
+  entry: Entry,
+): Promise<void> {
   const tombstone = tombstoneOfEntry(entry);
   if (tombstone) await publishTombstone(parts, entry.topic, tombstone);
 }
@@ -106,7 +156,9 @@ export async function publishTombstoneFor(parts: { readonly publisher: Publisher
  */
 export type MarkPublished = (marks: readonly Mark[]) => Promise<void>;
 
-/** The maximum number of concurrent mark commits. Further marks are batched into the next commit. */
+/**
+ * The maximum number of concurrent mark commits. Further marks are batched into the next commit.
+ */
 const commitsAtOnce = 4;
 
 /** Batches the marks of all streams into shared commits, which saves one call per stream. */
@@ -114,12 +166,18 @@ export function createMarker(streams: StreamStore, keepMs: number): MarkPublishe
   const waiting: (PromiseWithResolvers<void> & { readonly marks: readonly Mark[] })[] = [];
   let commits = 0;
 
-  /** The calls whose marks fit one commit together, at least one; a body that the entry keeps counts. */
+  /**
+   * The calls whose marks fit one commit together, at least one; a body that the entry keeps
+   * counts.
+   */
   const nextCalls = () => {
     const marks: Mark[] = [];
     const end = waiting.findIndex((call, index) => {
       marks.push(...call.marks);
-      return index > 0 && countThatFits(marks, ({ entry }) => (entry.keepBody ? entry.message : null)) < marks.length;
+      return (
+        index > 0 &&
+        countThatFits(marks, ({ entry }) => (entry.keepBody ? entry.message : null)) < marks.length
+      );
     });
     return waiting.splice(0, end === -1 ? waiting.length : end);
   };

@@ -29,15 +29,33 @@ export type RelayParts = {
   readonly options?: Partial<Options<typeof outboxOptions>>;
 };
 
-/** `denials`: the topics that this relay leaves alone. Without it every topic is tried, and the caller reports a denial. */
-type TurnParts = RelayParts & { readonly denials?: Denials; readonly headStart?: HeadStart | undefined };
+/**
+ * `denials`: the topics that this relay leaves alone. Without it every topic is tried, and the
+ * caller reports a denial.
+ */
+type TurnParts = RelayParts & {
+  readonly denials?: Denials;
+  readonly headStart?: HeadStart | undefined;
+};
 
-/** The result of one turn of a stream. `isLeft`: time ran out with entries remaining. `error`: the last failure. */
-export type RelayTurn = { published: number; failed: number; dead: number; isLeft: boolean; error?: unknown };
+/**
+ * The result of one turn of a stream. `isLeft`: time ran out with entries remaining. `error`: the
+ * last failure.
+ */
+export type RelayTurn = {
+  published: number;
+  failed: number;
+  dead: number;
+  isLeft: boolean;
+  error?: unknown;
+};
 
 export const emptyTurn = (): RelayTurn => ({ published: 0, failed: 0, dead: 0, isLeft: false });
 
-/** The time slice per stream, because a single stream may always have more entries than a relay can publish. */
+/**
+ * The time slice per stream, because a single stream may always have more entries than a relay can
+ * publish.
+ */
 const turnMs = 1_000;
 const entriesAtOnce = 100;
 /** An expired lease can be deleted, because an idle stream needs none. */
@@ -48,13 +66,16 @@ const claimTries = 20;
 const ownerlessMs = 600_000;
 
 /**
- * Publishes a stream's pending entries in sequence order under an exclusive lease (protocol 3.6, L2 to L7). A relay that outlives its lease
- * publishes one request of duplicates, with the same keys and sequence numbers.
+ * Publishes a stream's pending entries in sequence order under an exclusive lease (protocol 3.6, L2
+ * to L7). A relay that outlives its lease publishes one request of duplicates, with the same keys
+ * and sequence numbers.
  *
- * @param parts `streams` must have timeouts: the lease keeps being renewed, so a hung call would hold its stream forever
- * @param isAsked for explicitly requested streams: every pending entry is due, even if it has just failed
- * @returns a function that runs one turn of a stream. It resolves to `undefined` if another relay holds the stream, or the lowest entry is
- *   in back-off or left to its writer
+ * @param parts `streams` must have timeouts: the lease keeps being renewed, so a hung call would
+ * hold its stream forever
+ * @param isAsked for explicitly requested streams: every pending entry is due, even if it has just
+ * failed
+ * @returns a function that runs one turn of a stream. It resolves to `undefined` if another relay
+ * holds the stream, or the lowest entry is in back-off or left to its writer
  */
 export function createStreamRelay(
   parts: TurnParts,
@@ -66,19 +87,29 @@ export function createStreamRelay(
   const { clock } = system;
   const storeParts = { store: leases, system, storeTimeoutMs };
 
-  const isDenied = (pending: PendingEntry | undefined) => pending && parts.denials?.has(pending.entry.topic);
+  const isDenied = (pending: PendingEntry | undefined) =>
+    pending && parts.denials?.has(pending.entry.topic);
 
   const claim = async (stream: string) => {
     const key = hash(encodeName(stream, 'the stream'));
     const current = await settledGet(storeParts, key);
     const record = decideRelay(current, { runId: system.randomId(), leaseMs }, isAsked);
     if (!record) return undefined;
-    const put = await settledPut(storeParts, key, record, current?.version ?? 'absent', leaseKeepMs);
+    const put = await settledPut(
+      storeParts,
+      key,
+      record,
+      current?.version ?? 'absent',
+      leaseKeepMs,
+    );
     if (put.kind === 'lost') return undefined;
     const lease = new Lease(storeParts, log, { ...put, key, record, keepMs: leaseKeepMs });
     // The claim counts as the first renewal, which saves one call per stream.
     let renewedAtMs = put.sentAtMs;
-    /** Calls the store only after a third of the lease has elapsed. No other relay can have taken over before then. */
+    /**
+     * Calls the store only after a third of the lease has elapsed. No other relay can have taken
+     * over before then.
+     */
     const isHeld = async (): Promise<boolean> => {
       const nowMs = clock.monotonicMs();
       if (nowMs - renewedAtMs < leaseMs / 3) return true;
@@ -91,20 +122,35 @@ export function createStreamRelay(
   const publish = async (entries: readonly PendingEntry[]): Promise<void> => {
     // Protection: an entry is marked only after its message is published.
     const messageIds = await publishRequest(publisher, entries);
-    await mark(entries.map(({ id, entry }, index) => ({ id, entry, messageId: messageIds[index] ?? '' }))).catch((error: unknown) => {
+    await mark(
+      entries.map(({ id, entry }, index) => ({ id, entry, messageId: messageIds[index] ?? '' })),
+    ).catch((error: unknown) => {
       // Whatever the store says, the messages are in their topic and were not refused.
-      throw new ToolkitError('STORE_UNAVAILABLE', `published, but not marked in the outbox: ${textOf(error)}`, error);
+      throw new ToolkitError(
+        'STORE_UNAVAILABLE',
+        `published, but not marked in the outbox: ${textOf(error)}`,
+        error,
+      );
     });
   };
 
   /**
-   * Publishes page by page until nothing is pending, an entry must wait, the lease is lost or the turn ends.
+   * Publishes page by page until nothing is pending, an entry must wait, the lease is lost or the
+   * turn ends.
    * @returns the stream's back-off
    */
-  const drain = async (stream: string, turn: RelayTurn, isHeld: () => Promise<boolean>, signal?: AbortSignal): Promise<number> => {
+  const drain = async (
+    stream: string,
+    turn: RelayTurn,
+    isHeld: () => Promise<boolean>,
+    signal?: AbortSignal,
+  ): Promise<number> => {
     const untilMs = clock.monotonicMs() + turnMs;
     let restMs = 0;
-    const attempt = async (entries: readonly PendingEntry[], invalid: unknown): Promise<BisectStep> => {
+    const attempt = async (
+      entries: readonly PendingEntry[],
+      invalid: unknown,
+    ): Promise<BisectStep> => {
       const [lowest] = entries;
       if (!lowest || signal?.aborted || isDenied(lowest) || !(await isHeld())) return 'stop';
       try {
@@ -154,12 +200,17 @@ export function createStreamRelay(
     } finally {
       // `restMs` is written even if it is 0, because a put keeps omitted fields.
       const freed = (record: RelayLease): RelayLease => ({ ...record, runId: '', restMs });
-      await held.lease.end(freed, leaseKeepMs).catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not freed'));
+      await held.lease
+        .end(freed, leaseKeepMs)
+        .catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not freed'));
     }
   };
 }
 
-/** @returns publishes claimed entries without a stream; `before` has them as they were before the claim */
+/**
+ * @returns publishes claimed entries without a stream; `before` has them as they were before the
+ * claim
+ */
 export function createUnorderedPublisher(parts: TurnParts, mark: MarkPublished) {
   const { streams, publisher } = parts;
 
@@ -188,13 +239,25 @@ export function createUnorderedPublisher(parts: TurnParts, mark: MarkPublished) 
       await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
       return 'done';
     }
-    // The mark is conditional on the version: an entry that was added again meanwhile still has to be published.
-    await mark(entries.map(({ id, entry, version }, index) => ({ id, entry, version, messageId: messageIds[index] ?? '' })));
+    // The mark is conditional on the version: an entry that was added again meanwhile still has to
+    // be published.
+    await mark(
+      entries.map(({ id, entry, version }, index) => ({
+        id,
+        entry,
+        version,
+        messageId: messageIds[index] ?? '',
+      })),
+    );
     turn.published += entries.length;
     return 'done';
   };
 
-  return async (claimed: readonly PendingEntry[], before: readonly PendingEntry[], turn: RelayTurn): Promise<void> => {
+  return async (
+    claimed: readonly PendingEntry[],
+    before: readonly PendingEntry[],
+    turn: RelayTurn,
+  ): Promise<void> => {
     const places = [...Map.groupBy(claimed, ({ entry }) => destinationOf(entry)).values()];
     const send = ({ entries, error }: RelayRequest) =>
       bisect(entries, (part) => publish({ entries: part, error }, turn, before), 'concurrent');
@@ -203,15 +266,19 @@ export function createUnorderedPublisher(parts: TurnParts, mark: MarkPublished) 
 }
 
 /**
- * Publishes entries without a stream. A relay claims entries by postponing them for the lease duration, so no separate lease record is
- * needed. A failing entry does not block others.
+ * Publishes entries without a stream. A relay claims entries by postponing them for the lease
+ * duration, so no separate lease record is needed. A failing entry does not block others.
  */
-export function createUnorderedRelay(parts: TurnParts, mark: MarkPublished): (signal?: AbortSignal) => Promise<RelayTurn> {
+export function createUnorderedRelay(
+  parts: TurnParts,
+  mark: MarkPublished,
+): (signal?: AbortSignal) => Promise<RelayTurn> {
   const { streams, system } = parts;
   const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
   const { clock } = system;
   const publishClaimed = createUnorderedPublisher(parts, mark);
-  const isAllowed = ({ entry }: PendingEntry) => !parts.denials?.has(entry.topic) && !parts.headStart?.appliesTo(entry);
+  const isAllowed = ({ entry }: PendingEntry) =>
+    !parts.denials?.has(entry.topic) && !parts.headStart?.appliesTo(entry);
 
   return async (signal) => {
     const turn = emptyTurn();
@@ -221,7 +288,9 @@ export function createUnorderedRelay(parts: TurnParts, mark: MarkPublished): (si
     const accepts = (pending: PendingEntry) => isAllowed(pending) && !locked.has(pending.id);
     for (let tries = 0; tries < claimTries && !turn.isLeft && !signal?.aborted; ) {
       // A user's store may ignore the filter.
-      const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts)).filter(accepts);
+      const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts)).filter(
+        accepts,
+      );
       if (due.length === 0) break;
       const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);
       if (!claimed) {
@@ -242,7 +311,8 @@ export function createUnorderedRelay(parts: TurnParts, mark: MarkPublished): (si
 type RelayRequest = { readonly entries: readonly PendingEntry[]; readonly error?: unknown };
 
 /**
- * Splits pending entries into requests, in order. Validates them, since an earlier version or a manual edit may have stored invalid data.
+ * Splits pending entries into requests, in order. Validates them, since an earlier version or a
+ * manual edit may have stored invalid data.
  */
 function relayRequestsOf(pending: readonly PendingEntry[]): RelayRequest[] {
   const sound: PendingEntry[] = [];
@@ -259,20 +329,37 @@ function relayRequestsOf(pending: readonly PendingEntry[]): RelayRequest[] {
   return requests();
 }
 
-/** Records that this account may not publish to an entry's topic. The entry stays as it is, for a relay that may. */
-function noteDenial({ denials, system, log }: TurnParts, { entry }: PendingEntry, error: unknown, turn: RelayTurn): void {
+/**
+ * Records that this account may not publish to an entry's topic. The entry stays as it is, for a
+ * relay that may.
+ */
+function noteDenial(
+  { denials, system, log }: TurnParts,
+  { entry }: PendingEntry,
+  error: unknown,
+  turn: RelayTurn,
+): void {
   const fields = { topic: entry.topic, reason: textOf(error) };
   turn.failed += 1;
   turn.error = error;
   if (!denials || denials.has(entry.topic)) return;
   const advice = 'if this service uses the topic, grant roles/pubsub.publisher on it';
   if (denials.add(entry.topic))
-    log.warn(fields, `this account may not publish to a topic, and leaves its outbox entries to other relays; ${advice}`);
-  if (system.clock.nowMs() - entry.nextAttemptAtMs > ownerlessMs) log.error(fields, 'entry not published');
+    log.warn(
+      fields,
+      `this account may not publish to a topic, and leaves its outbox entries to other relays; ${advice}`,
+    );
+  if (system.clock.nowMs() - entry.nextAttemptAtMs > ownerlessMs)
+    log.error(fields, 'entry not published');
 }
 
 /** Logs, stores and counts a publish failure. @returns the entry's back-off, or 0 if it is dead */
-async function noteFailure(parts: RelayParts, pending: PendingEntry, error: unknown, turn: RelayTurn): Promise<number> {
+async function noteFailure(
+  parts: RelayParts,
+  pending: PendingEntry,
+  error: unknown,
+  turn: RelayTurn,
+): Promise<number> {
   const { streams, system, log } = parts;
   const { entry, id } = pending;
   const { stream, seq, topic } = entry;
@@ -281,10 +368,16 @@ async function noteFailure(parts: RelayParts, pending: PendingEntry, error: unkn
   const place = stream === '' ? { topic, entry: id } : { stream, seq };
   const isRefused = isPermanentPublishError(error);
   turn.error = error;
-  log.error({ ...place, attempts, reason: textOf(error) }, isRefused ? 'entry can never be published' : 'entry not published');
+  log.error(
+    { ...place, attempts, reason: textOf(error) },
+    isRefused ? 'entry can never be published' : 'entry not published',
+  );
   const isGivenBack = async () => {
-    const unpublished = await publishTombstoneFor(parts, entry).catch((reason: unknown) => textOf(reason));
-    if (unpublished !== undefined) log.error({ topic, reason: unpublished }, 'tombstone not published');
+    const unpublished = await publishTombstoneFor(parts, entry).catch((reason: unknown) =>
+      textOf(reason),
+    );
+    if (unpublished !== undefined)
+      log.error({ topic, reason: unpublished }, 'tombstone not published');
     return unpublished === undefined;
   };
   if (isRefused && (await isGivenBack())) {

@@ -3,21 +3,38 @@ import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
-import { forEachConcurrently, requestRunMs, withStoreClock, withStoreTimeouts, withTimeout } from '../core/time.ts';
+import {
+  forEachConcurrently,
+  requestRunMs,
+  withStoreClock,
+  withStoreTimeouts,
+  withTimeout,
+} from '../core/time.ts';
 import { type DueWork, type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import { createUnloading } from './carrying.ts';
 import { standbyRules } from './decide.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';
 import { outboxOptions } from './options.ts';
 import { createMarker, publisherWithTopicBackOff, slowMs } from './publishing.ts';
-import { createStreamRelay, createUnorderedRelay, type RelayParts, type RelayTurn } from './relay-turns.ts';
+import {
+  createStreamRelay,
+  createUnorderedRelay,
+  type RelayParts,
+  type RelayTurn,
+} from './relay-turns.ts';
 import type { Standby } from './standby.ts';
 
 /**
- * The counts of one relay pass. `failed`: requests that will be retried. `dead`: permanently rejected messages. `streams`: streams
- * processed, excluding those that another relay holds or that are in back-off.
+ * The counts of one relay pass. `failed`: requests that will be retried. `dead`: permanently
+ * rejected messages. `streams`: streams processed, excluding those that another relay holds or that
+ * are in back-off.
  */
-export type RelayPass = { readonly published: number; readonly failed: number; readonly dead: number; readonly streams: number };
+export type RelayPass = {
+  readonly published: number;
+  readonly failed: number;
+  readonly dead: number;
+  readonly streams: number;
+};
 
 /** Streams that one pass works on at a time. */
 const streamsAtOnce = 16;
@@ -25,17 +42,21 @@ const streamsAtOnce = 16;
 const counterRetryMs = 30_000;
 
 /**
- * Creates a relay, which publishes the outbox entries left by transactions and crashed publishers. A pass processes several streams
- * concurrently, each in sequence order (protocol 3.6), until nothing is due. Any number of relays may run.
+ * Creates a relay, which publishes the outbox entries left by transactions and crashed publishers.
+ * A pass processes several streams concurrently, each in sequence order (protocol 3.6), until
+ * nothing is due. Any number of relays may run.
  *
- * @returns a function that runs one pass. When its signal aborts, or after 30 seconds without a signal, it finishes in-flight work and
- *   stops. It throws STORE_UNAVAILABLE if the due entries cannot be read
+ * @returns a function that runs one pass. When its signal aborts, or after 30 seconds without a
+ * signal, it finishes in-flight work and stops. It throws STORE_UNAVAILABLE if the due entries
+ * cannot be read
  * @example
  * const leases = firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays');
  * const relay = createRelay({ streams: firestoreStreamStore(db, system.clock), leases, publisher: pubsubPublisher(pubsub), system, log });
  * const { published, failed } = await relay();
  */
-export function createRelay(parts: RelayParts): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
+export function createRelay(
+  parts: RelayParts,
+): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
   const { round } = createRounds(parts);
   return async ({ signal } = {}) => {
     const late = new AbortController();
@@ -59,12 +80,14 @@ export function createRelay(parts: RelayParts): (how?: { readonly signal?: Abort
 export type RunningRelay = RunningWork;
 
 /**
- * Starts a relay that runs until it is stopped. When there is nothing to publish, it sleeps until the store reports a due entry
- * (`StreamStore.watch`), or for at most `relayPollMs`. Entries for topics that it has no permission to publish to are left to other relays.
+ * Starts a relay that runs until it is stopped. When there is nothing to publish, it sleeps until
+ * the store reports a due entry (`StreamStore.watch`), or for at most `relayPollMs`. Entries for
+ * topics that it has no permission to publish to are left to other relays.
  *
- * @param parts `onPass` is called after each pass that did any work. `idlePollMs` is the poll interval while nothing is due (default:
- *   `relayPollMs`). `watchesCounters` also wakes the relay for compact streams. `own` describes what this process has written; if set,
- *   entries for topics that this process has never used are left to their writer for 2 s
+ * @param parts `onPass` is called after each pass that did any work. `idlePollMs` is the poll
+ * interval while nothing is due (default: `relayPollMs`). `watchesCounters` also wakes the relay
+ * for compact streams. `own` describes what this process has written; if set, entries for topics
+ * that this process has never used are left to their writer for 2 s
  * @example
  * const relay = startRelay({ streams, leases, publisher: pubsubPublisher(pubsub), system, log });
  * process.once('SIGTERM', () => void relay.stop());
@@ -123,10 +146,14 @@ export function startRelay(
 }
 
 /**
- * Watches entries and carried groups. The watch of the counters stays open between rests, because opening it costs a read. Its first report of a group
- * ends it: every further change of a busy counter would cost one too.
+ * Watches entries and carried groups. The watch of the counters stays open between rests, because
+ * opening it costs a read. Its first report of a group ends it: every further change of a busy
+ * counter would cost one too.
  */
-function createCounterWatch(streams: RelayParts['streams'], clock: Clock): { readonly watch: DueWork['watch']; stop(): void } {
+function createCounterWatch(
+  streams: RelayParts['streams'],
+  clock: Clock,
+): { readonly watch: DueWork['watch']; stop(): void } {
   let stopCounters: (() => void) | undefined;
   let onGroup: ((atMs: number) => void) | undefined;
   let retryAtMs = Number.NEGATIVE_INFINITY;
@@ -155,7 +182,8 @@ function createCounterWatch(streams: RelayParts['streams'], clock: Clock): { rea
       };
       onGroup = (atMs) => report('group', atMs);
       const stopEntries = streams.watch(fromMs, (atMs) => report('entry', atMs), onError);
-      if (clock.monotonicMs() >= retryAtMs) stopCounters ??= streams.watchCounters?.(fromMs, onCounter, onCounterError);
+      if (clock.monotonicMs() >= retryAtMs)
+        stopCounters ??= streams.watchCounters?.(fromMs, onCounter, onCounterError);
       return () => {
         onGroup = undefined;
         stopEntries();
@@ -164,9 +192,18 @@ function createCounterWatch(streams: RelayParts['streams'], clock: Clock): { rea
   };
 }
 
-/** @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`: turns that are not over */
+/**
+ * @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`:
+ * turns that are not over
+ */
 function createRounds(given: RelayParts, own?: OwnOutbox) {
-  checkParts('a relay', given, { streams: 'streams', leases: 'records', publisher: 'publisher', system: 'system', log: 'log' });
+  checkParts('a relay', given, {
+    streams: 'streams',
+    leases: 'records',
+    publisher: 'publisher',
+    system: 'system',
+    log: 'log',
+  });
   const { log } = given;
   const system = withStoreClock(given.streams, given.system);
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, given.options);
@@ -174,13 +211,19 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
   const mark = createMarker(streams, stubTtlSeconds * 1000);
   const denials = createDenials(system.clock);
   const headStart = own && createHeadStart(own, system.clock);
-  const publisher = publisherWithTopicBackOff(headStart?.observing(given.publisher) ?? given.publisher, system);
+  const publisher = publisherWithTopicBackOff(
+    headStart?.observing(given.publisher) ?? given.publisher,
+    system,
+  );
   const parts = { ...given, streams, system, denials, headStart, publisher };
   const relayStream = createStreamRelay(parts, mark);
   const relayUnordered = createUnorderedRelay(parts, mark);
   const unloadDue = createUnloading({ streams, clock: system.clock, log, handoffMs });
 
-  /** The stream at which the last round was interrupted. The next round starts after it, so every stream gets a turn. */
+  /**
+   * The stream at which the last round was interrupted. The next round starts after it, so every
+   * stream gets a turn.
+   */
   let from: string | undefined;
   const atWork = new Map<string | symbol, Promise<void>>();
   /** `held`: streams with due entries that another relay holds, or that back off. */
@@ -190,10 +233,12 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
 
   const takeTurn = async (stream: string, signal: AbortSignal) => {
     // A failing stream must not block the others.
-    const turn = await (stream === '' ? relayUnordered(signal) : relayStream(stream, signal)).catch((error: unknown) => {
-      log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
-      return { ...nothing, failed: 1 };
-    });
+    const turn = await (stream === '' ? relayUnordered(signal) : relayStream(stream, signal)).catch(
+      (error: unknown) => {
+        log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
+        return { ...nothing, failed: 1 };
+      },
+    );
     if (!turn) {
       done.held += 1;
       return;
@@ -203,23 +248,34 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
     done.isLeft ||= turn.isLeft;
   };
 
-  /** @param isWhole whether to wait for every turn. Otherwise slow turns continue alongside later rounds */
+  /**
+   * @param isWhole whether to wait for every turn. Otherwise slow turns continue alongside later
+   * rounds
+   */
   const round = async (signal: AbortSignal, isWhole = false): Promise<typeof nothing> => {
     const after = from;
     const work = async (stream: string) => {
       // Protection: the relay publishes what a publisher left behind.
       if (atWork.has(stream)) return;
       from = stream;
-      // Entries without a stream are claimed individually, so several turns can process them concurrently.
+      // Entries without a stream are claimed individually, so several turns can process them
+      // concurrently.
       const name = stream || Symbol();
       const turn = takeTurn(stream, signal).finally(() => atWork.delete(name));
       atWork.set(name, turn);
-      await withTimeout(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(() => {});
+      await withTimeout(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(
+        () => {},
+      );
     };
     // Protection: a relay moves messages from counters to the outbox.
     const notUnloaded = await unloadDue(signal, isWhole);
     done.failed += notUnloaded;
-    await forEachConcurrently(streamsAtOnce, streams.dueStreams(system.clock.nowMs(), after), work, () => !signal.aborted);
+    await forEachConcurrently(
+      streamsAtOnce,
+      streams.dueStreams(system.clock.nowMs(), after),
+      work,
+      () => !signal.aborted,
+    );
     if (!signal.aborted) from = undefined;
     if (isWhole) await Promise.all(atWork.values());
     const ended = { ...done, isLeft: done.isLeft || after !== undefined };
@@ -229,7 +285,8 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
   /** Whether an entry has been due for so long that its writer is not publishing it. */
   const hasAbandoned = async (signal: AbortSignal): Promise<boolean> => {
     await unloadDue(signal, false);
-    for await (const _ of streams.dueStreams(system.clock.nowMs() - standbyRules.abandonedMs)) return true;
+    for await (const _ of streams.dueStreams(system.clock.nowMs() - standbyRules.abandonedMs))
+      return true;
     return false;
   };
   return { round, hasAbandoned, atWork, denials };

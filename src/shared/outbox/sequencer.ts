@@ -5,58 +5,96 @@ import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { createCarrier } from './carrying.ts';
-import { carriedBytes, type Entry, keyConflictOf, type RelayLease, refusalOf, type Unnumbered } from './decide.ts';
+import {
+  carriedBytes,
+  type Entry,
+  keyConflictOf,
+  type RelayLease,
+  refusalOf,
+  type Unnumbered,
+} from './decide.ts';
 import { createLimiter } from './limiter.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
-import { type DraftParts, prepareSequenced, requireKey, type SequencedDraft, toDraftList, writeWithin } from './outbox.ts';
+import {
+  type DraftParts,
+  prepareSequenced,
+  requireKey,
+  type SequencedDraft,
+  toDraftList,
+  writeWithin,
+} from './outbox.ts';
 import { markDead, publishInOrder } from './publish-group.ts';
 import { countThatFits, createMarker, publisherWithTopicBackOff } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
-export type SequencerParts<Transaction = unknown> = Pick<RelayParts, 'publisher' | 'log' | 'options'> &
+export type SequencerParts<Transaction = unknown> = Pick<
+  RelayParts,
+  'publisher' | 'log' | 'options'
+> &
   DraftParts & {
     readonly streams: StreamStore<Transaction>;
     /** Required only for `flush(stream)`, which acts as a relay for that stream. */
     readonly leases?: RecordStore<RelayLease>;
-    /** With `strict`, only the relay publishes, so messages reach the topic in sequence order. Default: `numbers`. */
+    /**
+     * With `strict`, only the relay publishes, so messages reach the topic in sequence order.
+     * Default: `numbers`.
+     */
     readonly topicOrder?: 'numbers' | 'strict';
-    /** Called with the entries that were left to the relay: `publish` resolves although they have not reached their topic. */
+    /**
+     * Called with the entries that were left to the relay: `publish` resolves although they have
+     * not reached their topic.
+     */
     readonly onLeft?: (entries: readonly Entry[]) => void;
   };
 
-/** A numbered message. `messageId` is absent if publishing was left to the relay, or if the key was already published in compact mode. */
-export type Sequenced = { readonly key: string; readonly epoch: number; readonly sequence: number; readonly messageId?: string };
+/**
+ * A numbered message. `messageId` is absent if publishing was left to the relay, or if the key was
+ * already published in compact mode.
+ */
+export type Sequenced = {
+  readonly key: string;
+  readonly epoch: number;
+  readonly sequence: number;
+  readonly messageId?: string;
+};
 
 /** Assigns sequence numbers to messages and publishes them. */
 export type Sequencer<Transaction = unknown> = {
   /**
-   * Resolves once the sequence number is durable. From then on the message will be published, by the relay if necessary. Repeating a call
-   * with the same explicit key returns the same sequence number. In direct mode, it resolves once the message is published, and a repeated
-   * call gets a new sequence number.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered; STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE;
-   *   KEY_CONFLICT if the stream has different data under the key; REFUSED if the topic rejects the message, or rejected an earlier one
-   *   with its key; in direct mode, SERVICE_UNAVAILABLE naming the sequence number that is now missing
+   * Resolves once the sequence number is durable. From then on the message will be published, by
+   * the relay if necessary. Repeating a call with the same explicit key returns the same sequence
+   * number. In direct mode, it resolves once the message is published, and a repeated call gets a
+   * new sequence number.
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered; STORE_UNAVAILABLE,
+   * STREAM_CONTENDED, RECORD_UNREADABLE; KEY_CONFLICT if the stream has different data under the
+   * key; REFUSED if the topic rejects the message, or rejected an earlier one with its key; in
+   * direct mode, SERVICE_UNAVAILABLE naming the sequence number that is now missing
    */
   publish(draft: WithBody<SequencedDraft>): Promise<Sequenced>;
   /**
-   * Assigns sequence numbers in your transaction, in call order. You can call this any number of times, before or after your own writes.
-   * Each message needs an explicit key, and a known key keeps its sequence number. After the commit, the relay or `flush(stream)` publishes
-   * the messages.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, KEY_CONFLICT and REFUSED as for `publish`; any error of the
-   *   transaction
+   * Assigns sequence numbers in your transaction, in call order. You can call this any number of
+   * times, before or after your own writes. Each message needs an explicit key, and a known key
+   * keeps its sequence number. After the commit, the relay or `flush(stream)` publishes the
+   * messages.
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, KEY_CONFLICT and REFUSED as
+   * for `publish`; any error of the transaction
    */
   publishWithin<Given extends WithBody<SequencedDraft> | readonly WithBody<SequencedDraft>[]>(
     transaction: Transaction,
     given: Given,
   ): Promise<Given extends readonly unknown[] ? readonly Sequenced[] : Sequenced>;
   /**
-   * Waits for all in-flight work. Given a stream, also publishes all of its pending entries unless a relay holds the stream. This includes
-   * entries in back-off, and may duplicate messages that another publisher is sending.
+   * Waits for all in-flight work. Given a stream, also publishes all of its pending entries unless
+   * a relay holds the stream. This includes entries in back-off, and may duplicate messages that
+   * another publisher is sending.
    */
   flush(stream?: string): Promise<void>;
-  /** Waits until the store has recorded what the completed calls published. Unlike `flush`, it does not wait for later calls. */
+  /**
+   * Waits until the store has recorded what the completed calls published. Unlike `flush`, it does
+   * not wait for later calls.
+   */
   recorded(): Promise<void>;
   /** Rejects further `publish` calls and waits for all in-flight work. */
   close(): Promise<void>;
@@ -65,40 +103,59 @@ export type Sequencer<Transaction = unknown> = {
 /** A pending `publish` call. */
 type WaitingDraft = PromiseWithResolvers<Sequenced> & { readonly unnumbered: Unnumbered };
 /** The in-flight work of one stream. `groups`: numbered but not yet published, oldest first. */
-type StreamQueue = { readonly waiting: WaitingDraft[]; readonly groups: Promise<void>[]; isNumbering: boolean };
+type StreamQueue = {
+  readonly waiting: WaitingDraft[];
+  readonly groups: Promise<void>[];
+  isNumbering: boolean;
+};
 
 /** Groups of a stream that may be numbered while an older one is still being published. */
 const groupsAhead = 4;
-/** Streams that are numbered at a time. With more, calls would spend their timeout in the queue of the store's client. */
+/**
+ * Streams that are numbered at a time. With more, calls would spend their timeout in the queue of
+ * the store's client.
+ */
 const streamsAtOnce = 100;
 
 /**
- * Creates a sequencer, which gives each message the next sequence number of its stream and publishes it. The sequence number and the outbox
- * entry commit together, so the relay publishes the message if the publisher crashes.
+ * Creates a sequencer, which gives each message the next sequence number of its stream and
+ * publishes it. The sequence number and the outbox entry commit together, so the relay publishes
+ * the message if the publisher crashes.
  *
- * Each stream has a queue, whose messages are numbered as a group in one commit. Groups are published in sequence order while the next
- * group is being numbered.
+ * Each stream has a queue, whose messages are numbered as a group in one commit. Groups are
+ * published in sequence order while the next group is being numbered.
  *
  * @example
  * const sequencer = createSequencer({ streams: firestoreStreamStore(db, system.clock), publisher: pubsubPublisher(pubsub), system, log });
  * const { sequence } = await sequencer.publish({ stream: 'account-7', topic: 'bookings', key: 'booking-17', json: { amount: 5 } });
  */
-export function createSequencer<Transaction = unknown>(parts: SequencerParts<Transaction>): Sequencer<Transaction> {
+export function createSequencer<Transaction = unknown>(
+  parts: SequencerParts<Transaction>,
+): Sequencer<Transaction> {
   const { enqueue: _, ...sequencer } = createRuntimeSequencer(parts);
   return sequencer;
 }
 
-/** A sequencer whose `enqueue` publishes a message that is already validated. Not exported from the package. */
+/**
+ * A sequencer whose `enqueue` publishes a message that is already validated. Not exported from the
+ * package.
+ */
 export function createRuntimeSequencer<Transaction>(
   parts: SequencerParts<Transaction>,
 ): Sequencer<Transaction> & { enqueue(unnumbered: Unnumbered): Promise<Sequenced> } {
-  checkParts('createSequencer', parts, { streams: 'streams', publisher: 'publisher', system: 'system', log: 'log' });
+  checkParts('createSequencer', parts, {
+    streams: 'streams',
+    publisher: 'publisher',
+    system: 'system',
+    log: 'log',
+  });
   const { publisher, system, log, topicOrder = 'numbers' } = parts;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const isDirect = parts.mode === 'direct';
   const isStrict = topicOrder === 'strict';
   const isCompact = parts.mode === 'compact';
-  if ((isDirect || isCompact) && isStrict) throw invalid('topicOrder "strict" needs mode "outbox": a relay publishes entries');
+  if ((isDirect || isCompact) && isStrict)
+    throw invalid('topicOrder "strict" needs mode "outbox": a relay publishes entries');
   const { clock } = system;
   const { number, drop } = createNumbering({
     streams: parts.streams,
@@ -113,11 +170,21 @@ export function createRuntimeSequencer<Transaction>(
   const mark = createMarker(streams, keepMs);
   const limited = createLimiter(clock, streamsAtOnce, storeTimeoutMs);
   const carrier = isCompact
-    ? createCarrier({ streams, clock, log, handoffMs, keepMs, drop: (...call) => limited(() => drop(...call)) })
+    ? createCarrier({
+        streams,
+        clock,
+        log,
+        handoffMs,
+        keepMs,
+        drop: (...call) => limited(() => drop(...call)),
+      })
     : undefined;
   const queues = new Map<string, StreamQueue>();
   const underWay = new Set<Promise<unknown>>();
-  /** Work that continues after a call resolves: marking entries, and a stream's turn until its carried group is removed. */
+  /**
+   * Work that continues after a call resolves: marking entries, and a stream's turn until its
+   * carried group is removed.
+   */
   const recording = new Set<Promise<unknown>>();
   let isClosed = false;
 
@@ -128,33 +195,51 @@ export function createRuntimeSequencer<Transaction>(
     return work;
   };
 
-  /** Publishes a numbered group, settles its calls, and marks its entries. @param sinceMs monotonic, before it was numbered */
-  const publishGroup = async (drafts: readonly WaitingDraft[], { fresh, old, refused, isCarried }: NumberedGroup, sinceMs: number) => {
-    // The other half is for the request itself: once `handoffMs` is over, a relay publishes what is not marked.
+  /**
+   * Publishes a numbered group, settles its calls, and marks its entries.
+   * @param sinceMs monotonic, before it was numbered
+   */
+  const publishGroup = async (
+    drafts: readonly WaitingDraft[],
+    { fresh, old, refused, isCarried }: NumberedGroup,
+    sinceMs: number,
+  ) => {
+    // The other half is for the request itself: once `handoffMs` is over, a relay publishes what is
+    // not marked.
     const untilMs = sinceMs + handoffMs / 2;
     const mayPublish = isDirect || (!isStrict && clock.monotonicMs() < untilMs);
     const outcomes = await publishInOrder(publishing, mayPublish ? fresh : []);
     const dead = isDirect ? [] : fresh.filter(({ key }) => typeof outcomes.get(key) === 'object');
-    // Do this before the calls settle: a consumer that receives the next message learns from the entry that it need not wait.
+    // Do this before the calls settle: a consumer that receives the next message learns from the
+    // entry that it need not wait.
     if (dead.length > 0) await markDead({ streams, publisher, log }, dead, isCarried);
     const isStillCarried = isCarried && dead.length === 0;
-    const left = [...old.filter(({ state }) => state === 'pending'), ...fresh.filter(({ key }) => !outcomes.has(key))];
+    const left = [
+      ...old.filter(({ state }) => state === 'pending'),
+      ...fresh.filter(({ key }) => !outcomes.has(key)),
+    ];
     if (left.length > 0) parts.onLeft?.(left);
     const byKey = new Map([...old, ...fresh].map((entry) => [entry.key, entry]));
     for (const { unnumbered, resolve, reject } of drafts) {
       const entry = byKey.get(unnumbered.key);
-      const outcome = refusalOf(entry) ?? keyConflictOf(entry, unnumbered) ?? outcomes.get(unnumbered.key) ?? refused.get(unnumbered.key);
+      const outcome =
+        refusalOf(entry) ??
+        keyConflictOf(entry, unnumbered) ??
+        outcomes.get(unnumbered.key) ??
+        refused.get(unnumbered.key);
       if (entry && typeof outcome !== 'object') resolve(sequencedOf(entry, outcome));
       else reject(outcome);
     }
     // Protection: a group that was not published stays in its counter.
-    if (isStillCarried && fresh[0] && outcomes.size === fresh.length) carrier?.published(fresh[0].stream, fresh, sinceMs);
+    if (isStillCarried && fresh[0] && outcomes.size === fresh.length)
+      carrier?.published(fresh[0].stream, fresh, sinceMs);
     if (isDirect || isStillCarried) return;
     const marks = fresh.flatMap((entry) => {
       const messageId = outcomes.get(entry.key);
       return typeof messageId === 'string' ? [{ entry, id: entryIdOf(entry), messageId }] : [];
     });
-    const unmarked = (error: unknown) => log.warn({ reason: textOf(error) }, 'not marked as published; the relay will publish copies');
+    const unmarked = (error: unknown) =>
+      log.warn({ reason: textOf(error) }, 'not marked as published; the relay will publish copies');
     if (marks.length > 0) void watched(watched(mark(marks).catch(unmarked), recording));
   };
 
@@ -168,10 +253,17 @@ export function createRuntimeSequencer<Transaction>(
     await undefined;
     const { waiting, groups } = queue;
     while (waiting.length > 0) {
-      // Use half of the counter's capacity, because sequence numbers and topic names also take space.
-      const count = countThatFits(waiting, ({ unnumbered }) => unnumbered.message, carrier && carriedBytes / 2);
+      // Use half of the counter's capacity, because sequence numbers and topic names also take
+      // space.
+      const count = countThatFits(
+        waiting,
+        ({ unnumbered }) => unnumbered.message,
+        carrier && carriedBytes / 2,
+      );
       const drafts = waiting.splice(0, count);
-      const group = [...Map.groupBy(drafts, ({ unnumbered }) => unnumbered.key).values()].flatMap(([first]) => first?.unnumbered ?? []);
+      const group = [...Map.groupBy(drafts, ({ unnumbered }) => unnumbered.key).values()].flatMap(
+        ([first]) => first?.unnumbered ?? [],
+      );
       const turn = Promise.withResolvers<void>();
       if (carrier) void watched(turn.promise, recording);
       try {
@@ -190,7 +282,8 @@ export function createRuntimeSequencer<Transaction>(
         if (numbered.isCarried) await published;
         else if (groups.length > groupsAhead) await groups[0];
       } catch (error) {
-        // All drafts behind the group fail with it. Otherwise they would get lower sequence numbers than its retry.
+        // All drafts behind the group fail with it. Otherwise they would get lower sequence numbers
+        // than its retry.
         for (const { reject } of [...drafts, ...waiting.splice(0)]) reject(error);
       }
       if (carrier) await carrier.rest(stream, () => waiting.length > 0);
@@ -220,7 +313,11 @@ export function createRuntimeSequencer<Transaction>(
   };
 
   const enqueue = async (unnumbered: Unnumbered): Promise<Sequenced> => {
-    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'the sequencer is closed; nothing was numbered');
+    if (isClosed)
+      throw new ToolkitError(
+        'SERVICE_UNAVAILABLE',
+        'the sequencer is closed; nothing was numbered',
+      );
     const { stream } = unnumbered;
     const queue = queues.get(stream) ?? { waiting: [], groups: [], isNumbering: false };
     queues.set(stream, queue);
@@ -236,7 +333,9 @@ export function createRuntimeSequencer<Transaction>(
     publish: async (draft) => enqueue(prepareSequenced(draft, parts)),
     async publishWithin(transaction, given) {
       if (isDirect) throw invalid('publishWithin needs mode "outbox": the relay publishes entries');
-      const group = toDraftList<WithBody<SequencedDraft>>(given).map((draft) => prepareSequenced(requireKey(draft), parts));
+      const group = toDraftList<WithBody<SequencedDraft>>(given).map((draft) =>
+        prepareSequenced(requireKey(draft), parts),
+      );
       const entries = await writeWithin(transaction, parts, group);
       const all = group.map((unnumbered) => sequencedOf(entries.get(entryIdOf(unnumbered))));
       return (Array.isArray(given) ? all : all[0]) as never;
@@ -256,5 +355,10 @@ export function createRuntimeSequencer<Transaction>(
 function sequencedOf(entry: Entry | undefined, published?: string): Sequenced {
   if (!entry) throw new Error('a numbered message has no entry');
   const messageId = published ?? entry.messageId;
-  return { key: entry.key, epoch: entry.epoch, sequence: entry.seq, ...(messageId && { messageId }) };
+  return {
+    key: entry.key,
+    epoch: entry.epoch,
+    sequence: entry.seq,
+    ...(messageId && { messageId }),
+  };
 }

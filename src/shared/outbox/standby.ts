@@ -5,9 +5,10 @@ import { recentIdleWakeups, standbyRules } from './decide.ts';
 export type Standby = ReturnType<typeof createStandby>;
 
 /**
- * Keeps the reads of a message from growing with the number of processes. Every listening relay pays for every entry, so a relay that is woken by the
- * entries of other processes stops listening. It then polls only for entries that their writer has abandoned, and its process publishes its own entries
- * after each commit.
+ * Keeps the reads of a message from growing with the number of processes. Every listening relay
+ * pays for every entry, so a relay that is woken by the entries of other processes stops listening.
+ * It then polls only for entries that their writer has abandoned, and its process publishes its own
+ * entries after each commit.
  */
 export function createStandby(clock: Clock) {
   let idleWakeupsAtMs: number[] = [];
@@ -22,7 +23,8 @@ export function createStandby(clock: Clock) {
     const nowMs = clock.monotonicMs();
     if (isOn() || isNeeded()) return;
     idleWakeupsAtMs = recentIdleWakeups([...idleWakeupsAtMs, nowMs], nowMs);
-    if (idleWakeupsAtMs.length === standbyRules.idleWakeupCount) untilMs = nowMs + standbyRules.durationMs;
+    if (idleWakeupsAtMs.length === standbyRules.idleWakeupCount)
+      untilMs = nowMs + standbyRules.durationMs;
   };
 
   /** Ends a standby, and allows none for a while. */
@@ -40,19 +42,31 @@ export function createStandby(clock: Clock) {
   return {
     isOn,
     needed,
-    /** Whether the relay stands by, or may begin to before it has seen an entry that is committed now. */
-    isLikely: (): boolean => isOn() || recentIdleWakeups(idleWakeupsAtMs, clock.monotonicMs()).length > 1,
+    /**
+     * Whether the relay stands by, or may begin to before it has seen an entry that is committed
+     * now.
+     */
+    isLikely: (): boolean =>
+      isOn() || recentIdleWakeups(idleWakeupsAtMs, clock.monotonicMs()).length > 1,
 
     /** Records a pass of the relay. `held`: streams that another relay was publishing. */
-    passed({ published, failed, held }: { readonly published: number; readonly failed: number; readonly held: number }): void {
+    passed({
+      published,
+      failed,
+      held,
+    }: {
+      readonly published: number;
+      readonly failed: number;
+      readonly held: number;
+    }): void {
       if (failed > 0) needed();
       else if (held > 0) countIdleWakeup();
       else if (published > 0) idleWakeupsAtMs.pop();
     },
 
     /**
-     * Wraps the store's watch. Its reports count as needless until a pass publishes something. In standby, it reports the next poll
-     * instead.
+     * Wraps the store's watch. Its reports count as needless until a pass publishes something. In
+     * standby, it reports the next poll instead.
      */
     watching:
       (watch: DueWork['watch'], nowMs: () => number): DueWork['watch'] =>

@@ -1,7 +1,13 @@
-/** The toolkit's calls in one transaction. They run one at a time, in the order in which they were made, so each sees the writes of those before it. */
+/**
+ * The toolkit's calls in one transaction. They run one at a time, in the order in which they were
+ * made, so each sees the writes of those before it.
+ */
 export type TransactionCalls = {
   run<T>(call: () => Promise<T>): Promise<T>;
-  /** Waits until no call is pending. @throws the error of a call that was still pending: its caller has not seen that error */
+  /**
+   * Waits until no call is pending.
+   * @throws the error of a call that was still pending: its caller has not seen that error
+   */
   finish(): Promise<void>;
 };
 
@@ -15,7 +21,8 @@ export function createTransactionCalls(): TransactionCalls & { isIdle(): boolean
       // Protection: the calls of a transaction run one at a time.
       const running = last.then(call);
       last = running.catch(() => undefined);
-      // A separate promise, so that Node reports a rejection that neither the caller nor `finish` handles.
+      // A separate promise, so that Node reports a rejection that neither the caller nor `finish`
+      // handles.
       const result = running.finally(() => pending.delete(result));
       pending.add(result);
       return result;

@@ -22,7 +22,9 @@ import type { Overview, OverviewRow, Totals } from './overview.ts';
 type OverviewOptions = {
   /** The `next` of the previous page. */
   readonly after?: string | undefined;
-  /** A page has as many rows as fit into this many reads, the registry's included, and at least one. */
+  /**
+   * A page has as many rows as fit into this many reads, the registry's included, and at least one.
+   */
   readonly reads?: number;
   /** Saves a query if the caller has just read the registry. */
   readonly registry?: Registry | undefined;
@@ -32,14 +34,27 @@ type OverviewOptions = {
 const listed = 10;
 const maxRows = 50;
 
-/** The totals alone, for badges: usually 7 reads with the default limit. @throws STORE_UNAVAILABLE */
-export async function readTotals(sources: Sources, limit = countedInOneRead): Promise<Totals & ReadResult> {
+/**
+ * The totals alone, for badges: usually 7 reads with the default limit.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readTotals(
+  sources: Sources,
+  limit = countedInOneRead,
+): Promise<Totals & ReadResult> {
   const queries = sources.store.inspect.begin();
   const { requested, overdue, ...totals } = await totalsOf(sources, queries, limit);
-  return { ...totals, retrying: withUncounted(totals.retrying, requested, countOf(overdue)), ...queries.summary() };
+  return {
+    ...totals,
+    retrying: withUncounted(totals.retrying, requested, countOf(overdue)),
+    ...queries.summary(),
+  };
 }
 
-/** `retrying` does not yet include the dead letters whose retry was `requested`, or the `overdue` stored retries. */
+/**
+ * `retrying` does not yet include the dead letters whose retry was `requested`, or the `overdue`
+ * stored retries.
+ */
 type Stock = Totals & { readonly requested: Count; readonly overdue: LimitedRows<OverdueRetry> };
 
 async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
@@ -61,16 +76,23 @@ type Run = { readonly consumer: string; readonly firstSeenAtMs: number };
 /** `undefined` without its index. */
 async function readRunning(queries: Queries): Promise<LimitedRows<Run> | undefined> {
   const { rows, isMore } = await queries.longRuns(listed);
-  const live = rows.filter(({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs);
-  return queries.summary().lacksIndex ? undefined : { rows: live.map(({ record }) => record), isMore };
+  const live = rows.filter(
+    ({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs,
+  );
+  return queries.summary().lacksIndex
+    ? undefined
+    : { rows: live.map(({ record }) => record), isMore };
 }
 
 /**
- * One row for each subscription, with its counts. A count whose store-wide total is zero costs no reads per row, so pages get shorter when there is more
- * to count.
+ * One row for each subscription, with its counts. A count whose store-wide total is zero costs no
+ * reads per row, so pages get shorter when there is more to count.
  * @throws STORE_UNAVAILABLE; MALFORMED_MESSAGE for an `after` that no page returned
  */
-export async function readOverview(sources: Sources, options: OverviewOptions = {}): Promise<Overview> {
+export async function readOverview(
+  sources: Sources,
+  options: OverviewOptions = {},
+): Promise<Overview> {
   const { store, redis } = sources;
   const { after, reads = 140 } = options;
   const afterConsumer = after === undefined ? undefined : consumerOfPage(after);
@@ -80,29 +102,60 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
     totalsOf(sources, queries, maxCounted),
     redis ? undefined : readRunning(runQueries),
   ]);
-  const retrying = totals.retrying ? await queries.retryingRuns(listed) : { rows: [], isMore: false };
+  const retrying = totals.retrying
+    ? await queries.retryingRuns(listed)
+    : { rows: [], isMore: false };
   const used = () => registry.reads + runQueries.summary().reads + queries.summary().reads;
 
-  const counted = [retrying.isMore ? totals.retrying : undefined, requested, totals.parked, totals.delayed, totals.deadLetters].filter(
-    isAny,
-  );
+  const counted = [
+    retrying.isMore ? totals.retrying : undefined,
+    requested,
+    totals.parked,
+    totals.delayed,
+    totals.deadLetters,
+  ].filter(isAny);
   const oldestReads = Number(isAny(totals.parked));
   // Finding a consumer in the store takes two reads.
-  const size = Math.min(Math.max(Math.floor((reads - used() - 2) / (2 + counted.length + oldestReads)), 1), maxRows);
-  const found = await Promise.all([queries.cursorConsumers(size + 1, afterConsumer), queries.recordConsumers(size + 1, afterConsumer)]);
-  const all = subjectsOf(registry.subscriptions, [...found.flat(), ...(sources.consumers ?? [])], after);
+  const size = Math.min(
+    Math.max(Math.floor((reads - used() - 2) / (2 + counted.length + oldestReads)), 1),
+    maxRows,
+  );
+  const found = await Promise.all([
+    queries.cursorConsumers(size + 1, afterConsumer),
+    queries.recordConsumers(size + 1, afterConsumer),
+  ]);
+  const all = subjectsOf(
+    registry.subscriptions,
+    [...found.flat(), ...(sources.consumers ?? [])],
+    after,
+  );
   const subjects = all.slice(0, size);
   const counts = subjects.flatMap(() => counted);
   const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, maxCounted);
 
-  const rowOf = createRows({ queries, registry, totals: { ...totals, requested, overdue }, running, retrying, limit });
-  const rows = await Promise.all(subjects.filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer)).map(rowOf));
+  const rowOf = createRows({
+    queries,
+    registry,
+    totals: { ...totals, requested, overdue },
+    running,
+    retrying,
+    limit,
+  });
+  const rows = await Promise.all(
+    subjects
+      .filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer))
+      .map(rowOf),
+  );
   const next = all.length > size ? subjects.at(-1)?.id : undefined;
   return {
     rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
     totals: {
       ...totals,
-      retrying: withUncounted(largerOf(totals.retrying, countOf(retrying)), requested, countOf(overdue)),
+      retrying: withUncounted(
+        largerOf(totals.retrying, countOf(retrying)),
+        requested,
+        countOf(overdue),
+      ),
       running: running && countOf(running),
     },
     next,
@@ -123,7 +176,8 @@ type RowParts = {
 };
 
 function createRows({ queries, registry, totals, running, retrying, limit }: RowParts) {
-  const part = async (total: Count | undefined, count: () => Promise<Count | undefined>) => (isAny(total) ? count() : total);
+  const part = async (total: Count | undefined, count: () => Promise<Count | undefined>) =>
+    isAny(total) ? count() : total;
 
   const countRetrying = async (consumer: string) => {
     const { count, isMore } = shareOf(retrying, consumer);
@@ -134,7 +188,8 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
   };
 
   const countDeadLetters = async ({ consumer, name, registered }: OverviewSubject) => {
-    const isShared = registry.subscriptions.filter((other) => other.consumer === consumer).length > 1;
+    const isShared =
+      registry.subscriptions.filter((other) => other.consumer === consumer).length > 1;
     const query = { state: 'dead', consumer, ...(isShared && { subscription: name }) } as const;
     const count = await part(totals.deadLetters, () => queries.countDeadLetters(query, limit));
     // Other services keep their dead letters on a topic.
@@ -148,14 +203,23 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     const topics = [topic, shortName(topic)];
     const [retries, requested, parked, delayed, deadLetters] = await Promise.all([
       hasRecords ? countRetrying(consumer) : undefined,
-      part(totals.requested, () => queries.countDeadLetters({ state: 'retrying', consumer }, limit)),
+      part(totals.requested, () =>
+        queries.countDeadLetters({ state: 'retrying', consumer }, limit),
+      ),
       part(totals.parked, () => queries.countAllParked(limit, { consumer })),
-      part(totals.delayed, async () => (topic === '' ? undefined : queries.countDelayed(limit, { topics }))),
+      part(totals.delayed, async () =>
+        topic === '' ? undefined : queries.countDelayed(limit, { topics }),
+      ),
       countDeadLetters(subject),
     ]);
     const runs = hasRecords && running ? shareOf(running, consumer) : undefined;
-    const seenAtMs = [...(runs?.rows ?? []), ...shareOf(retrying, consumer).rows].map(({ firstSeenAtMs }) => firstSeenAtMs);
-    const oldestAtMs = earliestOf([...seenAtMs, isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined]);
+    const seenAtMs = [...(runs?.rows ?? []), ...shareOf(retrying, consumer).rows].map(
+      ({ firstSeenAtMs }) => firstSeenAtMs,
+    );
+    const oldestAtMs = earliestOf([
+      ...seenAtMs,
+      isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined,
+    ]);
     return {
       consumer,
       name,

@@ -10,14 +10,20 @@ import { list, prepared, sql } from './sql.ts';
 import { newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
 
-/** A transaction that holds a counter will change it, so `append` waits for that without a connection. */
+/**
+ * A transaction that holds a counter will change it, so `append` waits for that without a
+ * connection.
+ */
 const hardlyWaiting = lockTimeoutCondition(1);
 
 export const counterIdOf = (stream: string): string => encodeName(stream, attribute.stream);
 
 type Append = Numbering & { readonly id: string };
 
-/** `StreamStore.append`. Streams share a statement, in which the entries of each are written only if its counter is. */
+/**
+ * `StreamStore.append`. Streams share a statement, in which the entries of each are written only if
+ * its counter is.
+ */
 export function postgresAppend(server: Server, { streams, outbox }: Tables): StreamStore['append'] {
   const appendAll = async (appends: readonly Append[]) => {
     const version = newVersion();
@@ -38,7 +44,9 @@ export function postgresAppend(server: Server, { streams, outbox }: Tables): Str
       written AS (${outbox.insert(entries, version, 'fail', isCounted)}) SELECT id FROM put`),
     );
     const counted = new Set(rows.map(({ id }) => id));
-    return appends.map(({ id, counter }) => (counted.has(storedName(id)) ? { counter, version } : undefined));
+    return appends.map(({ id, counter }) =>
+      counted.has(storedName(id)) ? { counter, version } : undefined,
+    );
   };
 
   const append = shareStatements(server.system.clock, {
@@ -52,7 +60,8 @@ export function postgresAppend(server: Server, { streams, outbox }: Tables): Str
       try {
         return (await appendAll([one]))[0];
       } catch (error) {
-        if (sqlStateOf(error) === sqlState.lockNotAvailable) await pause(server.system.clock, lockTimeoutMs);
+        if (sqlStateOf(error) === sqlState.lockNotAvailable)
+          await pause(server.system.clock, lockTimeoutMs);
         // Of the other errors, only a key that already has a sequence number counts as a conflict.
         else if (sqlStateOf(error) !== sqlState.uniqueViolation) throw error;
         return undefined;

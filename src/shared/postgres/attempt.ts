@@ -1,6 +1,13 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
 import { createTransactionCalls } from '../outbox/transaction-calls.ts';
-import { controlsTransaction, isContention, isOutage, postgresStoreError, sqlState, sqlStateOf } from './decide.ts';
+import {
+  controlsTransaction,
+  isContention,
+  isOutage,
+  postgresStoreError,
+  sqlState,
+  sqlStateOf,
+} from './decide.ts';
 import type { Owner, Queryable, Session } from './driver.ts';
 import type { Server } from './server.ts';
 import { always, statementOf } from './sql.ts';
@@ -13,7 +20,10 @@ type BorrowedClient<Client> = {
   finish(): Promise<void>;
   /** After this the client rejects statements: they would land in a later transaction. */
   end(): Promise<void>;
-  /** False if a user statement has failed, is still running, or reports its result to a callback or stream. */
+  /**
+   * False if a user statement has failed, is still running, or reports its result to a callback or
+   * stream.
+   */
   haveAllSucceeded(): boolean;
 };
 
@@ -25,13 +35,18 @@ export type PostgresAttempt<Client> = Pick<TransactionScope, 'run'> & {
   lend(): BorrowedClient<Client>;
   /** Lends the client for the duration of `work`. */
   withLoan<T>(work: (transaction: Client) => Promise<T>): Promise<T>;
-  /** The SQLSTATE of the statement that failed last, even if the user's code has caught or wrapped its error. */
+  /**
+   * The SQLSTATE of the statement that failed last, even if the user's code has caught or wrapped
+   * its error.
+   */
   failure(): string | undefined;
   forgetFailure(): void;
 };
 
 /** `state` is the SQLSTATE of the commit, or of the statement that failed last. */
-export type Outcome<T> = { readonly result: T } | { readonly error: unknown; readonly state: string | undefined };
+export type Outcome<T> =
+  | { readonly result: T }
+  | { readonly error: unknown; readonly state: string | undefined };
 
 /**
  * Runs one attempt of a transaction that the toolkit begins and ends.
@@ -54,21 +69,31 @@ export async function attempt<Client extends Queryable, T>(
     if (state !== undefined && state !== sqlState.abortedTransaction) failure = error;
   };
 
-  /** Only a failed user statement aborts the transaction unnoticed, so that is the handler's failure. */
+  /**
+   * Only a failed user statement aborts the transaction unnoticed, so that is the handler's
+   * failure.
+   */
   const explained = (error: unknown): unknown =>
     Object(error).code === sqlState.abortedTransaction
-      ? new Error('a statement has failed and aborted the transaction: rethrow its error, or run it in a savepoint', { cause: failure })
+      ? new Error(
+          'a statement has failed and aborted the transaction: rethrow its error, or run it in a savepoint',
+          { cause: failure },
+        )
       : error;
 
   /** The user's code may have caught or wrapped the error of an outage. */
   const orOutage = (error: unknown): unknown =>
-    isOutage(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE' ? postgresStoreError(failure) : error;
+    isOutage(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE'
+      ? postgresStoreError(failure)
+      : error;
 
   const failOwn = (error: unknown): never => {
     record(error);
     const state = sqlStateOf(error);
     if (state === sqlState.denied && owner !== 'toolkit') throw deniedError(error);
-    throw state === sqlState.abortedTransaction || isContention(state) ? explained(error) : postgresStoreError(error);
+    throw state === sqlState.abortedTransaction || isContention(state)
+      ? explained(error)
+      : postgresStoreError(error);
   };
 
   const attemptIn = (session: Session<Client>): PostgresAttempt<Client> => {
@@ -79,7 +104,8 @@ export async function attempt<Client extends Queryable, T>(
       let unconfirmed = 0;
       const onStatement = (result: unknown) => {
         unconfirmed += 1;
-        if (typeof Object(result).then === 'function') Object(result).then(() => (unconfirmed -= 1), record);
+        if (typeof Object(result).then === 'function')
+          Object(result).then(() => (unconfirmed -= 1), record);
       };
       const inside: TransactionScope = {
         calls,
@@ -99,7 +125,8 @@ export async function attempt<Client extends Queryable, T>(
       };
     };
     return {
-      ...{ run, lend },
+      run,
+      lend,
       script: (text) => session.script(text).catch(failOwn),
       async withLoan(use) {
         const { transaction, finish, end } = lend();
@@ -127,7 +154,9 @@ export async function attempt<Client extends Queryable, T>(
 
   try {
     const inside = async (session: Session<Client>) => {
-      const done = await work(attemptIn(session)).catch((error: unknown) => Promise.reject(orOutage(error)));
+      const done = await work(attemptIn(session)).catch((error: unknown) =>
+        Promise.reject(orOutage(error)),
+      );
       isCommitting = true;
       return done;
     };
@@ -141,14 +170,18 @@ export async function attempt<Client extends Queryable, T>(
   }
 }
 
-/** If treated as an outage, this would be retried forever. If the pool's own role lacks the privilege, the failure cannot be recorded either. */
+/**
+ * If treated as an outage, this would be retried forever. If the pool's own role lacks the
+ * privilege, the failure cannot be recorded either.
+ */
 const deniedError = (cause: unknown) =>
   new Error(
     `the toolkit may not use its tables in this transaction; after SET ROLE, reset the role before you publish or return: ${textOf(cause)}`,
     { cause },
   );
 
-const endedError = () => new Error('the transaction has ended: await every statement before the handler returns');
+const endedError = () =>
+  new Error('the transaction has ended: await every statement before the handler returns');
 
 /** Wraps the client to track its statements, and to block calls that would end the transaction. */
 function guarded<Client extends Queryable>(
@@ -160,8 +193,11 @@ function guarded<Client extends Queryable>(
   const refusalOf = (name: PropertyKey, first: unknown): Error | undefined => {
     if (isEnded()) return endedError();
     const text: unknown = typeof first === 'string' ? first : Object(first).text;
-    if (name !== 'rollback' && !(typeof text === 'string' && controlsTransaction(text))) return undefined;
-    return new Error('the toolkit begins and ends this transaction: throw to roll it back, and use SAVEPOINT for a nested one');
+    if (name !== 'rollback' && !(typeof text === 'string' && controlsTransaction(text)))
+      return undefined;
+    return new Error(
+      'the toolkit begins and ends this transaction: throw to roll it back, and use SAVEPOINT for a nested one',
+    );
   };
   return new Proxy(client, {
     get(target, name) {

@@ -7,8 +7,15 @@ type Watch = { readonly table: string; look(): void; stop(): void };
 /** Writes of all stores in this process, as `Store.writeCount` reports them. */
 let writes = 0;
 
-/** Notifies watchers when to read their table again: after a write of this process, after a NOTIFY, and at each poll. */
-export function createChanges(driver: Pick<Driver, 'listen'>, { schema, listen, pollMs }: PostgresSettings, clock: Clock) {
+/**
+ * Notifies watchers when to read their table again: after a write of this process, after a NOTIFY,
+ * and at each poll.
+ */
+export function createChanges(
+  driver: Pick<Driver, 'listen'>,
+  { schema, listen, pollMs }: PostgresSettings,
+  clock: Clock,
+) {
   const watches = new Set<Watch>();
   let isListening = false;
 
@@ -25,10 +32,16 @@ export function createChanges(driver: Pick<Driver, 'listen'>, { schema, listen, 
     writeCount: () => writes,
 
     /**
-     * Reports what `read` returns, at once and whenever the result changes. It reports the first error of an outage, and continues.
+     * Reports what `read` returns, at once and whenever the result changes. It reports the first
+     * error of an outage, and continues.
      * @returns a function that stops watching
      */
-    watch<T>(table: string, read: (isFirst: boolean) => Promise<T>, onNext: (value: T) => void, onError: (error: unknown) => void) {
+    watch<T>(
+      table: string,
+      read: (isFirst: boolean) => Promise<T>,
+      onNext: (value: T) => void,
+      onError: (error: unknown) => void,
+    ) {
       let last: { readonly value: T } | 'failed' | undefined;
       let state: 'resting' | 'reading' | 'outdated' = 'resting';
       let cancel = () => {};

@@ -1,7 +1,10 @@
 import type { DatabaseParts } from '../store/database.ts';
 import { instant, raw, type Sql } from './sql.ts';
 
-/** The last simulated timestamp that a statement was given. All stores of the process share it, as they would share a server. */
+/**
+ * The last simulated timestamp that a statement was given. All stores of the process share it, as
+ * they would share a server.
+ */
 let last = { nowMs: Number.NaN, micros: 0 };
 
 /** Statements at one simulated millisecond are ordered by microseconds. */

@@ -3,8 +3,9 @@ import { pause } from '../core/time.ts';
 import type { Driver, Row, Statement } from './driver.ts';
 
 /**
- * Identifies one run of one server. After a crash or a failover, a new transaction may get the id of a transaction that was lost. Crash recovery can
- * keep the start time, but resets the statistics.
+ * Identifies one run of one server. After a crash or a failover, a new transaction may get the id
+ * of a transaction that was lost. Crash recovery can keep the start time, but resets the
+ * statistics.
  */
 const serverRun = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ', extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))`;
 
@@ -17,8 +18,15 @@ export const identifyTransaction: Statement = {
 const timeoutMs = 10_000;
 const pollMs = 200;
 
-/** Finds out, on another connection, what became of a transaction whose COMMIT got no response. @param identity from `identifyTransaction` */
-export async function commitStatusOf(query: Driver['query'], clock: Clock, identity: Row): Promise<'committed' | 'aborted' | 'unknown'> {
+/**
+ * Finds out, on another connection, what became of a transaction whose COMMIT got no response.
+ * @param identity from `identifyTransaction`
+ */
+export async function commitStatusOf(
+  query: Driver['query'],
+  clock: Clock,
+  identity: Row,
+): Promise<'committed' | 'aborted' | 'unknown'> {
   const { id = null, server = null } = identity;
   if (id === null) return 'aborted';
   const text = `SELECT CASE WHEN ${serverRun} = $1 THEN pg_xact_status($2::text::xid8) END AS status`;

@@ -19,21 +19,32 @@ export type CursorMove = CursorWrite & { readonly key: string };
 export const rollbackSignal = new Error('rolled back: another transaction won');
 
 /** The dedup records that a transaction writes, and what it has read under their ids. */
-export type Marks = { readonly records: BatchWrites['records']; readonly read: ReadonlyMap<string, StoredDedupRecord> };
+export type Marks = {
+  readonly records: BatchWrites['records'];
+  readonly read: ReadonlyMap<string, StoredDedupRecord>;
+};
 
 function moving(tables: Tables, moves: readonly CursorMove[], condition: Sql): Sql {
-  const writes = moves.map(({ key: id, cursor: record, expected }) => ({ id, record, expected, keepMs: 'forever' as const }));
+  const writes = moves.map(({ key: id, cursor: record, expected }) => ({
+    id,
+    record,
+    expected,
+    keepMs: 'forever' as const,
+  }));
   const park = moves[0]?.park;
   const change = { unpark: moves.flatMap(({ unpark }) => unpark), ...(park && { park }) };
   return withParking(tables, tables.cursors.update(writes, newVersion(), condition), change);
 }
 
 /**
- * Writes the dedup records if they are unchanged since they were read, and moves the cursors of streams, all or none. The primary key makes a second
- * insert of a record wait for the first transaction, and lose to it.
+ * Writes the dedup records if they are unchanged since they were read, and moves the cursors of
+ * streams, all or none. The primary key makes a second insert of a record wait for the first
+ * transaction, and lose to it.
  *
- * Above READ COMMITTED, a transaction cannot write a cursor whose lease was renewed after its snapshot, so a slow handler would never commit. Such
- * cursors are moved directly after the commit. The dedup records then keep the order: a worker that takes the stream over begins with the same messages.
+ * Above READ COMMITTED, a transaction cannot write a cursor whose lease was renewed after its
+ * snapshot, so a slow handler would never commit. Such cursors are moved directly after the commit.
+ * The dedup records then keep the order: a worker that takes the stream over begins with the same
+ * messages.
  * @returns the moves that are left for `moveAfterCommit`
  */
 export async function writeCommit(
@@ -43,13 +54,16 @@ export async function writeCommit(
   { records, read }: Marks,
   moves: readonly CursorMove[],
 ) {
-  const writes = [...new Map(records.map(({ documentId: id, ...write }) => [id, { id, ...write }])).values()].map((write) => {
+  const writes = [
+    ...new Map(records.map(({ documentId: id, ...write }) => [id, { id, ...write }])).values(),
+  ].map((write) => {
     const marker = read.get(write.id);
     return marker ? { ...write, expected: marker.version } : write;
   });
   const marking = sql`WITH ${conditionalWrites(tables.dedup, writes, newVersion(), always)}`;
   const marked = raw('SELECT (SELECT count(*) FROM put)::text AS marked');
-  const areExpected = () => sql`(SELECT count(*) FROM ${tables.cursors.name} t WHERE ${hasId(moves.map(({ key }) => key))}
+  const areExpected =
+    () => sql`(SELECT count(*) FROM ${tables.cursors.name} t WHERE ${hasId(moves.map(({ key }) => key))}
     AND t.version || ' ' || t.id = ANY (${list(moves.map(({ key, expected }) => `${expected} ${key}`))})) = ${moves.length}`;
   const [row] = await run(
     prepared(
@@ -62,13 +76,27 @@ export async function writeCommit(
   if (Number(row?.marked) < writes.length) throw rollbackSignal;
   const moved = Number(row?.moved ?? 0);
   if (moved === moves.length) return [];
-  if (moved > 0 || (await server.run(sql`SELECT 1 WHERE ${areExpected()}`)).length === 0) throw rollbackSignal;
+  if (moved > 0 || (await server.run(sql`SELECT 1 WHERE ${areExpected()}`)).length === 0)
+    throw rollbackSignal;
   return moves;
 }
 
 /** @throws STORE_UNAVAILABLE; the messages are then duplicates when they are redelivered */
-export async function moveAfterCommit(server: Server, tables: Tables, moves: readonly CursorMove[]): Promise<void> {
+export async function moveAfterCommit(
+  server: Server,
+  tables: Tables,
+  moves: readonly CursorMove[],
+): Promise<void> {
   for (const move of moves)
-    if ((await server.run(sql`WITH ${moving(tables, [move], defaultLockTimeout)} SELECT id FROM written`)).length === 0)
-      throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction is committed, but another worker has taken over its stream');
+    if (
+      (
+        await server.run(
+          sql`WITH ${moving(tables, [move], defaultLockTimeout)} SELECT id FROM written`,
+        )
+      ).length === 0
+    )
+      throw new ToolkitError(
+        'STORE_UNAVAILABLE',
+        'the transaction is committed, but another worker has taken over its stream',
+      );
 }

@@ -3,17 +3,34 @@ import { checkValue, is } from '../core/option-checks.ts';
 import type { Database, DatabaseParts, OpenedStore } from '../store/database.ts';
 import type { Driver, Queryable } from './driver.ts';
 import { type PostgresOptions, type PostgresSettings, settingsOf } from './options.ts';
-import { type PGliteInstance, type PGliteTransaction, pgliteDriver, pgliteStore } from './pglite.ts';
+import {
+  type PGliteInstance,
+  type PGliteTransaction,
+  pgliteDriver,
+  pgliteStore,
+} from './pglite.ts';
 import { poolDriver } from './pool.ts';
 import { postgresStore } from './store.ts';
 import { newVersion } from './table.ts';
 
-const poolRule = is.having('a Pool from the pg package, such as new pg.Pool({ connectionString })', 'connect', 'options', 'totalCount');
-const pgliteRule = is.having('a PGlite', 'transaction', 'runExclusive', 'execProtocol', 'isInTransaction');
+const poolRule = is.having(
+  'a Pool from the pg package, such as new pg.Pool({ connectionString })',
+  'connect',
+  'options',
+  'totalCount',
+);
+const pgliteRule = is.having(
+  'a PGlite',
+  'transaction',
+  'runExclusive',
+  'execProtocol',
+  'isInTransaction',
+);
 const serverOptions = ['connections', 'prepare', 'idleTransactionTimeoutMs'] as const;
 
 /**
- * Uses PGlite as the database for `connect`, for tests and local development (`docs/postgres.md`). Close the PGlite instance after closing the toolkit.
+ * Uses PGlite as the database for `connect`, for tests and local development (`docs/postgres.md`).
+ * Close the PGlite instance after closing the toolkit.
  *
  * @throws INVALID_SETTINGS
  * @example
@@ -24,7 +41,8 @@ export function postgres<Transaction extends PGliteTransaction>(
   options?: PostgresOptions,
 ): Database<Transaction>;
 /**
- * Uses Postgres as the database for `connect` (`docs/postgres.md`). Close the pool after closing the toolkit.
+ * Uses Postgres as the database for `connect` (`docs/postgres.md`). Close the pool after closing
+ * the toolkit.
  *
  * @throws INVALID_SETTINGS
  * @example
@@ -32,16 +50,22 @@ export function postgres<Transaction extends PGliteTransaction>(
  * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true });
  */
 export function postgres(pool: Pool, options?: PostgresOptions): Database<PoolClient>;
-export function postgres(given: Pool | PGliteInstance<PGliteTransaction>, options?: PostgresOptions): Database<Queryable> {
+export function postgres(
+  given: Pool | PGliteInstance<PGliteTransaction>,
+  options?: PostgresOptions,
+): Database<Queryable> {
   checkValue('postgres', 'the pool', given, is.either(poolRule, pgliteRule));
   const settings = settingsOf(options);
   if ('totalCount' in given) {
     const openDriver: Open<Driver> = (...args) => poolDriver(given, ...args);
-    return databaseOf(settings, openDriver, (...args) => postgresStore(openDriver(...args), ...args));
+    return databaseOf(settings, openDriver, (...args) =>
+      postgresStore(openDriver(...args), ...args),
+    );
   }
   const unused = serverOptions.filter((name) => (options?.[name] ?? undefined) !== undefined);
   const openStore: Open<OpenedStore<Queryable>> = (own, parts) => {
-    if (unused.length > 0) parts.log.warn({ options: unused }, 'these options have no effect on PGlite; remove them');
+    if (unused.length > 0)
+      parts.log.warn({ options: unused }, 'these options have no effect on PGlite; remove them');
     return pgliteStore(given, own, parts);
   };
   return databaseOf(settings, (...args) => pgliteDriver(given, ...args), openStore);
@@ -49,17 +73,26 @@ export function postgres(given: Pool | PGliteInstance<PGliteTransaction>, option
 
 type Open<T> = (settings: PostgresSettings, parts: DatabaseParts) => T;
 
-function databaseOf(settings: PostgresSettings, openDriver: Open<Driver>, openStore: Open<OpenedStore<Queryable>>): Database<Queryable> {
+function databaseOf(
+  settings: PostgresSettings,
+  openDriver: Open<Driver>,
+  openStore: Open<OpenedStore<Queryable>>,
+): Database<Queryable> {
   return {
     openStore: (parts) => openStore(settings, parts),
     temporary() {
-      const own = { ...settings, schema: `${settings.schema.slice(0, 40)}_test_${newVersion().replaceAll('-', '').slice(0, 12)}` };
+      const own = {
+        ...settings,
+        schema: `${settings.schema.slice(0, 40)}_test_${newVersion().replaceAll('-', '').slice(0, 12)}`,
+      };
       return {
         openStore: (parts) => openStore(own, parts),
         async drop(parts) {
           const driver = openDriver(own, parts);
           await driver
-            .transaction('toolkit', ({ script }) => script(`DROP SCHEMA IF EXISTS "${own.schema}" CASCADE`))
+            .transaction('toolkit', ({ script }) =>
+              script(`DROP SCHEMA IF EXISTS "${own.schema}" CASCADE`),
+            )
             .finally(driver.close);
         },
       };

@@ -21,47 +21,69 @@ export function sqlStateOf(error: unknown): string | undefined {
 }
 
 /** Another transaction won, and a retry may succeed. */
-export const isContention = (state: string | undefined): boolean => state === sqlState.serializationFailure || state === sqlState.deadlock;
-
-/** The session's prepared statements are not those that its client has prepared, as after `DISCARD ALL`. */
-export const isPreparedStatementLost = (state: string | undefined): boolean => state === '26000' || state === '42P05';
+export const isContention = (state: string | undefined): boolean =>
+  state === sqlState.serializationFailure || state === sqlState.deadlock;
 
 /**
- * The server failed, ran out of a resource, or has become read-only. Excludes codes that a statement can cause: 08P01 (a wrong number of parameters),
- * 53400 (`temp_file_limit`) and XX000 (any error of some extensions); a pooler that reports an outage with these codes also closes the connection.
+ * The session's prepared statements are not those that its client has prepared, as after
+ * `DISCARD ALL`.
+ */
+export const isPreparedStatementLost = (state: string | undefined): boolean =>
+  state === '26000' || state === '42P05';
+
+/**
+ * The server failed, ran out of a resource, or has become read-only. Excludes codes that a
+ * statement can cause: 08P01 (a wrong number of parameters), 53400 (`temp_file_limit`) and XX000
+ * (any error of some extensions); a pooler that reports an outage with these codes also closes the
+ * connection.
  */
 export const isOutage = (state: string | undefined): boolean =>
   state !== undefined && /^(?!08P01|53400|XX000)(08|53|57P|58|XX|25006)/.test(state);
 
 /**
- * Whether a statement has applied nothing, perhaps because of one of its rows: the row could not be encoded, or the server has rejected it. A missing
- * table or privilege and a statement timeout concern all rows.
+ * Whether a statement has applied nothing, perhaps because of one of its rows: the row could not be
+ * encoded, or the server has rejected it. A missing table or privilege and a statement timeout
+ * concern all rows.
  */
 export function isDueToRow(error: unknown): boolean {
   const state = sqlStateOf(error);
-  return state === undefined ? errorCodeOf(error) === undefined : !isOutage(state) && !/^(08|42|3F|57)/.test(state);
+  return state === undefined
+    ? errorCodeOf(error) === undefined
+    : !isOutage(state) && !/^(08|42|3F|57)/.test(state);
 }
 
 export function postgresStoreError(error: unknown): ToolkitError {
   if (errorCodeOf(error) === 'STORE_UNAVAILABLE') return error as ToolkitError;
   // A refused connection to a host with two addresses is an AggregateError without a message.
   const reason = textOf(error) || textOf(Object(error).errors?.[0] ?? Object(error).code);
-  const grant = '; grant this role USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on its tables';
-  return new ToolkitError('STORE_UNAVAILABLE', `Postgres: ${reason}${sqlStateOf(error) === sqlState.denied ? grant : ''}`, error);
+  const grant =
+    '; grant this role USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on its tables';
+  return new ToolkitError(
+    'STORE_UNAVAILABLE',
+    `Postgres: ${reason}${sqlStateOf(error) === sqlState.denied ? grant : ''}`,
+    error,
+  );
 }
 
 /** Comments, strings, quoted names, and the body of a function in standard SQL. */
 const notStatements =
   /--[^\n]*|\/\*.*?\*\/|\be'[^'\\]*(?:(?:\\.|'')[^'\\]*)*'|'[^']*'|"[^"]*"|(?<![\w$])(\$(?:[a-z_]\w*)?\$).*?\1|\bbegin\s+atomic\b.*?;\s*end\b/gis;
 
-/** Whether one of the statements in a string would begin or end a transaction. Savepoints are allowed. */
+/**
+ * Whether one of the statements in a string would begin or end a transaction. Savepoints are
+ * allowed.
+ */
 export const controlsTransaction = (text: string): boolean =>
   /(^|;)\s*(begin|start\s+transaction|commit|end|abort|rollback(?!(\s+(work|transaction))?\s+to\b)|prepare\s+transaction)\b/i.test(
     text.replace(notStatements, ' '),
   );
 
-/** A name as a `text` column holds it (**wire**). Postgres rejects NUL, so NUL and U+0001 are escaped, in a way that keeps the order. */
-export const storedName = (name: string): string => name.toWellFormed().replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
+/**
+ * A name as a `text` column holds it (**wire**). Postgres rejects NUL, so NUL and U+0001 are
+ * escaped, in a way that keeps the order.
+ */
+export const storedName = (name: string): string =>
+  name.toWellFormed().replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
 
 export const nameIn = (stored: string | null | undefined): string =>
   (stored ?? '')
@@ -70,14 +92,24 @@ export const nameIn = (stored: string | null | undefined): string =>
     .join('\0');
 
 /** What `connect` finds on a server. `version` is 0 without the schema. */
-export type SchemaState = { readonly serverVersion: number; readonly encoding: string; readonly version: number };
+export type SchemaState = {
+  readonly serverVersion: number;
+  readonly encoding: string;
+  readonly version: number;
+};
 
 const oldestServer = 130_000;
 
 /** Why no migration can make the database usable, or `undefined`. */
-export function serverFault({ serverVersion, encoding, version }: SchemaState, schema: string, latest: number): string | undefined {
-  if (serverVersion < oldestServer) return `the server is Postgres ${Math.floor(serverVersion / 10_000)}; the toolkit needs 13 or later`;
-  if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII') return `the database has the encoding ${encoding}; the toolkit needs UTF8`;
+export function serverFault(
+  { serverVersion, encoding, version }: SchemaState,
+  schema: string,
+  latest: number,
+): string | undefined {
+  if (serverVersion < oldestServer)
+    return `the server is Postgres ${Math.floor(serverVersion / 10_000)}; the toolkit needs 13 or later`;
+  if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
+    return `the database has the encoding ${encoding}; the toolkit needs UTF8`;
   if (version <= latest) return undefined;
   const found = `the Postgres schema ${schema} has version ${version}, which a newer "pubsub-toolkit migrate" has written`;
   return `${found}, and this package knows version ${latest}: run "npm install pubsub-toolkit@latest"`;
@@ -86,10 +118,17 @@ export function serverFault({ serverVersion, encoding, version }: SchemaState, s
 export const defaultSchema = 'pubsub_toolkit';
 
 /** Why the store cannot be used as it is, or `undefined`. */
-export function schemaFault(state: SchemaState, schema: string, latest: number): string | undefined {
+export function schemaFault(
+  state: SchemaState,
+  schema: string,
+  latest: number,
+): string | undefined {
   const fault = serverFault(state, schema, latest);
   if (fault || state.version === latest) return fault;
-  const found = state.version === 0 ? 'is missing' : `has version ${state.version}, and this package needs version ${latest}`;
+  const found =
+    state.version === 0
+      ? 'is missing'
+      : `has version ${state.version}, and this package needs version ${latest}`;
   const command = `npx pubsub-toolkit migrate --database-url URL${schema === defaultSchema ? '' : ` --database-schema ${schema}`}`;
   return `the Postgres schema ${schema} ${found}: run "${command}", or pass create: true to connect`;
 }

@@ -17,20 +17,30 @@ export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLe
   return {
     ...postgresRecordStore(server, delays),
     async look(key) {
-      const [row] = await server.run(sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`);
+      const [row] = await server.run(
+        sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`,
+      );
       return { nowMs: Math.floor(Number(row?.now)), stored: storedOfRow(delays.found(row)) };
     },
     async inState(state, limit, after) {
-      const behind = after ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})` : always;
-      const found = await delays.select(sql`t.state = ${state} AND ${behind} ORDER BY t.due_at, t.id LIMIT ${limit}`);
+      const behind = after
+        ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})`
+        : always;
+      const found = await delays.select(
+        sql`t.state = ${state} AND ${behind} ORDER BY t.due_at, t.id LIMIT ${limit}`,
+      );
       return found.map((one) => ({ key: one.id, stored: storedOfRow(one) }));
     },
-    count: (state, dueBeforeMs = Number.POSITIVE_INFINITY) => delays.count(sql`state = ${state} AND due_at < ${instant(dueBeforeMs)}`),
+    count: (state, dueBeforeMs = Number.POSITIVE_INFINITY) =>
+      delays.count(sql`state = ${state} AND due_at < ${instant(dueBeforeMs)}`),
   };
 }
 
 /** The ledger inside transactions, with its marks in the table `task_marks`. */
-export function postgresDelayTransactions(server: Server, { delays, marks }: Tables): DelayTransactions<Queryable> {
+export function postgresDelayTransactions(
+  server: Server,
+  { delays, marks }: Tables,
+): DelayTransactions<Queryable> {
   const { run } = server;
   const versions = new WeakMap<TaskMark, Version>();
   return {
@@ -44,7 +54,11 @@ export function postgresDelayTransactions(server: Server, { delays, marks }: Tab
       return keys.map((key) => {
         const row = rows.get(key);
         const stored = checkedRecord(delays, key, storedOfRow(delays.found(row)));
-        return { nowMs: Math.floor(Number(row?.now)), stored, ...(row?.is_own === 'true' && { isUncommitted: true }) };
+        return {
+          nowMs: Math.floor(Number(row?.now)),
+          stored,
+          ...(row?.is_own === 'true' && { isUncommitted: true }),
+        };
       });
     },
 
@@ -63,7 +77,9 @@ export function postgresDelayTransactions(server: Server, { delays, marks }: Tab
     },
 
     async marks(nowMs, limit) {
-      const found = await marks.select(sql`t.due_at <= ${instant(nowMs)} ORDER BY t.due_at LIMIT ${limit}`);
+      const found = await marks.select(
+        sql`t.due_at <= ${instant(nowMs)} ORDER BY t.due_at LIMIT ${limit}`,
+      );
       return found.flatMap(({ id, version, record: { v, dueAtMs: _, ...record } }) => {
         const mark = { id, ...record };
         versions.set(mark, version);
@@ -75,7 +91,15 @@ export function postgresDelayTransactions(server: Server, { delays, marks }: Tab
       const { id, ...rest } = mark;
       const record = { ...rest, v: 1, dueAtMs, attempts: mark.attempts + 1 } as const;
       return (
-        (await run(marks.update([{ id, record, keepMs: 'forever', expected: versions.get(mark) ?? '' }], newVersion(), always))).length > 0
+        (
+          await run(
+            marks.update(
+              [{ id, record, keepMs: 'forever', expected: versions.get(mark) ?? '' }],
+              newVersion(),
+              always,
+            ),
+          )
+        ).length > 0
       );
     },
 

@@ -4,10 +4,19 @@ import { createSemaphore, type Semaphore } from '../execution/semaphore.ts';
 export type Row = Readonly<Record<string, string | null>>;
 
 /** Each placeholder appears once, in the order of the values. */
-export type Statement = { readonly text: string; readonly values: (string | null)[]; readonly isPrepared?: true };
+export type Statement = {
+  readonly text: string;
+  readonly values: (string | null)[];
+  readonly isPrepared?: true;
+};
 
 /** An open transaction: a `pg` client, a PGlite transaction, or the result of an ORM adapter. */
-export type Queryable = { query(text: string, values: (string | null)[]): PromiseLike<{ readonly rows: readonly unknown[] }> };
+export type Queryable = {
+  query(
+    text: string,
+    values: (string | null)[],
+  ): PromiseLike<{ readonly rows: readonly unknown[] }>;
+};
 
 /** A transaction that a driver has begun. Its calls throw the errors of the client. */
 export type Session<Client> = {
@@ -18,22 +27,38 @@ export type Session<Client> = {
   script(text: string): Promise<void>;
 };
 
-/** Whose code runs in a transaction: that of a handler, of `ptk.transaction`, or only the toolkit's, which is always READ COMMITTED. */
+/**
+ * Whose code runs in a transaction: that of a handler, of `ptk.transaction`, or only the toolkit's,
+ * which is always READ COMMITTED.
+ */
 export type Owner = 'handler' | 'user' | 'toolkit';
 
 /** How the store reaches Postgres. */
 export interface Driver<Client extends Queryable = Queryable> {
-  /** Runs one statement in its own transaction. It never waits for a connection that the user holds. @throws the error of the client */
+  /**
+   * Runs one statement in its own transaction. It never waits for a connection that the user holds.
+   * @throws the error of the client
+   */
   query(statement: Statement): Promise<readonly Row[]>;
   /**
-   * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has aborted is rejected with 25P02.
-   * @param opening statements without parameters to run first, if possible in the round trip of BEGIN
-   * @throws the error of `work` or of a rejected commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied.
-   *   For the owner `user`, such an error has `committed: 'unknown'`
+   * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has
+   * aborted is rejected with 25P02.
+   * @param opening statements without parameters to run first, if possible in the round trip of
+   * BEGIN
+   * @throws the error of `work` or of a rejected commit; STORE_UNAVAILABLE without a connection,
+   * and then the commit may have been applied. For the owner `user`, such an error has
+   * `committed: 'unknown'`
    */
-  transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>, opening?: string): Promise<T>;
+  transaction<T>(
+    owner: Owner,
+    work: (session: Session<Client>) => Promise<T>,
+    opening?: string,
+  ): Promise<T>;
   readonly handlerSlots: Semaphore;
-  /** Reports the payloads of a channel until `close`, and `undefined` whenever some may have been missed. Called at most once. */
+  /**
+   * Reports the payloads of a channel until `close`, and `undefined` whenever some may have been
+   * missed. Called at most once.
+   */
   listen(channel: string, onPayload: (payload: string | undefined) => void): void;
   /** Closes the connections that the driver has opened. */
   close(): Promise<void>;
@@ -41,7 +66,9 @@ export interface Driver<Client extends Queryable = Queryable> {
 
 const slotsByPool = new WeakMap<object, Semaphore>();
 
-/** The permits for handlers' transactions, shared by all connections of the toolkit that use a pool. */
+/**
+ * The permits for handlers' transactions, shared by all connections of the toolkit that use a pool.
+ */
 export function handlerSlotsOf(pool: object, count: number): Semaphore {
   const slots = slotsByPool.get(pool) ?? createSemaphore(count);
   slotsByPool.set(pool, slots);

@@ -12,19 +12,24 @@ type OnError = (error: unknown) => void;
 const earliest = ({ name }: DueTable, condition: Sql): Sql =>
   sql`(SELECT ${millis('due_at')} FROM ${name} WHERE ${condition} ORDER BY due_at LIMIT 1)`;
 
-const dueAtIn = (text: string | null | undefined): number | undefined => (text ? Math.ceil(Number(text)) : undefined);
+const dueAtIn = (text: string | null | undefined): number | undefined =>
+  text ? Math.ceil(Number(text)) : undefined;
 
 /** The queries for the due rows of a table that has an `owner`. */
 export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
   const nextDueAtMs = async (owner: RetryOwner) => {
     const next = earliest(table, sql`owner = ${ownerOf(owner)} AND due_at IS NOT NULL`);
-    return dueAtIn((await run(sql`SELECT ${next} AS next, ${millis(clock.now())} AS now`))[0]?.next);
+    return dueAtIn(
+      (await run(sql`SELECT ${next} AS next, ${millis(clock.now())} AS now`))[0]?.next,
+    );
   };
   return {
     nextDueAtMs,
     async due(owner: RetryOwner, until: Sql, limit: number): Promise<string[]> {
       const due = sql`owner = ${ownerOf(owner)} AND due_at <= ${until}`;
-      return (await run(sql`SELECT id FROM ${table.name} WHERE ${due} ORDER BY due_at LIMIT ${limit}`)).map(({ id }) => nameIn(id));
+      return (
+        await run(sql`SELECT id FROM ${table.name} WHERE ${due} ORDER BY due_at LIMIT ${limit}`)
+      ).map(({ id }) => nameIn(id));
     },
     watch: (owner: RetryOwner, onNext: OnNext, onError: OnError) =>
       changes.watch(table.tableName, () => nextDueAtMs(owner), onNext, onError),
@@ -32,16 +37,18 @@ export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
 }
 
 /**
- * `StreamStore.watch` for a table that users' transactions write. Such a row is due as soon as it is written, but appears only at the commit, which may
- * be any time later. So every read but the first also looks for rows before `fromMs`. The first follows a pass, which has already seen the rows that it
- * could not finish.
+ * `StreamStore.watch` for a table that users' transactions write. Such a row is due as soon as it
+ * is written, but appears only at the commit, which may be any time later. So every read but the
+ * first also looks for rows before `fromMs`. The first follows a pass, which has already seen the
+ * rows that it could not finish.
  */
 export const watchingDue =
   ({ run, clock, changes }: Server, table: DueTable, isPending: Sql = always) =>
   (fromMs: number, onNext: OnNext, onError: OnError) => {
     const read = async (isFirst: boolean) => {
       const from = instant(fromMs);
-      const [row] = await run(sql`SELECT ${earliest(table, sql`${isPending} AND due_at >= ${from}`)} AS next,
+      const [row] =
+        await run(sql`SELECT ${earliest(table, sql`${isPending} AND due_at >= ${from}`)} AS next,
         ${isFirst ? sql`${null}` : earliest(table, sql`${isPending} AND due_at < ${from}`)} AS earlier, ${millis(clock.now())} AS now`);
       const dueAtMs = dueAtIn(row?.next);
       const isDue = dueAtMs !== undefined && dueAtMs <= Number(row?.now);

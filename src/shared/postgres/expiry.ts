@@ -14,6 +14,8 @@ export const postgresExpiry = ({ run, clock }: Server, tables: Tables) =>
       return sql`${raw(`deleted_${index}`)} AS (DELETE FROM ${name} WHERE id = ANY (ARRAY(${expired})) RETURNING 1)`;
     });
     const counts = all.map((_, index) => raw(`(SELECT count(*) FROM deleted_${index})`));
-    const [row] = await run(sql`WITH ${joined(deletes)} SELECT greatest(${joined(counts)})::text AS most`);
+    const [row] = await run(
+      sql`WITH ${joined(deletes)} SELECT greatest(${joined(counts)})::text AS most`,
+    );
     return Number(row?.most) === expiryBatch;
   };

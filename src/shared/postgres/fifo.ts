@@ -1,6 +1,12 @@
 import { encodeName, hash, type Message } from '../core/message.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { type CursorWrite, type FifoStore, type Parked, parkedId, type StreamPosition } from '../fifo/store.ts';
+import {
+  type CursorWrite,
+  type FifoStore,
+  type Parked,
+  parkedId,
+  type StreamPosition,
+} from '../fifo/store.ts';
 import { storedName } from './decide.ts';
 import { extendedRecordStore, postgresRecordStore } from './records.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
@@ -20,28 +26,45 @@ const writeOf = ({ message: { deliveryAttempt: _, ...message }, ...parked }: Par
 /** @throws RECORD_UNREADABLE */
 function messageOf(parked: Parked): Message {
   refuseUnreadable(parked, 'a parked message');
-  return { ...parked.message, publishTimeMs: parked.message.publishTimeMs, deliveryAttempt: undefined };
+  return {
+    ...parked.message,
+    publishTimeMs: parked.message.publishTimeMs,
+    deliveryAttempt: undefined,
+  };
 }
 
 /**
  * Adds changes of parked messages to a write of cursors. They apply only if a cursor is written.
  * @returns the members of a `WITH` clause, of which `written` has the written cursors
  */
-export function withParking({ parked }: Tables, write: Sql, { unpark, park }: Pick<CursorWrite, 'unpark' | 'park'>): Sql {
+export function withParking(
+  { parked }: Tables,
+  write: Sql,
+  { unpark, park }: Pick<CursorWrite, 'unpark' | 'park'>,
+): Sql {
   const isWritten = raw('EXISTS (SELECT FROM written)');
   const ids = unpark.map(parkedId).filter((id) => !park || id !== parkedId(park));
-  const unparking = ids.length > 0 ? sql`, unparked AS (${parked.remove(ids, isWritten)})` : raw('');
-  const parking = park ? sql`, parked AS (${parked.insert([writeOf(park)], newVersion(), 'replace', isWritten)})` : raw('');
+  const unparking =
+    ids.length > 0 ? sql`, unparked AS (${parked.remove(ids, isWritten)})` : raw('');
+  const parking = park
+    ? sql`, parked AS (${parked.insert([writeOf(park)], newVersion(), 'replace', isWritten)})`
+    : raw('');
   return sql`written AS (${write})${unparking}${parking}`;
 }
 
-/** Cursors in the table `cursors`, and waiting messages in `parked`, whose due time is the column `due_at`. */
+/**
+ * Cursors in the table `cursors`, and waiting messages in `parked`, whose due time is the column
+ * `due_at`.
+ */
 export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   const { run } = server;
   const { cursors, parked } = tables;
   const records = postgresRecordStore(server, cursors);
 
-  /** The lowest parked message of each stream after `after`. It jumps from stream to stream, so a backlog costs nothing. */
+  /**
+   * The lowest parked message of each stream after `after`. It jumps from stream to stream, so a
+   * backlog costs nothing.
+   */
   const heads = async (consumer: string, after: string) => {
     const lowestAfter = (stream: Sql) => sql`SELECT t.id, t.stream FROM ${parked.name} t
       WHERE t.consumer = ${storedName(consumer)} AND t.stream > ${stream} ORDER BY t.stream, t.epoch, t.seq LIMIT 1`;
@@ -52,7 +75,13 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       WHERE t.id = ANY (ARRAY(SELECT id FROM heads LIMIT ${streamsAtOnce})) ORDER BY t.stream`);
     return rows.flatMap((row) => {
       const record = parked.found(row)?.record;
-      return record ? { ...placeOf(record), ...(record.v && { v: record.v }), dueAtMs: Math.round(Number(row.due_ms)) } : [];
+      return record
+        ? {
+            ...placeOf(record),
+            ...(record.v && { v: record.v }),
+            dueAtMs: Math.round(Number(row.due_ms)),
+          }
+        : [];
     });
   };
 
@@ -60,7 +89,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     for (let last = after; ; ) {
       const page = await heads(consumer, last);
       for (const head of page) {
-        if (until !== undefined && Buffer.compare(Buffer.from(head.stream), Buffer.from(until)) > 0) return;
+        if (until !== undefined && Buffer.compare(Buffer.from(head.stream), Buffer.from(until)) > 0)
+          return;
         last = head.stream;
         yield head;
       }
@@ -72,14 +102,22 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     ...records,
     beside: (change) =>
       change.park || change.unpark.length > 0
-        ? extendedRecordStore(server, cursors, (write) => sql`WITH ${withParking(tables, write, change)} SELECT id FROM written`)
+        ? extendedRecordStore(
+            server,
+            cursors,
+            (write) => sql`WITH ${withParking(tables, write, change)} SELECT id FROM written`,
+          )
         : records,
 
     async park(message) {
       const write = writeOf(message);
       for (;;) {
-        if ((await run(parked.insert([write], newVersion(), 'skip', defaultLockTimeout))).length > 0) return undefined;
-        // This duplicate also needs the row, so change its version: another worker may be about to delete the old version.
+        if (
+          (await run(parked.insert([write], newVersion(), 'skip', defaultLockTimeout))).length > 0
+        )
+          return undefined;
+        // This duplicate also needs the row, so change its version: another worker may be about to
+        // delete the old version.
         const [row] = await run(sql`UPDATE ${parked.name} t SET version = ${newVersion()}::uuid
           WHERE ${hasId([write.id])} AND ${defaultLockTimeout} RETURNING ${parked.fields()}`);
         const there = parked.found(row);
@@ -91,7 +129,9 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       await run(
         parked.remove(
           [parkedId(place)],
-          seen === undefined ? defaultLockTimeout : sql`t.version::text = ${seen} AND ${defaultLockTimeout}`,
+          seen === undefined
+            ? defaultLockTimeout
+            : sql`t.version::text = ${seen} AND ${defaultLockTimeout}`,
         ),
       );
     },
@@ -109,24 +149,36 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
 
     async ahead({ consumer, stream, epoch, seq }, limit) {
       const range = sql`t.epoch = ${epoch} AND t.seq >= ${seq} AND t.seq < ${seq + limit}`;
-      const found = await parked.select(sql`${inStream(consumer, stream)} AND ${range} ORDER BY t.seq`);
-      const gap = found.findIndex(({ record }, index) => record.seq !== seq + index || !isReadable(record));
+      const found = await parked.select(
+        sql`${inStream(consumer, stream)} AND ${range} ORDER BY t.seq`,
+      );
+      const gap = found.findIndex(
+        ({ record }, index) => record.seq !== seq + index || !isReadable(record),
+      );
       return found.slice(0, gap === -1 ? found.length : gap).map(({ record }) => messageOf(record));
     },
 
     async *due(consumer, nowMs, after) {
-      // Ids begin with a hash of the stream, so starting at a hash of the current time picks an arbitrary stream.
+      // Ids begin with a hash of the stream, so starting at a hash of the current time picks an
+      // arbitrary stream.
       const [any] =
         await run(sql`SELECT (SELECT record FROM ${parked.name} WHERE id >= ${hash(String(nowMs))} ORDER BY id LIMIT 1) AS record
         FROM ${parked.name} WHERE consumer = ${storedName(consumer)} AND due_at <= ${instant(nowMs)} ORDER BY due_at LIMIT 1`);
       if (!any) return;
       const start = after ?? parked.found(any)?.record.stream ?? '';
-      const ranges = [headsBetween(consumer, start), ...(after === undefined && start !== '' ? [headsBetween(consumer, '', start)] : [])];
-      for (const range of ranges) for await (const head of range) if (head.dueAtMs <= nowMs) yield head;
+      const ranges = [
+        headsBetween(consumer, start),
+        ...(after === undefined && start !== '' ? [headsBetween(consumer, '', start)] : []),
+      ];
+      for (const range of ranges)
+        for await (const head of range) if (head.dueAtMs <= nowMs) yield head;
     },
 
     async lowest(consumer, stream) {
-      const [found] = await parked.select(sql`${inStream(consumer, stream)} ORDER BY t.epoch, t.seq LIMIT 1`, { withBody: false });
+      const [found] = await parked.select(
+        sql`${inStream(consumer, stream)} ORDER BY t.epoch, t.seq LIMIT 1`,
+        { withBody: false },
+      );
       return found && { ...placeOf(found.record), parkedAtMs: found.record.parkedAtMs };
     },
 
@@ -139,10 +191,20 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
 
     async blockedStreams(consumer) {
       const scope = `${encodeName(consumer, 'the consumer')}~`;
-      const found = await cursors.select(sql`t.blocked_at IS NOT NULL AND left(t.id, ${scope.length}::int) = ${scope}`);
-      return found.map((one) => ({ stream: decodeURIComponent(one.id.slice(scope.length)), cursor: storedOfRow(one) }));
+      const found = await cursors.select(
+        sql`t.blocked_at IS NOT NULL AND left(t.id, ${scope.length}::int) = ${scope}`,
+      );
+      return found.map((one) => ({
+        stream: decodeURIComponent(one.id.slice(scope.length)),
+        cursor: storedOfRow(one),
+      }));
     },
   };
 }
 
-const placeOf = ({ consumer, stream, epoch, seq }: StreamPosition): StreamPosition => ({ consumer, stream, epoch, seq });
+const placeOf = ({ consumer, stream, epoch, seq }: StreamPosition): StreamPosition => ({
+  consumer,
+  stream,
+  epoch,
+  seq,
+});

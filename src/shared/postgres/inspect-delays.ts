@@ -12,7 +12,10 @@ import type { Tables } from './tables.ts';
 /** The predicate of two partial indexes. */
 export const waitingPredicate = raw("t.state IN ('pending', 'releasing')");
 
-export function delayQueries({ first, some, page, count }: Reader, { delays, lateness }: Tables): DelayQueries {
+export function delayQueries(
+  { first, some, page, count }: Reader,
+  { delays, lateness }: Tables,
+): DelayQueries {
   return {
     pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
       const where = sql`${waitingPredicate} AND t.due_at <= ${instant(dueByMs)}`;
@@ -25,22 +28,51 @@ export function delayQueries({ first, some, page, count }: Reader, { delays, lat
         limit,
       ),
     delaysOfTopic: (topics, limit) =>
-      some(delays, sql`${waitingPredicate} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`, limit, currentRowOf),
+      some(
+        delays,
+        sql`${waitingPredicate} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`,
+        limit,
+        currentRowOf,
+      ),
     delayById: async (id) => (await first(delays, hasId([ledgerKeyOf(id)]), 1, delayRowOf))[0],
     delaysOfKey: async (key, limit) =>
-      (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter((delay) => delay.key === key),
+      (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter(
+        (delay) => delay.key === key,
+      ),
     lateness: (fromMs, limit) =>
-      first(lateness, sql`t.hour_at >= ${instant(fromMs)} ORDER BY t.hour_at`, limit, ({ record }) =>
-        isReadable(record) ? readHistogram(record.counts) : undefined,
+      first(
+        lateness,
+        sql`t.hour_at >= ${instant(fromMs)} ORDER BY t.hour_at`,
+        limit,
+        ({ record }) => (isReadable(record) ? readHistogram(record.counts) : undefined),
       ),
   };
 }
 
-const currentRowOf = (found: Found<DelayRecord>) => (isReadable(found.record) ? delayRowOf(found) : undefined);
+const currentRowOf = (found: Found<DelayRecord>) =>
+  isReadable(found.record) ? delayRowOf(found) : undefined;
 
 /** Names its fields, because the record also holds the message's attributes. */
 function delayRowOf(found: Found<DelayRecord>): DelayRow {
-  const { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue } = found.record;
-  const fields = { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue };
-  return { ...fields, ...releaseFailureIn(found.record), ...writtenOf(found), version: found.version, body: `ptk-delays/${found.id}` };
+  const { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue } =
+    found.record;
+  const fields = {
+    id,
+    key,
+    state,
+    dueAtMs,
+    target,
+    seqRef,
+    messageId,
+    generation,
+    recurrence,
+    queue,
+  };
+  return {
+    ...fields,
+    ...releaseFailureIn(found.record),
+    ...writtenOf(found),
+    version: found.version,
+    body: `ptk-delays/${found.id}`,
+  };
 }

@@ -13,7 +13,8 @@ const privileges = ['SELECT', 'INSERT', 'UPDATE', 'DELETE'];
 export async function readHealth(server: Server, own: Tables): Promise<DatabaseHealth> {
   const { run, settings } = server;
   const names = Object.values(own).map(({ tableName }) => tableName);
-  const [about] = await run(sql`SELECT current_setting('server_version') AS server, current_setting('server_version_num') AS number,
+  const [about] =
+    await run(sql`SELECT current_setting('server_version') AS server, current_setting('server_version_num') AS number,
     current_setting('server_encoding') AS encoding, current_user::text AS role, current_setting('transaction_read_only') AS read_only,
     (current_setting('autovacuum')::boolean AND current_setting('track_counts')::boolean)::text AS autovacuum,
     current_setting('fsync') AS fsync, current_setting('synchronous_commit') AS synchronous_commit,
@@ -26,13 +27,19 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
   const tables = rows.map(({ name, lacks, autovacuum }) => ({
     name: name ?? '',
     // Only a migration writes the versions.
-    lacks: privileges.filter((privilege) => lacks?.includes(privilege) && (name !== versions || privilege === 'SELECT')),
+    lacks: privileges.filter(
+      (privilege) => lacks?.includes(privilege) && (name !== versions || privilege === 'SELECT'),
+    ),
     hasAutovacuum: autovacuum !== 'false',
   }));
   const mayUseSchema = about?.may_use === 'true';
   const ofVersions = tables.find(({ name }) => name === versions);
   const isHidden = ofVersions !== undefined && (!mayUseSchema || ofVersions.lacks.length > 0);
-  const state = { serverVersion: Number(about?.number), encoding: about?.encoding ?? '', version: 0 };
+  const state = {
+    serverVersion: Number(about?.number),
+    encoding: about?.encoding ?? '',
+    version: 0,
+  };
   return {
     server: about?.server?.split(' ')[0] ?? '',
     serverFault: serverFault(state, settings.schema, latestVersion),

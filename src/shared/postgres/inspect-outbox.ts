@@ -17,16 +17,26 @@ export function outboxQueries({ run, first, page }: Reader, tables: Tables): Out
     dueEntries: (dueByMs, limit, after) =>
       page(
         outbox,
-        { where: sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`, order: [['due_at', 'time']], limit, after },
+        {
+          where: sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`,
+          order: [['due_at', 'time']],
+          limit,
+          after,
+        },
         entryRowOf,
       ),
-    deadEntries: (limit, after) => page(outbox, { where: raw("t.state = 'dead'"), order: byPlace, limit, after }, entryRowOf),
+    deadEntries: (limit, after) =>
+      page(outbox, { where: raw("t.state = 'dead'"), order: byPlace, limit, after }, entryRowOf),
     async entryAt({ stream, epoch, seq }) {
-      const found = outbox.found((await run(entriesIn(tables, { stream, epoch, from: seq, to: seq }, 1, false)))[0]);
+      const found = outbox.found(
+        (await run(entriesIn(tables, { stream, epoch, from: seq, to: seq }, 1, false)))[0],
+      );
       return found && entryRowOf(found);
     },
     async entriesOfKeys(keys, limit) {
-      const ofKeys = [...new Set(keys)].map((key) => first(outbox, sql`t.key_hash = ${keyHashOf(key)}`, limit, entryRowOf));
+      const ofKeys = [...new Set(keys)].map((key) =>
+        first(outbox, sql`t.key_hash = ${keyHashOf(key)}`, limit, entryRowOf),
+      );
       return (await Promise.all(ofKeys)).flat().filter(({ key }) => keys.includes(key));
     },
   };

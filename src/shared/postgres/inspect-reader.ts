@@ -12,10 +12,21 @@ import type { Found, Table } from './table.ts';
 export type Reader = ReturnType<typeof createReader>;
 type RowOf<R, Out> = (found: Found<R>) => Out | undefined;
 
-/** How a page cursor holds a column's value: as text that matches `pattern`. A time is in microseconds, so it is exact. */
+/**
+ * How a page cursor holds a column's value: as text that matches `pattern`. A time is in
+ * microseconds, so it is exact.
+ */
 const keyTypes = {
-  text: { pattern: /^[^\0]*$/, select: (column: string) => `t.${column}`, value: (text: string) => sql`${text}` },
-  bigint: { pattern: /^-?\d{1,18}$/, select: (column: string) => `t.${column}::text`, value: (text: string) => sql`${text}::bigint` },
+  text: {
+    pattern: /^[^\0]*$/,
+    select: (column: string) => `t.${column}`,
+    value: (text: string) => sql`${text}`,
+  },
+  bigint: {
+    pattern: /^-?\d{1,18}$/,
+    select: (column: string) => `t.${column}::text`,
+    value: (text: string) => sql`${text}::bigint`,
+  },
   time: {
     pattern: /^\d{1,18}$/,
     select: (column: string) => `(extract(epoch FROM t.${column}) * 1000000)::bigint::text`,
@@ -24,7 +35,10 @@ const keyTypes = {
 };
 type Order = readonly (readonly [column: string, type: keyof typeof keyTypes])[];
 
-/** Runs the queries of one inspection, counts the rows that they return and tracks the server's clock. Each query throws STORE_UNAVAILABLE. */
+/**
+ * Runs the queries of one inspection, counts the rows that they return and tracks the server's
+ * clock. Each query throws STORE_UNAVAILABLE.
+ */
 export function createReader(server: Server) {
   const { clock } = server;
   let reads = 0;
@@ -44,34 +58,72 @@ export function createReader(server: Server) {
       return (found && rowOf(found)) ?? [];
     });
 
-  /** The first rows of a query, without those for which `rowOf` returns nothing. @param rest the clauses between `WHERE` and `LIMIT` */
-  async function some<R, Out>(table: Table<R>, rest: Sql, limit: number, rowOf: RowOf<R, Out>): Promise<LimitedRows<Out>> {
-    const rows = await run(sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit + 1}`);
+  /**
+   * The first rows of a query, without those for which `rowOf` returns nothing.
+   * @param rest the clauses between `WHERE` and `LIMIT`
+   */
+  async function some<R, Out>(
+    table: Table<R>,
+    rest: Sql,
+    limit: number,
+    rowOf: RowOf<R, Out>,
+  ): Promise<LimitedRows<Out>> {
+    const rows = await run(
+      sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit + 1}`,
+    );
     return { rows: rowsIn(table, rows.slice(0, limit), rowOf), isMore: rows.length > limit };
   }
 
-  const first = async <R, Out>(table: Table<R>, rest: Sql, limit: number, rowOf: RowOf<R, Out>): Promise<Out[]> =>
-    rowsIn(table, await run(sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit}`), rowOf);
+  const first = async <R, Out>(
+    table: Table<R>,
+    rest: Sql,
+    limit: number,
+    rowOf: RowOf<R, Out>,
+  ): Promise<Out[]> =>
+    rowsIn(
+      table,
+      await run(
+        sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit}`,
+      ),
+      rowOf,
+    );
 
   /** @param order the columns of an index; the id follows them */
   async function page<R, Out>(
     table: Table<R>,
-    { where, order, limit, after }: { where: Sql; order: Order; limit: number; after: string | undefined },
+    {
+      where,
+      order,
+      limit,
+      after,
+    }: { where: Sql; order: Order; limit: number; after: string | undefined },
     rowOf: RowOf<R, Out>,
   ): Promise<RowPage<Out>> {
     const keys: Order = [...order, ['id', 'text']];
     const columns = raw(keys.map(([column]) => `t.${column}`).join(', '));
-    const behind = after === undefined ? raw('true') : sql`(${columns}) > (${joined(decodePageCursor(after, keys))})`;
-    const cursor = raw(`json_build_array(${keys.map(([column, type]) => keyTypes[type].select(column)).join(', ')})::text`);
-    const rows = await run(sql`SELECT ${table.fields(false)}, ${cursor} AS page_cursor FROM ${table.name} t
+    const behind =
+      after === undefined
+        ? raw('true')
+        : sql`(${columns}) > (${joined(decodePageCursor(after, keys))})`;
+    const cursor = raw(
+      `json_build_array(${keys.map(([column, type]) => keyTypes[type].select(column)).join(', ')})::text`,
+    );
+    const rows =
+      await run(sql`SELECT ${table.fields(false)}, ${cursor} AS page_cursor FROM ${table.name} t
       WHERE ${where} AND ${behind} ORDER BY ${columns} LIMIT ${limit + 1}`);
     const next = (rows.length > limit && rows[limit - 1]?.page_cursor) || undefined;
     return { rows: rowsIn(table, rows.slice(0, limit), rowOf), next, isMore: next !== undefined };
   }
 
-  /** The rows of several tables by id, from one snapshot. @returns a function that looks up one of the rows */
+  /**
+   * The rows of several tables by id, from one snapshot.
+   * @returns a function that looks up one of the rows
+   */
   async function byIds(
-    ...asked: readonly (readonly [table: Pick<Table<never>, 'tableName' | 'name' | 'fields'>, ids: readonly string[]])[]
+    ...asked: readonly (readonly [
+      table: Pick<Table<never>, 'tableName' | 'name' | 'fields'>,
+      ids: readonly string[],
+    ])[]
   ) {
     const selects = asked.flatMap(([{ tableName, name, fields }, ids]) =>
       ids.length === 0
@@ -80,19 +132,33 @@ export function createReader(server: Server) {
     );
     const rows = selects.length === 0 ? [] : await run(joined(selects, ' UNION ALL '));
     const byName = new Map(rows.map((row) => [`${row.source}/${nameIn(row.id)}`, row]));
-    return <R>(table: Table<R>, id: string) => readable(table, byName.get(`${table.tableName}/${id}`));
+    return <R>(table: Table<R>, id: string) =>
+      readable(table, byName.get(`${table.tableName}/${id}`));
   }
 
-  /** @param rest with an `ORDER BY` that an index serves, so that no plan reads more than the limit */
-  async function count({ name }: Pick<Table<never>, 'name'>, rest: Sql, limit: number): Promise<Count> {
-    const [row] = await run(sql`SELECT count(*)::text AS count FROM (SELECT FROM ${name} t WHERE ${rest} LIMIT ${limit + 1}) counted`);
+  /**
+   * @param rest with an `ORDER BY` that an index serves, so that no plan reads more than the limit
+   */
+  async function count(
+    { name }: Pick<Table<never>, 'name'>,
+    rest: Sql,
+    limit: number,
+  ): Promise<Count> {
+    const [row] = await run(
+      sql`SELECT count(*)::text AS count FROM (SELECT FROM ${name} t WHERE ${rest} LIMIT ${limit + 1}) counted`,
+    );
     const counted = Number(row?.count);
     return { count: Math.min(counted, limit), isMore: counted > limit };
   }
 
   /** Ids begin with the consumer, so this jumps from one consumer to the next. */
-  async function consumers({ name }: Pick<Table<never>, 'name'>, limit: number, after?: string): Promise<readonly string[]> {
-    const from = after === undefined ? '' : `${encodeName(after, 'the consumer')}${afterNames}${afterNames}`;
+  async function consumers(
+    { name }: Pick<Table<never>, 'name'>,
+    limit: number,
+    after?: string,
+  ): Promise<readonly string[]> {
+    const from =
+      after === undefined ? '' : `${encodeName(after, 'the consumer')}${afterNames}${afterNames}`;
     const rows = await run(sql`WITH RECURSIVE firsts AS (
         (SELECT id FROM ${name} WHERE id > ${from} ORDER BY id LIMIT 1)
         UNION ALL SELECT next.id FROM firsts, LATERAL (SELECT t.id FROM ${name} t
@@ -120,7 +186,10 @@ function readable<R>(table: Table<R>, row: Row | undefined): Found<R> | undefine
   }
 }
 
-export const writtenOf = ({ createdAtMs, writtenAtMs }: Written): Written => ({ createdAtMs, writtenAtMs });
+export const writtenOf = ({ createdAtMs, writtenAtMs }: Written): Written => ({
+  createdAtMs,
+  writtenAtMs,
+});
 
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
 function decodePageCursor(after: string, keys: Order): Sql[] {

@@ -1,5 +1,11 @@
 import type { RecordQueries } from '../store/inspection.ts';
-import { failedRowOf, retryingRowOf, runningRowOf, storedRetryRowOf, withOpenRuns } from '../store/run-rows.ts';
+import {
+  failedRowOf,
+  retryingRowOf,
+  runningRowOf,
+  storedRetryRowOf,
+  withOpenRuns,
+} from '../store/run-rows.ts';
 import { storedName } from './decide.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
@@ -15,12 +21,22 @@ export function recordQueries(
       const find = await byIds([dedup, keys]);
       return keys.map((key) => {
         const found = find(dedup, key);
-        return found && { ...storedOfRow(found), ...writtenOf(found), record: { ...found.record, result: null } };
+        return (
+          found && {
+            ...storedOfRow(found),
+            ...writtenOf(found),
+            record: { ...found.record, result: null },
+          }
+        );
       });
     }),
-    result: async (key) => (await first(dedup, hasId([key]), 1, ({ record: { result } }) => ({ result })))[0],
+    result: async (key) =>
+      (await first(dedup, hasId([key]), 1, ({ record: { result } }) => ({ result })))[0],
     recordConsumers: (limit, after) => consumers(dedup, limit, after),
-    failedRuns: (limit) => some(dedup, raw('t.failure IS NOT NULL ORDER BY t.failure'), limit, (found) => failedRowOf(found.id, found)),
+    failedRuns: (limit) =>
+      some(dedup, raw('t.failure IS NOT NULL ORDER BY t.failure'), limit, (found) =>
+        failedRowOf(found.id, found),
+      ),
     async retryingRuns(limit) {
       const rest = sql`t.retrying_kind IN ('failed', 'waiting') AND t.retrying_until > ${instant(await fetchNowMs())}
         ORDER BY t.retrying_kind, t.retrying_until`;
@@ -32,8 +48,11 @@ export function recordQueries(
       return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
     },
     storedRetries: (limit, after) =>
-      first(retries, sql`t.owner > ${after ? ownerOf(after) : ''} ORDER BY t.owner, t.due_at`, limit, ({ record }) =>
-        storedRetryRowOf(record),
+      first(
+        retries,
+        sql`t.owner > ${after ? ownerOf(after) : ''} ORDER BY t.owner, t.due_at`,
+        limit,
+        ({ record }) => storedRetryRowOf(record),
       ),
     async longRuns(limit) {
       // The record of an open transaction expires with its lease.
@@ -41,6 +60,11 @@ export function recordQueries(
       return some(dedup, rest, limit, (found) => runningRowOf(found.id, found));
     },
     duplicates: (afterMs, limit) =>
-      some(duplicates, sql`t.hour_at > ${instant(afterMs)} ORDER BY t.hour_at DESC`, limit, ({ record }) => record),
+      some(
+        duplicates,
+        sql`t.hour_at > ${instant(afterMs)} ORDER BY t.hour_at DESC`,
+        limit,
+        ({ record }) => record,
+      ),
   };
 }

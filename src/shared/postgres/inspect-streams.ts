@@ -4,7 +4,13 @@ import { isReadable } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
 import type { Counter } from '../outbox/decide.ts';
-import type { BlockedRow, ConsumerStream, CounterRow, ParkedRow, StreamQueries } from '../store/inspection.ts';
+import type {
+  BlockedRow,
+  ConsumerStream,
+  CounterRow,
+  ParkedRow,
+  StreamQueries,
+} from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import { inStream } from './fifo.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
@@ -20,14 +26,20 @@ const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
   fields: (withBody) => sql`${table.fields(withBody)}, ${dueMs} AS due_ms`,
 });
 
-export function streamQueries({ run, some, first, byIds, count, consumers }: Reader, tables: Tables): StreamQueries {
+export function streamQueries(
+  { run, some, first, byIds, count, consumers }: Reader,
+  tables: Tables,
+): StreamQueries {
   const { streams, cursors } = tables;
   // A sweep postpones a message by its column alone.
   const parked = withDueTime(tables.parked, millis('t.due_at'));
   return {
     async counters(prefix, limit, after) {
       const begin = prefix === '' ? '' : encodeName(prefix, 'the prefix');
-      const from = after === undefined ? sql`t.id >= ${begin}` : sql`t.id > ${encodeName(after, 'the stream')}`;
+      const from =
+        after === undefined
+          ? sql`t.id >= ${begin}`
+          : sql`t.id > ${encodeName(after, 'the stream')}`;
       const range = sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
       const { rows, isMore } = await some(streams, range, limit, (found) => {
         const stream = decodeName(found.id);
@@ -39,40 +51,71 @@ export function streamQueries({ run, some, first, byIds, count, consumers }: Rea
     async progress(asked) {
       const ids = asked.map(cursorIdOf);
       const find = await byIds([cursors, ids]);
-      return ids.map((id) => storedOfRow(find(cursors, id))).map((cursor) => (cursor && isReadable(cursor.record) ? cursor : undefined));
+      return ids
+        .map((id) => storedOfRow(find(cursors, id)))
+        .map((cursor) => (cursor && isReadable(cursor.record) ? cursor : undefined));
     },
     async stream(asked) {
       const [counterId, cursorId] = [encodeName(asked.stream, 'the stream'), cursorIdOf(asked)];
       const find = await byIds([streams, [counterId]], [cursors, [cursorId]]);
       const counter = find(streams, counterId);
-      return { counter: counter && counterRowOf(counter), cursor: storedOfRow(find(cursors, cursorId)) };
+      return {
+        counter: counter && counterRowOf(counter),
+        cursor: storedOfRow(find(cursors, cursorId)),
+      };
     },
     async places(places) {
-      const find = await byIds([withDueTime(cursors, raw('NULL')), places.map(cursorIdOf)], [parked, places.map(parkedId)]);
+      const find = await byIds(
+        [withDueTime(cursors, raw('NULL')), places.map(cursorIdOf)],
+        [parked, places.map(parkedId)],
+      );
       return places.map((place) => {
         const message = find(parked, parkedId(place));
-        return { cursor: storedOfRow(find(cursors, cursorIdOf(place))), parked: message && parkedRowOf(message) };
+        return {
+          cursor: storedOfRow(find(cursors, cursorIdOf(place))),
+          parked: message && parkedRowOf(message),
+        };
       });
     },
-    blocked: (limit) => some(cursors, raw('t.blocked_at IS NOT NULL ORDER BY t.blocked_at'), limit, blockedRowOf),
+    blocked: (limit) =>
+      some(cursors, raw('t.blocked_at IS NOT NULL ORDER BY t.blocked_at'), limit, blockedRowOf),
     parkedFrom: ({ consumer, stream, epoch, seq }, limit) =>
-      first(parked, sql`${inStream(consumer, stream)} AND (t.epoch, t.seq) >= (${epoch}, ${seq}) ${byPlace}`, limit, parkedRowOf),
+      first(
+        parked,
+        sql`${inStream(consumer, stream)} AND (t.epoch, t.seq) >= (${epoch}, ${seq}) ${byPlace}`,
+        limit,
+        parkedRowOf,
+      ),
     parkedByStream: ({ consumer, stream }, limit) =>
-      first(parked, sql`t.consumer = ${storedName(consumer)} AND t.stream > ${storedName(stream)} ${byPlace}`, limit, parkedRowOf),
+      first(
+        parked,
+        sql`t.consumer = ${storedName(consumer)} AND t.stream > ${storedName(stream)} ${byPlace}`,
+        limit,
+        parkedRowOf,
+      ),
     async parkedByDueTime(afterConsumer, limit) {
       const rows = await run(sql`SELECT consumer, stream FROM ${parked.name}
         WHERE consumer > ${storedName(afterConsumer)} AND due_at IS NOT NULL ORDER BY consumer, due_at LIMIT ${limit}`);
-      return rows.map(({ consumer, stream }) => ({ consumer: nameIn(consumer), stream: nameIn(stream) }));
+      return rows.map(({ consumer, stream }) => ({
+        consumer: nameIn(consumer),
+        stream: nameIn(stream),
+      }));
     },
-    countParked: ({ consumer, stream }, limit) => count(parked, sql`${inStream(consumer, stream)} ${byPlace}`, limit),
+    countParked: ({ consumer, stream }, limit) =>
+      count(parked, sql`${inStream(consumer, stream)} ${byPlace}`, limit),
   };
 }
 
-const counterRowOf = ({ record: { next, epoch, topic } }: Found<Counter>): CounterRow => ({ next, epoch, topic });
+const counterRowOf = ({ record: { next, epoch, topic } }: Found<Counter>): CounterRow => ({
+  next,
+  epoch,
+  topic,
+});
 
 function blockedRowOf({ id, record }: Found<Cursor>): BlockedRow | undefined {
   const [consumer, stream] = [consumerIn(id), decodeName(id.slice(id.indexOf('~') + 1))];
-  if (!record.blocked || !isReadable(record) || consumer === undefined || stream === undefined) return undefined;
+  if (!record.blocked || !isReadable(record) || consumer === undefined || stream === undefined)
+    return undefined;
   return { ...record.blocked, consumer, stream };
 }
 
@@ -80,5 +123,12 @@ function parkedRowOf(found: Found<Parked>): ParkedRow {
   const { message, ...parked } = found.record;
   const [key, messageId] = [message?.attributes?.[attribute.key], message?.messageId];
   const dueAtMs = Math.round(Number(found.row.due_ms));
-  return { ...parked, dueAtMs, ...writtenOf(found), key, messageId, body: `ptk-parked/${found.id}` };
+  return {
+    ...parked,
+    dueAtMs,
+    ...writtenOf(found),
+    key,
+    messageId,
+    body: `ptk-parked/${found.id}`,
+  };
 }

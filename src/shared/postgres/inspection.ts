@@ -26,18 +26,29 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...recordQueries(reader, tables),
       ...countQueries(reader, tables),
     };
-    return { ...lists, ...deadLetterQueries(reader, tables), nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
+    return {
+      ...lists,
+      ...deadLetterQueries(reader, tables),
+      nowMs,
+      fetchNowMs,
+      summary,
+      message: (body) => readMessage(tables, body),
+    };
   },
   indexChecks: () => [],
   health: () => readHealth(server, tables),
 });
 
-type HasMessage = { readonly message?: OutgoingMessage | null; readonly payload?: PayloadRef | null };
+type HasMessage = {
+  readonly message?: OutgoingMessage | null;
+  readonly payload?: PayloadRef | null;
+};
 
 /** A row's `body` is `ptk-`, its table, a slash and its id. */
 async function readMessage(tables: Tables, body: string): ReturnType<Queries['message']> {
   const [, table, id] = /^ptk-(parked|outbox|delays)\/([^/]+)$/s.exec(body) ?? [];
-  if (table === undefined || id === undefined) throw malformed('no message or result is stored at this path');
+  if (table === undefined || id === undefined)
+    throw malformed('no message or result is stored at this path');
   const [found] = await tables[table as 'parked' | 'outbox' | 'delays'].select(hasId([id]));
   const { message, payload } = (found?.record ?? {}) as HasMessage;
   if (!message) return payload ? { payload } : undefined;

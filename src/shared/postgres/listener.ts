@@ -38,11 +38,18 @@ export function startListener(
   const run = async () => {
     while (!isStopped) {
       await listen().catch((error: unknown) => {
-        if (waits === 0) log.warn({ reason: textOf(error) }, 'LISTEN has failed; polling finds new work until it is back');
+        if (waits === 0)
+          log.warn(
+            { reason: textOf(error) },
+            'LISTEN has failed; polling finds new work until it is back',
+          );
       });
       if (isStopped) break;
       await new Promise<void>((resolve) => {
-        const cancel = clock.after(exponentialBackOff(waits++, firstPauseMs, longestPauseMs), resolve);
+        const cancel = clock.after(
+          exponentialBackOff(waits++, firstPauseMs, longestPauseMs),
+          resolve,
+        );
         interrupt = () => resolve(cancel());
       });
     }

@@ -1,22 +1,41 @@
-/** A table with the common columns. Names are compared by bytes, whatever the collation of the database. */
-const table = (name: string, columns: readonly string[], storage: string): string => `CREATE TABLE ${name} (
+/**
+ * A table with the common columns. Names are compared by bytes, whatever the collation of the
+ * database.
+ */
+const table = (
+  name: string,
+  columns: readonly string[],
+  storage: string,
+): string => `CREATE TABLE ${name} (
       ${['id text COLLATE "C" PRIMARY KEY', 'version uuid NOT NULL', 'created_at timestamptz NOT NULL', 'written_at timestamptz NOT NULL', 'expires_at timestamptz', ...columns, 'record text', 'body bytea'].join(',\n      ')}
     ) WITH (${storage})`;
 
-/** Rows come and go, and dead index entries at the head of a queue slow its queries: vacuum after a fixed number of them. */
-const queue = 'autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 1000, autovacuum_analyze_scale_factor = 0.02';
+/**
+ * Rows come and go, and dead index entries at the head of a queue slow its queries: vacuum after a
+ * fixed number of them.
+ */
+const queue =
+  'autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 1000, autovacuum_analyze_scale_factor = 0.02';
 /** Rows are updated in place: free space in each page allows heap-only updates. */
 const updated = `fillfactor = 70, ${queue}`;
 
 const name = (column: string) => `${column} text COLLATE "C"`;
 const place = [name('stream'), 'epoch bigint', 'seq bigint'];
 
-/** A released migration must never change, so it shares no code that later migrations might edit. */
+/**
+ * A released migration must never change, so it shares no code that later migrations might edit.
+ */
 function first(schema: string): string[] {
-  const create = (tableName: string, columns: readonly string[], indexes: Readonly<Record<string, string>>, storage = queue) => [
+  const create = (
+    tableName: string,
+    columns: readonly string[],
+    indexes: Readonly<Record<string, string>>,
+    storage = queue,
+  ) => [
     table(`${schema}.${tableName}`, columns, storage),
     ...Object.entries({ ...indexes, expiry: '(expires_at) WHERE expires_at IS NOT NULL' }).map(
-      ([suffix, definition]) => `CREATE INDEX ${tableName}_${suffix} ON ${schema}.${tableName} ${definition}`,
+      ([suffix, definition]) =>
+        `CREATE INDEX ${tableName}_${suffix} ON ${schema}.${tableName} ${definition}`,
     ),
   ];
   return [
@@ -25,7 +44,12 @@ function first(schema: string): string[] {
       failed: '(failure) WHERE failure IS NOT NULL',
       renewed: '(renewed_at) WHERE renewed_at IS NOT NULL',
     }),
-    ...create('cursors', ['blocked_at timestamptz'], { blocked: '(blocked_at) WHERE blocked_at IS NOT NULL' }, updated),
+    ...create(
+      'cursors',
+      ['blocked_at timestamptz'],
+      { blocked: '(blocked_at) WHERE blocked_at IS NOT NULL' },
+      updated,
+    ),
     ...create('parked', [name('consumer'), ...place, 'due_at timestamptz'], {
       place: '(consumer, stream, epoch, seq)',
       due: '(consumer, due_at) WHERE due_at IS NOT NULL',
@@ -36,22 +60,40 @@ function first(schema: string): string[] {
       published: "(stream, epoch, seq) WHERE state = 'published' AND stream <> ''",
       pending: "(stream, epoch, seq) WHERE state = 'pending' AND stream <> ''",
       dead: "(stream, epoch, seq, id) WHERE state = 'dead'",
-      // Each query implies the predicate of only one index. With statistics from an idle period, all indexes look empty and equally good to the planner.
+      // Each query implies the predicate of only one index. With statistics from an idle period,
+      // all indexes look empty and equally good to the planner.
       due: "(due_at, id) WHERE due_at IS NOT NULL AND state = 'pending'",
       due_by_stream: "(stream, due_at, id) WHERE due_at IS NOT NULL AND stream >= ''",
       key: '(key_hash)',
     }),
     ...create('relays', [], {}),
-    ...create('delays', ['state text', 'due_at timestamptz', name('key_hash')], { due: '(state, due_at, id)', key: '(key_hash)' }),
-    ...create('task_marks', ['due_at timestamptz', name('entry'), 'written_by xid8 DEFAULT pg_current_xact_id()'], {
-      due: '(due_at)',
-      entry: '(entry)',
+    ...create('delays', ['state text', 'due_at timestamptz', name('key_hash')], {
+      due: '(state, due_at, id)',
+      key: '(key_hash)',
     }),
+    ...create(
+      'task_marks',
+      ['due_at timestamptz', name('entry'), 'written_by xid8 DEFAULT pg_current_xact_id()'],
+      {
+        due: '(due_at)',
+        entry: '(entry)',
+      },
+    ),
     ...create('releases', [], {}),
     ...create(
       'dead_letters',
       [
-        ...['state', 'consumer', 'subscription', 'key', 'stream', 'reason', 'error_name', 'error_code', 'owner'].map(name),
+        ...[
+          'state',
+          'consumer',
+          'subscription',
+          'key',
+          'stream',
+          'reason',
+          'error_name',
+          'error_code',
+          'owner',
+        ].map(name),
         'due_at timestamptz',
       ],
       {
@@ -117,17 +159,22 @@ const migrations = [first, second];
 export const latestVersion = migrations.length;
 
 /**
- * Brings a schema to the latest version, inside a READ COMMITTED transaction. It may run twice, and in many processes at once.
+ * Brings a schema to the latest version, inside a READ COMMITTED transaction. It may run twice, and
+ * in many processes at once.
  * @param name matches `schemaName`
  */
 export function migrationScript(name: string, toVersion = latestVersion): string {
   const schema = `"${name}"`;
   const steps = migrations.slice(0, toVersion).map((statementsOf, index) => {
-    const statements = [...statementsOf(schema), `INSERT INTO ${schema}.schema_versions (version) VALUES (${index + 1})`];
+    const statements = [
+      ...statementsOf(schema),
+      `INSERT INTO ${schema}.schema_versions (version) VALUES (${index + 1})`,
+    ];
     const body = statements.map((statement) => `    ${statement};\n`).join('');
     return `  IF NOT EXISTS (SELECT FROM ${schema}.schema_versions WHERE version = ${index + 1}) THEN\n${body}  END IF;\n`;
   });
-  // The catalogs are queried: IF NOT EXISTS needs the privilege to create, even if nothing is missing.
+  // The catalogs are queried: IF NOT EXISTS needs the privilege to create, even if nothing is
+  // missing.
   return `DO $migration$ BEGIN
   PERFORM pg_advisory_xact_lock(hashtextextended('pubsub-toolkit migrate ${name}', 0));
   IF NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = '${name}') THEN

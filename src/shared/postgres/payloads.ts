@@ -6,11 +6,21 @@ import { sql } from './sql.ts';
 import { hasId, newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
 
-/** Large bodies in the table `payloads`, each in one row. Writing different bytes under an existing id replaces the payload. */
+/**
+ * Large bodies in the table `payloads`, each in one row. Writing different bytes under an existing
+ * id replaces the payload.
+ */
 export function postgresPayloadStore({ run }: Server, { payloads }: Tables): PayloadStore {
   return {
     async put({ id, sha256 }, data, keepMs) {
-      await run(payloads.insert([{ id, record: { v: 1, sha256, message: { data } }, keepMs }], newVersion(), 'extend', defaultLockTimeout));
+      await run(
+        payloads.insert(
+          [{ id, record: { v: 1, sha256, message: { data } }, keepMs }],
+          newVersion(),
+          'extend',
+          defaultLockTimeout,
+        ),
+      );
     },
     async get(ref) {
       const [stored] = await payloads.read([ref.id], run);
@@ -22,7 +32,9 @@ export function postgresPayloadStore({ run }: Server, { payloads }: Tables): Pay
       const [found] = await payloads.select(hasId([id]), { withBody: false });
       // A payload that a later version wrote is left to its expiry.
       if (found && isReadable(found.record))
-        await run(payloads.remove([id], sql`t.version::text = ${found.version} AND ${defaultLockTimeout}`));
+        await run(
+          payloads.remove([id], sql`t.version::text = ${found.version} AND ${defaultLockTimeout}`),
+        );
     },
   };
 }

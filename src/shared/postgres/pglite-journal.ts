@@ -1,7 +1,15 @@
 import { type PGliteConnection, send } from './pglite-protocol.ts';
 
-/** A row of the toolkit before and after a transaction's writes, as text; null where it does not exist. */
-export type RowChange = { readonly relation: string; readonly id: string; readonly before: string | null; readonly after: string | null };
+/**
+ * A row of the toolkit before and after a transaction's writes, as text; null where it does not
+ * exist.
+ */
+export type RowChange = {
+  readonly relation: string;
+  readonly id: string;
+  readonly before: string | null;
+  readonly after: string | null;
+};
 
 /** Temporary objects, so the triggers that depend on them end with the session too. */
 const objects = `
@@ -39,15 +47,24 @@ END $$`;
  * Makes the tables that the schema has now record their changes. It may run twice.
  * @param schema matches `schemaName`
  */
-export const watchScript = (schema: string): string => `${objects}; SELECT pg_temp.ptk_watch('${schema}')`;
+export const watchScript = (schema: string): string =>
+  `${objects}; SELECT pg_temp.ptk_watch('${schema}')`;
 
-/** Which of the toolkit's rows the open transaction has changed. All calls must be made inside `runExclusive`. */
+/**
+ * Which of the toolkit's rows the open transaction has changed. All calls must be made inside
+ * `runExclusive`.
+ */
 export function journalOf(db: PGliteConnection) {
   return {
     /** Returns the changes since the last call, and forgets them. */
     async take(): Promise<readonly RowChange[]> {
-      const [{ journal } = {}] = await send(db, "SELECT to_regclass('pg_temp.ptk_journal') AS journal");
-      return journal ? ((await send(db, 'DELETE FROM pg_temp.ptk_journal RETURNING *')) as RowChange[]) : [];
+      const [{ journal } = {}] = await send(
+        db,
+        "SELECT to_regclass('pg_temp.ptk_journal') AS journal",
+      );
+      return journal
+        ? ((await send(db, 'DELETE FROM pg_temp.ptk_journal RETURNING *')) as RowChange[])
+        : [];
     },
     /** Writes the rows as they were on one side of the changes. These writes are recorded too. */
     async put(changes: readonly RowChange[], side: 'before' | 'after'): Promise<void> {

@@ -2,10 +2,16 @@ import { sqlState } from './decide.ts';
 import { journalOf, type RowChange } from './pglite-journal.ts';
 import { type PGliteConnection, send } from './pglite-protocol.ts';
 
-/** A transaction of the toolkit. `script` is for statements that change more than rows; they must be safe to run twice. */
+/**
+ * A transaction of the toolkit. `script` is for statements that change more than rows; they must be
+ * safe to run twice.
+ */
 export type Nested = {
   script(text: string): Promise<void>;
-  /** @throws 55P03 if it has written a row that an outer transaction holds, and then it must be rolled back */
+  /**
+   * @throws 55P03 if it has written a row that an outer transaction holds, and then it must be
+   * rolled back
+   */
   commit(): Promise<void>;
   rollback(): Promise<void>;
 };
@@ -18,10 +24,13 @@ const counter = 'pubsub_toolkit.commits';
 const keyOf = ({ relation, id }: RowChange) => `${relation} ${id}`;
 
 /**
- * Gives the toolkit independent transactions on PGlite's one connection, while another transaction is open on it. Each runs in a savepoint:
- * - It sees committed rows only: the outer transaction's changes to the toolkit's tables are undone for its duration.
+ * Gives the toolkit independent transactions on PGlite's one connection, while another transaction
+ * is open on it. Each runs in a savepoint:
+ * - It sees committed rows only: the outer transaction's changes to the toolkit's tables are undone
+ *   for its duration.
  * - It fails as a lock timeout would if it writes one of those rows.
- * - Its commit is kept in memory until the outer transaction has ended, and is written again if a rollback has undone it.
+ * - Its commit is kept in memory until the outer transaction has ended, and is written again if a
+ *   rollback has undone it.
  *
  * All calls must be made inside `runExclusive`.
  */
@@ -37,7 +46,10 @@ export function createNesting(db: PGliteConnection) {
 
   const undone = async (): Promise<readonly Commit[]> => {
     if (commits.length === 0) return [];
-    const [{ applied } = {}] = await send(db, `SELECT current_setting('${counter}', true) AS applied`);
+    const [{ applied } = {}] = await send(
+      db,
+      `SELECT current_setting('${counter}', true) AS applied`,
+    );
     return commits.slice(Math.max(Number(applied) - settled, 0));
   };
 
@@ -80,13 +92,19 @@ export function createNesting(db: PGliteConnection) {
       const commit = async () => {
         const changes = await journal.take();
         if (changes.some((change) => held.some((rows) => rows.has(keyOf(change)))))
-          throw Object.assign(new Error('an open transaction holds a row that is to be written'), { code: sqlState.lockNotAvailable });
+          throw Object.assign(new Error('an open transaction holds a row that is to be written'), {
+            code: sqlState.lockNotAvailable,
+          });
         await journal.put(theirs, 'after');
         if (scripts.length + changes.length > 0) commits.push({ scripts, changes });
         held.length = depth;
         await send(db, `${count()}; RELEASE ${savepoint}`);
       };
-      return { commit, rollback, script: (text) => send(db, text).then(() => void scripts.push(text)) };
+      return {
+        commit,
+        rollback,
+        script: (text) => send(db, text).then(() => void scripts.push(text)),
+      };
     } catch (error) {
       await rollback();
       throw error;
@@ -95,7 +113,8 @@ export function createNesting(db: PGliteConnection) {
 
   /** Writes again what a rollback has undone. @throws 25P02 in an aborted transaction */
   async function restore(): Promise<void> {
-    if (db.isInTransaction()) return (await undone()).length > 0 ? (await beginInner()).commit() : undefined;
+    if (db.isInTransaction())
+      return (await undone()).length > 0 ? (await beginInner()).commit() : undefined;
     await redo();
     settled += commits.splice(0).length;
   }

@@ -16,7 +16,10 @@ const abortedTries = 50;
 
 const byConnection = new WeakMap<Connection, ReturnType<typeof createSessions>>();
 
-/** The toolkit's own statements and transactions on a PGlite. None waits for the end of the user's transaction, which may be waiting for it. */
+/**
+ * The toolkit's own statements and transactions on a PGlite. None waits for the end of the user's
+ * transaction, which may be waiting for it.
+ */
 export function sessionsOf(db: Connection) {
   const sessions = byConnection.get(db) ?? createSessions(db);
   byConnection.set(db, sessions);
@@ -33,7 +36,9 @@ function createSessions(db: Connection) {
 
   const acquire = async (): Promise<() => void> => {
     await db.waitReady;
-    return new Promise((resolve, reject) => void db.runExclusive(() => new Promise<void>(resolve)).catch(reject));
+    return new Promise(
+      (resolve, reject) => void db.runExclusive(() => new Promise<void>(resolve)).catch(reject),
+    );
   };
 
   /** The user's statements wait until the step, and any transaction that it has begun, is over. */
@@ -70,12 +75,21 @@ function createSessions(db: Connection) {
       .finally(() => (isAwaitingEnd = false));
   }
 
-  /** Rolls the user's aborted transaction back, and leaves another aborted one in its place afterwards. Its savepoints are lost. */
+  /**
+   * Rolls the user's aborted transaction back, and leaves another aborted one in its place
+   * afterwards. Its savepoints are lost.
+   */
   const beginInAborted = async (): Promise<Nested> => {
     await send(db, 'ROLLBACK');
     const abort = () => send(db, 'BEGIN; SELECT 1 / 0').catch(() => {});
-    const nested = await nesting.begin().catch((error: unknown) => abort().then(() => Promise.reject(error)));
-    return { ...nested, commit: async () => void (await nested.commit().then(abort)), rollback: () => nested.rollback().finally(abort) };
+    const nested = await nesting
+      .begin()
+      .catch((error: unknown) => abort().then(() => Promise.reject(error)));
+    return {
+      ...nested,
+      commit: async () => void (await nested.commit().then(abort)),
+      rollback: () => nested.rollback().finally(abort),
+    };
   };
 
   /** Runs `work` in a step, with a transaction that it must end. */
@@ -83,7 +97,10 @@ function createSessions(db: Connection) {
     for (let tries = 1; ; tries++) {
       const begin = () =>
         nesting.begin().catch((error: unknown) => {
-          const mayReplace = tries > abortedTries && !isInOwnTransaction && sqlStateOf(error) === sqlState.abortedTransaction;
+          const mayReplace =
+            tries > abortedTries &&
+            !isInOwnTransaction &&
+            sqlStateOf(error) === sqlState.abortedTransaction;
           if (!mayReplace) throw error;
           return beginInAborted();
         });
@@ -118,8 +135,10 @@ function createSessions(db: Connection) {
       isInOwnTransaction = true;
       return begun;
     });
-    const end = (how: () => Promise<void>) => step(() => how().finally(() => (isInOwnTransaction = false)));
-    const rollBackAndThrow = (error: unknown) => nested.rollback().then(() => Promise.reject(error));
+    const end = (how: () => Promise<void>) =>
+      step(() => how().finally(() => (isInOwnTransaction = false)));
+    const rollBackAndThrow = (error: unknown) =>
+      nested.rollback().then(() => Promise.reject(error));
     const result = await work({
       query: ({ text, values }) => step(() => send(db, text, values)),
       script: (text) => step(() => nested.script(text)),
@@ -130,8 +149,12 @@ function createSessions(db: Connection) {
 
   return {
     query,
-    transaction: <T>(work: (session: OwnSession) => Promise<T>): Promise<T> => transactions.run(() => transact(work)),
-    /** Must precede the toolkit's statements in a user transaction, which would otherwise miss commits that a rollback has undone. */
+    transaction: <T>(work: (session: OwnSession) => Promise<T>): Promise<T> =>
+      transactions.run(() => transact(work)),
+    /**
+     * Must precede the toolkit's statements in a user transaction, which would otherwise miss
+     * commits that a rollback has undone.
+     */
     restore,
   };
 }

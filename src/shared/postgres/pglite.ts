@@ -20,7 +20,10 @@ export type PGliteInstance<Transaction> = PGliteConnection & {
   onNotification(listener: (channel: string, payload: string) => void): () => void;
 };
 
-/** The driver for PGlite. The user's transactions run one at a time; the toolkit's own statements do not wait for them. */
+/**
+ * The driver for PGlite. The user's transactions run one at a time; the toolkit's own statements do
+ * not wait for them.
+ */
 export function pgliteDriver<Client extends PGliteTransaction>(
   db: PGliteInstance<Client>,
   { isolation }: PostgresSettings,
@@ -29,7 +32,9 @@ export function pgliteDriver<Client extends PGliteTransaction>(
   const sessions = sessionsOf(db);
   let listening: { readonly started: Promise<void>; stop(): void } | undefined;
 
-  const usersTransaction = async <T>(work: (session: Session<Client>) => Promise<T>): Promise<T> => {
+  const usersTransaction = async <T>(
+    work: (session: Session<Client>) => Promise<T>,
+  ): Promise<T> => {
     let hasBegun = false;
     const inside = async (client: Client) => {
       hasBegun = true;
@@ -37,13 +42,18 @@ export function pgliteDriver<Client extends PGliteTransaction>(
       const result = await work({
         client,
         script: async (text) => void (await client.exec(text)),
-        query: ({ text, values }) => sessions.restore().then(async () => (await client.query(text, values)).rows as readonly Row[]),
+        query: ({ text, values }) =>
+          sessions
+            .restore()
+            .then(async () => (await client.query(text, values)).rows as readonly Row[]),
       });
       // Fails with 25P02 if a statement has aborted the transaction.
       await client.exec('SELECT 1');
       return result;
     };
-    return db.transaction(inside).catch((error: unknown) => Promise.reject(hasBegun ? error : postgresStoreError(error)));
+    return db
+      .transaction(inside)
+      .catch((error: unknown) => Promise.reject(hasBegun ? error : postgresStoreError(error)));
   };
 
   return {
@@ -62,7 +72,9 @@ export function pgliteDriver<Client extends PGliteTransaction>(
       const started = sessions
         .transaction(({ script }) => script(`LISTEN "${channel}"`))
         .then(() => onPayload(undefined))
-        .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'LISTEN has failed, so new work is found by polling'));
+        .catch((error: unknown) =>
+          log.warn({ reason: textOf(error) }, 'LISTEN has failed, so new work is found by polling'),
+        );
       listening = { started, stop };
     },
     async close() {
@@ -89,8 +101,8 @@ export function pgliteStore<Client extends PGliteTransaction>(
   const { restore, transaction } = sessionsOf(db);
   const thenWatch = (setUp?: () => Promise<void>) => async () => {
     await setUp?.();
-    await transaction(({ script }) => script(watchScript(settings.schema))).catch((error: unknown) =>
-      Promise.reject(postgresStoreError(error)),
+    await transaction(({ script }) => script(watchScript(settings.schema))).catch(
+      (error: unknown) => Promise.reject(postgresStoreError(error)),
     );
   };
   return {

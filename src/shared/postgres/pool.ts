@@ -13,42 +13,63 @@ import type { PostgresSettings } from './options.ts';
 import { createPreparedStatements } from './prepared.ts';
 
 const connectTimeoutMs = 10_000;
-/** The toolkit's own statements wait for no lock, so a connection that takes longer has stopped responding. */
+/**
+ * The toolkit's own statements wait for no lock, so a connection that takes longer has stopped
+ * responding.
+ */
 const ownTimeoutMs = 15_000;
 /** For a connection of the user's pool, and for each statement of the toolkit in a transaction. */
 const sessionTimeoutMs = 75_000;
 const rollbackTimeoutMs = 5_000;
 const closeTimeoutMs = 2_000;
-/** A rollback that takes longer is probably queued behind a statement of a handler that has timed out. */
+/**
+ * A rollback that takes longer is probably queued behind a statement of a handler that has timed
+ * out.
+ */
 const cancelAfterMs = 100;
 
-/** The server's process id is needed, not a pooler's. The start time keeps a late cancellation away from the next transaction. */
-const identifyBackend = 'SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS started';
-const cancelStatement = 'SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = $1 AND extract(epoch FROM xact_start)::text = $2';
+/**
+ * The server's process id is needed, not a pooler's. The start time keeps a late cancellation away
+ * from the next transaction.
+ */
+const identifyBackend =
+  'SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS started';
+const cancelStatement =
+  'SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = $1 AND extract(epoch FROM xact_start)::text = $2';
 
 /**
- * Session settings for the toolkit's own connections. A queue is usually analyzed while it is empty, and the planner may then read and sort a whole
- * backlog to find its first rows. A pooler announces a process id of its own, so a session that other clients share is left as it is.
+ * Session settings for the toolkit's own connections. A queue is usually analyzed while it is
+ * empty, and the planner may then read and sort a whole backlog to find its first rows. A pooler
+ * announces a process id of its own, so a session that other clients share is left as it is.
  */
 const tuning = `SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false), set_config('jit', 'off', false),
   set_config('default_transaction_isolation', 'read committed', false) WHERE pg_backend_pid() = $1`;
 
 /**
- * The driver for a `pg.Pool`. The user's code runs on that pool. The toolkit's statements run on its own pool with the same options: a handler that
- * holds the user's last connection may be waiting for one of them, such as the renewal of its lease.
+ * The driver for a `pg.Pool`. The user's code runs on that pool. The toolkit's statements run on
+ * its own pool with the same options: a handler that holds the user's last connection may be
+ * waiting for one of them, such as the renewal of its lease.
  */
-export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { clock }, log }: DatabaseParts): Driver<PoolClient> {
+export function poolDriver(
+  pool: Pool,
+  settings: PostgresSettings,
+  { system: { clock }, log }: DatabaseParts,
+): Driver<PoolClient> {
   const { connections, isolation, idleTransactionTimeoutMs: idleMs } = settings;
   // Without a listener, the loss of an idle connection ends the process.
-  const onIdleError = (error: unknown) => log.warn({ reason: textOf(error) }, 'an idle connection to Postgres was lost');
+  const onIdleError = (error: unknown) =>
+    log.warn({ reason: textOf(error) }, 'an idle connection to Postgres was lost');
   const sockets = new Set<Duplex>();
   const keepSocket = (client: PoolClient) => {
     const { stream } = Object(client).connection ?? {};
     if (stream) sockets.add(stream.once('close', () => sockets.delete(stream)));
   };
-  const ownPool = (max: number) => poolLike(pool, max).on('error', onIdleError).on('connect', keepSocket);
+  const ownPool = (max: number) =>
+    poolLike(pool, max).on('error', onIdleError).on('connect', keepSocket);
   const own = ownPool(connections);
-  pool.setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1).on('error', onIdleError);
+  pool
+    .setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1)
+    .on('error', onIdleError);
   const execute = createPreparedStatements(clock, log, settings.prepare);
   const tuned = new WeakSet<PoolClient>();
   let listener: ReturnType<typeof startListener> | undefined;
@@ -61,17 +82,26 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     toolkit: `BEGIN ISOLATION LEVEL READ COMMITTED${limitIdle}`,
   };
 
-  /** `onError` listens before the promise resolves: the error of a shutdown may arrive in the same packet as the end of the login. */
+  /**
+   * `onError` listens before the promise resolves: the error of a shutdown may arrive in the same
+   * packet as the end of the login.
+   */
   const acquire = (from: Pool, onError: (error: unknown) => void): Promise<PoolClient> => {
     const connecting = new Promise<PoolClient>((resolve, reject) => {
-      from.connect((error, client) => (client ? resolve(client.on('error', onError)) : reject(error)));
+      from.connect((error, client) =>
+        client ? resolve(client.on('error', onError)) : reject(error),
+      );
     });
-    return withTimeout(clock, sessionTimeoutMs, 'STORE_UNAVAILABLE', 'the pool of Postgres connections', connecting).catch(
-      (error: unknown) => {
-        connecting.then((late) => late.off('error', onError).release()).catch(() => {});
-        throw postgresStoreError(error);
-      },
-    );
+    return withTimeout(
+      clock,
+      sessionTimeoutMs,
+      'STORE_UNAVAILABLE',
+      'the pool of Postgres connections',
+      connecting,
+    ).catch((error: unknown) => {
+      connecting.then((late) => late.off('error', onError).release()).catch(() => {});
+      throw postgresStoreError(error);
+    });
   };
 
   const query: Driver['query'] = async (statement) => {
@@ -85,24 +115,50 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     } catch (error) {
       // `pool.query` would close the connection after a lock timeout or a conflict too.
       const state = sqlStateOf(error);
-      client.release(!isContention(state) && state !== sqlState.lockNotAvailable && state !== sqlState.uniqueViolation);
+      client.release(
+        !isContention(state) &&
+          state !== sqlState.lockNotAvailable &&
+          state !== sqlState.uniqueViolation,
+      );
       throw error;
     }
   };
 
-  /** Closing the connection is not enough: the server would continue the statement, and keep its locks. */
-  async function cancellingIfSlow(backend: Row | undefined, rollback: Promise<unknown>): Promise<unknown> {
+  /**
+   * Closing the connection is not enough: the server would continue the statement, and keep its
+   * locks.
+   */
+  async function cancellingIfSlow(
+    backend: Row | undefined,
+    rollback: Promise<unknown>,
+  ): Promise<unknown> {
     if (!backend) return rollback;
     const cancel = () =>
-      withTimeout(clock, rollbackTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', own.query(cancelStatement, [backend.pid, backend.started]));
+      withTimeout(
+        clock,
+        rollbackTimeoutMs,
+        'STORE_UNAVAILABLE',
+        'Postgres',
+        own.query(cancelStatement, [backend.pid, backend.started]),
+      );
     await withTimeout(clock, cancelAfterMs, 'STORE_UNAVAILABLE', 'Postgres', rollback)
       .catch(cancel)
-      .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'could not cancel the running statement of a handler'));
+      .catch((error: unknown) =>
+        log.warn({ reason: textOf(error) }, 'could not cancel the running statement of a handler'),
+      );
     return rollback;
   }
 
-  /** @param isHandler whether to stop waiting for `work` once the connection is lost, and to cancel a statement that `work` leaves running */
-  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, isHandler = false) {
+  /**
+   * @param isHandler whether to stop waiting for `work` once the connection is lost, and to cancel
+   * a statement that `work` leaves running
+   */
+  async function transact<T>(
+    from: Pool,
+    beginning: string,
+    work: (session: Session<PoolClient>) => Promise<T>,
+    isHandler = false,
+  ) {
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     const onError = (error: unknown) => {
@@ -122,11 +178,14 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     };
     const send = async (statement: Statement | string, timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
-      const result = typeof statement === 'string' ? client.query(statement) : execute(client, statement);
-      return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', result).catch((error: unknown) => {
-        if (sqlStateOf(error) === undefined) onError(error);
-        throw error;
-      });
+      const result =
+        typeof statement === 'string' ? client.query(statement) : execute(client, statement);
+      return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', result).catch(
+        (error: unknown) => {
+          if (sqlStateOf(error) === undefined) onError(error);
+          throw error;
+        },
+      );
     };
     const script = async (text: string) => void (await send(text));
     let phase: 'begin' | 'work' | 'commit' = 'begin';
@@ -137,7 +196,10 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       phase = 'work';
       const result = await new Promise<T>((resolve, reject) => {
         if (isHandler) stop = reject;
-        work({ client, script, query: async (statement) => (await send(statement)).rows }).then(resolve, reject);
+        work({ client, script, query: async (statement) => (await send(statement)).rows }).then(
+          resolve,
+          reject,
+        );
       });
       phase = 'commit';
       // COMMIT alone would roll an aborted transaction back, and report no error.
@@ -147,9 +209,14 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       await cancellingIfSlow(backend, send('ROLLBACK', rollbackTimeoutMs).catch(onError));
       if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
       if (phase === 'commit' && loss)
-        throw new ToolkitError('STORE_UNAVAILABLE', `Postgres: the commit may or may not have been applied: ${textOf(error)}`, error);
+        throw new ToolkitError(
+          'STORE_UNAVAILABLE',
+          `Postgres: the commit may or may not have been applied: ${textOf(error)}`,
+          error,
+        );
       if (loss) throw postgresStoreError(loss);
-      // After a failover this connection may lead to a read-only server for as long as it is in use. A new one finds the primary.
+      // After a failover this connection may lead to a read-only server for as long as it is in
+      // use. A new one finds the primary.
       if (isOutage(sqlStateOf(error))) onError(error);
       throw phase === 'begin' || (phase === 'commit' && loss) ? postgresStoreError(error) : error;
     } finally {
@@ -157,8 +224,14 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     }
   }
 
-  /** Handlers and the toolkit learn the outcome of a commit from their records. A user's transaction may have written none. */
-  async function transactForUser<T>(beginning: string, work: (session: Session<PoolClient>) => Promise<T>): Promise<T> {
+  /**
+   * Handlers and the toolkit learn the outcome of a commit from their records. A user's transaction
+   * may have written none.
+   */
+  async function transactForUser<T>(
+    beginning: string,
+    work: (session: Session<PoolClient>) => Promise<T>,
+  ): Promise<T> {
     let committing: { readonly result: T; readonly identity: Row } | undefined;
     try {
       return await transact(pool, beginning, async (session) => {
@@ -168,7 +241,8 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
         return result;
       });
     } catch (error) {
-      if (!committing || !(error instanceof ToolkitError || isOutage(sqlStateOf(error)))) throw error;
+      if (!committing || !(error instanceof ToolkitError || isOutage(sqlStateOf(error))))
+        throw error;
       const status = await commitStatusOf(query, clock, committing.identity);
       if (status === 'committed') return committing.result;
       const cause = error instanceof ToolkitError ? error.cause : error;
@@ -184,7 +258,8 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       if (owner === 'user') return transactForUser(beginning, work);
       return transact(pool, beginning, work, true);
     },
-    // Handlers leave one connection free, if there are two: for the rest of the program, and for a handler that also queries the pool.
+    // Handlers leave one connection free, if there are two: for the rest of the program, and for a
+    // handler that also queries the pool.
     handlerSlots: handlerSlotsOf(pool, Math.max(pool.options.max - 1, 1)),
     listen(channel, onPayload) {
       listener = startListener(ownPool(1), channel, onPayload, { clock, log });
@@ -192,14 +267,20 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     async close() {
       pool.off('error', onIdleError).setMaxListeners(Math.max(pool.getMaxListeners() - 1, 0));
       const ended = Promise.all([own.end(), listener?.stop()]);
-      await withTimeout(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(() => {});
-      // A server that has stopped responding never closes its side, which would keep the process alive.
+      await withTimeout(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(
+        () => {},
+      );
+      // A server that has stopped responding never closes its side, which would keep the process
+      // alive.
       for (const socket of sockets) socket.destroy();
     },
   };
 }
 
-/** It counts as a failure of the handler: as an outage, a handler that is always too slow would be retried forever. */
+/**
+ * It counts as a failure of the handler: as an outage, a handler that is always too slow would be
+ * retried forever.
+ */
 const idleError = (cause: unknown): Error =>
   new Error(
     'Postgres has ended a transaction that sent no statement for too long: do not wait for the same pool inside it, shorten the handler, or raise idleTransactionTimeoutMs',
@@ -212,11 +293,23 @@ const idleError = (cause: unknown): Error =>
 function poolLike(pool: Pool, max: number): Pool {
   // The password is not enumerable.
   const { password, application_name: name } = pool.options;
-  const limits = { max, min: 0, connectionTimeoutMillis: connectTimeoutMs, query_timeout: ownTimeoutMs, keepAlive: true };
-  const config: PoolConfig = { ...pool.options, ...(password && { password }), ...limits, application_name: name ?? 'pubsub-toolkit' };
+  const limits = {
+    max,
+    min: 0,
+    connectionTimeoutMillis: connectTimeoutMs,
+    query_timeout: ownTimeoutMs,
+    keepAlive: true,
+  };
+  const config: PoolConfig = {
+    ...pool.options,
+    ...(password && { password }),
+    ...limits,
+    application_name: name ?? 'pubsub-toolkit',
+  };
   const copy = new (pool.constructor as new (config: PoolConfig) => Pool)(config);
   // A client that is in use reports a lost connection to its query, and then as an event.
   copy.on('connect', (client) => client.on('error', () => {}));
-  for (const listener of pool.listeners('connect')) copy.on('connect', listener as (client: PoolClient) => void);
+  for (const listener of pool.listeners('connect'))
+    copy.on('connect', listener as (client: PoolClient) => void);
   return copy;
 }

@@ -4,11 +4,21 @@ import type { Clock, Log } from '../core/ports.ts';
 import { isPreparedStatementLost, sqlStateOf } from './decide.ts';
 import type { Statement } from './driver.ts';
 
-/** A plan that was made for a small table scans the whole table, so no plan is used for longer than this. */
+/**
+ * A plan that was made for a small table scans the whole table, so no plan is used for longer than
+ * this.
+ */
 export const planLifetimeMs = 1_000;
 
-/** Runs the statements that every message needs as prepared statements, which saves the server from parsing and planning them each time. */
-export function createPreparedStatements(clock: Pick<Clock, 'monotonicMs'>, log: Log, isWanted: boolean) {
+/**
+ * Runs the statements that every message needs as prepared statements, which saves the server from
+ * parsing and planning them each time.
+ */
+export function createPreparedStatements(
+  clock: Pick<Clock, 'monotonicMs'>,
+  log: Log,
+  isWanted: boolean,
+) {
   const sessions = new WeakMap<PoolClient, { readonly isDirect: boolean; plannedAtMs: number }>();
   const names = new Map<string, string>();
   let isEnabled = isWanted;
@@ -20,16 +30,25 @@ export function createPreparedStatements(clock: Pick<Clock, 'monotonicMs'>, log:
     return name;
   };
 
-  /** A pooler announces a process id of its own, and may send each transaction to a different session. */
+  /**
+   * A pooler announces a process id of its own, and may send each transaction to a different
+   * session.
+   */
   const inspect = async (client: PoolClient) => {
-    const { rows } = await client.query('SELECT 1 WHERE pg_backend_pid() = $1', [Object(client).processID]);
+    const { rows } = await client.query('SELECT 1 WHERE pg_backend_pid() = $1', [
+      Object(client).processID,
+    ]);
     const session = { isDirect: rows.length > 0, plannedAtMs: clock.monotonicMs() };
     sessions.set(client, session);
     return session;
   };
 
-  return async (client: PoolClient, { text, values, isPrepared }: Statement): Promise<QueryResult> => {
-    const session = isPrepared && isEnabled ? (sessions.get(client) ?? (await inspect(client))) : undefined;
+  return async (
+    client: PoolClient,
+    { text, values, isPrepared }: Statement,
+  ): Promise<QueryResult> => {
+    const session =
+      isPrepared && isEnabled ? (sessions.get(client) ?? (await inspect(client))) : undefined;
     if (!session?.isDirect) return client.query(text, values);
     if (clock.monotonicMs() - session.plannedAtMs >= planLifetimeMs) {
       await client.query('DISCARD PLANS');
@@ -40,7 +59,10 @@ export function createPreparedStatements(clock: Pick<Clock, 'monotonicMs'>, log:
     } catch (error) {
       if (isEnabled && isPreparedStatementLost(sqlStateOf(error))) {
         isEnabled = false;
-        log.warn({}, 'a Postgres session has lost its prepared statements, so the toolkit no longer uses them; set prepare: false');
+        log.warn(
+          {},
+          'a Postgres session has lost its prepared statements, so the toolkit no longer uses them; set prepare: false',
+        );
       }
       throw error;
     }

@@ -19,18 +19,30 @@ const anyOf = (conditions: readonly Sql[]): Sql => joined([raw('false'), ...cond
 export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
   const locks = createTable<ProbeLock>(server, { name: tables.relays.tableName });
 
-  const rowsOf = ({ consumer, streams, unordered, delayIds, sinceMs }: ProbeNames): (readonly [Pick<Table<never>, 'name'>, Sql])[] => {
+  const rowsOf = ({
+    consumer,
+    streams,
+    unordered,
+    delayIds,
+    sinceMs,
+  }: ProbeNames): (readonly [Pick<Table<never>, 'name'>, Sql])[] => {
     const scope = encodeName(consumer, 'the consumer');
     const counters = streams.map((stream) => encodeName(stream, 'the stream'));
     const entries = delayIds.map(ledgerKeyOf);
-    const outbox = [...streams.map((stream) => `${hash(stream)}~`), ...unordered.map((entry) => unorderedIdOf(entry, ''))];
+    const outbox = [
+      ...streams.map((stream) => `${hash(stream)}~`),
+      ...unordered.map((entry) => unorderedIdOf(entry, '')),
+    ];
     const hours = sql`t.hour_at BETWEEN ${instant(sinceMs - hourMs)} AND ${instant(sinceMs + hourMs)}`;
     return [
       [tables.consumers, hasId([scope])],
       [tables.dedup, startingWith(`${scope}~`)],
       [tables.cursors, startingWith(`${scope}~`)],
       [tables.parked, sql`t.consumer = ${storedName(consumer)}`],
-      [tables.deadLetters, sql`t.state IN ('dead', 'retrying', 'closed') AND t.consumer = ${storedName(consumer)}`],
+      [
+        tables.deadLetters,
+        sql`t.state IN ('dead', 'retrying', 'closed') AND t.consumer = ${storedName(consumer)}`,
+      ],
       [tables.streams, hasId(counters)],
       [tables.relays, hasId(counters.map((counter) => hash(counter)))],
       [tables.outbox, anyOf(outbox.map(startingWith))],
@@ -42,11 +54,13 @@ export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
 
   return {
     locks: postgresRecordStore(server, locks),
-    removeLock: async (key, version) => void (await server.run(locks.remove([key], sql`t.version::text = ${version}`))),
+    removeLock: async (key, version) =>
+      void (await server.run(locks.remove([key], sql`t.version::text = ${version}`))),
     async erase(names) {
       let count = 0;
       for (const [{ name }, condition] of rowsOf(names))
-        count += (await server.run(sql`DELETE FROM ${name} t WHERE ${condition} RETURNING t.id`)).length;
+        count += (await server.run(sql`DELETE FROM ${name} t WHERE ${condition} RETURNING t.id`))
+          .length;
       return count;
     },
   };

@@ -17,20 +17,32 @@ export type Server<Client extends Queryable = Queryable> = ReturnType<typeof ser
 const conflictTries = 10;
 const conflictPauseMs = 10;
 
-/** How long the toolkit's own statements wait for a row that a user's transaction holds. They would otherwise occupy all of its connections. */
+/**
+ * How long the toolkit's own statements wait for a row that a user's transaction holds. They would
+ * otherwise occupy all of its connections.
+ */
 export const lockTimeoutMs = 250;
 
-/** A condition that is always true, and limits the lock waits of its statement. A session setting would not work behind PgBouncer. */
+/**
+ * A condition that is always true, and limits the lock waits of its statement. A session setting
+ * would not work behind PgBouncer.
+ */
 export const lockTimeoutCondition = (timeoutMs: number): Sql =>
   raw(`(SELECT set_config('lock_timeout', '${timeoutMs}', true)) IS NOT NULL`);
 
 export const defaultLockTimeout = lockTimeoutCondition(lockTimeoutMs);
 
-/** For a statement that several requests share: a locked row must not hold up the others for long. */
+/**
+ * For a statement that several requests share: a locked row must not hold up the others for long.
+ */
 export const sharedWait = lockTimeoutCondition(10);
 
 /** What the parts of a store share: its driver, schema, clock and change notifications. */
-export function serverOf<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {
+export function serverOf<Client extends Queryable>(
+  driver: Driver<Client>,
+  settings: PostgresSettings,
+  parts: DatabaseParts,
+) {
   const { system, log } = parts;
   const clock = serverClock(parts);
 
@@ -41,7 +53,10 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
   };
   const changes = createChanges(driver, settings, system.clock);
 
-  /** Runs a statement in its own transaction. A column `now` corrects the clock. @throws STORE_UNAVAILABLE */
+  /**
+   * Runs a statement in its own transaction. A column `now` corrects the clock.
+   * @throws STORE_UNAVAILABLE
+   */
   const run: RunStatement = async (given) => {
     const statement = statementOf(given);
     for (let tries = 1; ; tries++) {
@@ -53,14 +68,22 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
         return rows;
       } catch (error) {
         // Where SERIALIZABLE is the default, single statements conflict too.
-        if (!isContention(sqlStateOf(error)) || tries === conflictTries) throw postgresStoreError(error);
+        if (!isContention(sqlStateOf(error)) || tries === conflictTries)
+          throw postgresStoreError(error);
         await pause(system.clock, jittered(system, conflictPauseMs * tries));
       }
     }
   };
 
   return {
-    ...{ driver, settings, system, log, clock, run, changes, checkOpen },
+    driver,
+    settings,
+    system,
+    log,
+    clock,
+    run,
+    changes,
+    checkOpen,
     read: shareReads(system.clock, run),
     close(): Promise<void> {
       isClosed = true;
@@ -70,6 +93,7 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
     /** The qualified name of a table. */
     name: (table: string): Sql => raw(`"${settings.schema}".${table}`),
     /** A column that notifies other processes, at the commit, that a table has new work. */
-    notifying: (table: string): Sql => (settings.listen ? sql`pg_notify(${settings.schema}, ${table})::text` : raw('NULL')),
+    notifying: (table: string): Sql =>
+      settings.listen ? sql`pg_notify(${settings.schema}, ${table})::text` : raw('NULL'),
   };
 }

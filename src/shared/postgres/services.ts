@@ -22,6 +22,10 @@ export function postgresServiceStore(server: Server, { services }: Tables): Serv
   return {
     ...postgresRecordStore(server, services),
     list: async (limit) =>
-      (await server.run(sql`SELECT ${services.fields(false)} FROM ${services.name} t ORDER BY t.id LIMIT ${limit}`)).map(storedIn),
+      (
+        await server.run(
+          sql`SELECT ${services.fields(false)} FROM ${services.name} t ORDER BY t.id LIMIT ${limit}`,
+        )
+      ).map(storedIn),
   };
 }

@@ -1,15 +1,24 @@
 import type { Statement } from './driver.ts';
 
 /** Part of a statement. A string in `parts` is SQL text; an object is a parameter. */
-export type Sql = { readonly parts: readonly (string | { readonly value: string | null })[]; readonly isPrepared?: true };
+export type Sql = {
+  readonly parts: readonly (string | { readonly value: string | null })[];
+  readonly isPrepared?: true;
+};
 
 /** SQL text that the toolkit has written. Never pass it a user's string. */
 export const raw = (text: string): Sql => ({ parts: [text] });
 
 export const always = raw('true');
 
-/** Strings, numbers and `null` become parameters. All are sent as text, which every client passes on unchanged. */
-export function sql(texts: TemplateStringsArray, ...values: readonly (Sql | string | number | null)[]): Sql {
+/**
+ * Strings, numbers and `null` become parameters. All are sent as text, which every client passes on
+ * unchanged.
+ */
+export function sql(
+  texts: TemplateStringsArray,
+  ...values: readonly (Sql | string | number | null)[]
+): Sql {
   const parts: Sql['parts'][number][] = [texts[0] ?? ''];
   values.forEach((value, index) => {
     if (typeof value === 'number') parts.push({ value: String(value) }, '::text::bigint');
@@ -26,7 +35,9 @@ export const joined = (items: readonly Sql[], separator = ', '): Sql => ({
 
 /** A `text[]` parameter. */
 export function list(items: readonly (string | null)[]): Sql {
-  const quoted = items.map((item) => (item === null ? 'NULL' : `"${item.replace(/["\\]/g, '\\$&')}"`));
+  const quoted = items.map((item) =>
+    item === null ? 'NULL' : `"${item.replace(/["\\]/g, '\\$&')}"`,
+  );
   return sql`${`{${quoted.join(',')}}`}::text[]`;
 }
 
@@ -37,11 +48,16 @@ export const instant = (atMs: number): Sql => sql`to_timestamp(${String(atMs)}::
 export const millis = (timestamp: Sql | string): Sql =>
   sql`(extract(epoch FROM ${typeof timestamp === 'string' ? raw(timestamp) : timestamp}) * 1000)::text`;
 
-/** Marks a whole statement that a driver may prepare. Only for statements that find their rows by primary key, whose plan suits all parameters. */
+/**
+ * Marks a whole statement that a driver may prepare. Only for statements that find their rows by
+ * primary key, whose plan suits all parameters.
+ */
 export const prepared = ({ parts }: Sql): Sql => ({ parts, isPrepared: true });
 
 export function statementOf({ parts, isPrepared }: Sql): Statement {
   const values: Statement['values'] = [];
-  const text = parts.map((part) => (typeof part === 'string' ? part : `$${values.push(part.value)}`)).join('');
+  const text = parts
+    .map((part) => (typeof part === 'string' ? part : `$${values.push(part.value)}`))
+    .join('');
   return { text, values, ...(isPrepared && { isPrepared }) };
 }

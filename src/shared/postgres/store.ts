@@ -16,7 +16,12 @@ import { sql } from './sql.ts';
 import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
 import { transactionScopeOf } from './transaction-scope.ts';
-import { postgresBatchTransactions, postgresFifoTransactions, postgresInbox, postgresTransaction } from './transactions.ts';
+import {
+  postgresBatchTransactions,
+  postgresFifoTransactions,
+  postgresInbox,
+  postgresTransaction,
+} from './transactions.ts';
 import { postgresDeadLetterStore, postgresRetryStore } from './waiting.ts';
 
 /** The store on Postgres. Closing it closes the driver. */

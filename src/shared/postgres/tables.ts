@@ -17,36 +17,61 @@ import { createTable, type TableShape } from './table.ts';
 /** Only a pending entry has `nextAttemptAtMs`. */
 export type StoredEntry = Omit<Entry, 'nextAttemptAtMs'> & { readonly nextAttemptAtMs?: number };
 type StoredMark = Omit<TaskMark, 'id'> & { readonly v: 1; readonly dueAtMs: number };
-type StoredPayload = { readonly v: 1; readonly sha256: string; readonly message: { readonly data: Uint8Array } };
+type StoredPayload = {
+  readonly v: 1;
+  readonly sha256: string;
+  readonly message: { readonly data: Uint8Array };
+};
 export type HourlyCounts = { readonly v: 1; readonly hourAtMs: number; readonly counts: unknown };
 
 /** Consumer and subscription in one short column (**wire**). */
-export const ownerOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
+export const ownerOf = ({ consumer, subscription }: RetryOwner): string =>
+  hash(JSON.stringify([consumer, subscription])).slice(0, 32);
 
 /** A record written before the `retrying` field existed is classified by its failure. */
-function retryingIn(record: LongRun): { readonly consumer?: string; readonly kind: string; readonly untilAtMs: number } | undefined {
+function retryingIn(
+  record: LongRun,
+): { readonly consumer?: string; readonly kind: string; readonly untilAtMs: number } | undefined {
   const { state, retrying, failure } = record;
   if (state === 'done' || retrying === null) return undefined;
-  if (retrying) return { ...retrying, kind: retryingShards.failed.includes(retrying.shard) ? 'failed' : 'waiting' };
-  return failure && !isGivenUp(record) ? { kind: 'failed', untilAtMs: failure.failedAtMs + redeliveryMs } : undefined;
+  if (retrying)
+    return {
+      ...retrying,
+      kind: retryingShards.failed.includes(retrying.shard) ? 'failed' : 'waiting',
+    };
+  return failure && !isGivenUp(record)
+    ? { kind: 'failed', untilAtMs: failure.failedAtMs + redeliveryMs }
+    : undefined;
 }
 
 export type Tables = ReturnType<typeof createTables>;
 
-/** The tables of `migrations.ts`, with how their indexed columns follow from a record (**wire**). */
+/**
+ * The tables of `migrations.ts`, with how their indexed columns follow from a record (**wire**).
+ */
 export function createTables(server: Server) {
   const table = <R>(name: string, columns: TableShape<R>['columns'] = {}, isLocked = false) =>
     createTable<R>(server, { name, columns, isLocked });
-  const hourly = (name: string) => table<HourlyCounts>(name, { hour_at: ['time', ({ hourAtMs }) => hourAtMs] });
+  const hourly = (name: string) =>
+    table<HourlyCounts>(name, { hour_at: ['time', ({ hourAtMs }) => hourAtMs] });
   return {
     dedup: table<LongRun>('dedup', {
-      failure: ['text', ({ state, failure }) => (state === 'failed' && failure ? `${failure.name} ${failure.code}` : null)],
-      renewed_at: ['time', ({ state, renewedAtMs }) => (['running', 'open'].includes(state) && renewedAtMs) || null],
+      failure: [
+        'text',
+        ({ state, failure }) =>
+          state === 'failed' && failure ? `${failure.name} ${failure.code}` : null,
+      ],
+      renewed_at: [
+        'time',
+        ({ state, renewedAtMs }) => (['running', 'open'].includes(state) && renewedAtMs) || null,
+      ],
       retrying_consumer: ['text', (record) => retryingIn(record)?.consumer ?? null],
       retrying_kind: ['text', (record) => retryingIn(record)?.kind ?? null],
       retrying_until: ['time', (record) => retryingIn(record)?.untilAtMs ?? null],
     }),
-    cursors: table<Cursor>('cursors', { blocked_at: ['time', ({ blocked }) => blocked?.sinceMs ?? null] }),
+    cursors: table<Cursor>('cursors', {
+      blocked_at: ['time', ({ blocked }) => blocked?.sinceMs ?? null],
+    }),
     parked: table<Parked>('parked', {
       consumer: ['text', ({ consumer }) => consumer],
       stream: ['text', ({ stream }) => stream],
@@ -62,7 +87,10 @@ export function createTables(server: Server) {
       epoch: ['bigint', ({ epoch }) => epoch],
       seq: ['bigint', ({ seq }) => seq],
       key_hash: ['text', ({ key }) => keyHashOf(key)],
-      due_at: ['time', ({ state, nextAttemptAtMs }) => (state === 'pending' ? (nextAttemptAtMs ?? 0) : null)],
+      due_at: [
+        'time',
+        ({ state, nextAttemptAtMs }) => (state === 'pending' ? (nextAttemptAtMs ?? 0) : null),
+      ],
     }),
     relays: table<RelayLease>('relays'),
     delays: table<DelayRecord>(
@@ -75,7 +103,10 @@ export function createTables(server: Server) {
       },
       true,
     ),
-    marks: table<StoredMark>('task_marks', { due_at: ['time', ({ dueAtMs }) => dueAtMs], entry: ['text', ({ entryKey }) => entryKey] }),
+    marks: table<StoredMark>('task_marks', {
+      due_at: ['time', ({ dueAtMs }) => dueAtMs],
+      entry: ['text', ({ entryKey }) => entryKey],
+    }),
     releases: table<ReleaseRecord>('releases'),
     services: table<ServiceRecord>('services'),
     deadLetters: table<DeadLetterRecord>('dead_letters', {

@@ -8,7 +8,10 @@ import { type Sql, sql, statementOf } from './sql.ts';
 export type TransactionScope = {
   readonly calls: TransactionCalls;
   readonly run: RunStatement;
-  /** Runs a write that returns rows unless `condition` is false, which it is once the transaction has ended. */
+  /**
+   * Runs a write that returns rows unless `condition` is false, which it is once the transaction
+   * has ended.
+   */
   write(statement: (condition: Sql) => Sql): Promise<readonly Row[]>;
   /** Records that the transaction has written new work to a table. */
   wrote(table: string): void;
@@ -23,7 +26,8 @@ const ofUsers = new WeakMap<object, TransactionScope>();
 
 /** @throws INVALID_SETTINGS for an object that cannot run statements */
 export function transactionScopeOf(transaction: Queryable): TransactionScope {
-  const known: TransactionScope | undefined = Reflect.get(transaction, transactionScopeKey) ?? ofUsers.get(transaction);
+  const known: TransactionScope | undefined =
+    Reflect.get(transaction, transactionScopeKey) ?? ofUsers.get(transaction);
   if (known) return known;
   if (typeof transaction.query !== 'function')
     throw invalid(
@@ -31,16 +35,19 @@ export function transactionScopeOf(transaction: Queryable): TransactionScope {
     );
   // Inside its own transaction, a statement on the instance would wait forever.
   if ('execProtocol' in transaction)
-    throw invalid('the transaction is a PGlite instance: pass the tx of db.transaction(async (tx) => …), or use ptk.transaction');
+    throw invalid(
+      'the transaction is a PGlite instance: pass the tx of db.transaction(async (tx) => …), or use ptk.transaction',
+    );
   const created = withinUsers(transaction);
   ofUsers.set(transaction, created);
   return created;
 }
 
 /**
- * A transaction that the user has begun. Errors of the client pass through, for the user's own retries. Each call reads the id of the transaction when it is
- * made, and writes only under that id: a call that is not awaited, or waits behind a failed one, would otherwise write after ROLLBACK, or into the
- * client's next transaction.
+ * A transaction that the user has begun. Errors of the client pass through, for the user's own
+ * retries. Each call reads the id of the transaction when it is made, and writes only under that
+ * id: a call that is not awaited, or waits behind a failed one, would otherwise write after
+ * ROLLBACK, or into the client's next transaction.
  */
 function withinUsers(client: Queryable): TransactionScope {
   const calls = createTransactionCalls();
@@ -51,13 +58,18 @@ function withinUsers(client: Queryable): TransactionScope {
   const run = oneAtATime(send);
   let id: string | null = null;
   let reading: Promise<readonly Row[]> | undefined;
-  /** It does not wait for `run`, so the client gets it before the user's next statement. Calls share a read that is in progress. */
+  /**
+   * It does not wait for `run`, so the client gets it before the user's next statement. Calls share
+   * a read that is in progress.
+   */
   const readId = () => {
     if (reading !== undefined) return reading;
     const forget = () => {
       reading = undefined;
     };
-    reading = send(sql`SELECT pg_current_xact_id()::text AS id, pg_backend_pid() || ' ' || pg_postmaster_start_time() AS session`);
+    reading = send(
+      sql`SELECT pg_current_xact_id()::text AS id, pg_backend_pid() || ' ' || pg_postmaster_start_time() AS session`,
+    );
     reading.then(forget, forget);
     return reading;
   };
@@ -88,7 +100,10 @@ function withinUsers(client: Queryable): TransactionScope {
 /** The pending calls of each open transaction. */
 const callsByTransaction = new Map<string, ReturnType<typeof createTransactionCalls>>();
 
-/** Several objects may carry one transaction. Their calls take turns, because a row lock does not exclude its own transaction. */
+/**
+ * Several objects may carry one transaction. Their calls take turns, because a row lock does not
+ * exclude its own transaction.
+ */
 async function inTurn<T>(transactionId: string, call: () => Promise<T>): Promise<T> {
   const calls = callsByTransaction.get(transactionId) ?? createTransactionCalls();
   callsByTransaction.set(transactionId, calls);
@@ -109,9 +124,17 @@ export function oneAtATime(run: RunStatement): RunStatement {
   };
 }
 
-/** Gathers the calls that are made on one transaction in the same tick, so that they share statements. */
-export function gathering<Item, Result>(flush: (inside: TransactionScope, items: readonly Item[]) => Promise<Result>) {
-  const open = new WeakMap<TransactionScope, { readonly items: Item[]; readonly result: Promise<Result> }>();
+/**
+ * Gathers the calls that are made on one transaction in the same tick, so that they share
+ * statements.
+ */
+export function gathering<Item, Result>(
+  flush: (inside: TransactionScope, items: readonly Item[]) => Promise<Result>,
+) {
+  const open = new WeakMap<
+    TransactionScope,
+    { readonly items: Item[]; readonly result: Promise<Result> }
+  >();
   return (transaction: Queryable, item: Item): Promise<Result> => {
     const inside = transactionScopeOf(transaction);
     let batch = open.get(inside);

@@ -5,7 +5,13 @@ import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
 import type { Store } from '../store/store.ts';
 import { attempt, type BeginOptions, type PostgresAttempt } from './attempt.ts';
-import { type CursorMove, moveAfterCommit, rollbackSignal, type StoredDedupRecord, writeCommit } from './commit-writes.ts';
+import {
+  type CursorMove,
+  moveAfterCommit,
+  rollbackSignal,
+  type StoredDedupRecord,
+  writeCommit,
+} from './commit-writes.ts';
 import { isContention, isOutage, postgresStoreError, sqlState } from './decide.ts';
 import type { Queryable } from './driver.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
@@ -19,10 +25,15 @@ const nothing = new Error('rolled back: nothing to commit');
 
 const transactionTries = 30;
 const longestPauseMs = 500;
-/** How long a handler waits for a lock while its transaction holds the locks of earlier messages. */
+/**
+ * How long a handler waits for a lock while its transaction holds the locks of earlier messages.
+ */
 const laterStepLockTimeoutMs = 20;
 
-/** Runs one attempt of a handler's transaction, whose work returns the cursors that are left to move. */
+/**
+ * Runs one attempt of a handler's transaction, whose work returns the cursors that are left to
+ * move.
+ */
 async function transact<Client extends Queryable>(
   server: Server<Client>,
   tables: Tables,
@@ -30,7 +41,8 @@ async function transact<Client extends Queryable>(
   how: BeginOptions = { owner: 'handler' },
 ): Promise<'committed' | 'nothing' | 'contended'> {
   const outcome = await attempt(server, how, work);
-  if ('result' in outcome) return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
+  if ('result' in outcome)
+    return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
   if (outcome.error === rollbackSignal || isContention(outcome.state)) return 'contended';
   if (outcome.error === nothing) return 'nothing';
   throw outcome.error;
@@ -50,12 +62,18 @@ export const postgresTransaction =
       const { error, state } = outcome;
       if (!isContention(state) && (isUsers || state !== sqlState.lockNotAvailable)) throw error;
       if (tries === transactionTries) throw isUsers ? error : postgresStoreError(error);
-      await pause(server.system.clock, jittered(server.system, exponentialBackOff(tries, 5, longestPauseMs)));
+      await pause(
+        server.system.clock,
+        jittered(server.system, exponentialBackOff(tries, 5, longestPauseMs)),
+      );
     }
   };
 
 /** The store for `createInbox`: a dedup record and the user's rows in one transaction. */
-export function postgresInbox<Client extends Queryable>(server: Server<Client>, tables: Tables): InboxStore<Client> {
+export function postgresInbox<Client extends Queryable>(
+  server: Server<Client>,
+  tables: Tables,
+): InboxStore<Client> {
   const [{ dedup }, slots] = [tables, server.driver.handlerSlots];
   const { get, put } = postgresRecordStore(server, dedup);
   return {
@@ -64,7 +82,8 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
     isBusy: () => slots.free() === 0,
     async transact(key, work, keepMs, isOwn) {
       const once = async ({ run, withLoan }: PostgresAttempt<Client>) => {
-        // The lock only keeps a concurrent duplicate from running needlessly; correctness depends on `writeCommit`.
+        // The lock only keeps a concurrent duplicate from running needlessly; correctness depends
+        // on `writeCommit`.
         const lock = sql`pg_try_advisory_xact_lock(hashtextextended(${JSON.stringify([server.settings.schema, key])}, 0))::text`;
         const [row] = await run(
           prepared(sql`SELECT l.is_locked, ${dedup.fields()}
@@ -74,7 +93,13 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
         const marker = checkedRecord(dedup, key, storedOfRow(dedup.found(row)));
         const record = await withLoan((transaction) => work(marker, transaction));
         if (!record) throw nothing;
-        return writeCommit(server, tables, run, { records: [{ documentId: key, record, keepMs }], read: new Map([[key, marker]]) }, []);
+        return writeCommit(
+          server,
+          tables,
+          run,
+          { records: [{ documentId: key, record, keepMs }], read: new Map([[key, marker]]) },
+          [],
+        );
       };
       if (isOwn) return transact(server, tables, once, { owner: 'toolkit' });
       await new Promise<void>((grant) => slots.acquire(dedup, grant));
@@ -83,14 +108,23 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
   };
 }
 
-/** One transaction for a handler call, with the dedup records of its messages and the cursors of their streams. */
-export function postgresBatchTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): BatchTransactions<Client> {
+/**
+ * One transaction for a handler call, with the dedup records of its messages and the cursors of
+ * their streams.
+ */
+export function postgresBatchTransactions<Client extends Queryable>(
+  server: Server<Client>,
+  tables: Tables,
+): BatchTransactions<Client> {
   return {
     // Above READ COMMITTED, a transaction cannot write a row that has changed since its snapshot.
     allowsRenewals: (server.settings.isolation ?? 'read committed') === 'read committed',
     async transact(ids, work) {
       const once = async ({ run, withLoan }: PostgresAttempt<Client>) => {
-        const markers = ids.length > 0 ? await tables.dedup.read(ids, (select) => run(sql`${select} FOR UPDATE OF t`)) : [];
+        const markers =
+          ids.length > 0
+            ? await tables.dedup.read(ids, (select) => run(sql`${select} FOR UPDATE OF t`))
+            : [];
         const writes = await withLoan((transaction) => work(markers, transaction));
         if (!writes) throw nothing;
         const read = new Map(ids.map((id, index) => [id, markers[index]]));
@@ -102,23 +136,38 @@ export function postgresBatchTransactions<Client extends Queryable>(server: Serv
 }
 
 /**
- * One transaction for the handlers of consecutive messages, each in a savepoint. Together they take row locks in an order that no handler has chosen,
- * which could deadlock. So only the first handler waits for a lock: a later one that finds a row locked ends the group, and begins the next one.
+ * One transaction for the handlers of consecutive messages, each in a savepoint. Together they take
+ * row locks in an order that no handler has chosen, which could deadlock. So only the first handler
+ * waits for a lock: a later one that finds a row locked ends the group, and begins the next one.
  */
-export function postgresFifoTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): FifoTransactions<Client> {
+export function postgresFifoTransactions<Client extends Queryable>(
+  server: Server<Client>,
+  tables: Tables,
+): FifoTransactions<Client> {
   return {
     async transact(key, work) {
-      const once = async ({ run, script, lend, forgetFailure, failure }: PostgresAttempt<Client>) => {
+      const once = async ({
+        run,
+        script,
+        lend,
+        forgetFailure,
+        failure,
+      }: PostgresAttempt<Client>) => {
         const read = new Map<string, StoredDedupRecord>();
         const marks = new Map<string, BatchWrites['records'][number]>();
         let keptCount = 0;
         let isFirstLost = false;
         let isImpatient = false;
-        /** The savepoint is still before a kept step. Most transactions have one step, and commit without another savepoint. */
+        /**
+         * The savepoint is still before a kept step. Most transactions have one step, and commit
+         * without another savepoint.
+         */
         let isSavepointBehind = false;
 
         const moveSavepoint = async () => {
-          const impatience = isImpatient ? '' : `SET LOCAL lock_timeout = ${laterStepLockTimeoutMs}; `;
+          const impatience = isImpatient
+            ? ''
+            : `SET LOCAL lock_timeout = ${laterStepLockTimeoutMs}; `;
           await script(`RELEASE ptk_step; ${impatience}SAVEPOINT ptk_step`);
           isImpatient = true;
           isSavepointBehind = false;
@@ -129,13 +178,18 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
           const own: BatchWrites['records'][number][] = [];
           let missesMark = false;
           forgetFailure();
-          const isLost = () => isContention(failure()) || isOutage(failure()) || (keptCount > 0 && failure() === sqlState.lockNotAvailable);
+          const isLost = () =>
+            isContention(failure()) ||
+            isOutage(failure()) ||
+            (keptCount > 0 && failure() === sqlState.lockNotAvailable);
           return {
             transaction,
             async marker(id, following) {
               if (isSavepointBehind) await moveSavepoint();
               missesMark ||= marks.has(id);
-              const ids = read.has(id) ? [] : [id, ...(following?.() ?? []).filter((other) => !read.has(other))];
+              const ids = read.has(id)
+                ? []
+                : [id, ...(following?.() ?? []).filter((other) => !read.has(other))];
               const markers = ids.length > 0 ? await tables.dedup.read(ids, run) : [];
               for (const [index, one] of ids.entries()) read.set(one, markers[index]);
               return read.get(id);
@@ -145,7 +199,8 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
             async keep() {
               await finish();
               await end();
-              // If a statement has aborted the transaction, this fails while the step can still be rolled back.
+              // If a statement has aborted the transaction, this fails while the step can still be
+              // rolled back.
               if (failure() !== undefined || !haveAllSucceeded()) await moveSavepoint();
               else isSavepointBehind = true;
               keptCount += 1;
@@ -153,7 +208,10 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
             },
             async discard() {
               await end();
-              if (isSavepointBehind) throw postgresStoreError(new Error('a step cannot be rolled back, because it has no savepoint'));
+              if (isSavepointBehind)
+                throw postgresStoreError(
+                  new Error('a step cannot be rolled back, because it has no savepoint'),
+                );
               isFirstLost ||= keptCount === 0 && isLost();
               await script('ROLLBACK TO ptk_step');
             },
@@ -164,9 +222,14 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
         if (isFirstLost) throw rollbackSignal;
         forgetFailure();
         if (isImpatient) await script('SET LOCAL lock_timeout TO DEFAULT');
-        return writeCommit(server, tables, run, { records: [...marks.values()], read }, [{ ...write, key }]);
+        return writeCommit(server, tables, run, { records: [...marks.values()], read }, [
+          { ...write, key },
+        ]);
       };
-      return (await transact(server, tables, once, { owner: 'handler', opening: 'SAVEPOINT ptk_step' })) === 'committed'
+      return (await transact(server, tables, once, {
+        owner: 'handler',
+        opening: 'SAVEPOINT ptk_step',
+      })) === 'committed'
         ? 'committed'
         : 'contended';
     },

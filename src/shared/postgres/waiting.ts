@@ -10,28 +10,45 @@ import type { Tables } from './tables.ts';
 
 const listed = <R>(found: Found<R>) => ({ ...storedOfRow(found), id: found.id });
 
-/** Messages that wait for a retry, the timers of streams, and the tasks of delayed messages, in the table `retries`. */
+/**
+ * Messages that wait for a retry, the timers of streams, and the tasks of delayed messages, in the
+ * table `retries`.
+ */
 export function postgresRetryStore(server: Server, { retries }: Tables): RetryStore {
   const { due, nextDueAtMs, watch } = dueByOwner(server, retries);
   return {
     ...notifyingRecordStore(server, retries, ({ runId }) => runId === ''),
-    ...{ nextDueAtMs, watch, nowMs: server.clock.nowMs },
+    nextDueAtMs,
+    watch,
+    nowMs: server.clock.nowMs,
     due: (owner, limit) => due(owner, server.clock.start(), limit),
     async remove(id, version) {
       const deleting = () => server.run(retries.remove([id], sql`t.version::text = ${version}`));
-      // Once the row is deleted, no process will revisit it. So retry after a lost response: the caller needs a result to do its follow-up work.
+      // Once the row is deleted, no process will revisit it. So retry after a lost response: the
+      // caller needs a result to do its follow-up work.
       return (await deleting().catch(deleting)).length > 0;
     },
     async endOf(queue, end) {
       const order = raw(end === 'first' ? 'ASC' : 'DESC');
-      return (await retries.select(sql`t.queue = ${storedName(queue)} ORDER BY t.position ${order} LIMIT 1`)).map(listed)[0];
+      return (
+        await retries.select(
+          sql`t.queue = ${storedName(queue)} ORDER BY t.position ${order} LIMIT 1`,
+        )
+      ).map(listed)[0];
     },
   };
 }
 
 const columnOf: Readonly<Record<keyof DeadLetterQuery, string>> = {
-  ...{ state: 'state', consumer: 'consumer', subscription: 'subscription', key: 'key', stream: 'stream', reason: 'reason' },
-  ...{ errorName: 'error_name', errorCode: 'error_code', batch: 'batch' },
+  state: 'state',
+  consumer: 'consumer',
+  subscription: 'subscription',
+  key: 'key',
+  stream: 'stream',
+  reason: 'reason',
+  errorName: 'error_name',
+  errorCode: 'error_code',
+  batch: 'batch',
 };
 
 export function matching(query: DeadLetterQuery): Sql {
@@ -46,11 +63,19 @@ export function matching(query: DeadLetterQuery): Sql {
 export function postgresDeadLetterStore(server: Server, { deadLetters }: Tables): DeadLetterStore {
   const { due, watch } = dueByOwner(server, deadLetters);
   return {
-    ...notifyingRecordStore(server, deadLetters, ({ state, runId }) => state === 'retrying' && runId === ''),
+    ...notifyingRecordStore(
+      server,
+      deadLetters,
+      ({ state, runId }) => state === 'retrying' && runId === '',
+    ),
     watch,
     due: (owner, nowMs, limit) => due(owner, instant(nowMs), limit),
     page: async (query, limit, after = '') =>
-      (await deadLetters.select(sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`)).map(listed),
+      (
+        await deadLetters.select(
+          sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`,
+        )
+      ).map(listed),
     count: async (query) => deadLetters.count(matching(query)),
   };
 }

@@ -13,13 +13,16 @@ type Sender = {
 };
 
 /**
- * A client from the `redis` package (single, cluster, pool or sentinel), or an `ioredis` client wrapped with `ioredisClient`. The caller
- * connects and closes it.
+ * A client from the `redis` package (single, cluster, pool or sentinel), or an `ioredis` client
+ * wrapped with `ioredisClient`. The caller connects and closes it.
  */
 export type RedisClient = Sender & {
   readonly isOpen: boolean;
   readonly isReady?: boolean;
-  /** Present only on single-connection clients. On other clients, `isReady` does not describe the connection that a command will use. */
+  /**
+   * Present only on single-connection clients. On other clients, `isReady` does not describe the
+   * connection that a command will use.
+   */
   readonly isPubSubActive?: boolean;
   /** Cluster only: returns the client of the node that owns the key. */
   getNodeClientForKey?(key: string): Promise<object>;
@@ -30,9 +33,10 @@ export type RedisClient = Sender & {
 export const silentMs = 8_000;
 
 /**
- * Returns `redis` client options that replace an unresponsive connection within 20 s instead of about 15 minutes:
- * `createClient(redisClientOptions({ url }))`, `createCluster({ rootNodes, defaults: redisClientOptions() })`. Add an `error` listener to
- * the client; it also fires if `destroy()` interrupts a ping.
+ * Returns `redis` client options that replace an unresponsive connection within 20 s instead of
+ * about 15 minutes: `createClient(redisClientOptions({ url }))`,
+ * `createCluster({ rootNodes, defaults: redisClientOptions() })`. Add an `error` listener to the
+ * client; it also fires if `destroy()` interrupts a ping.
  * @param own your options, which take precedence; `socket` is merged field by field
  */
 export function redisClientOptions<const Own extends object>(own?: Own): WaitsFor<Own> {
@@ -46,13 +50,23 @@ export function redisClientOptions<const Own extends object>(own?: Own): WaitsFo
 }
 
 type WaitsFor<Own> = { readonly pingInterval: number } & Own & {
-    readonly socket: { readonly socketTimeout: number; readonly reconnectStrategy: (retries: number) => number };
+    readonly socket: {
+      readonly socketTimeout: number;
+      readonly reconnectStrategy: (retries: number) => number;
+    };
   };
 
-/** Uses the same back-off as the client's default strategy, which never reconnects after a socket timeout. */
-const reconnectStrategy = (retries: number): number => exponentialBackOff(retries, 50, 2_000) + Math.floor(system.random() * 200);
+/**
+ * Uses the same back-off as the client's default strategy, which never reconnects after a socket
+ * timeout.
+ */
+const reconnectStrategy = (retries: number): number =>
+  exponentialBackOff(retries, 50, 2_000) + Math.floor(system.random() * 200);
 
-/** The members of an `ioredis` `Redis` or `Cluster` that the toolkit uses, independent of its version. */
+/**
+ * The members of an `ioredis` `Redis` or `Cluster` that the toolkit uses, independent of its
+ * version.
+ */
 export type IoredisClient = {
   /** `end` means permanently closed. In other states the client connects automatically. */
   readonly status: string;
@@ -61,11 +75,13 @@ export type IoredisClient = {
 };
 
 /**
- * Returns `ioredis` options that replace an unresponsive connection within 20 s: `new Redis(ioredisOptions({ host }))`,
- * `new Cluster(nodes, { redisOptions: ioredisOptions() })`.
+ * Returns `ioredis` options that replace an unresponsive connection within 20 s:
+ * `new Redis(ioredisOptions({ host }))`, `new Cluster(nodes, { redisOptions: ioredisOptions() })`.
  * @param own your options, which take precedence
  */
-export const ioredisOptions = <const Own extends object>(own?: Own): { readonly socketTimeout: number } & Own =>
+export const ioredisOptions = <const Own extends object>(
+  own?: Own,
+): { readonly socketTimeout: number } & Own =>
   ({ socketTimeout: silentMs, ...own }) as { readonly socketTimeout: number } & Own;
 
 /**
@@ -81,7 +97,8 @@ export function ioredisClient(client: IoredisClient): RedisClient {
       : typeof evalsha !== 'function' || typeof status !== 'string'
         ? describeType(client)
         : status === 'end' && 'a client that is closed';
-  if (given) throw invalid(`ioredisClient takes a Redis or a Cluster of ioredis, and was given ${given}`);
+  if (given)
+    throw invalid(`ioredisClient takes a Redis or a Cluster of ioredis, and was given ${given}`);
   return {
     get isOpen() {
       return client.status !== 'end';
@@ -90,34 +107,49 @@ export function ioredisClient(client: IoredisClient): RedisClient {
       return client.status === 'ready';
     },
     eval: (script, { keys, arguments: args }) => client.eval(script, keys.length, ...keys, ...args),
-    evalSha: (sha1, { keys, arguments: args }) => client.evalsha(sha1, keys.length, ...keys, ...args),
+    evalSha: (sha1, { keys, arguments: args }) =>
+      client.evalsha(sha1, keys.length, ...keys, ...args),
   };
 }
 
 export type RedisStoreOptions = {
   readonly clock?: Clock;
-  /** How long a command may wait for its connection. Defaults to 5,000 ms, like the client. Keep it below `storeTimeoutMs`. */
+  /**
+   * How long a command may wait for its connection. Defaults to 5,000 ms, like the client. Keep it
+   * below `storeTimeoutMs`.
+   */
   readonly patienceMs?: number;
 };
 
 export type Script = { readonly text: string; readonly sha1: string };
-export const script = (text: string): Script => ({ text, sha1: createHash('sha1').update(text).digest('hex') });
+export const script = (text: string): Script => ({
+  text,
+  sha1: createHash('sha1').update(text).digest('hex'),
+});
 
-/** Runs a script on the server that owns the key and returns the reply. @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
+/**
+ * Runs a script on the server that owns the key and returns the reply.
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
 export type SendScript = (script: Script, key: string, args: string[]) => Promise<string>;
 
 /** How often the server's clock is re-read, which limits drift to a few ms. */
 const clockKnownMs = 60_000;
-/** The server's deadline is this much earlier than the caller's, because clocks drift and timers may fire early. */
+/**
+ * The server's deadline is this much earlier than the caller's, because clocks drift and timers may
+ * fire early.
+ */
 const marginMs = 10;
 const refusalMs = 50;
 
 /**
- * Runs scripts on a client. `run` takes one round trip, or two if the server has not cached the script.
+ * Runs scripts on a client. `run` takes one round trip, or two if the server has not cached the
+ * script.
  *
- * `write` ensures that a script is applied promptly or never. Some clients queue commands while disconnected and send them long after the
- * caller has timed out. For those clients the last argument is a deadline by the server's clock, which costs a `TIME` call. After the
- * deadline the script only returns `late` and the server's time.
+ * `write` ensures that a script is applied promptly or never. Some clients queue commands while
+ * disconnected and send them long after the caller has timed out. For those clients the last
+ * argument is a deadline by the server's clock, which costs a `TIME` call. After the deadline the
+ * script only returns `late` and the server's time.
  * @throws INVALID_SETTINGS unless the client is connected
  */
 export function scriptsOn(
@@ -127,7 +159,8 @@ export function scriptsOn(
 ): { readonly run: SendScript; readonly write: SendScript } {
   checkRedisClient(client, taker);
   const isSingle = client.isPubSubActive !== undefined;
-  // Single-connection clients skip the deadline, which adds 50% to the cost of a write. Dedup releases claims that are applied late.
+  // Single-connection clients skip the deadline, which adds 50% to the cost of a write. Dedup
+  // releases claims that are applied late.
   const holdsBack = !isSingle && client.isReady !== undefined;
   /*
    * The `redis` package starts a timer for every command. It only affects commands that wait for a connection, and doubles the cost,
@@ -139,9 +172,13 @@ export function scriptsOn(
   const run: SendScript = async ({ text, sha1 }, key, args) => {
     const connection = onlyConnection ?? (await connectionFor(client, key));
     if (connection && !beginsCommand(connection, clock.monotonicMs(), patienceMs)) {
-      // Pause, because immediate retries would starve the event loop and keep the client from reconnecting.
+      // Pause, because immediate retries would starve the event loop and keep the client from
+      // reconnecting.
       await pause(clock, refusalMs);
-      throw new ToolkitError('STORE_UNAVAILABLE', `Redis has not answered for more than ${patienceMs} ms`);
+      throw new ToolkitError(
+        'STORE_UNAVAILABLE',
+        `Redis has not answered for more than ${patienceMs} ms`,
+      );
     }
     const sender = client.isReady ? untimed : client;
     const command = { keys: [key], arguments: args };
@@ -161,15 +198,27 @@ export function scriptsOn(
   if (!holdsBack) return { run, write: run };
 
   const bounded = (untilMs: number, work: Promise<string>) =>
-    withTimeout(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', 'Redis', work);
-  /** The server's clock minus the local clock, measured when a reply arrives so that it is never overestimated. */
+    withTimeout(
+      clock,
+      Math.max(untilMs - clock.monotonicMs(), 1),
+      'STORE_UNAVAILABLE',
+      'Redis',
+      work,
+    );
+  /**
+   * The server's clock minus the local clock, measured when a reply arrives so that it is never
+   * overestimated.
+   */
   let server = { aheadMs: 0, untilMs: Number.NEGATIVE_INFINITY };
   return {
     run: (...call) => bounded(clock.monotonicMs() + patienceMs, run(...call)),
     async write(wanted, key, args) {
       const untilMs = clock.monotonicMs() + patienceMs;
       for (;;) {
-        const latestMs = clock.monotonicMs() < server.untilMs ? Math.floor(untilMs + server.aheadMs - marginMs) : 0;
+        const latestMs =
+          clock.monotonicMs() < server.untilMs
+            ? Math.floor(untilMs + server.aheadMs - marginMs)
+            : 0;
         const reply = await bounded(untilMs, run(wanted, key, [...args, String(latestMs)]));
         if (!reply.startsWith('late ')) return reply;
         const nowMs = clock.monotonicMs();
@@ -180,7 +229,8 @@ export function scriptsOn(
 }
 
 /**
- * Validates the client at startup. A wrong client would fail at the first message, or silently ignore unknown options.
+ * Validates the client at startup. A wrong client would fail at the first message, or silently
+ * ignore unknown options.
  * @throws INVALID_SETTINGS unless the client is connected
  */
 function checkRedisClient(client: unknown, taker: string): void {
@@ -190,7 +240,8 @@ function checkRedisClient(client: unknown, taker: string): void {
   else if (typeof evalSha === 'function' && typeof isOpen === 'boolean') {
     if (isOpen) return;
     given = 'one that is not connected; await its connect()';
-  } else if (typeof evalsha === 'function') given = 'a client of ioredis; pass ioredisClient(client) of pubsub-toolkit/ioredis';
+  } else if (typeof evalsha === 'function')
+    given = 'a client of ioredis; pass ioredisClient(client) of pubsub-toolkit/ioredis';
   throw invalid(`${taker} takes a connected client of the redis package, and was given ${given}`);
 }
 
@@ -211,8 +262,9 @@ async function connectionFor(client: RedisClient, key: string): Promise<Connecti
 }
 
 /**
- * Rejects commands on a connection whose replies are overdue. `socketTimeout` closes a dead connection only if it is idle, and every
- * written command counts as activity. The client belongs to the caller, so it is not modified.
+ * Rejects commands on a connection whose replies are overdue. `socketTimeout` closes a dead
+ * connection only if it is idle, and every written command counts as activity. The client belongs
+ * to the caller, so it is not modified.
  */
 function beginsCommand(connection: Connection, nowMs: number, patienceMs: number): boolean {
   const unansweredMs = nowMs - connection.silentSinceMs;
@@ -234,7 +286,8 @@ function endCommand(connection: Connection, nowMs: number): void {
 
 function textOfReply(reply: unknown): string {
   if (typeof reply === 'string') return reply;
-  if (reply instanceof Uint8Array) return Buffer.from(reply.buffer, reply.byteOffset, reply.byteLength).toString();
+  if (reply instanceof Uint8Array)
+    return Buffer.from(reply.buffer, reply.byteOffset, reply.byteLength).toString();
   throw unexpectedReplyError(reply === null ? 'null' : typeof reply);
 }
 
@@ -243,10 +296,17 @@ export const unexpectedReplyError = (given: string): ToolkitError =>
 
 async function storeError(client: Sender, key: string, error: unknown): Promise<ToolkitError> {
   const message = textOf(error);
-  if (!message.includes('WRONGTYPE')) return new ToolkitError('STORE_UNAVAILABLE', `Redis: ${message}`, error);
+  if (!message.includes('WRONGTYPE'))
+    return new ToolkitError('STORE_UNAVAILABLE', `Redis: ${message}`, error);
   const asked = client.eval(`return redis.call('TYPE',KEYS[1])`, { keys: [key], arguments: [] });
-  return unreadableValueError(key, `a ${await asked.then(textOfReply, () => 'value of another type')}`);
+  return unreadableValueError(
+    key,
+    `a ${await asked.then(textOfReply, () => 'value of another type')}`,
+  );
 }
 
 export const unreadableValueError = (key: string, found: string): ToolkitError =>
-  new ToolkitError('RECORD_UNREADABLE', `the Redis key ${key} holds ${found} instead of a toolkit record`);
+  new ToolkitError(
+    'RECORD_UNREADABLE',
+    `the Redis key ${key} holds ${found} instead of a toolkit record`,
+  );

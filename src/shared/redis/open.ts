@@ -19,7 +19,10 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
   const { protocol, hostname, username, password } = new URL(url);
   const checkServerIdentity = identityCheck(hostname);
   const ca = caFile && { ca: readCaFile(caFile) };
-  const secured = protocol === 'rediss:' || ca ? { socket: { tls: true as const, checkServerIdentity, ...ca } } : {};
+  const secured =
+    protocol === 'rediss:' || ca
+      ? { socket: { tls: true as const, checkServerIdentity, ...ca } }
+      : {};
   if (isCluster) {
     // Nodes that are discovered later use the login of the first node.
     const login = {
@@ -27,13 +30,17 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
       ...(password && { password: decodeURIComponent(password) }),
     };
     const { createCluster } = await import('redis').catch(withoutRedis);
-    const client = createCluster({ rootNodes: [{ url }], defaults: redisClientOptions({ ...secured, ...login }) });
+    const client = createCluster({
+      rootNodes: [{ url }],
+      defaults: redisClientOptions({ ...secured, ...login }),
+    });
     client.on('error', onError);
     return { client, connect: () => client.connect() };
   }
   const { createClient } = await loadClient('redis', () => import('redis').catch(withoutRedis));
   const client = createClient(redisClientOptions({ url, ...secured }));
-  // A process without CPU sends no pings, so its idle connection times out when it wakes, and is replaced. A cluster reports no timeout of a node.
+  // A process without CPU sends no pings, so its idle connection times out when it wakes, and is
+  // replaced. A cluster reports no timeout of a node.
   let standstill: ReturnType<typeof watchCpuPauses> | undefined;
   client.once('ready', () => {
     standstill = watchCpuPauses(system.clock, silentMs / 2);
@@ -54,12 +61,16 @@ function withoutRedis(error: { readonly code?: string }): never {
 }
 
 /**
- * Node looks for an IP address only in a certificate's alternative names; Memorystore puts it in the subject (`docs/internals/facts.md` E). The nodes
- * of a cluster are reached by their addresses, but their certificates may be for the cluster's host name.
+ * Node looks for an IP address only in a certificate's alternative names; Memorystore puts it in
+ * the subject (`docs/internals/facts.md` E). The nodes of a cluster are reached by their addresses,
+ * but their certificates may be for the cluster's host name.
  */
 function identityCheck(named: string) {
   return (host: string, certificate: tls.PeerCertificate): Error | undefined => {
-    const isAddressOfSubject = isIP(host) !== 0 && certificate.subjectaltname === undefined && certificate.subject.CN === host;
+    const isAddressOfSubject =
+      isIP(host) !== 0 &&
+      certificate.subjectaltname === undefined &&
+      certificate.subject.CN === host;
     const isNamed = () => tls.checkServerIdentity(named, certificate) === undefined;
     return isAddressOfSubject || isNamed() ? undefined : tls.checkServerIdentity(host, certificate);
   };
@@ -67,12 +78,15 @@ function identityCheck(named: string) {
 
 /**
  * The certificates of `REDIS_CA_FILE`, as TLS reads them.
- * @throws INVALID_SETTINGS if the file cannot be read or has no certificate: TLS would blame the server's certificate
+ * @throws INVALID_SETTINGS if the file cannot be read or has no certificate: TLS would blame the
+ * server's certificate
  */
 export function readCaFile(path: string): string {
   const certificates = certificatesIn(bytesOf(path));
   if (certificates !== '') return certificates;
-  throw invalid(`REDIS_CA_FILE is "${path}", which holds no certificate; it must be a PEM file, with -----BEGIN CERTIFICATE-----`);
+  throw invalid(
+    `REDIS_CA_FILE is "${path}", which holds no certificate; it must be a PEM file, with -----BEGIN CERTIFICATE-----`,
+  );
 }
 
 function bytesOf(path: string): Buffer {
@@ -86,5 +100,9 @@ function bytesOf(path: string): Buffer {
 /** PEM is ASCII, so this drops a byte order mark and the zero bytes of UTF-16. */
 function certificatesIn(bytes: Buffer): string {
   const text = bytes.toString('latin1').replace(/[^\t\r\n -~]/g, '');
-  return text.match(/-----BEGIN ([A-Z\d]+ )?CERTIFICATE-----.+?-----END ([A-Z\d]+ )?CERTIFICATE-----/gs)?.join('\n') ?? '';
+  return (
+    text
+      .match(/-----BEGIN ([A-Z\d]+ )?CERTIFICATE-----.+?-----END ([A-Z\d]+ )?CERTIFICATE-----/gs)
+      ?.join('\n') ?? ''
+  );
 }

@@ -4,7 +4,14 @@ import { tryParseJson } from '../core/json.ts';
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DoneCache } from '../dedup/two-tier.ts';
-import { type RedisClient, type RedisStoreOptions, script, scriptsOn, unexpectedReplyError, unreadableValueError } from './client.ts';
+import {
+  type RedisClient,
+  type RedisStoreOptions,
+  script,
+  scriptsOn,
+  unexpectedReplyError,
+  unreadableValueError,
+} from './client.ts';
 
 /*
  * A value has three lines: its version (`rev.runId`), the TTL that it was written with, and the record. Its age is that TTL minus the
@@ -21,13 +28,14 @@ const told = `${now} return v and now..' '..redis.call('PTTL',KEYS[1])..'\\n'..v
 const getScript = script(`${get}\n${told}`);
 
 /**
- * ARGV: the expected prefix of the stored value ('' for no value), the new value's first line, its last line, its TTL ('' for none), and a
- * deadline if the client may queue commands.
+ * ARGV: the expected prefix of the stored value ('' for no value), the new value's first line, its
+ * last line, its TTL ('' for none), and a deadline if the client may queue commands.
  *
- * This one script claims, renews, finishes and detects duplicates. `SET NX GET` would be cheaper, but needs a second call to get the age of
- * an existing claim.
+ * This one script claims, renews, finishes and detects duplicates. `SET NX GET` would be cheaper,
+ * but needs a second call to get the age of an existing claim.
  */
-const putScript = script(`if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
+const putScript =
+  script(`if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
 ${get}
 local e=ARGV[1]
 if v and (e=='' or string.sub(v,1,#e)~=e) or not v and e~='' then ${told} end
@@ -35,7 +43,10 @@ if ARGV[4]~='' then redis.call('SET',KEYS[1],ARGV[2]..ARGV[4]..ARGV[3],'PX',ARGV
 else ${now} redis.call('SET',KEYS[1],ARGV[2]..'@'..now..ARGV[3]) end
 return 'written'`);
 
-/** ARGV: the revision, the first line, the last, the time to live, and the instant from which it counts, if not from now. */
+/**
+ * ARGV: the revision, the first line, the last, the time to live, and the instant from which it
+ * counts, if not from now.
+ */
 const keepScript = script(`${get}
 if v and tonumber(string.match(v,'^%d+'))>=tonumber(ARGV[1]) then ${told} end
 ${now}
@@ -50,11 +61,16 @@ local policy=type(info)=='string' and string.match(info,'maxmemory_policy:([%w-]
 return redis.call('PTTL',KEYS[1])..' '..policy`);
 
 /**
- * Stores records in Redis: `redisRecordStore(await createClient(redisClientOptions({ url })).connect(), 'ptk:dedup:')`.
+ * Stores records in Redis:
+ * `redisRecordStore(await createClient(redisClientOptions({ url })).connect(), 'ptk:dedup:')`.
  * @param prefix prepended to every key
  * @throws INVALID_SETTINGS unless the client is connected
  */
-export function redisRecordStore<R extends Revised>(client: RedisClient, prefix: string, options?: RedisStoreOptions): RecordStore<R> {
+export function redisRecordStore<R extends Revised>(
+  client: RedisClient,
+  prefix: string,
+  options?: RedisStoreOptions,
+): RecordStore<R> {
   warnOfIgnored('redisRecordStore', options);
   const scripts = scriptsOn(client, 'redisRecordStore', options);
   return {
@@ -66,7 +82,12 @@ export function redisRecordStore<R extends Revised>(client: RedisClient, prefix:
       const name = nameIn(prefix, key);
       const version = versionOf(record);
       const kept = keepMs === 'forever' ? '' : String(Math.ceil(keepMs));
-      const args = [expected === 'absent' ? '' : `${expected}\n`, `${version}\n`, `\n${jsonOf(record)}`, kept];
+      const args = [
+        expected === 'absent' ? '' : `${expected}\n`,
+        `${version}\n`,
+        `\n${jsonOf(record)}`,
+        kept,
+      ];
       const reply = await scripts.write(putScript, name, args);
       return reply === 'written' ? { version } : { conflict: answerOf<R>(name, reply).stored };
     },
@@ -78,7 +99,10 @@ export function redisRecordStore<R extends Revised>(client: RedisClient, prefix:
  * @param prefix prepended to every key; it must differ from the prefix of any record store
  * @throws INVALID_SETTINGS unless the client is connected
  */
-export function redisDoneCache<R extends DedupRecord = DedupRecord>(client: RedisClient, prefix: string): DoneCache<R> {
+export function redisDoneCache<R extends DedupRecord = DedupRecord>(
+  client: RedisClient,
+  prefix: string,
+): DoneCache<R> {
   const scripts = scriptsOn(client, 'redisDoneCache');
   return {
     async get(key) {
@@ -86,7 +110,12 @@ export function redisDoneCache<R extends DedupRecord = DedupRecord>(client: Redi
       return answerOf<R>(name, await scripts.run(getScript, name, []));
     },
     async keep(key, record, writtenAtMs) {
-      const args = [String(record.rev), `${versionOf(record)}\n`, `\n${jsonOf(record)}`, String(record.ttlMs)];
+      const args = [
+        String(record.rev),
+        `${versionOf(record)}\n`,
+        `\n${jsonOf(record)}`,
+        String(record.ttlMs),
+      ];
       if (writtenAtMs !== 'now') args.push(String(Math.floor(writtenAtMs)));
       await scripts.run(keepScript, nameIn(prefix, key), args);
     },
@@ -95,26 +124,37 @@ export function redisDoneCache<R extends DedupRecord = DedupRecord>(client: Redi
 
 /**
  * Writes a probe record and verifies its TTL: `await checkRedis(client, 'ptk:check:')`.
- * @returns the server's `maxmemory-policy`, if readable; any policy other than `noeviction` can evict records early
+ * @returns the server's `maxmemory-policy`, if readable; any policy other than `noeviction` can
+ * evict records early
  * @throws INVALID_SETTINGS if the TTL is missing or wrong; STORE_UNAVAILABLE
  */
 export async function checkRedis(client: RedisClient, prefix: string): Promise<string | undefined> {
   const keepMs = 60_000;
   await redisRecordStore(client, prefix).put('probe', { rev: 1, runId: 'probe' }, 'absent', keepMs);
-  const [ttlMs, policy] = (await scriptsOn(client, 'checkRedis').run(probeScript, `${prefix}probe`, [])).split(' ');
+  const [ttlMs, policy] = (
+    await scriptsOn(client, 'checkRedis').run(probeScript, `${prefix}probe`, [])
+  ).split(' ');
   if (!(Number(ttlMs) > 0 && Number(ttlMs) <= keepMs))
-    throw invalid(`Redis keeps ${prefix}probe with a time to live of ${ttlMs} ms; it was asked for ${keepMs}`);
+    throw invalid(
+      `Redis keeps ${prefix}probe with a time to live of ${ttlMs} ms; it was asked for ${keepMs}`,
+    );
   return policy === '' ? undefined : policy;
 }
 
 /** The first `~` of a document id, which ends the consumer's name, is a `:` in Redis. */
 const nameIn = (prefix: string, key: string): string => prefix + key.replace('~', ':');
 const versionOf = (record: Revised): string => `${record.rev}.${record.runId}`;
-/** Renames timestamp fields to their wire names. JSON escapes quotes inside strings, so `AtMs":` can only end a property name. */
+/**
+ * Renames timestamp fields to their wire names. JSON escapes quotes inside strings, so `AtMs":` can
+ * only end a property name.
+ */
 const jsonOf = (record: Revised): string => renamed(JSON.stringify(record), 'AtMs":', 'At":');
 const withMs = (json: string): string => renamed(json, 'At":', 'AtMs":');
 
-/** Like `replaceAll`, but only before a digit. A regular expression or a copy of the record would dominate the cost here. */
+/**
+ * Like `replaceAll`, but only before a digit. A regular expression or a copy of the record would
+ * dominate the cost here.
+ */
 function renamed(json: string, ending: string, other: string): string {
   let done = '';
   let from = 0;
@@ -127,8 +167,14 @@ function renamed(json: string, ending: string, other: string): string {
   return from === 0 ? json : done + json.slice(from);
 }
 
-/** @throws STORE_UNAVAILABLE for an invalid script reply; RECORD_UNREADABLE for a value that the toolkit did not write */
-function answerOf<R extends Revised>(key: string, text: string): { readonly nowMs: number; readonly stored: Stored<R> | undefined } {
+/**
+ * @throws STORE_UNAVAILABLE for an invalid script reply; RECORD_UNREADABLE for a value that the
+ * toolkit did not write
+ */
+function answerOf<R extends Revised>(
+  key: string,
+  text: string,
+): { readonly nowMs: number; readonly stored: Stored<R> | undefined } {
   const versionAt = text.indexOf('\n') + 1;
   const leftAt = text.indexOf(' ') + 1;
   const nowMs = Number(versionAt === 0 ? text : text.slice(0, leftAt - 1));
@@ -139,13 +185,22 @@ function answerOf<R extends Revised>(key: string, text: string): { readonly nowM
   if (keptAt === 0 || jsonAt === 0) throw unreadableValueError(key, 'an unrecognised string');
   const version = text.slice(versionAt, keptAt - 1);
   const record = fieldsOf(key, withMs(text.slice(jsonAt))) as R;
-  const writtenAtMs = writtenAtMsOf(text.slice(keptAt, jsonAt - 1), Number(text.slice(leftAt, versionAt - 1)), nowMs);
-  if (versionOf(record) !== version || !Number.isInteger(record.rev)) throw unreadableValueError(key, 'a string in another format');
-  if (!Number.isInteger(writtenAtMs)) throw unreadableValueError(key, 'a value whose age is unknown');
+  const writtenAtMs = writtenAtMsOf(
+    text.slice(keptAt, jsonAt - 1),
+    Number(text.slice(leftAt, versionAt - 1)),
+    nowMs,
+  );
+  if (versionOf(record) !== version || !Number.isInteger(record.rev))
+    throw unreadableValueError(key, 'a string in another format');
+  if (!Number.isInteger(writtenAtMs))
+    throw unreadableValueError(key, 'a value whose age is unknown');
   return { nowMs, stored: { record, version, writtenAtMs, nowMs } };
 }
 
-/** The age is derived from the remaining TTL, so the result is NaN if the TTL was removed (`PERSIST`). */
+/**
+ * The age is derived from the remaining TTL, so the result is NaN if the TTL was removed
+ * (`PERSIST`).
+ */
 function writtenAtMsOf(kept: string, leftMs: number, nowMs: number): number {
   if (kept.startsWith('@')) return Number(kept.slice(1));
   return leftMs < 0 ? Number.NaN : nowMs - (Number(kept) - leftMs);
@@ -154,6 +209,7 @@ function writtenAtMsOf(kept: string, leftMs: number, nowMs: number): number {
 function fieldsOf(key: string, json: string): Readonly<Record<string, unknown>> {
   const value = tryParseJson(json);
   if (value === undefined) throw unreadableValueError(key, 'an unrecognised string');
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Readonly<Record<string, unknown>>;
+  if (typeof value === 'object' && value !== null && !Array.isArray(value))
+    return value as Readonly<Record<string, unknown>>;
   throw unreadableValueError(key, Array.isArray(value) ? 'an array' : 'JSON of another shape');
 }

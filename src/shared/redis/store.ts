@@ -5,11 +5,18 @@ import { type RedisClient, script, scriptsOn } from './client.ts';
 import { duplicatesInRedis } from './duplicates.ts';
 import { redisDoneCache, redisRecordStore } from './records.ts';
 
-/** What the toolkit keeps in Redis: dedup records, or a cache of the finished ones in front of the store. */
+/**
+ * What the toolkit keeps in Redis: dedup records, or a cache of the finished ones in front of the
+ * store.
+ */
 export interface RedisStore extends KeyStore {
   readonly done: DoneCache;
   readonly duplicatesIn: ReturnType<typeof duplicatesInRedis>['read'];
-  /** Records where a consumer keeps its keys. @returns the place recorded before, or an empty string @throws STORE_UNAVAILABLE */
+  /**
+   * Records where a consumer keeps its keys.
+   * @returns the place recorded before, or an empty string
+   * @throws STORE_UNAVAILABLE
+   */
   swapKeyPlace?(consumer: string, place: 'redis' | 'database'): Promise<string>;
 }
 
@@ -22,6 +29,9 @@ export function redisStore(client: RedisClient, prefix: string): RedisStore {
     done: redisDoneCache(client, `${prefix}ptk:done:`),
     duplicates: keep,
     duplicatesIn: read,
-    swapKeyPlace: (consumer, place) => scriptsOn(client, 'redisStore').run(swapScript, `${prefix}ptk:key-place:${consumer}`, [place]),
+    swapKeyPlace: (consumer, place) =>
+      scriptsOn(client, 'redisStore').run(swapScript, `${prefix}ptk:key-place:${consumer}`, [
+        place,
+      ]),
   };
 }

@@ -37,7 +37,10 @@ export type DeadLetterInfo = {
   readonly documentId: string | undefined;
 };
 
-/** The attributes that Pub/Sub's dead-letter policy adds to a message (`docs/internals/facts.md` A.5). */
+/**
+ * The attributes that Pub/Sub's dead-letter policy adds to a message (`docs/internals/facts.md`
+ * A.5).
+ */
 export const deadLetterPolicyAttributes = {
   subscription: 'CloudPubSubDeadLetterSourceSubscription',
   project: 'CloudPubSubDeadLetterSourceSubscriptionProject',
@@ -69,21 +72,44 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
       deadLetter.publishTimeMs,
     sequenceRef: validSequenceRefOf(deadLetter.message),
     isSequenceConsumed: consumesSequence(reason),
-    attempts: parseCount(attributes[deadAttempts] ?? attributes[deadLetterPolicyAttributes.attempts]),
+    attempts: parseCount(
+      attributes[deadAttempts] ?? attributes[deadLetterPolicyAttributes.attempts],
+    ),
     evidence,
     // Protection: a redrive finds the record of a replayed message.
-    documentId: evidence && recordIdOf(consumerScope(evidence.consumer), evidence.keyHash, evidence.round),
+    documentId:
+      evidence && recordIdOf(consumerScope(evidence.consumer), evidence.keyHash, evidence.round),
   };
 }
 
-/** The message as its consumer received it. The id differs if Pub/Sub's dead-letter policy forwarded it, which drops the original id. */
-export const asDelivered = ({ message }: DeadLetterMessage, subscription: string, messageId: string): Message => {
+/**
+ * The message as its consumer received it. The id differs if Pub/Sub's dead-letter policy forwarded
+ * it, which drops the original id.
+ */
+export const asDelivered = (
+  { message }: DeadLetterMessage,
+  subscription: string,
+  messageId: string,
+): Message => {
   const { data, attributes, orderingKey = '' } = message;
-  return { data, attributes, orderingKey, messageId, subscription, publishTimeMs: undefined, deliveryAttempt: undefined };
+  return {
+    data,
+    attributes,
+    orderingKey,
+    messageId,
+    subscription,
+    publishTimeMs: undefined,
+    deliveryAttempt: undefined,
+  };
 };
 
 /** @param own the consumer's custom key function */
-export function keyOfDeadLetter(deadLetter: DeadLetterMessage, source: string, originId: string, own?: KeyOf): string {
+export function keyOfDeadLetter(
+  deadLetter: DeadLetterMessage,
+  source: string,
+  originId: string,
+  own?: KeyOf,
+): string {
   try {
     return dedupKeyOf(asDelivered(deadLetter, source, originId), own);
   } catch {
@@ -91,28 +117,44 @@ export function keyOfDeadLetter(deadLetter: DeadLetterMessage, source: string, o
   }
 }
 
-/** False for a message scheduled through the API, whose source is its queue, and for an invalid push body, which has no source. */
+/**
+ * False for a message scheduled through the API, whose source is its queue, and for an invalid push
+ * body, which has no source.
+ */
 export const isSubscription = (source: string): boolean => source.includes('/subscriptions/');
 
-/** The target topic of a message scheduled through the API: such a message has no source subscription and is already due. */
-export function ownTopicOf({ source, deadLetter }: Pick<DeadLetterInfo, 'source' | 'deadLetter'>): string | undefined {
+/**
+ * The target topic of a message scheduled through the API: such a message has no source
+ * subscription and is already due.
+ */
+export function ownTopicOf({
+  source,
+  deadLetter,
+}: Pick<DeadLetterInfo, 'source' | 'deadLetter'>): string | undefined {
   return isSubscription(source) ? undefined : deadLetter.message.attributes[attribute.target];
 }
 
 type Attributes = Readonly<Record<string, string>>;
 
 const reasonOfPolicy = (attributes: Attributes): Reason =>
-  attributes[deadLetterPolicyAttributes.subscription] === undefined && attributes[deadLetterPolicyAttributes.attempts] === undefined
+  attributes[deadLetterPolicyAttributes.subscription] === undefined &&
+  attributes[deadLetterPolicyAttributes.attempts] === undefined
     ? 'unknown'
     : 'deliveries';
 
 /** The attribute holds either a short subscription id or a full name. */
 function sourceOfPolicy(attributes: Attributes): string {
-  const { [deadLetterPolicyAttributes.subscription]: name = '', [deadLetterPolicyAttributes.project]: project = '' } = attributes;
-  return name === '' || name.startsWith('projects/') ? name : `projects/${project}/subscriptions/${name}`;
+  const {
+    [deadLetterPolicyAttributes.subscription]: name = '',
+    [deadLetterPolicyAttributes.project]: project = '',
+  } = attributes;
+  return name === '' || name.startsWith('projects/')
+    ? name
+    : `projects/${project}/subscriptions/${name}`;
 }
 
-const parseCount = (text = ''): number | undefined => (/^\d{1,9}$/.test(text) ? Number(text) : undefined);
+const parseCount = (text = ''): number | undefined =>
+  /^\d{1,9}$/.test(text) ? Number(text) : undefined;
 
 const keyReasons: readonly Reason[] = ['conflict', 'abandoned', 'attempts'];
 const digest = /^[\da-f]{64}$/;
@@ -122,10 +164,23 @@ export function evidenceOf(reason: Reason, detail: string): Evidence | undefined
   if (!keyReasons.includes(reason)) return undefined;
   try {
     // If the message was truncated, a note about that precedes the JSON.
-    const { consumer, keyHash, fingerprint, stored, firstSeenAt, round }: Evidence = JSON.parse(detail.slice(detail.indexOf('{')));
-    const isComplete = [consumer, fingerprint, stored, firstSeenAt].every((text) => typeof text === 'string') && digest.test(keyHash);
+    const { consumer, keyHash, fingerprint, stored, firstSeenAt, round }: Evidence = JSON.parse(
+      detail.slice(detail.indexOf('{')),
+    );
+    const isComplete =
+      [consumer, fingerprint, stored, firstSeenAt].every((text) => typeof text === 'string') &&
+      digest.test(keyHash);
     consumerScope(consumer);
-    return isComplete ? { consumer, keyHash, fingerprint, stored, firstSeenAt, ...(Number.isSafeInteger(round) && { round }) } : undefined;
+    return isComplete
+      ? {
+          consumer,
+          keyHash,
+          fingerprint,
+          stored,
+          firstSeenAt,
+          ...(Number.isSafeInteger(round) && { round }),
+        }
+      : undefined;
   } catch {
     // Not written by dedup: the detail is not JSON, or has no valid consumer name.
     return undefined;

@@ -1,6 +1,9 @@
 import type { DeadLetterReason } from '../core/dead-letter.ts';
 
-/** Why a message was dead-lettered. `deliveries`: by the subscription's dead-letter policy. `unknown`: no reason is recorded. */
+/**
+ * Why a message was dead-lettered. `deliveries`: by the subscription's dead-letter policy.
+ * `unknown`: no reason is recorded.
+ */
 export type Reason = DeadLetterReason | 'deliveries' | 'unknown';
 
 type Literals<Text> = Text extends unknown ? (string extends Text ? never : Text) : never;
@@ -8,8 +11,9 @@ type Literals<Text> = Text extends unknown ? (string extends Text ? never : Text
 export type KnownReason = Literals<Reason>;
 
 /**
- * Whether the stream has moved past the sequence number of a message dead-lettered for this reason: counted, skipped or replaced by a tombstone. If not, the
- * stream may still wait for the message, so it is republished unchanged; a consumer that has already moved past it reports that.
+ * Whether the stream has moved past the sequence number of a message dead-lettered for this reason:
+ * counted, skipped or replaced by a tombstone. If not, the stream may still wait for the message,
+ * so it is republished unchanged; a consumer that has already moved past it reports that.
  */
 const sequenceConsumedBy: Readonly<Record<KnownReason, boolean>> = {
   malformed: true,
@@ -31,6 +35,8 @@ const sequenceConsumedBy: Readonly<Record<KnownReason, boolean>> = {
   unknown: false,
 };
 
-export const isKnownReason = (reason: Reason): reason is KnownReason => Object.hasOwn(sequenceConsumedBy, reason);
+export const isKnownReason = (reason: Reason): reason is KnownReason =>
+  Object.hasOwn(sequenceConsumedBy, reason);
 /** An application's reason comes from a handler's verdict, after which the stream continues. */
-export const consumesSequence = (reason: Reason): boolean => !isKnownReason(reason) || sequenceConsumedBy[reason];
+export const consumesSequence = (reason: Reason): boolean =>
+  !isKnownReason(reason) || sequenceConsumedBy[reason];

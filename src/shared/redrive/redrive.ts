@@ -13,9 +13,15 @@ import type { SendNext } from './send-next.ts';
 import type { DeadLetterSubscription } from './subscription.ts';
 import { withTaskMessage } from './task-message.ts';
 
-/** The records of dead letters that are also in the store. If one stayed, a retry could run the message again once its key has expired. */
+/**
+ * The records of dead letters that are also in the store. If one stayed, a retry could run the
+ * message again once its key has expired.
+ */
 export type StoredLetters = {
-  /** Locks the dead letter's record, if it has one, against other commands. @returns the reason if locking fails */
+  /**
+   * Locks the dead letter's record, if it has one, against other commands.
+   * @returns the reason if locking fails
+   */
   hold(info: DeadLetterInfo): Promise<string | undefined>;
   /** Closes or frees that record. */
   end(info: DeadLetterInfo, isResolved: boolean): Promise<void>;
@@ -29,11 +35,20 @@ export type RedriveParts = RedriveSelection & {
   /** Overrides the message's source topic. */
   readonly topic?: string | undefined;
   readonly dryRun: boolean;
-  /** Whether the operator selected dead letters by key or by the reason `attempts`. Like a message id, that lets `keep-old` drop messages that never ran. */
+  /**
+   * Whether the operator selected dead letters by key or by the reason `attempts`. Like a message
+   * id, that lets `keep-old` drop messages that never ran.
+   */
   readonly namesUnhandled?: boolean;
-  /** The id of the consumer's dedup record for a message, used if the dead letter does not name the record. */
+  /**
+   * The id of the consumer's dedup record for a message, used if the dead letter does not name the
+   * record.
+   */
   readonly recordOf?: ((info: DeadLetterInfo) => string | undefined) | undefined;
-  /** If absent, a message whose sequence number is consumed is republished without a sequence number. */
+  /**
+   * If absent, a message whose sequence number is consumed is republished without a sequence
+   * number.
+   */
   readonly sendNext?: SendNext;
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
@@ -60,8 +75,9 @@ const storeTimeoutMs = 10_000;
 const left = (why: string): Left => ({ kind: 'left', why });
 
 /**
- * Resolves dead letters: writes the record, publishes the message, then acks. Safe to interrupt at any point and run again: the record stores the decision, and
- * a message published twice is deduplicated.
+ * Resolves dead letters: writes the record, publishes the message, then acks. Safe to interrupt at
+ * any point and run again: the record stores the decision, and a message published twice is
+ * deduplicated.
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; unresolved dead letters are nacked
  */
 export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
@@ -76,7 +92,8 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
     await stored?.end(pulled.info, outcome.kind === 'decided');
     report(pulled.info, formatOutcome(outcome, parts));
     const isDecided = outcome.kind === 'decided' && !dryRun;
-    if (isDecided) counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
+    if (isDecided)
+      counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
     return isDecided;
   });
   const { accepted, kept, dropped } = counts;
@@ -98,21 +115,33 @@ type Decide = (pulled: Pulled) => Promise<Outcome>;
 const keepOld =
   (parts: RedriveParts): Decide =>
   async ({ info }) => {
-    if (!info.evidence) return left('there is no earlier result to keep; --as accept-new sends it again');
+    if (!info.evidence)
+      return left('there is no earlier result to keep; --as accept-new sends it again');
     if (isUnhandled(info) && !parts.namesUnhandled && parts.messageIds.size === 0)
-      return left('it was never handled; --as accept-new sends it again, and with --reason attempts, --key or --message-id it is dropped');
+      return left(
+        'it was never handled; --as accept-new sends it again, and with --reason attempts, --key or --message-id it is dropped',
+      );
     const verdict = await recordDecision(parts, info);
     return verdict.kind === 'left' ? verdict : { kind: 'decided' };
   };
 
 /** What resolving one dead letter needs. */
-export type AcceptParts = Omit<RedriveParts, keyof RedriveSelection | 'report' | 'namesUnhandled'> & {
+export type AcceptParts = Omit<
+  RedriveParts,
+  keyof RedriveSelection | 'report' | 'namesUnhandled'
+> & {
   readonly deadLetters: Pick<DeadLetterSubscription, 'topicOf'>;
 };
 
-/** Publishes dead letters again, one for each call. Of several contents under one key it accepts only the first. */
+/**
+ * Publishes dead letters again, one for each call. Of several contents under one key it accepts
+ * only the first.
+ */
 export function acceptNew(parts: AcceptParts): Decide {
-  const accepted = new Map<string, { readonly fingerprint: string | undefined; readonly pull: number }>();
+  const accepted = new Map<
+    string,
+    { readonly fingerprint: string | undefined; readonly pull: number }
+  >();
   const topicOf = createTopicOf(parts);
   return async ({ info: pulled, pull }) => {
     const info = await withTaskMessage(pulled, parts.openPayloads);
@@ -122,15 +151,20 @@ export function acceptNew(parts: AcceptParts): Decide {
     const fingerprint = info.evidence?.fingerprint;
     const identity = info.documentId ?? `${info.source} ${info.key || info.originId}`;
     const before = accepted.get(identity);
-    // Only one content can win under a key, and the arrival order of the dead letters must not choose which.
-    if (before && before.fingerprint !== fingerprint) return left('another dead letter with this key was accepted just now');
-    if (before && before.pull < pull) return left('it was sent again just now, and is a dead letter once more');
+    // Only one content can win under a key, and the arrival order of the dead letters must not
+    // choose which.
+    if (before && before.fingerprint !== fingerprint)
+      return left('another dead letter with this key was accepted just now');
+    if (before && before.pull < pull)
+      return left('it was sent again just now, and is a dead letter once more');
     const topic = parts.topic ?? (await topicOf(info));
     if (typeof topic !== 'string') return topic;
     const verdict = await recordDecision(parts, info);
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
-    return verdict.kind === 'run' && !parts.dryRun ? await republish(parts, info, topic, topicOf) : { kind: 'decided' };
+    return verdict.kind === 'run' && !parts.dryRun
+      ? await republish(parts, info, topic, topicOf)
+      : { kind: 'decided' };
   };
 }
 
@@ -139,7 +173,9 @@ type TopicOf = (info: DeadLetterInfo) => Promise<string | Left>;
 /** The topic that a message came from. Looks up each subscription once. */
 function createTopicOf({ deadLetters }: AcceptParts): TopicOf {
   const unknown = (why: string) => left(`its topic is not known, so name one with --topic: ${why}`);
-  const lookUp = memoized((source: string) => deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error))));
+  const lookUp = memoized((source: string) =>
+    deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error))),
+  );
   return async (info) => {
     const { source } = info;
     const named = ownTopicOf(info);
@@ -149,10 +185,19 @@ function createTopicOf({ deadLetters }: AcceptParts): TopicOf {
   };
 }
 
-/** Republishes a message, with the next sequence number of its stream if its old sequence number is consumed. */
-async function republish(parts: AcceptParts, info: DeadLetterInfo, topic: string, topicOf: TopicOf): Promise<Outcome> {
+/**
+ * Republishes a message, with the next sequence number of its stream if its old sequence number is
+ * consumed.
+ */
+async function republish(
+  parts: AcceptParts,
+  info: DeadLetterInfo,
+  topic: string,
+  topicOf: TopicOf,
+): Promise<Outcome> {
   const { publisher, sendNext } = parts;
-  const message = info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
+  const message =
+    info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
   if (!message) return left('another redrive is in progress');
   const stream = message.attributes[attribute.stream] ?? '';
   const { isSequenceConsumed } = info;
@@ -161,9 +206,18 @@ async function republish(parts: AcceptParts, info: DeadLetterInfo, topic: string
     // If its subscription is gone, another one must be free to run the message.
     const hasSource = isSubscription(info.source) && typeof (await topicOf(info)) === 'string';
     const again = hasSource ? withFormerSequence(message, info) : message;
-    const next = await sendNext({ message: withoutSequence(again), stream, deadLetterId: onceIdOf(info), topic });
+    const next = await sendNext({
+      message: withoutSequence(again),
+      stream,
+      deadLetterId: onceIdOf(info),
+      topic,
+    });
     if (next.kind === 'refused') return left(next.why);
-    if (next.kind === 'sent') return { kind: 'decided', note: `as sequence number ${next.sequence} of stream ${next.stream}` };
+    if (next.kind === 'sent')
+      return {
+        kind: 'decided',
+        note: `as sequence number ${next.sequence} of stream ${next.stream}`,
+      };
     note = `without its sequence number: ${next.why}`;
   }
   try {
@@ -175,18 +229,29 @@ async function republish(parts: AcceptParts, info: DeadLetterInfo, topic: string
   return { kind: 'decided', ...(note !== undefined && { note }) };
 }
 
-const onceIdOf = ({ deadLetter }: DeadLetterInfo): string => deadLetter.onceId ?? deadLetter.messageId;
+const onceIdOf = ({ deadLetter }: DeadLetterInfo): string =>
+  deadLetter.onceId ?? deadLetter.messageId;
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
 /** Longer than Pub/Sub retains a dead letter, which is at most 31 days. */
 const ttlSeconds = 40 * 86_400;
 
 /**
- * The message with its acceptance time, which is the time of the dead letter's first redrive. With a later time, a second copy could run after its dedup
- * document has forgotten the first copy. `undefined`: a concurrent redrive is about to set the time.
+ * The message with its acceptance time, which is the time of the dead letter's first redrive. With
+ * a later time, a second copy could run after its dedup document has forgotten the first copy.
+ * `undefined`: a concurrent redrive is about to set the time.
  */
-async function withAcceptedAt({ store, system }: AcceptParts, info: DeadLetterInfo): Promise<OutgoingMessage | undefined> {
-  const once = createIdempotent({ consumer: 'ptk-redrive', store, system, log: silent, options: { ttlSeconds } });
+async function withAcceptedAt(
+  { store, system }: AcceptParts,
+  info: DeadLetterInfo,
+): Promise<OutgoingMessage | undefined> {
+  const once = createIdempotent({
+    consumer: 'ptk-redrive',
+    store,
+    system,
+    log: silent,
+    options: { ttlSeconds },
+  });
   const { attributes, ...message } = restoreMessage(info);
   try {
     const key = `${info.source} ${onceIdOf(info)}`;
@@ -199,7 +264,10 @@ async function withAcceptedAt({ store, system }: AcceptParts, info: DeadLetterIn
 }
 
 /** Writes the operator's decision, unless the record already reflects it. */
-async function recordDecision({ store, system, as, dryRun, recordOf, stored }: AcceptParts, info: DeadLetterInfo): Promise<Verdict> {
+async function recordDecision(
+  { store, system, as, dryRun, recordOf, stored }: AcceptParts,
+  info: DeadLetterInfo,
+): Promise<Verdict> {
   const taken = dryRun ? undefined : await stored?.hold(info);
   if (taken !== undefined) return left(taken);
   const { evidence } = info;
@@ -210,20 +278,30 @@ async function recordDecision({ store, system, as, dryRun, recordOf, stored }: A
     for (;;) {
       const current = await settledGet(parts, documentId);
       const runId = system.randomId();
-      const decision = evidence ? decideRedrive(current, { fingerprint: evidence.fingerprint, runId, as }) : decideResend(current, runId);
+      const decision = evidence
+        ? decideRedrive(current, { fingerprint: evidence.fingerprint, runId, as })
+        : decideResend(current, runId);
       switch (decision.kind) {
         case 'publish':
           return { kind: 'run' };
         case 'settled':
           return decision;
         case 'busy':
-          return left(`busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`);
+          return left(
+            `busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`,
+          );
         case 'unreadable':
           return left(`its dedup record is unreadable: ${decision.found}`);
       }
       const verdict: Verdict = { kind: decision.runs ? 'run' : 'settled' };
       if (dryRun) return verdict;
-      const put = await settledPut(parts, documentId, decision.write, current?.version ?? 'absent', decision.write.ttlMs);
+      const put = await settledPut(
+        parts,
+        documentId,
+        decision.write,
+        current?.version ?? 'absent',
+        decision.write.ttlMs,
+      );
       if (put.kind === 'applied') return verdict;
     }
   } catch (error) {

@@ -16,15 +16,21 @@ export type RedriveSelection = {
 };
 
 /**
- * Visits each selected dead letter once, acks the settled dead letters and nacks all others, also after an error.
+ * Visits each selected dead letter once, acks the settled dead letters and nacks all others, also
+ * after an error.
  * @returns the number of nacked dead letters
  */
-export async function forEachDeadLetter(selection: RedriveSelection, isSettled: (pulled: Pulled) => Promise<boolean>): Promise<number> {
+export async function forEachDeadLetter(
+  selection: RedriveSelection,
+  isSettled: (pulled: Pulled) => Promise<boolean>,
+): Promise<number> {
   const { deadLetters, limit } = selection;
   const unacked = new Map<string, AckHandle>();
   let visited = 0;
   try {
-    for await (const pulled of inStreamOrder(selected(selection, pullUntilEmpty(deadLetters, unacked)))) {
+    for await (const pulled of inStreamOrder(
+      selected(selection, pullUntilEmpty(deadLetters, unacked)),
+    )) {
       const { deadLetter } = pulled.info;
       if (await isSettled(pulled)) {
         await deadLetters.ack(unacked.get(deadLetter.messageId) ?? deadLetter);
@@ -40,17 +46,24 @@ export async function forEachDeadLetter(selection: RedriveSelection, isSettled: 
   return unacked.size;
 }
 
-async function* selected({ messageIds, isChosen = () => true }: RedriveSelection, all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
+async function* selected(
+  { messageIds, isChosen = () => true }: RedriveSelection,
+  all: AsyncIterable<Pulled>,
+): AsyncGenerator<Pulled> {
   for await (const pulled of all) {
     const { deadLetter, originId } = pulled.info;
-    const isNamed = messageIds.size === 0 || messageIds.has(deadLetter.messageId) || messageIds.has(originId);
+    const isNamed =
+      messageIds.size === 0 || messageIds.has(deadLetter.messageId) || messageIds.has(originId);
     if (isNamed && isChosen(pulled.info)) yield pulled;
   }
 }
 
 const batchSize = 50;
 
-async function* pullUntilEmpty(deadLetters: DeadLetterSubscription, unacked: Map<string, AckHandle>): AsyncGenerator<Pulled> {
+async function* pullUntilEmpty(
+  deadLetters: DeadLetterSubscription,
+  unacked: Map<string, AckHandle>,
+): AsyncGenerator<Pulled> {
   let pull = 0;
   for await (const batch of batchesOf(deadLetters, unacked, batchSize)) {
     pull += 1;
@@ -58,7 +71,10 @@ async function* pullUntilEmpty(deadLetters: DeadLetterSubscription, unacked: Map
   }
 }
 
-/** Yields each dead letter once, and keeps its latest ack id in `unacked`. The caller deletes from there what it acks. */
+/**
+ * Yields each dead letter once, and keeps its latest ack id in `unacked`. The caller deletes from
+ * there what it acks.
+ */
 export async function* batchesOf(
   deadLetters: DeadLetterSubscription,
   unacked: Map<string, AckHandle>,
@@ -87,8 +103,8 @@ export async function* batchesOf(
 const maxBuffered = 1_000;
 
 /**
- * Yields stream messages last, in sequence order. Dead letters arrive in any order, and get their new sequence numbers in the order
- * yielded.
+ * Yields stream messages last, in sequence order. Dead letters arrive in any order, and get their
+ * new sequence numbers in the order yielded.
  */
 async function* inStreamOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
   const buffered: { readonly item: Pulled; readonly place: SequenceRef }[] = [];

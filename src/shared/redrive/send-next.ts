@@ -9,16 +9,25 @@ import { refuseTooLarge } from '../outbox/outbox.ts';
 import { tombstoneOfEntry } from '../outbox/publishing.ts';
 import { entryIdOf, type StreamStore } from '../outbox/store.ts';
 
-export type SendNextParts = { readonly streams: StreamStore; readonly publisher: Publisher; readonly system: System; readonly log: Log };
+export type SendNextParts = {
+  readonly streams: StreamStore;
+  readonly publisher: Publisher;
+  readonly system: System;
+  readonly log: Log;
+};
 
-/** `refused`: the topic rejected the message. `unnumbered`: the stream cannot assign it a sequence number. */
+/**
+ * `refused`: the topic rejected the message. `unnumbered`: the stream cannot assign it a sequence
+ * number.
+ */
 type SendNextResult =
   | { readonly kind: 'sent'; readonly stream: string; readonly sequence: number }
   | { readonly kind: 'refused' | 'unnumbered'; readonly why: string };
 
 /**
- * Publishes a message with the next sequence number of its stream, once per dead letter however often it is called. Only to the stream's own topic: behind
- * another topic, a layer may already have seen the message and forward only its sequence number.
+ * Publishes a message with the next sequence number of its stream, once per dead letter however
+ * often it is called. Only to the stream's own topic: behind another topic, a layer may already
+ * have seen the message and forward only its sequence number.
  */
 export type SendNext = (request: {
   readonly message: OutgoingMessage;
@@ -32,8 +41,9 @@ const retentionMs = 40 * 86_400_000;
 const pendingLimit = 100;
 
 /**
- * As in a publisher, the sequence number is stored before the message is published, so a relay takes over if this process crashes. The outbox entry gets its
- * own key, because the entry under the message's key holds the consumed sequence number.
+ * As in a publisher, the sequence number is stored before the message is published, so a relay
+ * takes over if this process crashes. The outbox entry gets its own key, because the entry under
+ * the message's key holds the consumed sequence number.
  */
 export function createSendNext({ streams, publisher, system, log }: SendNextParts): SendNext {
   /** Never creates a counter: that would start a new epoch, which stops every consumer. */
@@ -63,11 +73,16 @@ export function createSendNext({ streams, publisher, system, log }: SendNextPart
     }
   };
 
-  /** Later messages wait for this sequence number, so a tombstone replaces it. If that fails here, the relay publishes the tombstone. */
+  /**
+   * Later messages wait for this sequence number, so a tombstone replaces it. If that fails here,
+   * the relay publishes the tombstone.
+   */
   const replaceWithTombstone = async (entry: Entry): Promise<void> => {
     const tombstone = tombstoneOfEntry(entry);
     if (tombstone) await publishTombstone({ publisher, log }, entry.topic, tombstone);
-    const pending = (await streams.pending(entry.stream, pendingLimit)).find(({ id }) => id === entryIdOf(entry));
+    const pending = (await streams.pending(entry.stream, pendingLimit)).find(
+      ({ id }) => id === entryIdOf(entry),
+    );
     if (pending) await streams.note(pending, { state: 'dead' });
   };
 
@@ -75,17 +90,26 @@ export function createSendNext({ streams, publisher, system, log }: SendNextPart
     try {
       refuseTooLarge(message);
       const { state } = await look(stream, []);
-      // Only a stream's publishers may choose the topic of its first message. Delayed messages take another route.
-      if (!('counter' in state && state.counter.topic) && message.attributes[attribute.deliverAt] === undefined)
+      // Only a stream's publishers may choose the topic of its first message. Delayed messages take
+      // another route.
+      if (
+        !('counter' in state && state.counter.topic) &&
+        message.attributes[attribute.deliverAt] === undefined
+      )
         return { kind: 'unnumbered', why: `stream ${stream} has no topic yet` };
       for (let attempt = 1; ; attempt++) {
-        const key = checkedKey(`${message.attributes[attribute.key]}>redrive ${deadLetterId} ${attempt}`, 'the key of the entry');
+        const key = checkedKey(
+          `${message.attributes[attribute.key]}>redrive ${deadLetterId} ${attempt}`,
+          'the key of the entry',
+        );
         const { fresh, old, refused } = await number(stream, [{ stream, key, topic, message }]);
         const [entry] = [...fresh, ...old];
         if (!entry) return { kind: 'unnumbered', why: textOf(refused.get(key)) };
         if (entry.state === 'published') return { kind: 'sent', stream, sequence: entry.seq };
-        // A dead entry was refused by the topic earlier. The topic may accept it now, so the loop tries a new entry.
-        if (entry.state === 'pending' && entry.message) return await publishEntry(entry, entry.message);
+        // A dead entry was refused by the topic earlier. The topic may accept it now, so the loop
+        // tries a new entry.
+        if (entry.state === 'pending' && entry.message)
+          return await publishEntry(entry, entry.message);
       }
     } catch (error) {
       const code = errorCodeOf(error);

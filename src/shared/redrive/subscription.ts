@@ -6,11 +6,17 @@ export type DeadLetterMessage = AckHandle & {
   readonly message: OutgoingMessage;
   /** When the message was dead-lettered. */
   readonly publishTimeMs?: number;
-  /** For a stored dead letter: an idempotency key shared by its record and its copies, used instead of `messageId`. */
+  /**
+   * For a stored dead letter: an idempotency key shared by its record and its copies, used instead
+   * of `messageId`.
+   */
   readonly onceId?: string;
 };
 
-/** The settings of a subscription that decide whether dead letters can be read from it. Names are full names. */
+/**
+ * The settings of a subscription that decide whether dead letters can be read from it. Names are
+ * full names.
+ */
 export type SubscriptionSetup = {
   readonly name: string;
   readonly topic: string;
@@ -23,7 +29,10 @@ export type SubscriptionSetup = {
 };
 
 export interface DeadLetterSubscription {
-  /** Pulls a batch and leases it for a minute, so no other client receives it. Empty if several pulls have brought nothing for some seconds. */
+  /**
+   * Pulls a batch and leases it for a minute, so no other client receives it. Empty if several
+   * pulls have brought nothing for some seconds.
+   */
   pull(maxMessages: number): Promise<readonly DeadLetterMessage[]>;
   ack(...deadLetters: readonly AckHandle[]): Promise<void>;
   /** Nacks the dead letters immediately. */

@@ -11,49 +11,81 @@ const digestOf = ({ consumer, subscription }: RetryOwner, ...parts: string[]): s
   hash(JSON.stringify([consumer, subscription, ...parts])).slice(0, 32);
 
 /** The same for each redelivery of a message (**wire**). */
-export const retryIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messageId'>): string => digestOf(owner, 'message', messageId);
+export const retryIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messageId'>): string =>
+  digestOf(owner, 'message', messageId);
 /**
- * The id of the copy of a message that waits in Pub/Sub (**wire**). It differs from `retryIdOf`, whose record may be the only copy left.
+ * The id of the copy of a message that waits in Pub/Sub (**wire**). It differs from `retryIdOf`,
+ * whose record may be the only copy left.
  */
-export const copyIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messageId'>): string => digestOf(owner, 'copy', messageId);
+export const copyIdOf = (owner: RetryOwner, { messageId }: Pick<Message, 'messageId'>): string =>
+  digestOf(owner, 'copy', messageId);
 /** The id of the timer of a stream (**wire**). */
-export const timerIdOf = (owner: RetryOwner, stream: string): string => digestOf(owner, 'stream', stream);
+export const timerIdOf = (owner: RetryOwner, stream: string): string =>
+  digestOf(owner, 'stream', stream);
 /** Names the stored messages of one ordering key (**wire**). */
-export const orderingQueueOf = (owner: RetryOwner, orderingKey: string): string => digestOf(owner, 'queue', orderingKey);
+export const orderingQueueOf = (owner: RetryOwner, orderingKey: string): string =>
+  digestOf(owner, 'queue', orderingKey);
 
 export const isHeld = ({ record, writtenAtMs, nowMs }: Stored<RetryRecord>): boolean =>
   record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;
 
-/** By then Pub/Sub has redelivered the original. A later run could follow a discard, or the expiry of the message's key. */
+/**
+ * By then Pub/Sub has redelivered the original. A later run could follow a discard, or the expiry
+ * of the message's key.
+ */
 export const isStaleCopy = ({ isCopy, agedFromMs }: RetryRecord, nowMs: number): boolean =>
   isCopy === true && nowMs >= agedFromMs + redeliveryMs;
 
-/** A queued message is started by the process that finishes the one before it. Its own due time only covers a crash of that process. */
-export const queuedDueAtMs = (ahead: Pick<RetryRecord, 'dueAtMs'>, nowMs: number): number => Math.max(ahead.dueAtMs, nowMs) + queuedSlackMs;
+/**
+ * A queued message is started by the process that finishes the one before it. Its own due time only
+ * covers a crash of that process.
+ */
+export const queuedDueAtMs = (ahead: Pick<RetryRecord, 'dueAtMs'>, nowMs: number): number =>
+  Math.max(ahead.dueAtMs, nowMs) + queuedSlackMs;
 export const queuedSlackMs = 60_000;
 
 type Schedule = Pick<RetryRecord, 'dueAtMs' | 'failures' | 'deferrals' | 'agedFromMs'>;
 
-/** When a stored message runs next, after a nack. One that asks for no wait, such as a message in progress elsewhere, gets the default back-off. */
-export function rescheduledRetry(before: Omit<Schedule, 'dueAtMs'>, verdict: Verdict, nowMs: number, random: number): Schedule {
+/**
+ * When a stored message runs next, after a nack. One that asks for no wait, such as a message in
+ * progress elsewhere, gets the default back-off.
+ */
+export function rescheduledRetry(
+  before: Omit<Schedule, 'dueAtMs'>,
+  verdict: Verdict,
+  nowMs: number,
+  random: number,
+): Schedule {
   const failures = before.failures + (isFailure(verdict) ? 1 : 0);
   const wait = waitOf(verdict);
   if (wait) {
     const dueAtMs = Math.ceil(endOfWait(wait, nowMs));
-    return { dueAtMs, failures, deferrals: 0, agedFromMs: isFailure(verdict) ? before.agedFromMs : dueAtMs };
+    return {
+      dueAtMs,
+      failures,
+      deferrals: 0,
+      agedFromMs: isFailure(verdict) ? before.agedFromMs : dueAtMs,
+    };
   }
   const deferrals = before.deferrals + 1;
   // The rest of another run's lease says little about when that run ends.
-  const askedMs = verdict.kind === 'nack' && verdict.reason !== 'inProgress' ? (verdict.retryAfterMs ?? 0) : 0;
-  const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, deferrals, random)));
+  const askedMs =
+    verdict.kind === 'nack' && verdict.reason !== 'inProgress' ? (verdict.retryAfterMs ?? 0) : 0;
+  const dueAtMs = Math.ceil(
+    nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, deferrals, random)),
+  );
   return { dueAtMs, failures, deferrals, agedFromMs: before.agedFromMs };
 }
 
 /**
- * A copy of a stored message may finish meanwhile, and its dedup record may expire before the wait ends. So a record is due at its next check at the
- * latest, which deletes it if it has become a duplicate.
+ * A copy of a stored message may finish meanwhile, and its dedup record may expire before the wait
+ * ends. So a record is due at its next check at the latest, which deletes it if it has become a
+ * duplicate.
  */
-export const withCheck = (dueAtMs: number, checkFromMs: number): Pick<RetryRecord, 'dueAtMs' | 'checkFromMs'> => ({
+export const withCheck = (
+  dueAtMs: number,
+  checkFromMs: number,
+): Pick<RetryRecord, 'dueAtMs' | 'checkFromMs'> => ({
   dueAtMs: Math.ceil(Math.min(dueAtMs, checkFromMs)),
   checkFromMs: Math.ceil(checkFromMs),
 });

@@ -7,7 +7,12 @@ import { retryAtOf } from '../dedup/retrying.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { loadCopy } from './copies.ts';
 import { isHeld, retryIdOf } from './decide.ts';
-import { type RetryNowRefusal, type RetryNowRequest, retryNowRefusal, retryNowRefusalOf } from './decide-now.ts';
+import {
+  type RetryNowRefusal,
+  type RetryNowRequest,
+  retryNowRefusal,
+  retryNowRefusalOf,
+} from './decide-now.ts';
 import type { WaitParts } from './parts.ts';
 import { recordCopy } from './record.ts';
 import type { RetryRecord } from './store.ts';
@@ -15,8 +20,9 @@ import type { RetryRecord } from './store.ts';
 type RetryNowParts = Omit<WaitParts, 'owner'> & { readonly records: RecordStore<DedupRecord> };
 
 /**
- * Makes the next attempt of a message without a stream due. The attempt claims the key like any delivery, so the message is still done once, however
- * often this is called and whenever Pub/Sub redelivers it. A call that has failed may be repeated.
+ * Makes the next attempt of a message without a stream due. The attempt claims the key like any
+ * delivery, so the message is still done once, however often this is called and whenever Pub/Sub
+ * redelivers it. A call that has failed may be repeated.
  * @returns who is to run it
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
@@ -38,7 +44,8 @@ export async function requestRetry(
     const stored = await settledGet(parts, id);
     if (!stored) return retryNowRefusal('not-stored', retryAtOf(current));
     if (retryAtOf(current) !== undefined) {
-      // Any write ends the wait of the dedup record. It comes first, or the stored retry would only be told to wait again.
+      // Any write ends the wait of the dedup record. It comes first, or the stored retry would only
+      // be told to wait again.
       const ended = { ...record, rev: record.rev + 1, runId: given.system.randomId() };
       const put = await settledPut(keyParts, recordId, ended, version, record.ttlMs);
       if (put.kind === 'lost') {
@@ -63,10 +70,21 @@ async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>)
     refuseUnreadable(record, `the retry ${id}`);
     if (isHeld(current)) return false;
     const nowMs = Math.floor(current.nowMs);
-    const times = { dueAtMs: nowMs, waitsUntilMs: nowMs, agedFromMs: Math.min(record.agedFromMs, nowMs) };
-    const due: RetryRecord = { ...record, ...times, rev: record.rev + 1, runId: '', opId: parts.system.randomId() };
+    const times = {
+      dueAtMs: nowMs,
+      waitsUntilMs: nowMs,
+      agedFromMs: Math.min(record.agedFromMs, nowMs),
+    };
+    const due: RetryRecord = {
+      ...record,
+      ...times,
+      rev: record.rev + 1,
+      runId: '',
+      opId: parts.system.randomId(),
+    };
     const put: Settled<RetryRecord> = await settledPut(parts, id, due, current.version, 'forever');
-    // After a lost response a process may have taken the retry already, which is what was asked for.
+    // After a lost response a process may have taken the retry already, which is what was asked
+    // for.
     if (put.kind === 'applied' || put.current?.record.waitsUntilMs !== record.waitsUntilMs) break;
     ({ current } = put);
   }

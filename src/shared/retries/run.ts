@@ -1,5 +1,12 @@
 import { logDeadLetter } from '../core/dead-letter-log.ts';
-import { anySignal, type DeliveryContext, deadLetter, lazyContext, nack, type Verdict } from '../core/delivery.ts';
+import {
+  anySignal,
+  type DeliveryContext,
+  deadLetter,
+  lazyContext,
+  nack,
+  type Verdict,
+} from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
 import { type Message, traceIdOf } from '../core/message.ts';
@@ -8,8 +15,22 @@ import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/re
 import { withStoreClock } from '../core/time.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
 import type { Scope } from '../scheduling/due-source.ts';
-import { type Claimed, isRefusal, type LeasedRecords, leaseOf, type Run, type RunEnd } from '../scheduling/leased-runner.ts';
-import { isHeld, isStaleCopy, queuedDueAtMs, queuedSlackMs, rescheduledRetry, withCheck } from './decide.ts';
+import {
+  type Claimed,
+  isRefusal,
+  type LeasedRecords,
+  leaseOf,
+  type Run,
+  type RunEnd,
+} from '../scheduling/leased-runner.ts';
+import {
+  isHeld,
+  isStaleCopy,
+  queuedDueAtMs,
+  queuedSlackMs,
+  rescheduledRetry,
+  withCheck,
+} from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -59,13 +80,23 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     // Protection: the stored messages of an ordering key run in order.
     const ahead = first?.id === id ? undefined : first?.record;
     const isWaiting = ahead !== undefined || record.waitsUntilMs > nowMs;
-    const place = { isQueued: ahead !== undefined, dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : record.waitsUntilMs };
-    if (isWaiting && record.checkFromMs > nowMs) return (isDue || !ahead) && setDue(parts, id, current, place);
+    const place = {
+      isQueued: ahead !== undefined,
+      dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : record.waitsUntilMs,
+    };
+    if (isWaiting && record.checkFromMs > nowMs)
+      return (isDue || !ahead) && setDue(parts, id, current, place);
     // Time spent in a queue does not count as time spent failing.
     // Protection: a queued message does not age.
     const agedFromMs = record.isQueued ? Math.ceil(nowMs) : record.agedFromMs;
     const holder = { runId: system.randomId(), leaseMs, dueAtMs: Math.ceil(nowMs + leaseMs) };
-    const claimed = { ...record, rev: record.rev + 1, ...holder, isQueued: place.isQueued, agedFromMs };
+    const claimed = {
+      ...record,
+      rev: record.rev + 1,
+      ...holder,
+      isQueued: place.isQueued,
+      agedFromMs,
+    };
     const put = await settledPut(parts, id, claimed, version, 'forever');
     if (put.kind === 'lost') {
       if (!put.current?.record.isQueued) return true;
@@ -73,14 +104,22 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
       continue;
     }
     const lease = leaseOf(parts, { key: id, record: claimed, ...put, keepMs: 'forever' });
-    return () => (isWaiting ? check(parts, id, lease, place.dueAtMs) : run(parts, id, lease)).finally(() => lease.drop());
+    return () =>
+      (isWaiting ? check(parts, id, lease, place.dueAtMs) : run(parts, id, lease)).finally(() =>
+        lease.drop(),
+      );
   }
   return false;
 }
 
 type Place = Pick<RetryRecord, 'isQueued' | 'dueAtMs'>;
 
-async function setDue(parts: WaitParts, id: string, { record, version }: Stored<RetryRecord>, { isQueued, dueAtMs }: Place): Promise<true> {
+async function setDue(
+  parts: WaitParts,
+  id: string,
+  { record, version }: Stored<RetryRecord>,
+  { isQueued, dueAtMs }: Place,
+): Promise<true> {
   const next = {
     ...record,
     rev: record.rev + 1,
@@ -98,15 +137,25 @@ async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Prom
   if (!record.message) return sweep(parts, id, lease);
   const verdict = await verdictOfRun(parts, lease, false);
   const nowMs = parts.store.nowMs();
-  if (isRefusal(verdict, parts.scope)) return free(parts, lease, Math.floor(nowMs), record.checkFromMs);
+  if (isRefusal(verdict, parts.scope))
+    return free(parts, lease, Math.floor(nowMs), record.checkFromMs);
   if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable'))
     return { ...(await finish(parts, id, lease)), verdict };
   const schedule = rescheduledRetry(record, verdict, nowMs, parts.system.random());
   const dueAtMs = Math.round(nowMs + parts.limitDelay(id, record.rev, schedule.dueAtMs - nowMs));
-  return { ...(await free(parts, lease, dueAtMs, nextCheckMs(parts, record, verdict), { ...schedule, waitsUntilMs: dueAtMs })), verdict };
+  return {
+    ...(await free(parts, lease, dueAtMs, nextCheckMs(parts, record, verdict), {
+      ...schedule,
+      waitsUntilMs: dueAtMs,
+    })),
+    verdict,
+  };
 }
 
-/** Holds a stream's timer until its sweep has ended. A sweep that leaves work sets the timer again, which ends the lease. */
+/**
+ * Holds a stream's timer until its sweep has ended. A sweep that leaves work sets the timer again,
+ * which ends the lease.
+ */
 async function sweep(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
   const { stream, runId } = lease.record();
   await parts.sweep(stream, parts.scope);
@@ -117,7 +166,12 @@ async function sweep(parts: RunParts, id: string, lease: Lease<RetryRecord>): Pr
 }
 
 /** Deletes a waiting message if it has become a duplicate. */
-async function check(parts: RunParts, id: string, lease: Lease<RetryRecord>, dueAtMs: number): Promise<RunEnd> {
+async function check(
+  parts: RunParts,
+  id: string,
+  lease: Lease<RetryRecord>,
+  dueAtMs: number,
+): Promise<RunEnd> {
   const verdict = await verdictOfRun(parts, lease, true);
   if (verdict.kind !== 'nack') return finish(parts, id, lease);
   const freed = await free(parts, lease, dueAtMs, nextCheckMs(parts, lease.record(), verdict));
@@ -126,7 +180,11 @@ async function check(parts: RunParts, id: string, lease: Lease<RetryRecord>, due
 }
 
 /** An attempt that did not reach the dedup record does not count as a duplicate check. */
-const nextCheckMs = ({ store, checkEveryMs }: RunParts, { checkFromMs }: RetryRecord, { reason }: Verdict): number =>
+const nextCheckMs = (
+  { store, checkEveryMs }: RunParts,
+  { checkFromMs }: RetryRecord,
+  { reason }: Verdict,
+): number =>
   reason === 'storeUnavailable'
     ? Math.max(checkFromMs, store.nowMs() + Math.min(queuedSlackMs, checkEveryMs))
     : store.nowMs() + checkEveryMs;
@@ -139,8 +197,14 @@ async function free(
   change?: Partial<RetryRecord>,
 ): Promise<RunEnd> {
   const due = withCheck(dueAtMs, checkFromMs);
-  await extendBody(parts.payloads, { ...lease.record(), keepMs: bodyKeepMs(Math.max(dueAtMs, checkFromMs), parts.store.nowMs()) });
-  await lease.end((held) => ({ ...held, ...change, ...due, runId: '', opId: held.runId }), 'forever');
+  await extendBody(parts.payloads, {
+    ...lease.record(),
+    keepMs: bodyKeepMs(Math.max(dueAtMs, checkFromMs), parts.store.nowMs()),
+  });
+  await lease.end(
+    (held) => ({ ...held, ...change, ...due, runId: '', opId: held.runId }),
+    'forever',
+  );
   return due;
 }
 
@@ -149,19 +213,33 @@ async function finish(parts: RunParts, id: string, lease: Lease<RetryRecord>): P
   const record = lease.record();
   await lease.drop();
   // The message is finished, whichever process holds its record by now.
-  for (let current = await settledGet(parts, id); current && !(await store.remove(id, current.version)); )
+  for (
+    let current = await settledGet(parts, id);
+    current && !(await store.remove(id, current.version));
+  )
     current = await settledGet(parts, id);
   return { next: record.queue === '' ? undefined : (await store.endOf(record.queue, 'first'))?.id };
 }
 
 /** A dead letter has been written when this resolves. */
-async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, checkOnly: boolean): Promise<Verdict> {
+async function verdictOfRun(
+  parts: RunParts,
+  lease: Lease<RetryRecord>,
+  checkOnly: boolean,
+): Promise<Verdict> {
   const record = lease.record();
   const signal = () => anySignal(parts.scope.signal, lease.signal());
   if (!record.message) throw new Error('the retry has no message');
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
   const verdict = isWhole
-    ? await parts.handle(message, lazyContext(signal, { failures: record.failures, agedFromMs: record.agedFromMs, checkOnly }))
+    ? await parts.handle(
+        message,
+        lazyContext(signal, {
+          failures: record.failures,
+          agedFromMs: record.agedFromMs,
+          checkOnly,
+        }),
+      )
     : deadLetter('payloadMissing', 'its body is no longer stored');
   // Only the original becomes a dead letter, which also takes it off its subscription.
   if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;

@@ -14,11 +14,14 @@ import type { WaitParts } from './parts.ts';
 import { recordOnce } from './record.ts';
 import { storedRetries } from './run.ts';
 
-// Without Cloud Tasks, the task of a delayed message is a record among the stored retries, and a timer or a tick dispatches it.
+// Without Cloud Tasks, the task of a delayed message is a record among the stored retries, and a
+// timer or a tick dispatches it.
 
 /** The queue of such tasks, as a ledger entry names it (**wire**). */
-export const storedQueueOf = (projectId: string): string => `projects/${projectId}/locations/database/queues/ptk-tick`;
-export const isStoredQueue = (queue: string): boolean => queue.endsWith('/locations/database/queues/ptk-tick');
+export const storedQueueOf = (projectId: string): string =>
+  `projects/${projectId}/locations/database/queues/ptk-tick`;
+export const isStoredQueue = (queue: string): boolean =>
+  queue.endsWith('/locations/database/queues/ptk-tick');
 
 /** No subscription has an empty name (**wire**). */
 const owner = { consumer: 'ptk-release', subscription: '' };
@@ -42,9 +45,19 @@ export function createStoredTasks(given: StoredTasksParts) {
 
   const scheduler: Scheduler = {
     async schedule({ id, queue, body, scheduledForMs }) {
-      const message = { messageId: id, subscription: queue, data: body, attributes: {}, orderingKey: '' };
+      const message = {
+        messageId: id,
+        subscription: queue,
+        data: body,
+        attributes: {},
+        orderingKey: '',
+      };
       const wait = nackWithWait({ forMs: 0, untilMs: scheduledForMs });
-      await recordOnce(parts, { ...message, publishTimeMs: undefined, deliveryAttempt: undefined }, wait);
+      await recordOnce(
+        parts,
+        { ...message, publishTimeMs: undefined, deliveryAttempt: undefined },
+        wait,
+      );
     },
     async remove(name) {
       const { recordId, stored } = await find(name);
@@ -55,19 +68,34 @@ export function createStoredTasks(given: StoredTasksParts) {
   };
 
   /** Dispatches due tasks. A task that fails backs off. */
-  const sourceOf = (release: Release, timers: { readonly alarm: Alarm | undefined } | undefined): DueSource => {
-    const handle = async ({ messageId: id, data }: Message, { failures = 0, checkOnly = false }): Promise<Verdict> => {
+  const sourceOf = (
+    release: Release,
+    timers: { readonly alarm: Alarm | undefined } | undefined,
+  ): DueSource => {
+    const handle = async (
+      { messageId: id, data }: Message,
+      { failures = 0, checkOnly = false },
+    ): Promise<Verdict> => {
       if (checkOnly) return nack('early');
       try {
-        const { kind } = await release({ id, queue: 'ptk-tick', body: Buffer.from(data).toString(), attempt: failures + 1 });
-        return kind === 'busy' ? nack('inProgress') : ack(kind === 'published' ? 'processed' : 'skipped');
+        const { kind } = await release({
+          id,
+          queue: 'ptk-tick',
+          body: Buffer.from(data).toString(),
+          attempt: failures + 1,
+        });
+        return kind === 'busy'
+          ? nack('inProgress')
+          : ack(kind === 'published' ? 'processed' : 'skipped');
       } catch (error) {
         log.warn({ task: id, attempt: failures + 1, reason: textOf(error) }, 'not released');
         return nack('failed');
       }
     };
     // A task names a large message by its ledger entry, so its own body is never missing.
-    const deadLetters = { publish: () => Promise.reject(new Error('the body of the task is missing')) };
+    const deadLetters = {
+      publish: () => Promise.reject(new Error('the body of the task is missing')),
+    };
     const records = storedRetries({ ...parts, handle, async sweep() {}, deadLetters, leaseMs });
     const { clock } = parts.system;
     const limited = createLimiter(clock, releasesAtOnce, Number.POSITIVE_INFINITY);
@@ -79,7 +107,10 @@ export function createStoredTasks(given: StoredTasksParts) {
     };
     const { source, ended } = createLeasedRunner(
       { ...records, name: 'the release of delayed messages', countOf },
-      { inRequest: (pass) => pass({ ...scope, mayBegin: requestTimeLimit(clock) }), timers: timers && { ...timers, scope } },
+      {
+        inRequest: (pass) => pass({ ...scope, mayBegin: requestTimeLimit(clock) }),
+        timers: timers && { ...timers, scope },
+      },
     );
     const start = () => {
       isStopped = false;
@@ -88,7 +119,9 @@ export function createStoredTasks(given: StoredTasksParts) {
         async stop() {
           isStopped = true;
           await running.stop();
-          await withTimeout(clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', ended()).catch(() => {});
+          await withTimeout(clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', ended()).catch(
+            () => {},
+          );
         },
       };
     };
@@ -98,4 +131,5 @@ export function createStoredTasks(given: StoredTasksParts) {
   return { scheduler, sourceOf };
 }
 
-const countOf = ({ verdict }: RunEnd) => (verdict?.reason === 'processed' ? 'done' : verdict?.reason === 'failed' ? 'failed' : undefined);
+const countOf = ({ verdict }: RunEnd) =>
+  verdict?.reason === 'processed' ? 'done' : verdict?.reason === 'failed' ? 'failed' : undefined;

@@ -4,7 +4,10 @@ import { invalid } from '../core/errors.ts';
 import { checkedOptions, is } from '../core/option-checks.ts';
 import { longestWaitMs, waitFor } from '../core/wait.ts';
 
-/** When a message is to run again: after `delayMs`, or `at` a `Date`, an RFC 3339 string or ms since 1970. */
+/**
+ * When a message is to run again: after `delayMs`, or `at` a `Date`, an RFC 3339 string or ms
+ * since 1970.
+ */
 export type RetryTime = { readonly delayMs: number } | { readonly at: Date | string | number };
 
 const shape = {
@@ -16,16 +19,27 @@ const shape = {
 };
 
 /**
- * Retries the message later without counting a failed attempt: `return retry({ delayMs: 600_000 })`. Later messages in its stream or with
- * its ordering key wait for it. `delayMs` can be at most 366 days.
+ * Retries the message later without counting a failed attempt:
+ * `return retry({ delayMs: 600_000 })`. Later messages in its stream or with its ordering key wait
+ * for it. `delayMs` can be at most 366 days.
  * @throws INVALID_SETTINGS
  */
 export function retry(when: RetryTime): Verdict {
-  const hints = { deliverAt: 'Did you mean at?', inMs: 'Did you mean delayMs?', afterMs: 'Did you mean delayMs?' };
-  const { delayMs, at } = checkedOptions<{ delayMs?: number; at?: Date | string | number }>('retry', when, shape, hints);
+  const hints = {
+    deliverAt: 'Did you mean at?',
+    inMs: 'Did you mean delayMs?',
+    afterMs: 'Did you mean delayMs?',
+  };
+  const { delayMs, at } = checkedOptions<{ delayMs?: number; at?: Date | string | number }>(
+    'retry',
+    when,
+    shape,
+    hints,
+  );
   if (delayMs !== undefined && at === undefined) return nackWithWait(waitFor(delayMs));
   if (delayMs !== undefined || at === undefined) throw invalid('retry needs either delayMs or at');
-  if (typeof at === 'string' && /^P/i.test(at)) throw invalid('retry: at is a duration; use delayMs');
+  if (typeof at === 'string' && /^P/i.test(at))
+    throw invalid('retry: at is a duration; use delayMs');
   try {
     return nackWithWait({ forMs: 0, untilMs: dueTimestampOf({ at }, 0) });
   } catch (error) {

@@ -6,7 +6,10 @@ const maxBodyBytes = 104_857_600;
 
 type Waiter = { readonly bytes: number; resolve(): void; reject(error: Error): void };
 
-/** Limits the bytes of the stored bodies that runs hold at once. Runs get room in the order in which they ask; a single one always fits. */
+/**
+ * Limits the bytes of the stored bodies that runs hold at once. Runs get room in the order in which
+ * they ask; a single one always fits.
+ */
 export function createBodyLimit(payloads: PayloadStore, mostBytes = maxBodyBytes) {
   const waiters = new Set<Waiter>();
   let heldBytes = 0;
@@ -25,7 +28,10 @@ export function createBodyLimit(payloads: PayloadStore, mostBytes = maxBodyBytes
   };
 
   return {
-    /** For one run, which has one body: its first `get` waits for room, and the room is kept until `release`. */
+    /**
+     * For one run, which has one body: its first `get` waits for room, and the room is kept until
+     * `release`.
+     */
     share(): { readonly payloads: PayloadStore; release(): void } {
       let ownBytes = 0;
       const get: PayloadStore['get'] = async (ref) => {

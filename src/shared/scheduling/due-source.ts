@@ -1,7 +1,10 @@
 import type { SweepPlaces } from '../core/ports.ts';
 import type { RunningWork } from './timer-driver.ts';
 
-/** The concurrency slots of a pull or of one request. Pause and close reach running work through `mayBegin`. */
+/**
+ * The concurrency slots of a pull or of one request. Pause and close reach running work through
+ * `mayBegin`.
+ */
 export type Scope = Required<SweepPlaces>;
 
 /** `failed` work stays stored. `more`: the pass was cut short. */
@@ -17,7 +20,10 @@ export interface DueSource {
   nextDueAtMs?(): Promise<number | undefined>;
   /** Starts its timers. */
   start?(): RunningWork | undefined;
-  /** Replaces `runDue` in `settled`, to cover the work of timers too. @returns true if some is left */
+  /**
+   * Replaces `runDue` in `settled`, to cover the work of timers too.
+   * @returns true if some is left
+   */
   settle?(): Promise<boolean>;
 }
 

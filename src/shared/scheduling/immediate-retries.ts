@@ -18,7 +18,11 @@ export function limitImmediateRetries(log: Log): LimitDelay {
     const count = askedMs < immediateMs ? (last?.count ?? 0) + Number(last?.rev !== rev) : 0;
     if (last || count > 0) seen.set(id, { rev, count });
     if (count <= maxInARow) return askedMs;
-    if (!hasWarned) log.warn({ id }, 'a message keeps being retried without a delay, so it now backs off; use a longer retry delay');
+    if (!hasWarned)
+      log.warn(
+        { id },
+        'a message keeps being retried without a delay, so it now backs off; use a longer retry delay',
+      );
     hasWarned = true;
     return backOffAfter(backOff, count - maxInARow, 0);
   };

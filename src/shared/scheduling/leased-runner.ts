@@ -10,12 +10,24 @@ import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
 /** `isNext`: the record before it in its queue has ended, so it need not be due. */
-export type Run = { readonly scope: Scope; readonly payloads: PayloadStore; readonly limitDelay: LimitDelay; readonly isNext: boolean };
+export type Run = {
+  readonly scope: Scope;
+  readonly payloads: PayloadStore;
+  readonly limitDelay: LimitDelay;
+  readonly isNext: boolean;
+};
 
 /** What follows a run: the record's next due time, or the next record of its queue. */
-export type RunEnd = { readonly verdict?: Verdict; readonly dueAtMs?: number; readonly next?: string | undefined };
+export type RunEnd = {
+  readonly verdict?: Verdict;
+  readonly dueAtMs?: number;
+  readonly next?: string | undefined;
+};
 
-/** The work for a record that this process has claimed; or, if there is none, whether the record was changed. */
+/**
+ * The work for a record that this process has claimed; or, if there is none, whether the record was
+ * changed.
+ */
 export type Claimed = (() => Promise<RunEnd>) | boolean;
 
 /** Stored records that each run under a lease. `system` has the store's clock. */
@@ -50,17 +62,33 @@ const pollMs = 3_600_000;
 /** How far the estimate of the store's clock may lag. */
 export const clockLagMs = 1_000;
 
-/** Each renewal moves the due time, so other processes look again only when the lease may have expired. */
-export function leaseOf<R extends Leased>(parts: StoreParts<R> & { readonly log: Log }, claimed: ClaimedRecord<R>): Lease<R> {
-  const moved = (next: R) => (next.runId === '' ? next : { ...next, dueAtMs: Math.ceil(parts.system.clock.nowMs() + next.leaseMs) });
-  const store: RecordStore<R> = { get: (id) => parts.store.get(id), put: (id, next, ...rest) => parts.store.put(id, moved(next), ...rest) };
+/**
+ * Each renewal moves the due time, so other processes look again only when the lease may have
+ * expired.
+ */
+export function leaseOf<R extends Leased>(
+  parts: StoreParts<R> & { readonly log: Log },
+  claimed: ClaimedRecord<R>,
+): Lease<R> {
+  const moved = (next: R) =>
+    next.runId === ''
+      ? next
+      : { ...next, dueAtMs: Math.ceil(parts.system.clock.nowMs() + next.leaseMs) };
+  const store: RecordStore<R> = {
+    get: (id) => parts.store.get(id),
+    put: (id, next, ...rest) => parts.store.put(id, moved(next), ...rest),
+  };
   return new Lease({ ...parts, store }, parts.log, claimed);
 }
 
 /** Whether a pause or close kept the handler from starting. */
-export const isRefusal = ({ reason }: Verdict, scope: Scope): boolean => reason === 'inProgress' && !scope.mayBegin();
+export const isRefusal = ({ reason }: Verdict, scope: Scope): boolean =>
+  reason === 'inProgress' && !scope.mayBegin();
 
-/** Runs due records, each in a concurrency slot, on timers or within requests. Buffers one page of ids. */
+/**
+ * Runs due records, each in a concurrency slot, on timers or within requests. Buffers one page of
+ * ids.
+ */
 export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, wake }: Driver) {
   const { name, log, countOf = () => 'done' } = records;
   const { clock } = records.system;
@@ -71,13 +99,26 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   let hasTimers = false;
   let armed: { readonly dueAtMs: number; cancel(): void } | undefined;
 
-  /** Runs a record and the rest of its queue in the caller's slot. A long queue is handed over, so that other work gets the slot. */
-  const run = async (first: string, scope: Scope, counts = { done: 0, failed: 0 }, onClaim?: (isChanged: boolean) => void) => {
+  /**
+   * Runs a record and the rest of its queue in the caller's slot. A long queue is handed over, so
+   * that other work gets the slot.
+   */
+  const run = async (
+    first: string,
+    scope: Scope,
+    counts = { done: 0, failed: 0 },
+    onClaim?: (isChanged: boolean) => void,
+  ) => {
     const hasTime = requestTimeLimit(clock);
     for (let id: string | undefined = first; id !== undefined; ) {
       if (!scope.mayBegin() || !hasTime()) return records.handOver(id);
       const { payloads, release } = bodies.share();
-      const claimed = await records.claim(id, { scope, payloads, limitDelay, isNext: id !== first });
+      const claimed = await records.claim(id, {
+        scope,
+        payloads,
+        limitDelay,
+        isNext: id !== first,
+      });
       onClaim?.(claimed !== false);
       if (typeof claimed === 'boolean') return;
       const end: RunEnd = await claimed().finally(release);
@@ -109,7 +150,9 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       const counts = { done: 0, failed: 0 };
       for (let isLeft = true; isLeft && scope.mayBegin(); ) {
         const page = (await records.due(pageSize)).map((id) => begin(id, scope, counts));
-        const changes = await Promise.all(page.map(({ ended, isChanged }) => ended.then(() => isChanged)));
+        const changes = await Promise.all(
+          page.map(({ ended, isChanged }) => ended.then(() => isChanged)),
+        );
         isLeft = page.length === pageSize && changes.includes(true);
       }
       return { ...counts, more: !scope.mayBegin() };
@@ -124,12 +167,19 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     return promise.finally(() => onStop.delete(resolve));
   };
 
-  /** Waits only for the claims, so a slow handler delays no other record. Concurrent callers share a pass. */
+  /**
+   * Waits only for the claims, so a slow handler delays no other record. Concurrent callers share a
+   * pass.
+   */
   let passing: Promise<boolean> | undefined;
   const pass = () =>
     (passing ??= records
       .due(pageSize)
-      .then((ids) => unlessStopped(timers && hasTimers ? ids.map((id) => begin(id, timers.scope).isChanged) : []))
+      .then((ids) =>
+        unlessStopped(
+          timers && hasTimers ? ids.map((id) => begin(id, timers.scope).isChanged) : [],
+        ),
+      )
       .then((changes) => changes.includes(true))
       .finally(() => (passing = undefined)));
 
@@ -138,7 +188,10 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     while (hasTimers) {
       const dueAtMs = await records.nextDueAtMs();
       const isShared = passing !== undefined;
-      const hasStarted = dueAtMs !== undefined && dueAtMs <= clock.nowMs() + clockLagMs && ((await pass()) || isShared);
+      const hasStarted =
+        dueAtMs !== undefined &&
+        dueAtMs <= clock.nowMs() + clockLagMs &&
+        ((await pass()) || isShared);
       expect(dueAtMs);
       if (!hasStarted && inFlight.size === 0) break;
       await unlessStopped(inFlight);
@@ -147,11 +200,19 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   };
 
   const expect = (dueAtMs = 0): void => {
-    if (!timers?.alarm || !hasTimers || dueAtMs <= clock.nowMs() || (armed && armed.dueAtMs <= dueAtMs)) return;
+    if (
+      !timers?.alarm ||
+      !hasTimers ||
+      dueAtMs <= clock.nowMs() ||
+      (armed && armed.dueAtMs <= dueAtMs)
+    )
+      return;
     armed?.cancel();
     const ring = () => {
       armed = undefined;
-      return settle().catch((error: unknown) => log.warn({ reason: textOf(error) }, `pass of ${name} failed`));
+      return settle().catch((error: unknown) =>
+        log.warn({ reason: textOf(error) }, `pass of ${name} failed`),
+      );
     };
     armed = { dueAtMs, cancel: timers.alarm(dueAtMs, ring) };
   };
@@ -178,6 +239,12 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     };
   };
 
-  const source = { counts: 'retries', runDue, nextDueAtMs: records.nextDueAtMs, start, settle } satisfies DueSource;
+  const source = {
+    counts: 'retries',
+    runDue,
+    nextDueAtMs: records.nextDueAtMs,
+    start,
+    settle,
+  } satisfies DueSource;
   return { source, run, begin, expect, ended: () => Promise.all(inFlight) };
 }

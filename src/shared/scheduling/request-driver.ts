@@ -16,15 +16,27 @@ export const runSources = (sources: readonly DueSource[]): Promise<Pass> =>
 
 /** @returns whether due work is left */
 export const settleSources = async (sources: readonly DueSource[]): Promise<boolean> =>
-  (await allEnded<unknown>(sources.map((source) => source.settle?.() ?? source.runDue()))).includes(true);
+  (await allEnded<unknown>(sources.map((source) => source.settle?.() ?? source.runDue()))).includes(
+    true,
+  );
 
-/** For a process without timers or ticks. @returns a function for each request to await, which runs a pass if one is due */
-export function duringRequests(source: DueSource, everyMs: number, clock: Clock, log: Log): () => Promise<void> {
+/**
+ * For a process without timers or ticks.
+ * @returns a function for each request to await, which runs a pass if one is due
+ */
+export function duringRequests(
+  source: DueSource,
+  everyMs: number,
+  clock: Clock,
+  log: Log,
+): () => Promise<void> {
   let nextAtMs = Number.NEGATIVE_INFINITY;
   return async () => {
     if (clock.monotonicMs() < nextAtMs) return;
     nextAtMs = clock.monotonicMs() + everyMs;
-    const result = await source.runDue().catch((error: unknown) => log.warn({ reason: textOf(error) }, 'background pass failed'));
+    const result = await source
+      .runDue()
+      .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'background pass failed'));
     if (result?.more) nextAtMs = Number.NEGATIVE_INFINITY;
   };
 }

@@ -4,15 +4,26 @@ import type { Clock, Log } from '../core/ports.ts';
 export type DueWork = {
   /** The worker's name in log messages, such as `the relay`. */
   readonly name: string;
-  /** Processes due work once. @returns whether to run another pass immediately; false if every attempt failed */
+  /**
+   * Processes due work once.
+   * @returns whether to run another pass immediately; false if every attempt failed
+   */
   readonly pass: (signal: AbortSignal) => Promise<boolean>;
-  /** Reports the earliest due time at or after `fromMs`, initially and on every change. Returns a function that stops the watch. */
-  readonly watch: (fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void) => () => void;
+  /**
+   * Reports the earliest due time at or after `fromMs`, initially and on every change. Returns a
+   * function that stops the watch.
+   */
+  readonly watch: (
+    fromMs: number,
+    onNext: (dueAtMs: number | undefined) => void,
+    onError: (error: unknown) => void,
+  ) => () => void;
   /** The current maximum interval between passes. */
   readonly pollMs: () => number;
   /**
-   * The maximum interval after a pass that failed or found work, and while the watch is failing. Defaults to 10 s and doubles with each
-   * idle pass, up to `pollMs`. These passes find what the watch cannot report, such as work that another process left unfinished.
+   * The maximum interval after a pass that failed or found work, and while the watch is failing.
+   * Defaults to 10 s and doubles with each idle pass, up to `pollMs`. These passes find what the
+   * watch cannot report, such as work that another process left unfinished.
    */
   readonly recheckMs?: number;
   readonly clock: Clock;
@@ -21,25 +32,39 @@ export type DueWork = {
 
 export type RunningWork = {
   /**
-   * Stops starting new work and waits for work in flight. Wait 50 ms before you terminate the Firestore client; otherwise a listener that
-   * is still opening causes an unhandled rejection.
+   * Stops starting new work and waits for work in flight. Wait 50 ms before you terminate the
+   * Firestore client; otherwise a listener that is still opening causes an unhandled rejection.
    */
   stop(): Promise<void>;
 };
 
-/** The initial back-off after a pass that made no progress, perhaps because another process holds the work. */
+/**
+ * The initial back-off after a pass that made no progress, perhaps because another process holds
+ * the work.
+ */
 const firstPauseMs = 100;
-/** Due times are assigned before their transaction commits, so a pass can miss work that commits late. */
+/**
+ * Due times are assigned before their transaction commits, so a pass can miss work that commits
+ * late.
+ */
 const lateCommitMs = 5_000;
 
 /** A watch of the store, with the last due time that it reported. */
 type Watch = { stop(): void; dueAtMs: number | undefined; hasFailed: boolean };
 
 /**
- * Runs passes while there is work, then sleeps until the store reports due work or `pollMs` elapses. One watch stays open while idle,
- * because opening a watch costs a read.
+ * Runs passes while there is work, then sleeps until the store reports due work or `pollMs`
+ * elapses. One watch stays open while idle, because opening a watch costs a read.
  */
-export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, clock, log }: DueWork): RunningWork {
+export function startDueWork({
+  name,
+  pass,
+  watch,
+  pollMs,
+  recheckMs = 10_000,
+  clock,
+  log,
+}: DueWork): RunningWork {
   const stopping = new AbortController();
   const { signal } = stopping;
   let longestRestMs = Number.POSITIVE_INFINITY;
@@ -54,7 +79,10 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
       if (opened === watching) onReport?.();
     };
     const onError = (error: unknown) => {
-      log.warn({ reason: textOf(error) }, `${name} cannot watch the store; falling back to polling`);
+      log.warn(
+        { reason: textOf(error) },
+        `${name} cannot watch the store; falling back to polling`,
+      );
       opened.hasFailed = true;
       onNext(undefined);
     };
@@ -72,8 +100,8 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
   let pauseMs = 0;
 
   /**
-   * Sleeps until work is due. If the due time is unchanged and was already reached at the last pass, that pass made no progress, so the
-   * back-off grows.
+   * Sleeps until work is due. If the due time is unchanged and was already reached at the last
+   * pass, that pass made no progress, so the back-off grows.
    * @returns whether the sleep ended with nothing to report
    */
   const rest = (fromMs: number): Promise<boolean> =>
@@ -86,18 +114,24 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
         resolve(isIdle);
       };
       const onAbort = () => wake(false);
-      // Every sleep ends within `pollMs` anyway, and Node fires timers of 25 days or more immediately.
-      const wakeAfter = (delayMs: number) => delayMs <= pollMs() && cancels.push(clock.after(Math.max(delayMs, 0), () => wake(false)));
+      // Every sleep ends within `pollMs` anyway, and Node fires timers of 25 days or more
+      // immediately.
+      const wakeAfter = (delayMs: number) =>
+        delayMs <= pollMs() && cancels.push(clock.after(Math.max(delayMs, 0), () => wake(false)));
       watching ??= openWatch(fromMs);
       const current = watching;
-      const isIdle = () => !current.hasFailed && (current.dueAtMs ?? Number.POSITIVE_INFINITY) > clock.nowMs();
+      const isIdle = () =>
+        !current.hasFailed && (current.dueAtMs ?? Number.POSITIVE_INFINITY) > clock.nowMs();
       signal.addEventListener('abort', onAbort);
       cancels.push(clock.after(Math.min(pollMs(), longestRestMs), () => wake(isIdle())));
       onReport = () => {
         const { dueAtMs, hasFailed } = current;
         if (hasFailed) wakeAfter(recheckMs);
         if (dueAtMs === undefined) return;
-        pauseMs = dueAtMs === seenDueAtMs && dueAtMs <= fromMs ? Math.min(Math.max(pauseMs * 2, firstPauseMs), pollMs()) : 0;
+        pauseMs =
+          dueAtMs === seenDueAtMs && dueAtMs <= fromMs
+            ? Math.min(Math.max(pauseMs * 2, firstPauseMs), pollMs())
+            : 0;
         seenDueAtMs = dueAtMs;
         wakeAfter(Math.max(dueAtMs - clock.nowMs(), pauseMs));
       };
@@ -115,7 +149,8 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
       });
       const isIdle = !hadWork && (await rest(fromMs));
       longestRestMs = isIdle ? longestRestMs * 2 : recheckMs;
-      // Restart the watch from the last pass. Otherwise it would keep reporting stuck work and hide the next due time.
+      // Restart the watch from the last pass. Otherwise it would keep reporting stuck work and hide
+      // the next due time.
       if (!isIdle) closeWatch();
     }
     closeWatch();

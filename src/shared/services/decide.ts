@@ -1,9 +1,20 @@
 import { hash } from '../core/message.ts';
-import { accountName, queueName, releaseServiceName, releaseUrl, topicName } from '../core/names.ts';
+import {
+  accountName,
+  queueName,
+  releaseServiceName,
+  releaseUrl,
+  topicName,
+} from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
-import type { DelayRegistration, Registration, ServiceFacts, SubscriptionRegistration } from './store.ts';
+import type {
+  DelayRegistration,
+  Registration,
+  ServiceFacts,
+  SubscriptionRegistration,
+} from './store.ts';
 
 /** A registration is written again once it is this old, by whichever instance notices first. */
 export const renewEveryMs = 300_000;
@@ -12,31 +23,54 @@ export const silentAfterMs = 3 * renewEveryMs;
 
 const dayMs = 86_400_000;
 
-/** Only a pull renews by a timer. Any other role may be idle for weeks: a long delay calls its release service every 18 days. */
-export const registrationRetentionMs = ({ subscription }: Registration): number => (subscription?.delivery === 'pull' ? 7 : 30) * dayMs;
-
-/** A release target as a string, equal for two targets exactly if their tasks call the same release. */
-export const releaseNameOf = (release: ReleaseTarget): string =>
-  'url' in release ? `${release.url} as ${release.account}` : `App Engine service ${release.service || 'default'}`;
+/**
+ * Only a pull renews by a timer. Any other role may be idle for weeks: a long delay calls its
+ * release service every 18 days.
+ */
+export const registrationRetentionMs = ({ subscription }: Registration): number =>
+  (subscription?.delivery === 'pull' ? 7 : 30) * dayMs;
 
 /**
- * The key of a registration (**wire**). A new deployment replaces the record of its subscription, and those under its service's name. A service without
- * a name is known by its settings alone, so that two such services never overwrite each other.
+ * A release target as a string, equal for two targets exactly if their tasks call the same release.
+ */
+export const releaseNameOf = (release: ReleaseTarget): string =>
+  'url' in release
+    ? `${release.url} as ${release.account}`
+    : `App Engine service ${release.service || 'default'}`;
+
+/**
+ * The key of a registration (**wire**). A new deployment replaces the record of its subscription,
+ * and those under its service's name. A service without a name is known by its settings alone, so
+ * that two such services never overwrite each other.
  */
 export function registrationKeyOf({ service, subscription, delays }: Registration): string {
-  if (subscription) return hash(JSON.stringify(['subscription', subscription.consumer, subscription.name]));
-  const settings = delays ? [delays.queues, releaseNameOf(delays.release)] : [service.queues, service.deadLetterTopic];
-  return hash(JSON.stringify([delays ? 'delays' : 'publisher', service.program, service.name || settings]));
+  if (subscription)
+    return hash(JSON.stringify(['subscription', subscription.consumer, subscription.name]));
+  const settings = delays
+    ? [delays.queues, releaseNameOf(delays.release)]
+    : [service.queues, service.deadLetterTopic];
+  return hash(
+    JSON.stringify([delays ? 'delays' : 'publisher', service.program, service.name || settings]),
+  );
 }
 
 /**
- * How long a process waits before it checks a registration again; 0 to write it now. Differing content is corrected only on the first check, so two
- * revisions that run side by side do not keep overwriting each other.
+ * How long a process waits before it checks a registration again; 0 to write it now. Differing
+ * content is corrected only on the first check, so two revisions that run side by side do not keep
+ * overwriting each other.
  */
-export function renewalWaitMs(stored: Stored<unknown> | undefined, own: Registration, isFirstLook: boolean): number {
+export function renewalWaitMs(
+  stored: Stored<unknown> | undefined,
+  own: Registration,
+  isFirstLook: boolean,
+): number {
   if (!stored) return 0;
   if (!isReadable(Object(stored.record))) return renewEveryMs;
-  if (isFirstLook && JSON.stringify(registrationIn(stored.record)) !== JSON.stringify(registrationIn(own))) return 0;
+  if (
+    isFirstLook &&
+    JSON.stringify(registrationIn(stored.record)) !== JSON.stringify(registrationIn(own))
+  )
+    return 0;
   const ageMs = stored.nowMs - stored.writtenAtMs;
   return ageMs < 0 ? renewEveryMs : Math.max(renewEveryMs - ageMs, 0);
 }
@@ -66,8 +100,12 @@ const listOf =
 const objectOf =
   <T>(members: { readonly [Name in keyof T]-?: Read<T[Name]> }): Read<T> =>
   (value) => {
-    const entries = Object.entries<Read<unknown>>(members).map(([name, read]) => [name, read(Object(value)[name])] as const);
-    return entries.every(([, member]) => member !== undefined) ? (Object.fromEntries(entries) as T) : undefined;
+    const entries = Object.entries<Read<unknown>>(members).map(
+      ([name, read]) => [name, read(Object(value)[name])] as const,
+    );
+    return entries.every(([, member]) => member !== undefined)
+      ? (Object.fromEntries(entries) as T)
+      : undefined;
   };
 
 /** Only used for display, so an invalid label does not invalidate the record. */
@@ -75,26 +113,41 @@ const label: Read<string> = (value) => matching(/^.{0,200}$/)(value) ?? '';
 const topic = orEmpty(matching(topicName));
 const queues = listOf(matching(queueName));
 
-const releaseAtUrl = objectOf<{ url: string; account: string }>({ url: matching(releaseUrl), account: matching(accountName) });
+const releaseAtUrl = objectOf<{ url: string; account: string }>({
+  url: matching(releaseUrl),
+  account: matching(accountName),
+});
 const releaseOnAppEngine = objectOf<{ service: string }>({ service: matching(releaseServiceName) });
 
 const readRegistration = objectOf<Registration>({
   service: objectOf<ServiceFacts>({
-    ...{ program: label, name: label, revision: label, version: label },
-    ...{ project: matching(/^[^\s/,]+$/), queues, deadLetterTopic: topic },
+    program: label,
+    name: label,
+    revision: label,
+    version: label,
+    project: matching(/^[^\s/,]+$/),
+    queues,
+    deadLetterTopic: topic,
   }),
   subscription: orNull(
     objectOf<SubscriptionRegistration>({
       // A consumer name is an arbitrary user string, like a stream name.
-      consumer: (value) => (typeof value === 'string' && value !== '' && value.length <= 1_500 && value.isWellFormed() ? value : undefined),
+      consumer: (value) =>
+        typeof value === 'string' && value !== '' && value.length <= 1_500 && value.isWellFormed()
+          ? value
+          : undefined,
       name: matching(/^[\w.~+%-]{0,255}$/),
       // A subscription outlives its topic, and then has the topic `_deleted-topic_`.
       topic: (value) => topic(value) ?? '',
       delivery: (value) => (value === 'pull' || value === 'push' ? value : undefined),
       policyTopic: topic,
-      gapTimeoutMs: orNull((value) => (typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : undefined)),
-      startAt: (value) => (Number.isSafeInteger(value) && Number(value) >= 1 ? Number(value) : null),
-      keys: (value) => (value === 'database' || value === 'two-tier' || value === 'redis' ? value : 'custom'),
+      gapTimeoutMs: orNull((value) =>
+        typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : undefined,
+      ),
+      startAt: (value) =>
+        Number.isSafeInteger(value) && Number(value) >= 1 ? Number(value) : null,
+      keys: (value) =>
+        value === 'database' || value === 'two-tier' || value === 'redis' ? value : 'custom',
       storesDeadLetters: (value) => value === true,
     }),
   ),
@@ -102,11 +155,15 @@ const readRegistration = objectOf<Registration>({
     objectOf<DelayRegistration>({
       queues,
       drainingQueues: queues,
-      release: (value) => ('url' in Object(value) ? releaseAtUrl(value) : releaseOnAppEngine(value)),
+      release: (value) =>
+        'url' in Object(value) ? releaseAtUrl(value) : releaseOnAppEngine(value),
     }),
   ),
 });
 
-/** What a stored record registers; `undefined` if it has a later format, or a value that no variable or option could have. */
+/**
+ * What a stored record registers; `undefined` if it has a later format, or a value that no variable
+ * or option could have.
+ */
 export const registrationIn = (record: unknown): Registration | undefined =>
   isReadable(Object(record)) ? readRegistration(record) : undefined;

@@ -1,17 +1,28 @@
 import type { Stored } from '../core/ports.ts';
 import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
-import type { DelayRegistration, ServiceFacts, ServiceStore, SubscriptionRegistration } from './store.ts';
+import type {
+  DelayRegistration,
+  ServiceFacts,
+  ServiceStore,
+  SubscriptionRegistration,
+} from './store.ts';
 
-/** `lastSeenAtMs` is by the database's clock, and up to about five minutes behind the last activity. */
+/**
+ * `lastSeenAtMs` is by the database's clock, and up to about five minutes behind the last activity.
+ */
 type RegisteredService = ServiceFacts & { readonly lastSeenAtMs: number };
 
 export type RegisteredSubscription = SubscriptionRegistration &
   Pick<RegisteredService, 'version' | 'lastSeenAtMs'> & {
-    /** The full name of the topic that gets the consumer's dead letters: the service's, else that of the policy; empty if there is none. */
+    /**
+     * The full name of the topic that gets the consumer's dead letters: the service's, else that of
+     * the policy; empty if there is none.
+     */
     readonly deadLetterTopic: string;
     /**
      * - `up`: seen in the last 15 minutes.
-     * - `idle`: a push service that has had no request since. It may be scaled to zero, which is normal.
+     * - `idle`: a push service that has had no request since. It may be scaled to zero, which is
+     *   normal.
      * - `down`: a pull service that has stopped, or cannot reach the database.
      */
     readonly status: 'up' | 'idle' | 'down';
@@ -43,43 +54,81 @@ export type Registry = {
 };
 
 /**
- * Reads the registry with one query. Consumer names are arbitrary user strings; every other string is free of control characters.
+ * Reads the registry with one query. Consumer names are arbitrary user strings; every other string
+ * is free of control characters.
  * @param limit the most records to read
  * @throws STORE_UNAVAILABLE
  */
-export async function readRegistry({ services }: { readonly services: Pick<ServiceStore, 'list'> }, limit = 100): Promise<Registry> {
+export async function readRegistry(
+  { services }: { readonly services: Pick<ServiceStore, 'list'> },
+  limit = 100,
+): Promise<Registry> {
   const stored = await services.list(limit + 1);
-  return { ...registryOf(stored.slice(0, limit)), isMore: stored.length > limit, reads: Math.max(stored.length, 1) };
+  return {
+    ...registryOf(stored.slice(0, limit)),
+    isMore: stored.length > limit,
+    reads: Math.max(stored.length, 1),
+  };
 }
 
-const sorted = (names: readonly string[]): string[] => [...new Set(names)].filter((name) => name !== '').sort();
+const sorted = (names: readonly string[]): string[] =>
+  [...new Set(names)].filter((name) => name !== '').sort();
 const compare = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
 function registryOf(stored: readonly Stored<unknown>[]): Omit<Registry, 'isMore' | 'reads'> {
   const readable = stored.flatMap(({ record, writtenAtMs, nowMs }) => {
     const found = registrationIn(record);
-    return found ? [{ ...found, service: { ...found.service, lastSeenAtMs: writtenAtMs }, ageMs: nowMs - writtenAtMs }] : [];
+    return found
+      ? [
+          {
+            ...found,
+            service: { ...found.service, lastSeenAtMs: writtenAtMs },
+            ageMs: nowMs - writtenAtMs,
+          },
+        ]
+      : [];
   });
   // A TTL policy deletes late, and a database may have none.
-  const current = readable.filter((one) => one.ageMs < registrationRetentionMs(one)).sort((a, b) => a.ageMs - b.ageMs);
-  const subscriptions = current.flatMap(({ subscription, service, ageMs }): RegisteredSubscription[] => {
-    if (!subscription) return [];
-    const status = ageMs < silentAfterMs ? 'up' : subscription.delivery === 'push' ? 'idle' : 'down';
-    const { version, lastSeenAtMs } = service;
-    return [
-      { ...subscription, deadLetterTopic: service.deadLetterTopic || subscription.policyTopic, version, lastSeenAtMs, status, service },
-    ];
-  });
+  const current = readable
+    .filter((one) => one.ageMs < registrationRetentionMs(one))
+    .sort((a, b) => a.ageMs - b.ageMs);
+  const subscriptions = current.flatMap(
+    ({ subscription, service, ageMs }): RegisteredSubscription[] => {
+      if (!subscription) return [];
+      const status =
+        ageMs < silentAfterMs ? 'up' : subscription.delivery === 'push' ? 'idle' : 'down';
+      const { version, lastSeenAtMs } = service;
+      return [
+        {
+          ...subscription,
+          deadLetterTopic: service.deadLetterTopic || subscription.policyTopic,
+          version,
+          lastSeenAtMs,
+          status,
+          service,
+        },
+      ];
+    },
+  );
   const byIdentity = Map.groupBy(current, ({ service: { program, name, revision, version } }) =>
     [program, name, revision, version].join('\n'),
   );
   return {
-    subscriptions: subscriptions.sort((a, b) => compare(a.consumer, b.consumer) || compare(a.name, b.name)),
+    subscriptions: subscriptions.sort(
+      (a, b) => compare(a.consumer, b.consumer) || compare(a.name, b.name),
+    ),
     delays: current.flatMap(({ delays, service }) => (delays ? [{ ...delays, service }] : [])),
     services: [...byIdentity.values()].flatMap(([latest]) => latest?.service ?? []),
     projects: sorted(current.map(({ service }) => service.project)),
-    queues: sorted(current.flatMap(({ service, delays }) => [...service.queues, ...(delays?.queues ?? [])])),
-    deadLetterTopics: sorted(current.flatMap(({ service, subscription }) => [service.deadLetterTopic, subscription?.policyTopic ?? ''])),
+    queues: sorted(
+      current.flatMap(({ service, delays }) => [...service.queues, ...(delays?.queues ?? [])]),
+    ),
+    deadLetterTopics: sorted(
+      current.flatMap(({ service, subscription }) => [
+        service.deadLetterTopic,
+        subscription?.policyTopic ?? '',
+      ]),
+    ),
     unreadable: stored.length - readable.length,
   };
 }

@@ -1,7 +1,12 @@
 import type { RecordStore, System, Version } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
 import { withTimeout } from '../core/time.ts';
-import { registrationKeyOf, registrationRetentionMs, renewalWaitMs, renewEveryMs } from './decide.ts';
+import {
+  registrationKeyOf,
+  registrationRetentionMs,
+  renewalWaitMs,
+  renewEveryMs,
+} from './decide.ts';
 import type { Registration, ServiceRecord } from './store.ts';
 
 export type RenewalParts = {
@@ -15,7 +20,10 @@ export type RenewalParts = {
 const storeTimeoutMs = 5_000;
 const retryMs = 60_000;
 
-/** Keeps one registration in the store: about one write every five minutes, however many instances share it, and a read for each of the others. */
+/**
+ * Keeps one registration in the store: about one write every five minutes, however many instances
+ * share it, and a read for each of the others.
+ */
 export function createRenewal(own: Registration, { store: open, system, onFailure }: RenewalParts) {
   const { clock } = system;
   const key = registrationKeyOf(own);
@@ -24,7 +32,10 @@ export function createRenewal(own: Registration, { store: open, system, onFailur
   let last = { atMs: 0, waitMs: 0 };
   let running: Promise<void> | undefined;
 
-  /** This process's own last write. Unless another instance has written since, the next one needs no read. */
+  /**
+   * This process's own last write. Unless another instance has written since, the next one needs no
+   * read.
+   */
   let written: { readonly version: Version; readonly rev: number } | undefined;
 
   /** @returns how long to wait for the next check */
@@ -54,7 +65,10 @@ export function createRenewal(own: Registration, { store: open, system, onFailur
     return retryMs;
   };
 
-  /** Renews the registration if that is due. @returns the renewal that is in progress, which never rejects */
+  /**
+   * Renews the registration if that is due.
+   * @returns the renewal that is in progress, which never rejects
+   */
   return (): Promise<void> | undefined => {
     if (running || Math.abs(clock.nowMs() - last.atMs) < last.waitMs) return running;
     running = renew()

@@ -1,7 +1,10 @@
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
 
-/** Where a service keeps its dedup records. `custom`: in a user-supplied record store. No tool can read `redis` without its URL, or `custom` at all. */
+/**
+ * Where a service keeps its dedup records. `custom`: in a user-supplied record store. No tool can
+ * read `redis` without its URL, or `custom` at all.
+ */
 export type KeyStoreKind = 'database' | 'two-tier' | 'redis' | 'custom';
 
 /** The service details in every registration (**wire**). Unknown values are empty strings. */
@@ -30,12 +33,17 @@ export type SubscriptionRegistration = {
   readonly delivery: 'pull' | 'push';
   /** The full name of the topic of the subscription's own dead-letter policy. */
   readonly policyTopic: string;
-  /** How long a stream waits for a missing sequence number before that is reported; `null` if the consumer ignores sequence numbers. */
+  /**
+   * How long a stream waits for a missing sequence number before that is reported; `null` if the
+   * consumer ignores sequence numbers.
+   */
   readonly gapTimeoutMs: number | null;
   /** The sequence number at which it starts a stream, if it was given one. */
   readonly startAt?: number | null;
   readonly keys: KeyStoreKind;
-  /** Whether it stores its dead letters, and runs their retries. Otherwise they are only on a topic. */
+  /**
+   * Whether it stores its dead letters, and runs their retries. Otherwise they are only on a topic.
+   */
   readonly storesDeadLetters: boolean;
 };
 
@@ -46,7 +54,10 @@ export type DelayRegistration = {
   readonly release: ReleaseTarget;
 };
 
-/** One role of a service: it handles a subscription, it delays or releases messages, or (with neither member) it publishes. */
+/**
+ * One role of a service: it handles a subscription, it delays or releases messages, or (with
+ * neither member) it publishes.
+ */
 export type Registration = {
   readonly service: ServiceFacts;
   readonly subscription: SubscriptionRegistration | null;
@@ -54,8 +65,9 @@ export type Registration = {
 };
 
 /**
- * A registration as it is stored (**wire**). All instances of a service share it, and the time of its last write is their last heartbeat. It is not part
- * of the consumer's record, whose write time shows that a backlog is still being delivered.
+ * A registration as it is stored (**wire**). All instances of a service share it, and the time of
+ * its last write is their last heartbeat. It is not part of the consumer's record, whose write time
+ * shows that a backlog is still being delivered.
  */
 export type ServiceRecord = Revised & Registration & { readonly v: 1 };
 

@@ -4,9 +4,15 @@ import type { Store } from './store.ts';
 export type DatabaseParts = {
   readonly system: System;
   readonly log: Log;
-  /** The time of an embedded emulator while it differs from real time. The store then uses it in place of the server's clock. */
+  /**
+   * The time of an embedded emulator while it differs from real time. The store then uses it in
+   * place of the server's clock.
+   */
   readonly simulatedNowMs?: (() => number | undefined) | undefined;
-  /** Where the messages go. A database that has served a project on Google Cloud refuses an emulator. */
+  /**
+   * Where the messages go. A database that has served a project on Google Cloud refuses an
+   * emulator.
+   */
   readonly broker?: 'emulator' | { readonly cloudProject: string } | undefined;
 };
 

@@ -26,7 +26,10 @@ export type ProbeNames = {
   readonly sinceMs: number;
 };
 
-/** What `doctor --live` needs of a database. Every call throws STORE_UNAVAILABLE, and may then be repeated. */
+/**
+ * What `doctor --live` needs of a database. Every call throws STORE_UNAVAILABLE, and may then be
+ * repeated.
+ */
 export interface ProbeStore {
   readonly locks: RecordStore<ProbeLock>;
   /** Deletes a lock, unless it has changed since `version`. */

@@ -6,7 +6,13 @@ import { noteIdOf, runOfNote } from '../dedup/open-runs.ts';
 import { isGivenUp, isRetrying, lastFailureOf, retryAtOf } from '../dedup/retrying.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import type { RetryRecord } from '../retries/store.ts';
-import type { FailedRow, RecordQueries, RetryingRow, RunningRow, StoredRetryRow } from './inspection.ts';
+import type {
+  FailedRow,
+  RecordQueries,
+  RetryingRow,
+  RunningRow,
+  StoredRetryRow,
+} from './inspection.ts';
 
 // Converts dedup records to `RecordQueries` rows, for all databases.
 
@@ -18,7 +24,9 @@ function runOf(id: string, record: DedupRecord) {
 
 export function failedRowOf(id: string, { record }: Stored<DedupRecord>): FailedRow | undefined {
   const [run, { failure }] = [runOf(id, record), record];
-  return run && failure ? { ...run, failure, ...(isGivenUp(record) && { givenUp: true }) } : undefined;
+  return run && failure
+    ? { ...run, failure, ...(isGivenUp(record) && { givenUp: true }) }
+    : undefined;
 }
 
 export function retryingRowOf(id: string, stored: Stored<DedupRecord>): RetryingRow | undefined {
@@ -39,7 +47,11 @@ export function storedRetryRowOf(record: RetryRecord): StoredRetryRow {
   const { consumer, subscription, dueAtMs, waitsUntilMs, failures, message, isCopy } = record;
   const isMessage = isReadable(record) && message && subscription !== '' && !isCopy;
   const key = isMessage
-    ? keyOrIdOf({ messageId: message.messageId, subscription: message.source, attributes: JSON.parse(message.attributes) } as Message)
+    ? keyOrIdOf({
+        messageId: message.messageId,
+        subscription: message.source,
+        attributes: JSON.parse(message.attributes),
+      } as Message)
     : undefined;
   return { consumer, subscription, dueAtMs, waitsUntilMs, failures, key };
 }
@@ -50,14 +62,23 @@ export function runningRowOf(id: string, stored: Stored<DedupRecord>): RunningRo
   const run = runOf(id, record);
   if (!run || record.state !== 'running' || isGivenUp(record)) return undefined;
   return {
-    record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(processName && { process: processName }) },
+    record: {
+      ...run,
+      leaseMs,
+      firstSeenAtMs,
+      startedAtMs,
+      ...(processName && { process: processName }),
+    },
     version,
     writtenAtMs,
     nowMs,
   };
 }
 
-/** Shows a key whose handler is in a long transaction as running. That costs a second read for each key that is not done. */
+/**
+ * Shows a key whose handler is in a long transaction as running. That costs a second read for each
+ * key that is not done.
+ */
 export const withOpenRuns =
   (read: RecordQueries['records']): RecordQueries['records'] =>
   async (keys) => {

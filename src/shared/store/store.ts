@@ -26,20 +26,32 @@ export interface KeyStore {
   readonly services?: RecordStore<ServiceRecord>;
 }
 
-/** Something that an operator must create in the database. `stopsRelay`: outbox entries cannot be published without it. */
-export type SetupFault = { readonly what: string; readonly command: string; readonly stopsRelay: boolean };
+/**
+ * Something that an operator must create in the database. `stopsRelay`: outbox entries cannot be
+ * published without it.
+ */
+export type SetupFault = {
+  readonly what: string;
+  readonly command: string;
+  readonly stopsRelay: boolean;
+};
 
 /**
- * Everything that the toolkit keeps in one database. Creating a store sends no request. In a transaction, `streams` and `delayTransactions` may read
- * after any write, and read their own writes.
- * @typeParam Transaction the database client's own transaction, which handlers receive and `publish` accepts
+ * Everything that the toolkit keeps in one database. Creating a store sends no request. In a
+ * transaction, `streams` and `delayTransactions` may read after any write, and read their own
+ * writes.
+ * @typeParam Transaction the database client's own transaction, which handlers receive and
+ * `publish` accepts
  */
 export interface Store<Transaction> extends KeyStore {
   /** The database product, for error messages. */
   readonly name: string;
   /** Equal for two stores exactly if they hold the same data within a project. */
   readonly location: string;
-  /** Whether each read costs money, also one that a listener reports. Relays then stand by while other processes publish their own entries. */
+  /**
+   * Whether each read costs money, also one that a listener reports. Relays then stand by while
+   * other processes publish their own entries.
+   */
   readonly billsReads?: boolean;
   readonly inbox: InboxStore<Transaction>;
   /** Limits how many handlers have a transaction at once. */
@@ -63,25 +75,42 @@ export interface Store<Transaction> extends KeyStore {
   readonly probes?: ProbeStore;
   /**
    * Commits what `work` writes, or nothing if it throws. After a conflict `work` may run again.
-   * @param how `isUsers`: the work is the user's, so the transaction has the user's connection and settings, and throws the errors of the client
+   * @param how `isUsers`: the work is the user's, so the transaction has the user's connection and
+   * settings, and throws the errors of the client
    * @throws the error of `work`; STORE_UNAVAILABLE, and then the commit may have been applied
    */
-  transaction<T>(work: (transaction: Transaction) => Promise<T>, how?: { readonly isUsers: boolean }): Promise<T>;
+  transaction<T>(
+    work: (transaction: Transaction) => Promise<T>,
+    how?: { readonly isUsers: boolean },
+  ): Promise<T>;
   /**
-   * Calls `work` once a running transaction has committed, or may have. A user's transaction resolves only after `work`, which must not reject; the
-   * transaction of a handler does not wait for it.
+   * Calls `work` once a running transaction has committed, or may have. A user's transaction
+   * resolves only after `work`, which must not reject; the transaction of a handler does not wait
+   * for it.
    * @returns false if the end of this transaction cannot be observed
    */
   afterCommit?(transaction: Transaction, work: () => Promise<void>): boolean;
   /** One read that proves that the database answers. @throws the error of the database client */
   ready(): Promise<unknown>;
-  /** What is missing of the indexes or tables that messages need. It writes nothing. @throws STORE_UNAVAILABLE */
+  /**
+   * What is missing of the indexes or tables that messages need. It writes nothing.
+   * @throws STORE_UNAVAILABLE
+   */
   checkSetup?(projectId: string): Promise<readonly SetupFault[]>;
-  /** Creates or upgrades the schema; any number of processes may call it at once. Absent where the database has no schema. */
+  /**
+   * Creates or upgrades the schema; any number of processes may call it at once. Absent where the
+   * database has no schema.
+   */
   migrate?(): Promise<void>;
-  /** @throws INVALID_SETTINGS, with the command to run, unless the schema is the one that this version needs; STORE_UNAVAILABLE */
+  /**
+   * @throws INVALID_SETTINGS, with the command to run, unless the schema is the one that this
+   * version needs; STORE_UNAVAILABLE
+   */
   checkSchema?(): Promise<void>;
-  /** Grows with each write of this process that may make work due, for `settled`. Absent where the emulator counts them. */
+  /**
+   * Grows with each write of this process that may make work due, for `settled`. Absent where the
+   * emulator counts them.
+   */
   writeCount?(): number;
   /**
    * Deletes one batch of expired rows. Absent where the database deletes them itself.

@@ -7,7 +7,10 @@ import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { withTimeout } from '../core/time.ts';
 import { onExtensionRefused } from '../google/pubsub-internals.ts';
 
-/** The first version whose subscription can be closed without dropping the acks of what is being handled. */
+/**
+ * The first version whose subscription can be closed without dropping the acks of what is being
+ * handled.
+ */
 const minVersion = '5.3.1';
 
 /** @throws INVALID_SETTINGS for a subscription of a client that loses acks when it closes */
@@ -27,7 +30,10 @@ export type PulledDelivery = {
   readonly message: Message;
   readonly context: Context;
   isSettled: boolean;
-  /** False once the client stops extending the ack deadline. Pub/Sub may then redeliver the message, so it must not be acked. */
+  /**
+   * False once the client stops extending the ack deadline. Pub/Sub may then redeliver the message,
+   * so it must not be acked.
+   */
   isExtended: boolean;
   /** Aborts the handler's signal. */
   stop(reason: Error): void;
@@ -42,17 +48,23 @@ export type DeliveryParts = {
   /** How many deliveries are handled at once. */
   readonly places: number;
   asideOf(delivery: PulledDelivery): ReleasableSlot;
-  /** Called at most once, before the delivery is settled, if the maximum extension is reached or Pub/Sub rejects an extension. */
+  /**
+   * Called at most once, before the delivery is settled, if the maximum extension is reached or
+   * Pub/Sub rejects an extension.
+   */
   onLost(delivery: PulledDelivery, why: 'time' | 'refused', reason: Error): void;
   /** Called once, after the ack or nack was handed to the client. */
   onSettled(delivery: PulledDelivery, isAcked: boolean): void;
-  /** Called if Pub/Sub rejects the ack under exactly-once delivery. The message will be redelivered. */
+  /**
+   * Called if Pub/Sub rejects the ack under exactly-once delivery. The message will be redelivered.
+   */
   onAckFailed(delivery: PulledDelivery, error: unknown): void;
 };
 
 /**
- * Tracks a received delivery. The client stops extending its ack deadline `maxExtensionMs` after receipt, or when Pub/Sub permanently
- * rejects an extension, which happens only with exactly-once delivery (`docs/internals/facts.md` A.7).
+ * Tracks a received delivery. The client stops extending its ack deadline `maxExtensionMs` after
+ * receipt, or when Pub/Sub permanently rejects an extension, which happens only with exactly-once
+ * delivery (`docs/internals/facts.md` A.7).
  */
 export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): PulledDelivery {
   const { clock, maxExtensionMs, places } = parts;
@@ -65,13 +77,22 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
     delivery.stop(reason);
     parts.onLost(delivery, why, reason);
   };
-  // The client records the receipt in wall-clock time and may buffer the delivery. From here on, time is monotonic.
+  // The client records the receipt in wall-clock time and may buffer the delivery. From here on,
+  // time is monotonic.
   const keptBackMs = Math.max(clock.nowMs() - received.received, 0);
   const cancelTimer = clock.after(Math.max(maxExtensionMs - keptBackMs, 0), () =>
-    lose('time', new Error(`the ack deadline is no longer extended: ${maxExtensionMs} ms have passed since receipt`)),
+    lose(
+      'time',
+      new Error(
+        `the ack deadline is no longer extended: ${maxExtensionMs} ms have passed since receipt`,
+      ),
+    ),
   );
   onExtensionRefused(received, (cause) =>
-    lose('refused', new Error(`Pub/Sub refused to extend the delivery: ${textOf(cause)}`, { cause })),
+    lose(
+      'refused',
+      new Error(`Pub/Sub refused to extend the delivery: ${textOf(cause)}`, { cause }),
+    ),
   );
 
   /** True for the first call alone. */
@@ -102,7 +123,8 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
       // Resolves at once without exactly-once delivery.
       received.ackWithResponse().then(
         (answer) => {
-          if (answer !== 'SUCCESS') parts.onAckFailed(delivery, new Error(`the client answered ${answer}`));
+          if (answer !== 'SUCCESS')
+            parts.onAckFailed(delivery, new Error(`the client answered ${answer}`));
         },
         (error: unknown) => parts.onAckFailed(delivery, error),
       );
@@ -136,24 +158,39 @@ const flushMs = 2_000;
 export type ClosingClient = {
   /** Resolves once the client has closed; never rejects. */
   readonly closed: Promise<unknown>;
-  /** Waits until the acks are sent. A buffered delivery can keep the client open until its timeout; that case is logged, not awaited. */
+  /**
+   * Waits until the acks are sent. A buffered delivery can keep the client open until its timeout;
+   * that case is logged, not awaited.
+   */
   acksSent(): Promise<void>;
 };
 
 /**
- * Closes the client's streams immediately, but lets it extend and ack unsettled deliveries. By default the client nacks messages in
- * progress and drops later acks (`docs/internals/facts.md` A.4).
+ * Closes the client's streams immediately, but lets it extend and ack unsettled deliveries. By
+ * default the client nacks messages in progress and drops later acks (`docs/internals/facts.md`
+ * A.4).
  * @param busyMs the time within which every delivery will be settled
  */
-export function closeClient(subscription: PulledSubscription, clock: Clock, log: Log, busyMs: number): ClosingClient {
+export function closeClient(
+  subscription: PulledSubscription,
+  clock: Clock,
+  log: Log,
+  busyMs: number,
+): ClosingClient {
   // This replaces all options, which is safe because an open client no longer reads the others.
-  subscription.setOptions({ closeOptions: { behavior: 'WAIT', timeout: clientDuration(busyMs + flushMs) } });
+  subscription.setOptions({
+    closeOptions: { behavior: 'WAIT', timeout: clientDuration(busyMs + flushMs) },
+  });
   const closed = subscription.close();
   return {
     closed: closed.catch(() => {}),
     async acksSent() {
-      await withTimeout(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
-        log.warn({ subscription: subscription.name, reason: textOf(error) }, 'client not closed yet'),
+      await withTimeout(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch(
+        (error: unknown) =>
+          log.warn(
+            { subscription: subscription.name, reason: textOf(error) },
+            'client not closed yet',
+          ),
       );
     },
   };
@@ -166,9 +203,13 @@ type ClientDuration = {
 };
 
 /**
- * A substitute for the client's `Duration` class. Importing the real class could load a second copy of the caller's package, adding a third
- * of a second to startup.
+ * A substitute for the client's `Duration` class. Importing the real class could load a second copy
+ * of the caller's package, adding a third of a second to startup.
  */
 function clientDuration(milliseconds: number): ClientDuration {
-  return { milliseconds, total: () => milliseconds, subtract: (other) => clientDuration(milliseconds - other.milliseconds) };
+  return {
+    milliseconds,
+    total: () => milliseconds,
+    subtract: (other) => clientDuration(milliseconds - other.milliseconds),
+  };
 }

@@ -6,22 +6,38 @@ import { jittered } from '../core/time.ts';
 import { isBetweenStreams } from '../google/pubsub-internals.ts';
 
 /** Why a pull receives nothing. */
-export type PullFault = { readonly state: 'gone' | 'refused' | 'disconnected'; readonly reason: string };
+export type PullFault = {
+  readonly state: 'gone' | 'refused' | 'disconnected';
+  readonly reason: string;
+};
 
 const longestReopenMs = 10_000;
-/** A subscription that has just gone may be created again at once, as after an emulator's restart. */
+/**
+ * A subscription that has just gone may be created again at once, as after an emulator's restart.
+ */
 const recreatedMs = 1_000;
-/** Pub/Sub does not confirm a stream. One that it has not ended after this time counts as accepted. */
+/**
+ * Pub/Sub does not confirm a stream. One that it has not ended after this time counts as accepted.
+ */
 const acceptedMs = 2_000;
 /** Pub/Sub ends streams routinely, and the client opens a new one after 100 ms. */
 const reconnectMs = 1_000;
 
-/** By gRPC status: NOT_FOUND; PERMISSION_DENIED, FAILED_PRECONDITION (detached, or changed to push) and UNAUTHENTICATED. */
-const faultStates: Readonly<Record<number, PullFault['state']>> = { 5: 'gone', 7: 'refused', 9: 'refused', 16: 'refused' };
+/**
+ * By gRPC status: NOT_FOUND; PERMISSION_DENIED, FAILED_PRECONDITION (detached, or changed to push)
+ * and UNAUTHENTICATED.
+ */
+const faultStates: Readonly<Record<number, PullFault['state']>> = {
+  5: 'gone',
+  7: 'refused',
+  9: 'refused',
+  16: 'refused',
+};
 
 /**
- * Reopens the client's streams after an error. The client treats some recoverable errors as fatal (`docs/internals/facts.md` A.4), such as
- * a permission that is granted a minute later, and would otherwise never receive messages again.
+ * Reopens the client's streams after an error. The client treats some recoverable errors as fatal
+ * (`docs/internals/facts.md` A.4), such as a permission that is granted a minute later, and would
+ * otherwise never receive messages again.
  */
 export function keepOpen(subscription: PulledSubscription, system: System, log: Log) {
   const { clock } = system;
@@ -38,11 +54,20 @@ export function keepOpen(subscription: PulledSubscription, system: System, log: 
   const onError = (error: unknown) => {
     hasFailed = true;
     const nowMs = clock.monotonicMs();
-    const fault = { state: faultStates[Object(error).code] ?? 'disconnected', reason: textWithGrant(error, 'pubsub.subscriber') };
+    const fault = {
+      state: faultStates[Object(error).code] ?? 'disconnected',
+      reason: textWithGrant(error, 'pubsub.subscriber'),
+    };
     closedBy = { fault, untilMs: Number.POSITIVE_INFINITY };
-    reopenMs = fault.state === 'gone' && nowMs - failedAtMs > 2 * longestReopenMs ? recreatedMs : longestReopenMs;
+    reopenMs =
+      fault.state === 'gone' && nowMs - failedAtMs > 2 * longestReopenMs
+        ? recreatedMs
+        : longestReopenMs;
     failedAtMs = nowMs;
-    log.error({ subscription: subscription.name, reason: fault.reason }, 'subscription closed by an error');
+    log.error(
+      { subscription: subscription.name, reason: fault.reason },
+      'subscription closed by an error',
+    );
   };
   const onClose = () => {
     // Without an error the caller has closed it.
@@ -59,7 +84,9 @@ export function keepOpen(subscription: PulledSubscription, system: System, log: 
     cancelCheck ??= clock.after(reconnectMs, () => {
       cancelCheck = undefined;
       const reason = textOf(Object(event).error ?? 'the stream has ended');
-      interruptedBy = isBetweenStreams(subscription) ? { state: 'disconnected', reason } : undefined;
+      interruptedBy = isBetweenStreams(subscription)
+        ? { state: 'disconnected', reason }
+        : undefined;
     });
   };
   subscription.on('error', onError);

@@ -6,7 +6,10 @@ import { type ClosingClient, closeClient } from './pull-client.ts';
 import { keepOpen } from './pull-connection.ts';
 import { createPacedWindow, createWindow, type Load, type WindowParts } from './pull-window.ts';
 
-export type IntakeParts = Pick<WindowParts, 'concurrency' | 'maxExtensionMs' | 'ackDelayMs' | 'log'> & {
+export type IntakeParts = Pick<
+  WindowParts,
+  'concurrency' | 'maxExtensionMs' | 'ackDelayMs' | 'log'
+> & {
   readonly extraStream: (() => PulledSubscription) | undefined;
   readonly receive: (received: PubsubMessage) => void;
   readonly perSecond: number | undefined;
@@ -15,15 +18,25 @@ export type IntakeParts = Pick<WindowParts, 'concurrency' | 'maxExtensionMs' | '
 
 export type Intake = ReturnType<typeof createIntake>;
 
-/** The streams of a pull, from its start or a resume until the next pause or its end. @param subscription not open yet */
-export function createIntake(subscription: PulledSubscription, { extraStream, perSecond, system, ...parts }: IntakeParts) {
+/**
+ * The streams of a pull, from its start or a resume until the next pause or its end.
+ * @param subscription not open yet
+ */
+export function createIntake(
+  subscription: PulledSubscription,
+  { extraStream, perSecond, system, ...parts }: IntakeParts,
+) {
   const { clock } = system;
   const receive = (received: PubsubMessage) => {
     connection.received();
     parts.receive(received);
   };
   const windowParts = extraStream && { ...parts, subscription, extraStream, receive, clock };
-  const window = windowParts && (perSecond === undefined ? createWindow(windowParts) : createPacedWindow(windowParts, perSecond));
+  const window =
+    windowParts &&
+    (perSecond === undefined
+      ? createWindow(windowParts)
+      : createPacedWindow(windowParts, perSecond));
   const connection = keepOpen(subscription, system, parts.log);
   let isOpening = false;
   let cancelOpening = () => {};
@@ -40,14 +53,20 @@ export function createIntake(subscription: PulledSubscription, { extraStream, pe
         isOpening = false;
       });
     },
-    /** It must not be closed meanwhile: grpc-js leaks a stream that is cancelled a few microtasks after its start. */
+    /**
+     * It must not be closed meanwhile: grpc-js leaks a stream that is cancelled a few microtasks
+     * after its start.
+     */
     isOpening: () => isOpening,
     adjust: (load: Load) => window?.adjust(load),
     /** As `closeClient`, for all streams. */
     close(busyMs: number): ClosingClient {
       cancelOpening();
       connection.stop();
-      const clients = [closeClient(subscription, clock, parts.log, busyMs), ...(window?.close(busyMs) ?? [])];
+      const clients = [
+        closeClient(subscription, clock, parts.log, busyMs),
+        ...(window?.close(busyMs) ?? []),
+      ];
       const detach = () => void subscription.off('message', receive);
       return {
         closed: Promise.all(clients.map(({ closed }) => closed)).then(detach),

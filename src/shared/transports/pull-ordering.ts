@@ -5,18 +5,34 @@ import type { PulledDelivery } from './pull-client.ts';
 /** How long after a nack the later messages of the same batch may still be in transit. */
 export const inTransitMs = 3_000;
 
-/** The key under which a message waits for earlier ones; empty if it has none, or if its stream gives it the same order. */
-const queueKeyOf = ({ orderingKey, attributes }: Pick<Message, 'orderingKey' | 'attributes'>): string =>
+/**
+ * The key under which a message waits for earlier ones; empty if it has none, or if its stream
+ * gives it the same order.
+ */
+const queueKeyOf = ({
+  orderingKey,
+  attributes,
+}: Pick<Message, 'orderingKey' | 'attributes'>): string =>
   orderingKey === attributes[attribute.stream] ? '' : orderingKey;
 
-/** A key whose message was nacked, with the deliveries that have arrived since. `nextId`: the first late delivery that was nacked in its turn. */
-type Failed = { readonly messageId: string; readonly nextId: string | undefined; readonly late: PulledDelivery[]; cancel(): void };
+/**
+ * A key whose message was nacked, with the deliveries that have arrived since. `nextId`: the first
+ * late delivery that was nacked in its turn.
+ */
+type Failed = {
+  readonly messageId: string;
+  readonly nextId: string | undefined;
+  readonly late: PulledDelivery[];
+  cancel(): void;
+};
 
 /**
- * A queue for each ordering key. Pub/Sub sends a batch of one key at once, and the client hands all of it over.
+ * A queue for each ordering key. Pub/Sub sends a batch of one key at once, and the client hands all
+ * of it over.
  *
- * Only the head of a queue is handled, and its ack admits the next delivery. After its nack Pub/Sub sends it again with all later messages, so the
- * rest of the queue is nacked too. That happens only once the head has ended: until then no other worker may get the key.
+ * Only the head of a queue is handled, and its ack admits the next delivery. After its nack Pub/Sub
+ * sends it again with all later messages, so the rest of the queue is nacked too. That happens only
+ * once the head has ended: until then no other worker may get the key.
  *
  * @param admit called with each delivery whose turn has come; it may nack it at once
  */
@@ -31,8 +47,9 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
     for (const delivery of deliveries) delivery.nack();
   };
   /**
-   * Another delivery that arrives now may belong to the old batch and must not overtake the failed message. It may also be new, if another
-   * worker handled that message. It is therefore nacked only once, after the timeout; immediate nacks would use up its delivery attempts.
+   * Another delivery that arrives now may belong to the old batch and must not overtake the failed
+   * message. It may also be new, if another worker handled that message. It is therefore nacked
+   * only once, after the timeout; immediate nacks would use up its delivery attempts.
    */
   const fail = (key: string, { messageId }: Pick<Message, 'messageId'>, nextId?: string) => {
     if (isClosed) return;

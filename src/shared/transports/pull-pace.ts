@@ -1,6 +1,9 @@
 import type { Clock } from '../core/ports.ts';
 
-/** A limit on handler starts. It is enforced directly in front of the handler; a pull reads it so as not to begin work that would only wait there. */
+/**
+ * A limit on handler starts. It is enforced directly in front of the handler; a pull reads it so as
+ * not to begin work that would only wait there.
+ */
 export type Pace = {
   readonly perSecond: number;
   /** How many handlers are running. */
@@ -11,10 +14,16 @@ export type Pace = {
   onStart(listener: () => void): void;
 };
 
-/** Work begins this long before its handler may start: enough for the store calls, while keeping leases and transactions short. */
+/**
+ * Work begins this long before its handler may start: enough for the store calls, while keeping
+ * leases and transactions short.
+ */
 const leadMs = 1_000;
 
-/** The initial window of a rate-limited pull: about a second of messages, and few enough that none outwaits its ack extension. */
+/**
+ * The initial window of a rate-limited pull: about a second of messages, and few enough that none
+ * outwaits its ack extension.
+ */
 export const pacedWindowOf = (perSecond: number, maxExtensionMs: number): number =>
   Math.ceil((perSecond * Math.min(leadMs, maxExtensionMs / 4)) / 1_000) + 1;
 
@@ -37,7 +46,10 @@ export function createPullGate(pace: Pace, clock: Clock, wake: () => void) {
     watch(hasWork: boolean): void {
       const waitMs = hasWork ? pace.waitMs() : 0;
       cancel?.();
-      cancel = waitMs > 0 ? clock.after(Math.ceil(waitMs > leadMs ? waitMs - leadMs : waitMs), wake) : undefined;
+      cancel =
+        waitMs > 0
+          ? clock.after(Math.ceil(waitMs > leadMs ? waitMs - leadMs : waitMs), wake)
+          : undefined;
     },
   };
 }

@@ -2,14 +2,20 @@ import type { ReleasableSlot } from '../core/delivery.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
-/** The fraction of the client's outstanding limit that waiting deliveries may use. The rest stays free for other streams. */
+/**
+ * The fraction of the client's outstanding limit that waiting deliveries may use. The rest stays
+ * free for other streams.
+ */
 const share = 0.75;
 
 /**
  * Tracks deliveries that released their concurrency slots to wait for their turn in a stream.
  * @param fillSlots called when a slot is released or requested
  */
-export function createReleasedSlots(outstanding: { readonly messages: number; readonly bytes: number }, fillSlots: () => void) {
+export function createReleasedSlots(
+  outstanding: { readonly messages: number; readonly bytes: number },
+  fillSlots: () => void,
+) {
   const bytesOf = new Map<PulledDelivery, number>();
   const returning: (() => void)[] = [];
   let bytes = 0;
@@ -22,7 +28,10 @@ export function createReleasedSlots(outstanding: { readonly messages: number; re
     of(delivery: PulledDelivery): ReleasableSlot {
       const own = sizeOf(delivery.message);
       return {
-        hasRoom: () => !isClosing && bytesOf.size + 1 <= outstanding.messages * share && bytes + own <= outstanding.bytes * share,
+        hasRoom: () =>
+          !isClosing &&
+          bytesOf.size + 1 <= outstanding.messages * share &&
+          bytes + own <= outstanding.bytes * share,
         leave() {
           bytesOf.set(delivery, own);
           bytes += own;

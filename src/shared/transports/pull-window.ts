@@ -4,7 +4,9 @@ import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { type ClosingClient, closeClient } from './pull-client.ts';
 import { pacedWindowOf } from './pull-pace.ts';
 
-/** The client's default limits. Deliveries that wait for their turn in a stream may use this much. */
+/**
+ * The client's default limits. Deliveries that wait for their turn in a stream may use this much.
+ */
 const widest = { messages: 1_000, bytes: 104_857_600 };
 /** An extra stream is closed after it has been unneeded for this long. */
 const narrowAfterMs = 30_000;
@@ -23,7 +25,9 @@ export type WindowParts = {
 
 /** The deliveries that a pull holds. */
 export type Load = {
-  /** Deliveries that wait without a slot, for their turn in a stream or ordering key, or for a nack. */
+  /**
+   * Deliveries that wait without a slot, for their turn in a stream or ordering key, or for a nack.
+   */
   readonly aside: number;
   /** `aside` plus the deliveries whose handlers are running. */
   readonly busy: number;
@@ -32,7 +36,10 @@ export type Load = {
   readonly isRateUnused: boolean;
 };
 
-/** Sets the limit of the first stream, and opens and closes further ones: Pub/Sub fixes the limit when a stream opens (`docs/internals/facts.md` A.4). */
+/**
+ * Sets the limit of the first stream, and opens and closes further ones: Pub/Sub fixes the limit
+ * when a stream opens (`docs/internals/facts.md` A.4).
+ */
 function createStreams(parts: WindowParts, firstLimit: number) {
   const { subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log } = parts;
   // Pub/Sub sends more only once it has the acks, which the client collects for 100 ms by default.
@@ -45,7 +52,11 @@ function createStreams(parts: WindowParts, firstLimit: number) {
   });
   subscription.setOptions(optionsFor(firstLimit));
 
-  type Extra = { readonly stream: PulledSubscription; readonly limit: number; closing?: ClosingClient };
+  type Extra = {
+    readonly stream: PulledSubscription;
+    readonly limit: number;
+    closing?: ClosingClient;
+  };
   const extras = new Set<Extra>();
   let cancelNarrowing: (() => void) | undefined;
   let isClosing = false;
@@ -72,7 +83,9 @@ function createStreams(parts: WindowParts, firstLimit: number) {
       extras.add(extra);
       stream.setOptions(optionsFor(limit));
       // The first stream gets the same error, and reports it.
-      stream.on('error', (error: unknown) => log.debug({ subscription: stream.name, reason: textOf(error) }, 'second stream closed'));
+      stream.on('error', (error: unknown) =>
+        log.debug({ subscription: stream.name, reason: textOf(error) }, 'second stream closed'),
+      );
       stream.on('close', () => {
         stream.off('message', receive);
         extras.delete(extra);
@@ -101,14 +114,19 @@ function createStreams(parts: WindowParts, firstLimit: number) {
 function limitsOf(concurrency: number) {
   const spare = concurrency + 4;
   const narrow = concurrency + spare;
-  return { spare, narrow, outstanding: { ...widest, messages: Math.max(widest.messages, narrow + spare) } };
+  return {
+    spare,
+    narrow,
+    outstanding: { ...widest, messages: Math.max(widest.messages, narrow + spare) },
+  };
 }
 
 /**
- * Flow control based on the concurrency. Messages held here are unavailable to other workers, so the process takes only enough to keep its
- * handlers busy.
+ * Flow control based on the concurrency. Messages held here are unavailable to other workers, so
+ * the process takes only enough to keep its handlers busy.
  *
- * Waiting deliveries could fill this small window and block all other messages, so a second stream stays open while they wait.
+ * Waiting deliveries could fill this small window and block all other messages, so a second stream
+ * stays open while they wait.
  */
 export function createWindow(parts: WindowParts) {
   const { spare, narrow, outstanding } = limitsOf(parts.concurrency);
@@ -127,17 +145,21 @@ export function createWindow(parts: WindowParts) {
 }
 
 /**
- * Flow control that follows a rate. It begins with about a second's worth of messages, and doubles only while it is full and the rate is not used up,
- * as with slow handlers.
+ * Flow control that follows a rate. It begins with about a second's worth of messages, and doubles
+ * only while it is full and the rate is not used up, as with slow handlers.
  */
 export function createPacedWindow(parts: WindowParts, perSecond: number) {
   const { narrow, outstanding } = limitsOf(parts.concurrency);
-  const streams = createStreams(parts, Math.min(pacedWindowOf(perSecond, parts.maxExtensionMs), narrow));
+  const streams = createStreams(
+    parts,
+    Math.min(pacedWindowOf(perSecond, parts.maxExtensionMs), narrow),
+  );
   return {
     outstanding,
     adjust({ all, busy, isRateUnused }: Load): void {
       const limit = streams.limit();
-      if (isRateUnused && all >= limit && limit < outstanding.messages) streams.widen(Math.min(limit, outstanding.messages - limit));
+      if (isRateUnused && all >= limit && limit < outstanding.messages)
+        streams.widen(Math.min(limit, outstanding.messages - limit));
       if (busy >= limit / 2) streams.keepWide();
       else streams.narrowLater();
     },

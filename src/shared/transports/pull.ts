@@ -23,42 +23,55 @@ export const pullOptions = {
     min: 1,
     max: 10_000,
     env: 'PULL_CONCURRENCY',
-    about: 'How many messages are handled concurrently. Further messages wait, and their ack deadlines are extended.',
+    about:
+      'How many messages are handled concurrently. Further messages wait, and their ack deadlines are extended.',
   },
   maxExtensionMs: {
     default: 3_600_000,
     min: 1_000,
     max: 86_400_000,
     env: 'PULL_MAX_EXTENSION_MS',
-    about: "How long the client extends an ack deadline after receipt. If you change the client's `maxExtensionTime`, set this to match.",
+    about:
+      "How long the client extends an ack deadline after receipt. If you change the client's `maxExtensionTime`, set this to match.",
   },
   sweepEveryMs: {
     default: 60_000,
     min: 1_000,
     max: 3_600_000,
     env: 'PULL_SWEEP_EVERY_MS',
-    about: 'The interval at which a pull subscriber checks its streams for parked messages that were left behind.',
+    about:
+      'The interval at which a pull subscriber checks its streams for parked messages that were left behind.',
   },
   closeTimeoutMs: {
     default: 30_000,
     min: 0,
     max: 3_600_000,
     env: 'PULL_CLOSE_TIMEOUT_MS',
-    about: 'How long closing waits for running handlers before aborting their signals. They are abandoned one second later.',
+    about:
+      'How long closing waits for running handlers before aborting their signals. They are abandoned one second later.',
   },
 } satisfies OptionTable;
 
 export type PullParts = {
-  /** A subscription object used only by this pull, such as `pubsub.subscription('orders')`. `close` closes it. */
+  /**
+   * A subscription object used only by this pull, such as `pubsub.subscription('orders')`. `close`
+   * closes it.
+   */
   readonly subscription: PulledSubscription;
   /**
-   * Creates another subscription object: `() => pubsub.subscription('orders')`. If set, the pull overrides the subscription's options to
-   * use one stream and hold about twice `concurrency` messages, so that other workers get their share. A second stream opens only while
-   * many messages are waiting for their turn.
+   * Creates another subscription object: `() => pubsub.subscription('orders')`. If set, the pull
+   * overrides the subscription's options to use one stream and hold about twice `concurrency`
+   * messages, so that other workers get their share. A second stream opens only while many messages
+   * are waiting for their turn.
    */
   readonly extraStream?: () => PulledSubscription;
-  /** The handler. If it has a `sweep` method, as a fifo layer does, that is called about every `sweepEveryMs` until the pull closes. */
-  readonly handle: VerdictHandler & { sweep?(stream: undefined, slots: SweepPlaces): Promise<unknown> };
+  /**
+   * The handler. If it has a `sweep` method, as a fifo layer does, that is called about every
+   * `sweepEveryMs` until the pull closes.
+   */
+  readonly handle: VerdictHandler & {
+    sweep?(stream: undefined, slots: SweepPlaces): Promise<unknown>;
+  };
   /** Runs the first sweep immediately instead of after `sweepEveryMs`. Defaults to false. */
   readonly sweepsAtStart?: boolean;
   readonly deadLetters: DeadLetters;
@@ -70,17 +83,19 @@ export type PullParts = {
 
 export type Pull = {
   /**
-   * Stops receiving, nacks messages that have not started, and waits for running handlers. After `timeoutMs` (by default the
-   * `closeTimeoutMs` option) their signals abort. Handlers still running a second later are abandoned and their messages nacked. Repeated
-   * calls return the same promise.
+   * Stops receiving, nacks messages that have not started, and waits for running handlers. After
+   * `timeoutMs` (by default the `closeTimeoutMs` option) their signals abort. Handlers still
+   * running a second later are abandoned and their messages nacked. Repeated calls return the same
+   * promise.
    */
   close(within?: { readonly timeoutMs?: number }): Promise<void>;
 };
 
 export type PullRules = {
   /**
-   * Whether the subscription has message ordering. If so, messages with the same ordering key run one at a time and never overtake a nacked
-   * message. `unknown` uses what Pub/Sub reports on the stream, and assumes true if it reports nothing.
+   * Whether the subscription has message ordering. If so, messages with the same ordering key run
+   * one at a time and never overtake a nacked message. `unknown` uses what Pub/Sub reports on the
+   * stream, and assumes true if it reports nothing.
    */
   readonly ordering?: boolean | 'unknown';
   readonly pace?: Pace | undefined;
@@ -91,7 +106,10 @@ export type PullRules = {
 type Sweeper = NonNullable<PullParts['handle']['sweep']>;
 
 export type SharedPull = Pull & {
-  /** For other work that counts against the concurrency, waits during a pause, and ends with the pull. */
+  /**
+   * For other work that counts against the concurrency, waits during a pause, and ends with the
+   * pull.
+   */
   readonly slots: Scope;
   /** Calls `sweep` now and about every `sweepEveryMs`, until the pull closes. */
   startSweeps(sweep: Sweeper): void;
@@ -101,28 +119,44 @@ export type SharedPull = Pull & {
   pause(): void;
   resume(): void;
   isPaused(): boolean;
-  /** True if all deliveries are settled and no other work holds a slot or, unless paused, waits for one. */
+  /**
+   * True if all deliveries are settled and no other work holds a slot or, unless paused, waits for
+   * one.
+   */
   isIdle(): boolean;
-  /** Whether ordering keys are honoured. With `unknown` the answer is final from the first delivery on. */
+  /**
+   * Whether ordering keys are honoured. With `unknown` the answer is final from the first delivery
+   * on.
+   */
   isOrdered(): boolean;
   /** Why nothing is received, if so. A paused pull has no stream, and so knows of no fault. */
   fault(): PullFault | undefined;
 };
 
-/** A nacked message is redelivered immediately, so a message in progress elsewhere is held briefly before the nack. */
+/**
+ * A nacked message is redelivered immediately, so a message in progress elsewhere is held briefly
+ * before the nack.
+ */
 const longestHoldMs = 1_000;
 /** How long a handler has to stop once its signal has aborted, when the pull is closing. */
 const stopMs = 1_000;
-/** The grace period for a handler whose delivery was lost. Without a limit, hung handlers would eventually occupy every slot. */
+/**
+ * The grace period for a handler whose delivery was lost. Without a limit, hung handlers would
+ * eventually occupy every slot.
+ */
 const leaveMs = 60_000;
 /** Covers the client's batch of acks, and the deliveries that Pub/Sub sends for them. */
 const fillWindowMs = 250;
 
 /** Ids for the log; never the payload. */
-const aboutMessage = (message: Message) => ({ messageId: message.messageId, traceId: traceIdOf(message) });
+const aboutMessage = (message: Message) => ({
+  messageId: message.messageId,
+  traceId: traceIdOf(message),
+});
 
 /**
- * Starts a streaming pull that handles up to `concurrency` messages at a time and acks or nacks each delivery exactly once.
+ * Starts a streaming pull that handles up to `concurrency` messages at a time and acks or nacks
+ * each delivery exactly once.
  *
  * ```ts
  * const subscription = pubsub.subscription('orders');
@@ -130,25 +164,39 @@ const aboutMessage = (message: Message) => ({ messageId: message.messageId, trac
  * process.once('SIGTERM', () => pull.close());
  * ```
  *
- * The client extends a delivery's ack deadline while it waits for a slot and while it runs. If the extension ends, Pub/Sub may redeliver
- * the message, so the delivery is never acked. A waiting delivery is then nacked immediately. A running handler's signal aborts, and its
- * slot is released after 60 s even if the handler continues.
+ * The client extends a delivery's ack deadline while it waits for a slot and while it runs. If the
+ * extension ends, Pub/Sub may redeliver the message, so the delivery is never acked. A waiting
+ * delivery is then nacked immediately. A running handler's signal aborts, and its slot is released
+ * after 60 s even if the handler continues.
  */
 export function startPull(parts: PullParts): Pull {
   return { close: startSharedPull(parts).close };
 }
 
 /** `startPull` with the additional controls that `subscribe` needs. */
-export function startSharedPull(parts: PullParts, { ordering = false, pace, ackDelayMs }: PullRules = {}): SharedPull {
-  checkParts('startPull', parts, { subscription: 'subscription', deadLetters: 'deadLetters', system: 'system', log: 'log' });
+export function startSharedPull(
+  parts: PullParts,
+  { ordering = false, pace, ackDelayMs }: PullRules = {},
+): SharedPull {
+  checkParts('startPull', parts, {
+    subscription: 'subscription',
+    deadLetters: 'deadLetters',
+    system: 'system',
+    log: 'log',
+  });
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
   const { subscription, handle, deadLetters, system, log, meter, options, extraStream } = parts;
   const { clock } = system;
-  const { concurrency, maxExtensionMs, closeTimeoutMs, sweepEveryMs } = readOptions(pullOptions, options);
+  const { concurrency, maxExtensionMs, closeTimeoutMs, sweepEveryMs } = readOptions(
+    pullOptions,
+    options,
+  );
   /** In the order of their receipt. */
   const waiting: PulledDelivery[] = [];
-  /** Running deliveries. For a lost delivery, the value cancels the timer that abandons its handler. */
+  /**
+   * Running deliveries. For a lost delivery, the value cancels the timer that abandons its handler.
+   */
   const running = new Map<PulledDelivery, (() => void) | undefined>();
   let unsettled = 0;
   let toldOrdering: boolean | undefined;
@@ -162,7 +210,9 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     if (isClosing) return received.nack();
     if (ordering === 'unknown') toldOrdering ??= intake?.toldOrdering();
     unsettled += 1;
-    (received.orderingKey && isOrdered() ? keyQueues.add : admit)(pulledDelivery(received, deliveryParts));
+    (received.orderingKey && isOrdered() ? keyQueues.add : admit)(
+      pulledDelivery(received, deliveryParts),
+    );
     fillSlots();
   };
   const intakeParts: IntakeParts = {
@@ -199,7 +249,10 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
   const taken = () => running.size - asides.waiting.size + sweepSlots;
   /** While the pull is closing, work gets a slot only to be skipped. */
   const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
-  /** New deliveries alternate with resuming deliveries and sweep work, so that neither side starves the other. */
+  /**
+   * New deliveries alternate with resuming deliveries and sweep work, so that neither side starves
+   * the other.
+   */
   const nextToStart = () => {
     if (!mayBegin()) return asides.returning.shift();
     const toResume = () => asides.returning.shift() ?? toSweep.shift();
@@ -214,7 +267,8 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       else if (!next.isSettled) void run(next);
     }
     const aside = asides.waiting.size + held.size + keyQueues.waiting.size;
-    const isRateUnused = waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
+    const isRateUnused =
+      waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
     intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
     admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
     if (isClosing && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
@@ -286,13 +340,19 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     },
     onAckFailed({ message }, error) {
       meter?.record('ptk.pull.ack_failed', {});
-      log.error({ ...aboutMessage(message), reason: textOf(error) }, 'ack rejected; the message will be redelivered');
+      log.error(
+        { ...aboutMessage(message), reason: textOf(error) },
+        'ack rejected; the message will be redelivered',
+      );
     },
   };
   const leave = (delivery: PulledDelivery) => {
     running.delete(delivery);
     asides.forget(delivery);
-    log.error(aboutMessage(delivery.message), 'handler abandoned: still running after its delivery was lost; slot released');
+    log.error(
+      aboutMessage(delivery.message),
+      'handler abandoned: still running after its delivery was lost; slot released',
+    );
     delivery.nack();
     fillSlots();
   };
@@ -313,12 +373,19 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       fillSlots();
     }
   };
-  const slots: Scope = { signal: stopSweep.signal, inPlace, mayBegin: () => !isPaused && !isClosing };
+  const slots: Scope = {
+    signal: stopSweep.signal,
+    inPlace,
+    mayBegin: () => !isPaused && !isClosing,
+  };
   let cancelSweep = () => {};
   const sweepAfter = (sweep: Sweeper, delayMs = jittered(system, sweepEveryMs)) => {
     const once = async () => {
       isSweeping = true;
-      if (!isPaused) await sweep(undefined, slots).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not swept'));
+      if (!isPaused)
+        await sweep(undefined, slots).catch((error: unknown) =>
+          log.warn({ reason: textOf(error) }, 'not swept'),
+        );
       isSweeping = false;
       if (!isClosing) sweepAfter(sweep);
       fillSlots();
@@ -327,7 +394,10 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
   };
   if (handle.sweep) sweepAfter(handle.sweep.bind(handle), parts.sweepsAtStart ? 0 : undefined);
 
-  /** Closes the streams before it nacks, so that the messages go to other workers and do not come back here. */
+  /**
+   * Closes the streams before it nacks, so that the messages go to other workers and do not come
+   * back here.
+   */
   const stopIntake = (busyMs: number, why: string) => {
     const closing = intake?.close(busyMs);
     intake = undefined;
@@ -349,8 +419,9 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       stayAlive();
       stopIntake(maxExtensionMs, 'the pull is paused');
     };
-    // Messages in transit when a stream closes are redelivered only after their ack deadline. So an idle stream is closed before more
-    // messages are published, and a busy stream once its window is full.
+    // Messages in transit when a stream closes are redelivered only after their ack deadline. So an
+    // idle stream is closed before more messages are published, and a busy stream once its window
+    // is full.
     if (waiting.length > 0) cancelPause = clock.after(fillWindowMs, stop);
     else if (intake?.isOpening()) cancelPause = clock.after(0, stop);
     else stop();
@@ -397,7 +468,9 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     pause,
     resume,
     isPaused: () => isPaused,
-    isIdle: () => unsettled + running.size + sweepSlots === 0 && (isPaused || (toSweep.length === 0 && !isSweeping)),
+    isIdle: () =>
+      unsettled + running.size + sweepSlots === 0 &&
+      (isPaused || (toSweep.length === 0 && !isSweeping)),
     isOrdered,
     fault: () => (isPaused ? undefined : intake?.fault()),
     close({ timeoutMs = closeTimeoutMs } = {}) {

@@ -8,7 +8,10 @@ export type PushSlots = ReturnType<typeof createPushSlots>;
 /** How long a handler has to stop once its signal has aborted. */
 const stopMs = 1_000;
 
-/** Limits how much work the requests of one push subscription do at once. No work outlives its request, after which the process may have no CPU. */
+/**
+ * Limits how much work the requests of one push subscription do at once. No work outlives its
+ * request, after which the process may have no CPU.
+ */
 export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) {
   const waiting = new Set<(hasPlace: boolean) => void>();
   const requests = new Map<Promise<unknown>, AbortController>();
@@ -50,16 +53,21 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
     admitWaiting();
   };
 
-  const endedWithin = (timeoutMs: number) => waitAtMost(clock, timeoutMs, Promise.allSettled(requests.keys()));
+  const endedWithin = (timeoutMs: number) =>
+    waitAtMost(clock, timeoutMs, Promise.allSettled(requests.keys()));
 
   return {
-    /** Resolves once `answer` and all work that it started have ended. Work that gets no slot in time is skipped. */
+    /**
+     * Resolves once `answer` and all work that it started have ended. Work that gets no slot in
+     * time is skipped.
+     */
     inRequest<T>(answer: (scope: Scope) => Promise<T>): Promise<T> {
       const stop = new AbortController();
       const untilMs = clock.monotonicMs() + requestRunMs;
       const started = new Set<Promise<void>>();
       let isAnswered = false;
-      const mayBegin = () => !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < untilMs;
+      const mayBegin = () =>
+        !isAnswered && !isPaused && !isClosing && clock.monotonicMs() < untilMs;
       const placed = async (work: () => Promise<unknown>) => {
         if (!mayBegin() || !(await enter(untilMs - clock.monotonicMs()))) return;
         try {
@@ -105,7 +113,10 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
       isClosing = true;
       refuseWaiting();
       await endedWithin(timeoutMs);
-      for (const stop of requests.values()) stop.abort(new Error(`the receiver is closing, and its ${timeoutMs} ms timeout has expired`));
+      for (const stop of requests.values())
+        stop.abort(
+          new Error(`the receiver is closing, and its ${timeoutMs} ms timeout has expired`),
+        );
       await endedWithin(stopMs);
       return requests.size;
     },

@@ -1,5 +1,11 @@
 import { logDeadLetter } from '../core/dead-letter-log.ts';
-import { type Context, lazyContext, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import {
+  type Context,
+  lazyContext,
+  transportVerdictOf,
+  type Verdict,
+  type VerdictHandler,
+} from '../core/delivery.ts';
 import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { instantMsOf, type Message, traceIdOf } from '../core/message.ts';
@@ -12,9 +18,15 @@ export type PushParts = {
   readonly handle: VerdictHandler;
   readonly deadLetters: DeadLetters;
   readonly log: Log;
-  /** Stores the body of each invalid push request as a dead letter. If omitted, such requests get a 400 response. */
+  /**
+   * Stores the body of each invalid push request as a dead letter. If omitted, such requests get a
+   * 400 response.
+   */
   readonly strays?: DeadLetters | undefined;
-  /** Generates ids for `strays` and for unwrapped pushes without metadata. If omitted, those pushes are treated as invalid. */
+  /**
+   * Generates ids for `strays` and for unwrapped pushes without metadata. If omitted, those pushes
+   * are treated as invalid.
+   */
   readonly system?: Pick<System, 'randomId'>;
   /** The full subscription name to use for requests that do not include it. */
   readonly subscription?: string | undefined;
@@ -33,10 +45,12 @@ const statusOfVerdict = (verdict: Verdict): number => {
 };
 
 /**
- * Creates a handler for Pub/Sub push requests: wrapped, unwrapped with or without metadata, or CloudEvents in binary or structured mode.
- * Any other body is stored in `strays` or rejected with 400; it did not come from Pub/Sub and will not be redelivered.
+ * Creates a handler for Pub/Sub push requests: wrapped, unwrapped with or without metadata, or
+ * CloudEvents in binary or structured mode. Any other body is stored in `strays` or rejected with
+ * 400; it did not come from Pub/Sub and will not be redelivered.
  *
- * A push without metadata has no message id, so every delivery runs unless the dedup key comes from the data.
+ * A push without metadata has no message id, so every delivery runs unless the dedup key comes from
+ * the data.
  *
  * ```ts
  * const push = createPush({ handle: dedup(charge), deadLetters, log });
@@ -52,7 +66,10 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
   const reportIds = ({ messageId }: Message) => {
     if (hasReportedIds || !messageId.startsWith(unnamed)) return;
     hasReportedIds = true;
-    log.warn({ messageId }, 'pushes have no message ids: a redelivered message runs again unless its key is in the data');
+    log.warn(
+      { messageId },
+      'pushes have no message ids: a redelivered message runs again unless its key is in the data',
+    );
   };
   return async (request) => {
     let message: Message;
@@ -65,10 +82,16 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
       if (!strays) return { status: 400, text: textOf(error) };
       // Keep the raw bytes if available; otherwise serialize the parsed body.
       const data = bytesOf(request) ?? Buffer.from(JSON.stringify(request.body ?? null));
-      const stray = { ...nothingKnown, messageId: unsaid.newId?.() ?? 'none', subscription: subscription ?? '', data };
+      const stray = {
+        ...nothingKnown,
+        messageId: unsaid.newId?.() ?? 'none',
+        subscription: subscription ?? '',
+        data,
+      };
       return keepStray(strays, stray, textOf(error), log);
     }
-    // The signal never aborts. If the platform times out the request, the redelivered message joins this run.
+    // The signal never aborts. If the platform times out the request, the redelivered message joins
+    // this run.
     return answerPush(parts, message, lazyContext(newSignal));
   };
 }
@@ -86,7 +109,10 @@ export async function answerPush(
       await deadLetters.publish(message, verdict);
       logDeadLetter({ log, deadLetters }, message, verdict);
     } else {
-      log.debug({ ...about, reason: verdict.reason }, verdict.kind === 'nack' ? 'not acked' : 'acked');
+      log.debug(
+        { ...about, reason: verdict.reason },
+        verdict.kind === 'nack' ? 'not acked' : 'acked',
+      );
     }
     return { status: statusOfVerdict(verdict) };
   } catch (error) {
@@ -95,7 +121,12 @@ export async function answerPush(
   }
 }
 
-async function keepStray(strays: DeadLetters, stray: Message, detail: string, log: Log): Promise<PushAnswer> {
+async function keepStray(
+  strays: DeadLetters,
+  stray: Message,
+  detail: string,
+  log: Log,
+): Promise<PushAnswer> {
   try {
     await strays.publish(stray, { kind: 'deadLetter', reason: 'malformed', detail });
     return { status: 204 };
@@ -105,10 +136,15 @@ async function keepStray(strays: DeadLetters, stray: Message, detail: string, lo
   }
 }
 
-/** The push body for a message, as Pub/Sub would send it: `body: JSON.stringify(envelopeOf(message))`. */
+/**
+ * The push body for a message, as Pub/Sub would send it:
+ * `body: JSON.stringify(envelopeOf(message))`.
+ */
 export function envelopeOf(message: Message): object {
-  const { messageId, attributes, orderingKey, publishTimeMs, subscription, deliveryAttempt } = message;
-  const publishTime = publishTimeMs === undefined ? undefined : new Date(publishTimeMs).toISOString();
+  const { messageId, attributes, orderingKey, publishTimeMs, subscription, deliveryAttempt } =
+    message;
+  const publishTime =
+    publishTimeMs === undefined ? undefined : new Date(publishTimeMs).toISOString();
   return {
     message: {
       data: Buffer.from(message.data).toString('base64'),
@@ -128,7 +164,10 @@ export type PushRequest = {
   readonly headers: PushHeaders | Iterable<readonly [string, string]>;
   /** The parsed body: an object, a string or bytes. If omitted, `rawBody` is used. */
   readonly body?: unknown;
-  /** The raw request bytes. They are the data of an unwrapped push, and are stored if an invalid request is dead-lettered. */
+  /**
+   * The raw request bytes. They are the data of an unwrapped push, and are stored if an invalid
+   * request is dead-lettered.
+   */
   readonly rawBody?: Uint8Array | ArrayBuffer | undefined;
 };
 
@@ -141,25 +180,36 @@ export type Unsaid = {
 };
 
 /**
- * Parses a push request into a message: `messageOf({ headers: request.headers, rawBody })`. Accepts wrapped and unwrapped pushes,
- * CloudEvents and background function events.
+ * Parses a push request into a message: `messageOf({ headers: request.headers, rawBody })`. Accepts
+ * wrapped and unwrapped pushes, CloudEvents and background function events.
  * @throws MALFORMED_MESSAGE for any other request
  * @throws INVALID_SETTINGS if a body parser discarded the raw bytes of an unwrapped push
  */
-export function messageOf(request: PushRequest, { subscription = '', newId }: Unsaid = {}): Message {
+export function messageOf(
+  request: PushRequest,
+  { subscription = '', newId }: Unsaid = {},
+): Message {
   const headers = headersOf(request);
   const [body, data] = [bodyOf(request), bytesOf(request)];
   const [envelopeId, headerId] = [idOfEnvelope(body), headers['x-goog-pubsub-message-id']];
-  // A proxy may add the header to a wrapped push, and unwrapped data may look like an envelope with a different id.
+  // A proxy may add the header to a wrapped push, and unwrapped data may look like an envelope with
+  // a different id.
   if (headerId !== undefined && envelopeId !== headerId) {
-    if (!data) throw invalid('a parser has read the body of a push without wrapper: give its bytes as rawBody');
+    if (!data)
+      throw invalid(
+        'a parser has read the body of a push without wrapper: give its bytes as rawBody',
+      );
     text(headerId, 'x-goog-pubsub-message-id');
     return unwrappedMessage(headers, data);
   }
   const isBare = newId && data?.length && envelopeId === undefined && isWithoutMetadata(headers);
-  if (!isBare && !isFromSubscription(isMessageEvent(body) ? body.data : body)) refuseOtherEvent(headers['ce-type'] ?? eventTypeOf(body));
+  if (!isBare && !isFromSubscription(isMessageEvent(body) ? body.data : body))
+    refuseOtherEvent(headers['ce-type'] ?? eventTypeOf(body));
   if (isMessageEvent(body) && !isBare)
-    return wrappedMessage(body.data, { ...(typeof body.id === 'string' && { 'ce-id': body.id }), ...headers });
+    return wrappedMessage(body.data, {
+      ...(typeof body.id === 'string' && { 'ce-id': body.id }),
+      ...headers,
+    });
   const event = backgroundEvent(body);
   if (event) return wrappedMessage({ message: event, subscription }, headers);
   if (isBare) return { ...nothingKnown, messageId: newId(), subscription, data };
@@ -168,29 +218,41 @@ export function messageOf(request: PushRequest, { subscription = '', newId }: Un
 }
 
 /**
- * Parses a function's arguments into a message. Accepts a CloudEvent, including one from Firebase's `onMessagePublished`, or the data and
- * context of a background function.
+ * Parses a function's arguments into a message. Accepts a CloudEvent, including one from Firebase's
+ * `onMessagePublished`, or the data and context of a background function.
  * @throws MALFORMED_MESSAGE for anything else
  */
 export function messageOfEvent(event: unknown, context?: unknown): Message {
-  const isBackground = isObject(context) && typeof context.eventId === 'string' && !isMessageEvent(event);
-  return messageOf({ headers: {}, body: asObject(isBackground ? { data: event, context } : event, 'the event') });
+  const isBackground =
+    isObject(context) && typeof context.eventId === 'string' && !isMessageEvent(event);
+  return messageOf({
+    headers: {},
+    body: asObject(isBackground ? { data: event, context } : event, 'the event'),
+  });
 }
 
 /** The type of a whole CloudEvent or of a background function's event. A push envelope has none. */
 function eventTypeOf(body: unknown): unknown {
   if (!isObject(body) || idOfEnvelope(body) !== undefined) return undefined;
-  return body.type ?? body.eventType ?? (isObject(body.context) ? body.context.eventType : undefined);
+  return (
+    body.type ?? body.eventType ?? (isObject(body.context) ? body.context.eventType : undefined)
+  );
 }
 
 /** A complete push envelope is from Pub/Sub, even if an event router has given it another type. */
 const isFromSubscription = (envelope: unknown): boolean =>
-  idOfEnvelope(envelope) !== undefined && /^projects\/[^/]+\/subscriptions\//.test(String(Object(envelope).subscription));
+  idOfEnvelope(envelope) !== undefined &&
+  /^projects\/[^/]+\/subscriptions\//.test(String(Object(envelope).subscription));
 
-/** Matches the CloudEvent type, its Knative predecessor, and both generations of background events. */
+/**
+ * Matches the CloudEvent type, its Knative predecessor, and both generations of background events.
+ */
 const pubsubEventType = /pubsub.*publish/i;
 
-/** The data of another service's event may look like an envelope, and would be acked as an empty message. */
+/**
+ * The data of another service's event may look like an envelope, and would be acked as an empty
+ * message.
+ */
 function refuseOtherEvent(type: unknown): void {
   if (typeof type !== 'string' || type === '' || pubsubEventType.test(type)) return;
   throw malformed(
@@ -200,13 +262,23 @@ function refuseOtherEvent(type: unknown): void {
 
 /** Whether a body is a whole CloudEvent of Pub/Sub, whose data is the push envelope. */
 const isMessageEvent = (body: unknown): body is { readonly id?: unknown; readonly data: object } =>
-  isObject(body) && body.message === undefined && isObject(body.data) && isObject(body.data.message);
+  isObject(body) &&
+  body.message === undefined &&
+  isObject(body.data) &&
+  isObject(body.data.message);
 
 /** The default fields of a message that has only data. */
-const nothingKnown = { attributes: {}, orderingKey: '', publishTimeMs: undefined, deliveryAttempt: undefined } as const;
+const nothingKnown = {
+  attributes: {},
+  orderingKey: '',
+  publishTimeMs: undefined,
+  deliveryAttempt: undefined,
+} as const;
 
 const headersOf = ({ headers }: PushRequest): PushHeaders =>
-  Symbol.iterator in headers ? Object.fromEntries(headers as Iterable<readonly [string, string]>) : headers;
+  Symbol.iterator in headers
+    ? Object.fromEntries(headers as Iterable<readonly [string, string]>)
+    : headers;
 
 /** The raw body, or `undefined` if a parser consumed it. */
 function bytesOf(request: PushRequest): Buffer | undefined {
@@ -232,7 +304,10 @@ function bodyOf(request: PushRequest): unknown {
 function wrappedMessage(body: unknown, headers: PushHeaders): Message {
   const { message, subscription, deliveryAttempt } = asObject(body, 'the push body');
   const pushed = asObject(message, 'message');
-  const messageId = text(pushed.messageId ?? pushed.message_id ?? headers['ce-id'], 'message.messageId');
+  const messageId = text(
+    pushed.messageId ?? pushed.message_id ?? headers['ce-id'],
+    'message.messageId',
+  );
   const data = pushed.data ?? '';
   if (typeof data !== 'string' || !isBase64(data)) throw malformed('message.data is not base64');
   return {
@@ -255,7 +330,9 @@ function idOfEnvelope(body: unknown): unknown {
 /** Converts a background function event to a message, taking the id and time from its context. */
 function backgroundEvent(body: unknown): object | undefined {
   if (!isObject(body) || !isObject(body.data)) return undefined;
-  const { eventId, timestamp, eventType } = isObject(body.context) ? { eventType: 'pubsub', ...body.context } : body;
+  const { eventId, timestamp, eventType } = isObject(body.context)
+    ? { eventType: 'pubsub', ...body.context }
+    : body;
   // Other services send events of the same shape that do not contain a message.
   if (typeof eventId !== 'string' || !String(eventType).includes('pubsub')) return undefined;
   if (body.data.data === undefined && body.data.attributes === undefined) return undefined;
@@ -263,7 +340,11 @@ function backgroundEvent(body: unknown): object | undefined {
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array) && !(value instanceof ArrayBuffer);
+  typeof value === 'object' &&
+  value !== null &&
+  !Array.isArray(value) &&
+  !(value instanceof Uint8Array) &&
+  !(value instanceof ArrayBuffer);
 
 function asObject(value: unknown, what: string): Record<string, unknown> {
   if (!isObject(value)) throw malformed(`${what} is missing or not an object`);
@@ -271,15 +352,21 @@ function asObject(value: unknown, what: string): Record<string, unknown> {
 }
 
 function text(value: unknown, what: string, emptyAllowed = false): string {
-  if (typeof value !== 'string' || (value === '' && !emptyAllowed)) throw malformed(`${what} is missing or not a string`);
+  if (typeof value !== 'string' || (value === '' && !emptyAllowed))
+    throw malformed(`${what} is missing or not a string`);
   return value;
 }
 
 function checkedAttributes(value: unknown): Record<string, string> {
   const attributes = asObject(value, 'message.attributes');
-  for (const [name, attribute] of Object.entries(attributes)) text(attribute, `message.attributes.${name}`, true);
+  for (const [name, attribute] of Object.entries(attributes))
+    text(attribute, `message.attributes.${name}`, true);
   return attributes as Record<string, string>;
 }
 
-/** Accepts both alphabets, with or without padding. `Buffer.from` would silently skip invalid characters. */
-const isBase64 = (data: string): boolean => /^[A-Za-z0-9+/_-]*={0,2}$/.test(data) && data.replace(/=+$/, '').length % 4 !== 1;
+/**
+ * Accepts both alphabets, with or without padding. `Buffer.from` would silently skip invalid
+ * characters.
+ */
+const isBase64 = (data: string): boolean =>
+  /^[A-Za-z0-9+/_-]*={0,2}$/.test(data) && data.replace(/=+$/, '').length % 4 !== 1;

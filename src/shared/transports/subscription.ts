@@ -12,12 +12,17 @@ export type SubscriptionFacts = {
   readonly ackDeadlineSeconds: number;
   /** How long a message that was not acked is kept. */
   readonly retentionSeconds: number;
-  /** The topic's retention, which limits how far back a seek can replay messages, including acked ones. */
+  /**
+   * The topic's retention, which limits how far back a seek can replay messages, including acked
+   * ones.
+   */
   readonly topicRetentionSeconds: number | undefined;
   readonly retainAcked: boolean;
   /** From 5 to 100; `undefined` without a dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;
-  readonly retryPolicy: { readonly minimumSeconds: number; readonly maximumSeconds: number } | undefined;
+  readonly retryPolicy:
+    | { readonly minimumSeconds: number; readonly maximumSeconds: number }
+    | undefined;
   readonly exactlyOnce: boolean;
   readonly ordering: boolean;
   readonly isPush: boolean;
@@ -32,14 +37,17 @@ function createFindings() {
   return { findings, refuse: add('refuse'), warn: add('warn') };
 }
 
-/** The minimum ack deadlines that the Node client requests on a stream (`docs/internals/facts.md` A.4). */
+/**
+ * The minimum ack deadlines that the Node client requests on a stream (`docs/internals/facts.md`
+ * A.4).
+ */
 const streamSeconds = { plain: 10, exactlyOnce: 60 } as const;
 /** A dead-letter subscription keeps a message that long at most. */
 const longestRetentionSeconds = 2_678_400;
 
 /**
- * Checks the dedup lease and TTL against a subscription's settings. The TTL must be at least the message retention, and the lease at least
- * the effective ack deadline.
+ * Checks the dedup lease and TTL against a subscription's settings. The TTL must be at least the
+ * message retention, and the lease at least the effective ack deadline.
  *
  * `checkSubscription(await subscriptionOf(pubsub.subscription('orders')), { leaseMs: 60_000, ttlSeconds: 691_200 })`
  */
@@ -47,56 +55,103 @@ export function checkSubscription(
   facts: SubscriptionFacts,
   { leaseMs, ttlSeconds }: { readonly leaseMs: number; readonly ttlSeconds: number },
 ): Finding[] {
-  const { ackDeadlineSeconds, retentionSeconds, topicRetentionSeconds, retainAcked, maxDeliveryAttempts, retryPolicy } = facts;
-  const streamed = facts.isPush ? 0 : facts.exactlyOnce ? streamSeconds.exactlyOnce : streamSeconds.plain;
+  const {
+    ackDeadlineSeconds,
+    retentionSeconds,
+    topicRetentionSeconds,
+    retainAcked,
+    maxDeliveryAttempts,
+    retryPolicy,
+  } = facts;
+  const streamed = facts.isPush
+    ? 0
+    : facts.exactlyOnce
+      ? streamSeconds.exactlyOnce
+      : streamSeconds.plain;
   const deadlineMs = Math.max(ackDeadlineSeconds, streamed) * 1_000;
   const deadLetterSeconds = retentionSeconds + longestRetentionSeconds;
-  const ttlBelow = (limitSeconds: number | undefined) => limitSeconds !== undefined && ttlSeconds < limitSeconds;
+  const ttlBelow = (limitSeconds: number | undefined) =>
+    limitSeconds !== undefined && ttlSeconds < limitSeconds;
   const ttl = `ttlSeconds is ${ttlSeconds}`;
   const { findings, refuse, warn } = createFindings();
-  if (leaseMs < deadlineMs) refuse(`leaseMs is ${leaseMs}; it must be at least ${deadlineMs}, the ack deadline in force`);
-  if (ttlBelow(retentionSeconds)) refuse(`${ttl}; it must be at least ${retentionSeconds}, the message retention of the subscription`);
+  if (leaseMs < deadlineMs)
+    refuse(`leaseMs is ${leaseMs}; it must be at least ${deadlineMs}, the ack deadline in force`);
+  if (ttlBelow(retentionSeconds))
+    refuse(
+      `${ttl}; it must be at least ${retentionSeconds}, the message retention of the subscription`,
+    );
   if (retainAcked && ttlBelow(retentionSeconds))
-    warn(`${ttl}; the subscription retains acked messages for ${retentionSeconds} s, and a seek may deliver them again after that`);
+    warn(
+      `${ttl}; the subscription retains acked messages for ${retentionSeconds} s, and a seek may deliver them again after that`,
+    );
   if (ttlBelow(topicRetentionSeconds))
-    warn(`${ttl}; the topic retains messages for ${topicRetentionSeconds} s, and a seek may deliver them again after that`);
+    warn(
+      `${ttl}; the topic retains messages for ${topicRetentionSeconds} s, and a seek may deliver them again after that`,
+    );
   if (maxDeliveryAttempts !== undefined) {
-    if (ttlBelow(deadLetterSeconds)) warn(`${ttl}; a dead letter may be published again up to ${deadLetterSeconds} s after its message`);
+    if (ttlBelow(deadLetterSeconds))
+      warn(
+        `${ttl}; a dead letter may be published again up to ${deadLetterSeconds} s after its message`,
+      );
     const letterMs = attemptsMs(maxDeliveryAttempts, retryPolicy);
     const lease = 'while the lease of a crashed run still blocks it';
-    if (letterMs < leaseMs) warn(`leaseMs is ${leaseMs}; the dead-letter policy may take a message after ${letterMs} ms, ${lease}`);
+    if (letterMs < leaseMs)
+      warn(
+        `leaseMs is ${leaseMs}; the dead-letter policy may take a message after ${letterMs} ms, ${lease}`,
+      );
   }
-  if (!retryPolicy) warn('retryPolicy is not set; a nacked message is redelivered immediately (minimumBackoff of 1 s or more is advised)');
+  if (!retryPolicy)
+    warn(
+      'retryPolicy is not set; a nacked message is redelivered immediately (minimumBackoff of 1 s or more is advised)',
+    );
   return findings;
 }
 
-/** The time from first to last delivery if each is nacked immediately and the back-off doubles (`docs/internals/facts.md` A.5). */
+/**
+ * The time from first to last delivery if each is nacked immediately and the back-off doubles
+ * (`docs/internals/facts.md` A.5).
+ */
 function attemptsMs(attempts: number, retryPolicy: SubscriptionFacts['retryPolicy']): number {
-  const { minimumSeconds, maximumSeconds } = retryPolicy ?? { minimumSeconds: 0, maximumSeconds: 0 };
+  const { minimumSeconds, maximumSeconds } = retryPolicy ?? {
+    minimumSeconds: 0,
+    maximumSeconds: 0,
+  };
   let seconds = 0;
-  for (let wait = 0; wait < attempts - 1; wait++) seconds += exponentialBackOff(wait, minimumSeconds, maximumSeconds);
+  for (let wait = 0; wait < attempts - 1; wait++)
+    seconds += exponentialBackOff(wait, minimumSeconds, maximumSeconds);
   return seconds * 1_000;
 }
 
 export type FifoSubscriptionRules = { readonly early: 'park' | 'nack'; readonly leaseMs: number };
 
 /**
- * Checks a subscription for a fifo consumer. Failed messages need a back-off, the settings must support the `early` mode (protocol 4.9),
- * and the dead-letter policy must not remove a stream's next message before its lease expires, which would leave a gap (protocol 4.7).
+ * Checks a subscription for a fifo consumer. Failed messages need a back-off, the settings must
+ * support the `early` mode (protocol 4.9), and the dead-letter policy must not remove a stream's
+ * next message before its lease expires, which would leave a gap (protocol 4.7).
  */
-export function checkFifoSubscription(facts: SubscriptionFacts, rules: FifoSubscriptionRules): Finding[] {
+export function checkFifoSubscription(
+  facts: SubscriptionFacts,
+  rules: FifoSubscriptionRules,
+): Finding[] {
   const [{ ordering, isPush, retryPolicy }, { early }] = [facts, rules];
   const { findings, refuse, warn } = createFindings();
   const inFront = 'a nacked early message blocks its predecessor forever';
   if (ordering && isPush) refuse(`message ordering is on; on push ${inFront}`);
-  // With `park`, a buffered early message is eventually parked, so it cannot block its predecessor forever.
-  if (ordering && !isPush && early === 'nack') refuse(`message ordering is on; ${inFront}, so early must be park`);
+  // With `park`, a buffered early message is eventually parked, so it cannot block its predecessor
+  // forever.
+  if (ordering && !isPush && early === 'nack')
+    refuse(`message ordering is on; ${inFront}, so early must be park`);
   if (!retryPolicy)
-    warn('retryPolicy is not set; a failed message is redelivered immediately and can use up its attempts during a short outage');
+    warn(
+      'retryPolicy is not set; a failed message is redelivered immediately and can use up its attempts during a short outage',
+    );
   return [...findings, ...checkStreamAttempts(facts, rules)];
 }
 
-/** The part of `checkFifoSubscription` that concerns the dead-letter policy. It is enough for streams that park early messages and back off by themselves. */
+/**
+ * The part of `checkFifoSubscription` that concerns the dead-letter policy. It is enough for
+ * streams that park early messages and back off by themselves.
+ */
 export function checkStreamAttempts(
   { maxDeliveryAttempts, retryPolicy }: SubscriptionFacts,
   { early, leaseMs }: FifoSubscriptionRules,
@@ -105,16 +160,26 @@ export function checkStreamAttempts(
   if (maxDeliveryAttempts !== undefined) {
     const attempts = `a dead-letter policy after ${maxDeliveryAttempts} attempts`;
     if (early === 'nack' && maxDeliveryAttempts < 100)
-      refuse(`${attempts} would dead-letter nacked early messages; allow 100 attempts, or set early to park`);
+      refuse(
+        `${attempts} would dead-letter nacked early messages; allow 100 attempts, or set early to park`,
+      );
     const leastMs = maxDeliveryAttempts * (retryPolicy?.minimumSeconds ?? 0) * 1_000;
     if (leastMs <= leaseMs)
-      warn(`${attempts} may take the head of a stream within ${leastMs} ms, while a lease of ${leaseMs} ms runs out; remove the policy`);
+      warn(
+        `${attempts} may take the head of a stream within ${leastMs} ms, while a lease of ${leaseMs} ms runs out; remove the policy`,
+      );
   }
   return findings;
 }
 
 /** Pub/Sub's defaults (`docs/internals/facts.md` A.3, A.5). */
-const unset = { ackDeadlineSeconds: 10, retentionSeconds: 604_800, maxDeliveryAttempts: 5, minimumSeconds: 10, maximumSeconds: 600 };
+const unset = {
+  ackDeadlineSeconds: 10,
+  retentionSeconds: 604_800,
+  maxDeliveryAttempts: 5,
+  minimumSeconds: 10,
+  maximumSeconds: 600,
+};
 
 /**
  * Reads a subscription's settings in one request, which requires `pubsub.subscriptions.get`:
@@ -134,7 +199,9 @@ export function factsOf(read: SubscriptionMetadata): SubscriptionFacts {
     retentionSeconds: secondsOf(read.messageRetentionDuration) ?? unset.retentionSeconds,
     topicRetentionSeconds: secondsOf(read.topicMessageRetentionDuration),
     retainAcked: read.retainAckedMessages ?? false,
-    maxDeliveryAttempts: deadLetterPolicy ? deadLetterPolicy.maxDeliveryAttempts || unset.maxDeliveryAttempts : undefined,
+    maxDeliveryAttempts: deadLetterPolicy
+      ? deadLetterPolicy.maxDeliveryAttempts || unset.maxDeliveryAttempts
+      : undefined,
     retryPolicy: retryPolicy
       ? {
           minimumSeconds: secondsOf(retryPolicy.minimumBackoff) ?? unset.minimumSeconds,
@@ -161,8 +228,8 @@ export type SubscriptionCheck = {
 };
 
 /**
- * Reads a subscription at startup and checks it against the dedup lease and TTL. Warnings, and a failure to read the subscription, are
- * logged and do not prevent startup.
+ * Reads a subscription at startup and checks it against the dedup lease and TTL. Warnings, and a
+ * failure to read the subscription, are logged and do not prevent startup.
  *
  * `await checkedSubscription(pubsub.subscription('orders'), { options: { leaseMs: 120_000 }, log: console })`
  * @returns the settings, or `undefined` if they could not be read
@@ -179,8 +246,8 @@ export async function checkedSubscription(
 }
 
 /**
- * Like `checkedSubscription`, for a fifo consumer. Checks that the subscription supports the `early` mode and that its dead-letter policy
- * cannot remove a stream's next message.
+ * Like `checkedSubscription`, for a fifo consumer. Checks that the subscription supports the
+ * `early` mode and that its dead-letter policy cannot remove a stream's next message.
  *
  * `await checkedFifoSubscription(pubsub.subscription('orders'), { early: 'park', leaseMs: 60_000, log: console })`
  * @throws INVALID_SETTINGS listing every incompatible setting
@@ -204,13 +271,19 @@ async function checked(
   try {
     facts = await subscriptionOf(subscription);
   } catch (error) {
-    log.warn({ subscription: name, reason: textOf(error) }, `could not read the subscription; its settings were not checked for ${what}`);
+    log.warn(
+      { subscription: name, reason: textOf(error) },
+      `could not read the subscription; its settings were not checked for ${what}`,
+    );
     return undefined;
   }
   const findings = findingsOf(facts);
-  const textsOf = (level: Finding['level']) => findings.flatMap((finding) => (finding.level === level ? [finding.text] : []));
-  for (const reason of textsOf('warn')) log.warn({ subscription: name, reason }, `subscription does not fit ${what}`);
+  const textsOf = (level: Finding['level']) =>
+    findings.flatMap((finding) => (finding.level === level ? [finding.text] : []));
+  for (const reason of textsOf('warn'))
+    log.warn({ subscription: name, reason }, `subscription does not fit ${what}`);
   const refusals = textsOf('refuse');
-  if (refusals.length > 0) throw invalid(`${name} does not fit ${what}: ${refusals.join('; and ')}`);
+  if (refusals.length > 0)
+    throw invalid(`${name} does not fit ${what}: ${refusals.join('; and ')}`);
   return facts;
 }

@@ -16,21 +16,32 @@ export type BatchTransactionsUnderTest<Transaction> = {
 };
 
 /** Registers a test for each guarantee of `BatchTransactions`. */
-export function batchTransactionsContract<Transaction>({ test }: ContractHooks, open: OpenStore<BatchTransactionsUnderTest<Transaction>>) {
-  /** Two streams whose number 7 is done and whose number 8 is parked, and the writes that pass both. */
+export function batchTransactionsContract<Transaction>(
+  { test }: ContractHooks,
+  open: OpenStore<BatchTransactionsUnderTest<Transaction>>,
+) {
+  /**
+   * Two streams whose number 7 is done and whose number 8 is parked, and the writes that pass both.
+   */
   const begin = async () => {
     const { store, write, isWritten } = await open();
     const consumer = `contract-${system.randomId()}`;
     const ids = [`${consumer}~a`, `${consumer}~b`];
     const cursors = await Promise.all(
       ['s', 't'].map(async (stream) => {
-        const [key, place] = [cursorKeyOf(consumer, stream), { consumer, stream, epoch: 100, seq: 8 }];
+        const [key, place] = [
+          cursorKeyOf(consumer, stream),
+          { consumer, stream, epoch: 100, seq: 8 },
+        ];
         const expected = written(await store.cursors.put(key, cursorOf(1), 'absent', 'forever'));
         await store.cursors.park(parkedAt(place));
         return { key, cursor: cursorOf(2, { last: 8 }), expected, unpark: [place], place };
       }),
     );
-    const writes: BatchWrites = { records: ids.map((id) => ({ documentId: id, record: dedupRecordOf(id, 1), keepMs: 60_000 })), cursors };
+    const writes: BatchWrites = {
+      records: ids.map((id) => ({ documentId: id, record: dedupRecordOf(id, 1), keepMs: 60_000 })),
+      cursors,
+    };
     const transact = (end: () => BatchWrites | undefined) =>
       store.batchTransactions.transact(ids, async (_, transaction) => {
         await write(transaction, consumer);
@@ -38,9 +49,14 @@ export function batchTransactionsContract<Transaction>({ test }: ContractHooks, 
       });
     /** Whether each of the writes is there. */
     const applied = async () => {
-      const seen = await Promise.all(cursors.map(({ key, place }) => store.cursors.look(key, place)));
+      const seen = await Promise.all(
+        cursors.map(({ key, place }) => store.cursors.look(key, place)),
+      );
       const records = await Promise.all(ids.map((id) => store.records.get(id)));
-      const ofStreams = seen.flatMap(({ cursor, parked }) => [cursor?.record.last === 8, parked === undefined]);
+      const ofStreams = seen.flatMap(({ cursor, parked }) => [
+        cursor?.record.last === 8,
+        parked === undefined,
+      ]);
       return [...new Set([await isWritten(consumer), ...records.map(Boolean), ...ofStreams])];
     };
     return { store, ids, cursors, writes, transact, applied };
@@ -78,12 +94,19 @@ export function batchTransactionsContract<Transaction>({ test }: ContractHooks, 
   test('a store that allows renewals writes a record that it has not read only at its expected version', async () => {
     const { store, write, isWritten } = await open();
     const documentId = `contract-${system.randomId()}`;
-    const claimed = written(await store.records.put(documentId, dedupRecordOf('a', 1), 'absent', 60_000));
-    const renewed = written(await store.records.put(documentId, dedupRecordOf('a', 2), claimed, 60_000));
+    const claimed = written(
+      await store.records.put(documentId, dedupRecordOf('a', 1), 'absent', 60_000),
+    );
+    const renewed = written(
+      await store.records.put(documentId, dedupRecordOf('a', 2), claimed, 60_000),
+    );
     for (const expected of store.batchTransactions.allowsRenewals ? [claimed, renewed] : []) {
       const work = async (_: unknown, transaction: Transaction) => {
         await write(transaction, documentId);
-        return { records: [{ documentId, record: dedupRecordOf('a', 3), keepMs: 60_000, expected }], cursors: [] };
+        return {
+          records: [{ documentId, record: dedupRecordOf('a', 3), keepMs: 60_000, expected }],
+          cursors: [],
+        };
       };
       await store.batchTransactions.transact([], work).catch(() => {});
       assert.equal(await isWritten(documentId), expected === renewed);
@@ -92,7 +115,8 @@ export function batchTransactionsContract<Transaction>({ test }: ContractHooks, 
 
   test('nothing is written if one of the cursors has changed', async () => {
     const { store, cursors, writes, transact, applied } = await begin();
-    for (const { key, expected } of cursors.slice(1)) await store.cursors.put(key, cursorOf(2), expected, 'forever');
+    for (const { key, expected } of cursors.slice(1))
+      await store.cursors.put(key, cursorOf(2), expected, 'forever');
     assert.notEqual(await transact(() => writes).catch(() => 'thrown'), 'committed');
     assert.deepEqual(await applied(), [false]);
   });

@@ -1,14 +1,17 @@
 import assert from 'node:assert/strict';
 
-/** The function that registers a test: `test` from Vitest, Jest or `node:test`, or `{ test: it }` for Mocha. */
+/**
+ * The function that registers a test: `test` from Vitest, Jest or `node:test`, or `{ test: it }`
+ * for Mocha.
+ */
 export type ContractHooks = { readonly test: (title: string, run: () => Promise<void>) => unknown };
 
 /** Returns the store at the start of each test. It may return the same store every time. */
 export type OpenStore<S> = () => S | Promise<S>;
 
 /**
- * Registers a test for each call of a store whose database cannot be reached. The code makes a message come again, and has a write looked for that may
- * have been applied.
+ * Registers a test for each call of a store whose database cannot be reached. The code makes a
+ * message come again, and has a write looked for that may have been applied.
  */
 export function downTests<S>(
   { test }: ContractHooks,
@@ -24,15 +27,24 @@ export function downTests<S>(
   }
 }
 
-/** Compares what is stored: bytes by value, whatever their class, and a field that is `undefined` as one that is not there. */
-export const assertStored = (actual: unknown, expected: unknown): void => assert.deepEqual(plain(actual), plain(expected));
+/**
+ * Compares what is stored: bytes by value, whatever their class, and a field that is `undefined` as
+ * one that is not there.
+ */
+export const assertStored = (actual: unknown, expected: unknown): void =>
+  assert.deepEqual(plain(actual), plain(expected));
 
-/** Both sides become JSON of this module: under Jest the objects of a database's client have other prototypes than those of a test. */
+/**
+ * Both sides become JSON of this module: under Jest the objects of a database's client have other
+ * prototypes than those of a test.
+ */
 function plain(value: unknown): unknown {
   if (value === undefined) return undefined;
   const text = JSON.stringify(value, function (this: Readonly<Record<string, unknown>>, name) {
     const held = this[name];
-    return ArrayBuffer.isView(held) ? { bytes: Buffer.from(held.buffer, held.byteOffset, held.byteLength).toString('hex') } : held;
+    return ArrayBuffer.isView(held)
+      ? { bytes: Buffer.from(held.buffer, held.byteOffset, held.byteLength).toString('hex') }
+      : held;
   });
   return JSON.parse(text);
 }

@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict';
-import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../../shared/dead-letters/store.ts';
+import type {
+  DeadLetterQuery,
+  DeadLetterRecord,
+  DeadLetterStore,
+} from '../../shared/dead-letters/store.ts';
 import { assertStored, type ContractHooks, type OpenStore } from './contract.ts';
 import { recordTests } from './record-store.ts';
 
@@ -7,26 +11,64 @@ const owner = { consumer: 'billing', subscription: 'orders' };
 const keepMs = 60_000;
 
 export const deadLetterRecordOf = (more: Partial<DeadLetterRecord>): DeadLetterRecord => ({
-  ...{ v: 1, rev: 1, runId: '', opId: 'op', leaseMs: 0, state: 'dead', ...owner, key: 'key', stream: '', epoch: 0, seq: 0, round: 0 },
-  ...{ reason: 'attempts', detail: '', attempts: 1, failure: null, firstDeadAtMs: 1_000, deadAtMs: 2_000 },
-  ...{ retries: 0, starts: 0, dueAtMs: 0, keepMs, message: null },
+  v: 1,
+  rev: 1,
+  runId: '',
+  opId: 'op',
+  leaseMs: 0,
+  state: 'dead',
+  ...owner,
+  key: 'key',
+  stream: '',
+  epoch: 0,
+  seq: 0,
+  round: 0,
+  reason: 'attempts',
+  detail: '',
+  attempts: 1,
+  failure: null,
+  firstDeadAtMs: 1_000,
+  deadAtMs: 2_000,
+  retries: 0,
+  starts: 0,
+  dueAtMs: 0,
+  keepMs,
+  message: null,
   ...more,
 });
 
-/** Registers a test for each guarantee of `DeadLetterStore`. @param open gives each test an empty store */
-export function deadLetterStoreContract(hooks: ContractHooks, open: OpenStore<DeadLetterStore>): void {
+/**
+ * Registers a test for each guarantee of `DeadLetterStore`.
+ * @param open gives each test an empty store
+ */
+export function deadLetterStoreContract(
+  hooks: ContractHooks,
+  open: OpenStore<DeadLetterStore>,
+): void {
   const { test } = hooks;
   const filled = async (letters: Readonly<Record<string, Partial<DeadLetterRecord>>>) => {
     const store = await open();
-    for (const [id, more] of Object.entries(letters)) await store.put(id, deadLetterRecordOf(more), 'absent', keepMs);
+    for (const [id, more] of Object.entries(letters))
+      await store.put(id, deadLetterRecordOf(more), 'absent', keepMs);
     return store;
   };
 
   recordTests(hooks, open, undefined, (runId, rev) => deadLetterRecordOf({ runId, rev }));
 
   test('a record is read as it was written, with its message and its failure', async () => {
-    const head = { messageId: '1', source: 's', publishTimeMs: 5_000, orderingKey: '', attributes: '{"__a__":"\\u0000"}' };
-    const failure = { name: 'TypeError', code: '', causes: ['ECONNREFUSED'], place: 'src/bill.ts:17' };
+    const head = {
+      messageId: '1',
+      source: 's',
+      publishTimeMs: 5_000,
+      orderingKey: '',
+      attributes: '{"__a__":"\\u0000"}',
+    };
+    const failure = {
+      name: 'TypeError',
+      code: '',
+      causes: ['ECONNREFUSED'],
+      place: 'src/bill.ts:17',
+    };
     const more = { failure, message: { ...head, data: Buffer.from([0, 255]), payload: null } };
     assertStored((await (await filled({ a: more })).get('a'))?.record, deadLetterRecordOf(more));
   });
@@ -51,7 +93,10 @@ export function deadLetterStoreContract(hooks: ContractHooks, open: OpenStore<De
     ];
     for (const [members, ids] of cases) {
       const query: DeadLetterQuery = { state: 'dead', ...members };
-      assertStored([(await store.page(query, 10)).map(({ id }) => id).join(''), await store.count(query)], [ids, ids.length]);
+      assertStored(
+        [(await store.page(query, 10)).map(({ id }) => id).join(''), await store.count(query)],
+        [ids, ids.length],
+      );
     }
   });
 
@@ -62,7 +107,10 @@ export function deadLetterStoreContract(hooks: ContractHooks, open: OpenStore<De
       page.map(({ id }) => id),
       ['b', 'c'],
     );
-    assert.ok('version' in (await store.put('b', deadLetterRecordOf({ rev: 2 }), page[0]?.version ?? '', keepMs)));
+    assert.ok(
+      'version' in
+        (await store.put('b', deadLetterRecordOf({ rev: 2 }), page[0]?.version ?? '', keepMs)),
+    );
   });
 
   test('due returns the due retries of one consumer and subscription, earliest first', async () => {
@@ -75,16 +123,31 @@ export function deadLetterStoreContract(hooks: ContractHooks, open: OpenStore<De
       consumer: { ...retrying(1), consumer: 'other' },
       subscription: { ...retrying(1), subscription: 'other' },
     });
-    assertStored([await store.due(owner, 10_000, 10), await store.due(owner, 10_000, 1)], [['b', 'a'], ['b']]);
-    await store.put('b', deadLetterRecordOf({ rev: 2, state: 'closed' }), (await store.get('b'))?.version ?? '', keepMs);
+    assertStored(
+      [await store.due(owner, 10_000, 10), await store.due(owner, 10_000, 1)],
+      [['b', 'a'], ['b']],
+    );
+    await store.put(
+      'b',
+      deadLetterRecordOf({ rev: 2, state: 'closed' }),
+      (await store.get('b'))?.version ?? '',
+      keepMs,
+    );
     assertStored(await store.due(owner, 10_000, 10), ['a']);
   });
 
   test('watch reports when the next retry is due, at once and after a change', async () => {
     const store = await filled({ a: { state: 'retrying', dueAtMs: 1_000, consumer: 'other' } });
     const { promise, resolve, reject } = Promise.withResolvers<number>();
-    const request = () => store.put('b', deadLetterRecordOf({ state: 'retrying', dueAtMs: 7_000 }), 'absent', keepMs).catch(reject);
-    const stop = store.watch(owner, (dueAtMs) => (dueAtMs === undefined ? void request() : resolve(dueAtMs)), reject);
+    const request = () =>
+      store
+        .put('b', deadLetterRecordOf({ state: 'retrying', dueAtMs: 7_000 }), 'absent', keepMs)
+        .catch(reject);
+    const stop = store.watch(
+      owner,
+      (dueAtMs) => (dueAtMs === undefined ? void request() : resolve(dueAtMs)),
+      reject,
+    );
     assert.equal(await promise.finally(stop), 7_000);
   });
 }

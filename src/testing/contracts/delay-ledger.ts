@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { shards } from '../../shared/core/message.ts';
 import type { Version } from '../../shared/core/ports.ts';
 import { claimed, created } from '../../shared/delay/decide.ts';
-import { type DelayLedger, type DelayRecord, type LedgerPageCursor, ledgerKeyOf } from '../../shared/delay/ledger.ts';
+import {
+  type DelayLedger,
+  type DelayRecord,
+  type LedgerPageCursor,
+  ledgerKeyOf,
+} from '../../shared/delay/ledger.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 import { recordTests, roundedMs, written } from './record-store.ts';
 
@@ -11,8 +16,18 @@ const dueAtMs = Date.UTC(2026, 6, 1);
 /** An entry as a message schedules it. */
 function entryOf(id: string, changes: Partial<DelayRecord> = {}): DelayRecord {
   const entry = created({
-    ...{ id, dueAtMs, target: 'final', key: 'k', queue: 'q', shard: 0, incarnation: 'i', opId: 'o', recurrence: null },
-    packed: { message: { data: Buffer.from([0, 255, 128]), attributes: { a: 'b' }, orderingKey: 'o' } },
+    id,
+    dueAtMs,
+    target: 'final',
+    key: 'k',
+    queue: 'q',
+    shard: 0,
+    incarnation: 'i',
+    opId: 'o',
+    recurrence: null,
+    packed: {
+      message: { data: Buffer.from([0, 255, 128]), attributes: { a: 'b' }, orderingKey: 'o' },
+    },
     seqRef: { stream: 's', epoch: 100, sequence: 7 },
     instr: { publishTimeMs: 1_767_225_600_123, messageId: '12', key: 'instruction' },
   });
@@ -20,13 +35,31 @@ function entryOf(id: string, changes: Partial<DelayRecord> = {}): DelayRecord {
 }
 
 const payload = { id: 'ab', bytes: 10_000_000, sha256: 'c'.repeat(64) };
-const owed = [{ target: 'final', key: 'k', seqRef: { stream: 's', epoch: 100, sequence: 7 }, reason: 'cancelled' }];
+const owed = [
+  {
+    target: 'final',
+    key: 'k',
+    seqRef: { stream: 's', epoch: 100, sequence: 7 },
+    reason: 'cancelled',
+  },
+];
 const entries: Readonly<Record<string, DelayRecord>> = {
   'with a message': entryOf('order/7'),
-  'whose message has no data, attributes or key': entryOf('bare', { message: { data: Buffer.alloc(0), attributes: {} }, seqRef: null }),
+  'whose message has no data, attributes or key': entryOf('bare', {
+    message: { data: Buffer.alloc(0), attributes: {} },
+    seqRef: null,
+  }),
   'with a payload': entryOf('large', { message: null, payload, recurrence: { everyMs: 60_000 } }),
-  'with a pattern': entryOf('cron', { recurrence: { cron: '0 9 * * 1-5', timeZone: 'Europe/Berlin' }, messageId: '9' }),
-  'that owes numbers and has seen others': entryOf('owing', { state: 'cancelled', owed, seen: ['first', 'second'], message: null }),
+  'with a pattern': entryOf('cron', {
+    recurrence: { cron: '0 9 * * 1-5', timeZone: 'Europe/Berlin' },
+    messageId: '9',
+  }),
+  'that owes numbers and has seen others': entryOf('owing', {
+    state: 'cancelled',
+    owed,
+    seen: ['first', 'second'],
+    message: null,
+  }),
   'that runs': claimed(entryOf('running'), 'run', 60_000),
 };
 
@@ -49,9 +82,15 @@ const attributes: Readonly<Record<string, string>> = {
  *   return postgresDelayLedger(pool);
  * });
  */
-export function delayLedgerContract(hooks: ContractHooks, open: OpenStore<DelayLedger>, openDown?: OpenStore<DelayLedger>): void {
+export function delayLedgerContract(
+  hooks: ContractHooks,
+  open: OpenStore<DelayLedger>,
+  openDown?: OpenStore<DelayLedger>,
+): void {
   const { test } = hooks;
-  recordTests<DelayRecord>(hooks, open, openDown, (runId, rev) => entryOf('order/7', { runId, rev }));
+  recordTests<DelayRecord>(hooks, open, openDown, (runId, rev) =>
+    entryOf('order/7', { runId, rev }),
+  );
 
   for (const [what, record] of Object.entries(entries)) {
     test(`an entry ${what} comes back as it was`, async () => {
@@ -65,9 +104,14 @@ export function delayLedgerContract(hooks: ContractHooks, open: OpenStore<DelayL
     test(`an attribute with ${what} comes back, whatever it holds`, async () => {
       const ledger = await open();
       for (const value of ['', '1767225600000', 'ü'.repeat(512)]) {
-        const record = entryOf(`of ${value.length}`, { message: { data: Buffer.alloc(1), attributes: { [name]: value, other: '' } } });
+        const record = entryOf(`of ${value.length}`, {
+          message: { data: Buffer.alloc(1), attributes: { [name]: value, other: '' } },
+        });
         await put(ledger, record);
-        assertStored((await ledger.look(ledgerKeyOf(record.id))).stored?.record.message, record.message);
+        assertStored(
+          (await ledger.look(ledgerKeyOf(record.id))).stored?.record.message,
+          record.message,
+        );
       }
     });
   }
@@ -82,9 +126,18 @@ export function delayLedgerContract(hooks: ContractHooks, open: OpenStore<DelayL
     assert.equal(absent.stored, undefined);
     assertStored(after.stored?.record, entryOf('after'));
     assert.equal(after.stored?.nowMs, after.nowMs);
-    const instants = [before.stored?.writtenAtMs, before.nowMs, absent.nowMs, after.stored?.writtenAtMs, after.nowMs];
+    const instants = [
+      before.stored?.writtenAtMs,
+      before.nowMs,
+      absent.nowMs,
+      after.stored?.writtenAtMs,
+      after.nowMs,
+    ];
     instants.reduce((earlierMs = Number.NaN, laterMs = Number.NaN) => {
-      assert.ok(earlierMs <= laterMs + roundedMs, `the store's clock went from ${earlierMs} to ${laterMs}`);
+      assert.ok(
+        earlierMs <= laterMs + roundedMs,
+        `the store's clock went from ${earlierMs} to ${laterMs}`,
+      );
       return laterMs;
     });
   });
@@ -118,12 +171,16 @@ export function delayLedgerContract(hooks: ContractHooks, open: OpenStore<DelayL
     assert.equal(listed?.key, ledgerKeyOf('one'));
     assert.equal(listed.stored.version, version);
     assertStored(listed.stored.record, entryOf('one'));
-    assert.ok(Math.abs(listed.stored.writtenAtMs - (stored?.writtenAtMs ?? 0)) <= roundedMs, 'its list dates an entry otherwise');
+    assert.ok(
+      Math.abs(listed.stored.writtenAtMs - (stored?.writtenAtMs ?? 0)) <= roundedMs,
+      'its list dates an entry otherwise',
+    );
   });
 
   test('counts entries by state, and those that are due before an instant', async () => {
     const ledger = await open();
-    for (const [index, id] of ['a', 'b', 'c'].entries()) await put(ledger, entryOf(id, { dueAtMs: dueAtMs + index }));
+    for (const [index, id] of ['a', 'b', 'c'].entries())
+      await put(ledger, entryOf(id, { dueAtMs: dueAtMs + index }));
     await put(ledger, entryOf('d', { state: 'cancelled' }));
     const counts = [ledger.count('pending'), ledger.count('cancelled'), ledger.count('fired')];
     assert.deepEqual(await Promise.all(counts), [3, 1, 0]);
@@ -142,4 +199,7 @@ const put = async (ledger: DelayLedger, record: DelayRecord): Promise<Version> =
   written(await ledger.put(ledgerKeyOf(record.id), record, 'absent', 'forever'));
 
 const pageOf = async (ledger: DelayLedger, after?: LedgerPageCursor): Promise<LedgerPageCursor[]> =>
-  (await ledger.inState('pending', 7, after)).map(({ key, stored }) => ({ dueAtMs: stored.record.dueAtMs, key }));
+  (await ledger.inState('pending', 7, after)).map(({ key, stored }) => ({
+    dueAtMs: stored.record.dueAtMs,
+    key,
+  }));

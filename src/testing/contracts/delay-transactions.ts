@@ -4,25 +4,46 @@ import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { Store } from '../../shared/store/store.ts';
 import { assertStored, type ContractHooks, type OpenStore } from './contract.ts';
 
-export type DelayTransactionsUnderTest<Transaction> = Pick<Store<Transaction>, 'delays' | 'delayTransactions' | 'transaction'>;
+export type DelayTransactionsUnderTest<Transaction> = Pick<
+  Store<Transaction>,
+  'delays' | 'delayTransactions' | 'transaction'
+>;
 
 const entryOf = (id: string) => neverScheduled(id, Date.UTC(2100, 0, 1), 'op', 'incarnation');
 const release = { service: 'release' };
 
-/** Registers a test for each guarantee of `DelayTransactions`. @param open gives each test an empty store */
-export function delayTransactionsContract<T>({ test }: ContractHooks, open: OpenStore<DelayTransactionsUnderTest<T>>): void {
+/**
+ * Registers a test for each guarantee of `DelayTransactions`.
+ * @param open gives each test an empty store
+ */
+export function delayTransactionsContract<T>(
+  { test }: ContractHooks,
+  open: OpenStore<DelayTransactionsUnderTest<T>>,
+): void {
   /** A store with an entry and a mark for each id, due at the given times. */
   const marked = async (dueAtMs: Readonly<Record<string, number>>) => {
     const { delays, delayTransactions: port, transaction } = await open();
-    const mark = (id: string, atMs: number) => transaction(async (own) => port.setWithin(own, entryOf(id), id, atMs, release));
+    const mark = (id: string, atMs: number) =>
+      transaction(async (own) => port.setWithin(own, entryOf(id), id, atMs, release));
     for (const [id, atMs] of Object.entries(dueAtMs)) await mark(id, atMs);
-    return { delays, port, transaction, mark, due: async (nowMs: number) => (await port.marks(nowMs, 10)).map(({ id }) => id) };
+    return {
+      delays,
+      port,
+      transaction,
+      mark,
+      due: async (nowMs: number) => (await port.marks(nowMs, 10)).map(({ id }) => id),
+    };
   };
 
   test('lookWithin returns the entries in the order of the keys, and the store’s time for a missing entry', async () => {
     const { port, transaction } = await marked({ a: 1_000 });
-    const [missing, found] = await transaction((own) => port.lookWithin(own, ['missing', 'a'].map(ledgerKeyOf)));
-    assert.ok(missing && missing.nowMs > 0 && !missing.stored, 'a missing entry needs the time of the read');
+    const [missing, found] = await transaction((own) =>
+      port.lookWithin(own, ['missing', 'a'].map(ledgerKeyOf)),
+    );
+    assert.ok(
+      missing && missing.nowMs > 0 && !missing.stored,
+      'a missing entry needs the time of the read',
+    );
     assertStored(found?.stored?.record, entryOf('a'));
   });
 
@@ -33,20 +54,27 @@ export function delayTransactionsContract<T>({ test }: ContractHooks, open: Open
       throw new Error('the work fails');
     });
     await assert.rejects(failing, /the work fails/);
-    const ids = await Promise.all(['a', 'b'].map(async (id) => (await delays.get(ledgerKeyOf(id)))?.record.id));
+    const ids = await Promise.all(
+      ['a', 'b'].map(async (id) => (await delays.get(ledgerKeyOf(id)))?.record.id),
+    );
     assertStored([ids, await due(1_000)], [['a', null], ['a']]);
   });
 
   test('marks returns the due marks with their release, earliest first', async () => {
     const { port, due } = await marked({ a: 3_000, b: 1_000, c: 9_000 });
     assertStored(await due(3_000), ['b', 'a']);
-    assertStored(await port.marks(3_000, 1), [{ id: 'b', entryKey: ledgerKeyOf('b'), attempts: 0, release }]);
+    assertStored(await port.marks(3_000, 1), [
+      { id: 'b', entryKey: ledgerKeyOf('b'), attempts: 0, release },
+    ]);
   });
 
   test('one of two concurrent claims wins, which postpones the mark and counts an attempt', async () => {
     const { port, due } = await marked({ a: 1_000 });
     const marks = [...(await port.marks(1_000, 1)), ...(await port.marks(1_000, 1))];
-    assertStored((await Promise.all(marks.map((mark) => port.claim(mark, 5_000)))).sort(), [false, true]);
+    assertStored((await Promise.all(marks.map((mark) => port.claim(mark, 5_000)))).sort(), [
+      false,
+      true,
+    ]);
     assertStored([await due(4_999), (await port.marks(5_000, 1))[0]?.attempts], [[], 1]);
   });
 

@@ -2,14 +2,25 @@ import assert from 'node:assert/strict';
 import type { Message } from '../../shared/core/message.ts';
 import { system } from '../../shared/core/time.ts';
 import { type Cursor, cursorKeyOf, freshCursor } from '../../shared/fifo/cursor.ts';
-import { type FifoStore, type Parked, parkedFor, type StreamPosition } from '../../shared/fifo/store.ts';
+import {
+  type FifoStore,
+  type Parked,
+  parkedFor,
+  type StreamPosition,
+} from '../../shared/fifo/store.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 import { recordTests, refused, written } from './record-store.ts';
 
 const blocked = { seq: 8, reason: 'attempts', sinceMs: 1_767_225_600_123 } as const;
 export const cursorOf = (rev: number, changes: Partial<Cursor> = {}): Cursor => ({
   ...freshCursor(100, 1),
-  ...{ rev, last: 7, runId: `run-${rev}`, by: 8, started: 8, leaseMs: 500, attempts: 2 },
+  rev,
+  last: 7,
+  runId: `run-${rev}`,
+  by: 8,
+  started: 8,
+  leaseMs: 500,
+  attempts: 2,
   ...changes,
 });
 const message: Message = {
@@ -21,16 +32,21 @@ const message: Message = {
   subscription: 'projects/test/subscriptions/test',
   deliveryAttempt: undefined,
 };
-export const parkedAt = (place: StreamPosition, parkedAtMs = 1_000): Parked => parkedFor(place, message, 'early', parkedAtMs, 60_000);
+export const parkedAt = (place: StreamPosition, parkedAtMs = 1_000): Parked =>
+  parkedFor(place, message, 'early', parkedAtMs, 60_000);
 
 /**
- * Registers a test for each guarantee of `FifoStore`, including those of `RecordStore`. The consumers are new in each run, so the store may hold
- * cursors and messages of other consumers.
+ * Registers a test for each guarantee of `FifoStore`, including those of `RecordStore`. The
+ * consumers are new in each run, so the store may hold cursors and messages of other consumers.
  * @param openDown returns a store whose database is unreachable; if omitted, outages are not tested
  * @example
  * fifoStoreContract({ test }, () => postgresFifoStore(pool));
  */
-export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStore>, openDown?: OpenStore<FifoStore>): void {
+export function fifoStoreContract(
+  hooks: ContractHooks,
+  open: OpenStore<FifoStore>,
+  openDown?: OpenStore<FifoStore>,
+): void {
   const { test } = hooks;
   recordTests<Cursor>(hooks, open, openDown, (runId, rev) => cursorOf(rev, { runId, blocked }));
 
@@ -50,7 +66,10 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
   test('a parked message comes back as it was, beside the cursor', async () => {
     const { store, key, at } = await begin();
     const nothing = await store.look(key, at(8));
-    assert.deepEqual([nothing.cursor, nothing.parked, nothing.parkedVersion], [undefined, undefined, undefined]);
+    assert.deepEqual(
+      [nothing.cursor, nothing.parked, nothing.parkedVersion],
+      [undefined, undefined, undefined],
+    );
     await store.put(key, cursorOf(1, { blocked }), 'absent', 'forever');
     assert.equal(await store.park(parkedAt(at(8))), undefined);
     const seen = await store.look(key, at(8));
@@ -79,13 +98,17 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
     const attributes = Object.fromEntries(names.map((name) => [name, `of ${name}`]));
     await store.park({ ...parkedAt(at(8)), message: { ...message, attributes } });
     const [{ parked }, [ahead]] = [await store.look(key, at(8)), await store.ahead(at(8), 1)];
-    for (const found of [parked, ahead]) assert.deepEqual(sortedEntries(found), Object.entries(attributes).sort());
+    for (const found of [parked, ahead])
+      assert.deepEqual(sortedEntries(found), Object.entries(attributes).sort());
   });
 
   test('a message is parked once: a second copy changes nothing, and is told what was there', async () => {
     const { store, consumer, at } = await begin();
     await store.park(parkedAt(at(8), 1_000));
-    assertStored(await store.park({ ...parkedAt(at(8), 2_000), message: { ...message, messageId: 'copy' } }), message);
+    assertStored(
+      await store.park({ ...parkedAt(at(8), 2_000), message: { ...message, messageId: 'copy' } }),
+      message,
+    );
     assertPlace(await store.lowest(consumer, 's'), at(8));
     assert.equal((await store.lowest(consumer, 's'))?.parkedAtMs, 1_000);
     assertStored(await store.ahead(at(8), 1), [message]);
@@ -96,8 +119,14 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
     const first = written(await store.put(key, cursorOf(1), 'absent', 'forever'));
     await store.park(parkedAt(at(8)));
     const change = { unpark: [at(8)], park: parkedAt(at(9)) };
-    assertStored(refused(await store.beside(change).put(key, cursorOf(2), 'absent', 'forever'))?.record, cursorOf(1));
-    assert.ok((await store.look(key, at(8))).parked, 'a commit that was refused took a message out');
+    assertStored(
+      refused(await store.beside(change).put(key, cursorOf(2), 'absent', 'forever'))?.record,
+      cursorOf(1),
+    );
+    assert.ok(
+      (await store.look(key, at(8))).parked,
+      'a commit that was refused took a message out',
+    );
     assert.equal((await store.look(key, at(9))).parked, undefined);
     written(await store.beside(change).put(key, cursorOf(2, { last: 8 }), first, 'forever'));
     const seen = await store.look(key, at(8));
@@ -113,31 +142,44 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
       await store.park(parkedAt(at(seq)));
       const [before, result, after] = await Promise.all([
         store.look(key, at(seq)),
-        store.beside({ unpark: [at(seq)] }).put(key, cursorOf(seq, { last: seq }), version, 'forever'),
+        store
+          .beside({ unpark: [at(seq)] })
+          .put(key, cursorOf(seq, { last: seq }), version, 'forever'),
         store.look(key, at(seq)),
       ]);
       version = written(result);
-      for (const { cursor, parked } of [before, after]) assert.equal(cursor?.record.last, parked ? seq - 1 : seq);
+      for (const { cursor, parked } of [before, after])
+        assert.equal(cursor?.record.last, parked ? seq - 1 : seq);
     }
   });
 
   test('reads ahead without a gap, of one epoch, and no more than asked', async () => {
     const { store, consumer, at } = await begin();
-    const ids = async (from: number, limit = 9) => (await store.ahead(at(from), limit)).map(({ messageId }) => messageId);
-    for (const seq of [10, 9, 8, 12]) await store.park({ ...parkedAt(at(seq)), message: { ...message, messageId: `m${seq}` } });
+    const ids = async (from: number, limit = 9) =>
+      (await store.ahead(at(from), limit)).map(({ messageId }) => messageId);
+    for (const seq of [10, 9, 8, 12])
+      await store.park({ ...parkedAt(at(seq)), message: { ...message, messageId: `m${seq}` } });
     await store.park(parkedAt(at(11, { epoch: 99 })));
     await store.park(parkedAt(at(11, { stream: 't' })));
     assert.deepEqual(await ids(8), ['m8', 'm9', 'm10']);
     assert.deepEqual(await ids(9, 1), ['m9']);
     assert.deepEqual([await ids(7), await ids(11), await ids(12)], [[], [], ['m12']]);
-    const waiting = [store.waiting(consumer, 's'), store.waiting(consumer, 't'), store.waiting(`${consumer}-d`, 's')];
+    const waiting = [
+      store.waiting(consumer, 's'),
+      store.waiting(consumer, 't'),
+      store.waiting(`${consumer}-d`, 's'),
+    ];
     assert.deepEqual(await Promise.all(waiting), [5, 1, 0]);
   });
 
   test('many messages are taken out beside one write', async () => {
     const { store, consumer, key, at } = await begin();
     for (const seq of [8, 9, 10]) await store.park(parkedAt(at(seq)));
-    written(await store.beside({ unpark: [at(8), at(9), at(11)] }).put(key, cursorOf(1), 'absent', 'forever'));
+    written(
+      await store
+        .beside({ unpark: [at(8), at(9), at(11)] })
+        .put(key, cursorOf(1), 'absent', 'forever'),
+    );
     assertPlace(await store.lowest(consumer, 's'), at(10));
   });
 
@@ -146,8 +188,15 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
     const other = `${consumer}-d`;
     const put = (owner: string, stream: string, changes: Partial<Cursor>) =>
       store.put(cursorKeyOf(owner, stream), cursorOf(1, changes), 'absent', 'forever');
-    await Promise.all([put(consumer, 'a/b.c', { blocked }), put(consumer, 's', {}), put(other, 's', { blocked })]);
-    await Promise.all([store.park(parkedAt(at(8))), store.park(parkedAt(at(8, { consumer: other })))]);
+    await Promise.all([
+      put(consumer, 'a/b.c', { blocked }),
+      put(consumer, 's', {}),
+      put(other, 's', { blocked }),
+    ]);
+    await Promise.all([
+      store.park(parkedAt(at(8))),
+      store.park(parkedAt(at(8, { consumer: other }))),
+    ]);
     const found = await store.blockedStreams(consumer);
     assertStored(
       found.map(({ stream, cursor }) => [stream, cursor.record]),
@@ -184,7 +233,9 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
     await store.park(parkedAt(at(8, { stream: 't' }), 1_000));
     await store.park(parkedAt(at(8, { consumer: `${consumer}-d` }), 1_000));
     const due = async (nowMs: number, after?: string) =>
-      (await dueOf(store, consumer, nowMs, after)).map(({ stream, seq, dueAtMs }) => `${stream} ${seq} ${dueAtMs}`);
+      (await dueOf(store, consumer, nowMs, after)).map(
+        ({ stream, seq, dueAtMs }) => `${stream} ${seq} ${dueAtMs}`,
+      );
     assert.deepEqual(await due(60_999), []);
     assert.deepEqual(await due(61_000), ['t 8 61000']);
     assert.deepEqual(await due(62_000), ['s 9 62000', 't 8 61000']);
@@ -195,8 +246,10 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
 
   test('tells a stream once, however many of its messages are due, and so all the others', async () => {
     const { store, consumer, at } = await begin();
-    const due = async () => (await dueOf(store, consumer, 61_000)).map(({ stream, seq }) => `${stream} ${seq}`);
-    for (const stream of ['a', 'b', 'c']) for (let seq = 50; seq > 1; seq--) await store.park(parkedAt(at(seq, { stream })));
+    const due = async () =>
+      (await dueOf(store, consumer, 61_000)).map(({ stream, seq }) => `${stream} ${seq}`);
+    for (const stream of ['a', 'b', 'c'])
+      for (let seq = 50; seq > 1; seq--) await store.park(parkedAt(at(seq, { stream })));
     assert.deepEqual(await due(), ['a 2', 'b 2', 'c 2']);
     await store.postpone(at(2, { stream: 'b' }), 70_000);
     assert.deepEqual(await due(), ['a 2', 'c 2']);
@@ -218,7 +271,8 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
     unpark: (store) => store.unpark(place),
     look: (store) => store.look(key, place),
     ahead: (store) => store.ahead(place, 1),
-    'a put beside': (store) => store.beside({ unpark: [place] }).put(key, cursorOf(1), 'absent', 'forever'),
+    'a put beside': (store) =>
+      store.beside({ unpark: [place] }).put(key, cursorOf(1), 'absent', 'forever'),
     due: (store) => dueOf(store, 'c', 61_000),
     lowest: (store) => store.lowest('c', 's'),
     postpone: (store) => store.postpone(place, 61_000),
@@ -227,10 +281,17 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
   });
 }
 
-const sortedEntries = (found: Message | undefined) => Object.entries(found?.attributes ?? {}).sort();
+const sortedEntries = (found: Message | undefined) =>
+  Object.entries(found?.attributes ?? {}).sort();
 
-function assertPlace(found: StreamPosition | undefined, { consumer, stream, epoch, seq }: StreamPosition): void {
-  assert.deepEqual([found?.consumer, found?.stream, found?.epoch, found?.seq], [consumer, stream, epoch, seq]);
+function assertPlace(
+  found: StreamPosition | undefined,
+  { consumer, stream, epoch, seq }: StreamPosition,
+): void {
+  assert.deepEqual(
+    [found?.consumer, found?.stream, found?.epoch, found?.seq],
+    [consumer, stream, epoch, seq],
+  );
 }
 
 /** What is due, by stream: a sweep may begin with any. */

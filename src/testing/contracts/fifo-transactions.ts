@@ -18,7 +18,8 @@ export type FifoTransactionsUnderTest<Transaction> = {
 const keepMs = 60_000;
 
 /**
- * Registers a test for each guarantee of `FifoTransactions`. The consumers are new in each run, so the store may hold other cursors.
+ * Registers a test for each guarantee of `FifoTransactions`. The consumers are new in each run, so
+ * the store may hold other cursors.
  * @param openDown returns a store whose database is unreachable; if omitted, outages are not tested
  * @example
  * fifoTransactionsContract({ test }, () => ({
@@ -42,7 +43,12 @@ export function fifoTransactionsContract<Transaction>(
     const place = { consumer, stream: 's', epoch: 100, seq: 8 };
     const expected = written(await under.store.put(key, cursorOf(1), 'absent', 'forever'));
     await under.store.park(parkedAt(place));
-    const done: CursorWrite = { cursor: cursorOf(2, { last: 8 }), expected, unpark: [place], park: parkedAt({ ...place, seq: 9 }) };
+    const done: CursorWrite = {
+      cursor: cursorOf(2, { last: 8 }),
+      expected,
+      unpark: [place],
+      park: parkedAt({ ...place, seq: 9 }),
+    };
     /** Writes and marks in a step of its own. */
     const step = async (steps: Steps<Transaction>, id: string) => {
       const one = steps.begin();
@@ -51,7 +57,8 @@ export function fifoTransactionsContract<Transaction>(
       await one.mark(id, dedupRecordOf(id, 1), keepMs);
       return one;
     };
-    const parked = async (seq: number) => (await under.store.look(key, { ...place, seq })).parked !== undefined;
+    const parked = async (seq: number) =>
+      (await under.store.look(key, { ...place, seq })).parked !== undefined;
     const assertUntouched = async (...ids: string[]) => {
       assertStored((await under.store.get(key))?.record, cursorOf(1));
       assert.deepEqual([await parked(8), await parked(9)], [true, false]);
@@ -92,7 +99,9 @@ export function fifoTransactionsContract<Transaction>(
     const id = `${consumer}~late`;
     const transacting = transactions.transact(key, async (steps) => {
       await (await step(steps, id)).keep();
-      const other = written(await store.put(cursorKeyOf(consumer, 'other'), cursorOf(1), 'absent', 'forever'));
+      const other = written(
+        await store.put(cursorKeyOf(consumer, 'other'), cursorOf(1), 'absent', 'forever'),
+      );
       return { ...done, expected: other };
     });
     assert.notEqual(await transacting.catch(() => 'refused'), 'committed');
@@ -119,12 +128,17 @@ export function fifoTransactionsContract<Transaction>(
       await first.keep();
       const second = steps.begin();
       const marker = await second.marker(id);
-      assert.ok(marker?.record.runId === id || second.isStale(), 'the step missed an earlier write and is not stale');
+      assert.ok(
+        marker?.record.runId === id || second.isStale(),
+        'the step missed an earlier write and is not stale',
+      );
       await second.discard?.();
       return done;
     });
   });
 
   const write = { cursor: cursorOf(2), expected: 'any', unpark: [] };
-  downTests(hooks, openDown, { transact: ({ transactions }) => transactions.transact(cursorKeyOf('c', 's'), async () => write) });
+  downTests(hooks, openDown, {
+    transact: ({ transactions }) => transactions.transact(cursorKeyOf('c', 's'), async () => write),
+  });
 }

@@ -16,7 +16,8 @@ export type InboxUnderTest<Transaction> = {
 const keepMs = 60_000;
 
 /**
- * Registers a test for each guarantee of `InboxStore`. The keys are new in each run, so the store may hold other records.
+ * Registers a test for each guarantee of `InboxStore`. The keys are new in each run, so the store
+ * may hold other records.
  * @param openDown returns a store whose database is unreachable; if omitted, outages are not tested
  * @example
  * inboxStoreContract({ test }, () => ({
@@ -47,7 +48,10 @@ export function inboxStoreContract<Transaction>(
         keepMs,
       );
       assert.equal(transacted, 'committed');
-      assert.ok(await isWritten(`${key}-${rev}`), 'the record is there without the writes of its work');
+      assert.ok(
+        await isWritten(`${key}-${rev}`),
+        'the record is there without the writes of its work',
+      );
       assertStored((await inbox.get(key))?.record, dedupRecordOf('a', rev));
     }
     assertStored(told, [null, dedupRecordOf('a', 1)]);
@@ -55,7 +59,8 @@ export function inboxStoreContract<Transaction>(
 
   test('where the work returns nothing, nothing is written', async () => {
     const [{ inbox, write, isWritten }, key] = [await open(), newKey()];
-    const work = async (_: unknown, transaction: Transaction) => void (await write(transaction, key));
+    const work = async (_: unknown, transaction: Transaction) =>
+      void (await write(transaction, key));
     assert.equal(await inbox.transact(key, work, keepMs), 'nothing');
     assert.deepEqual([await inbox.get(key), await isWritten(key)], [undefined, false]);
   });

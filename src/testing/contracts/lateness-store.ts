@@ -12,7 +12,11 @@ const six = five + 3_600_000;
  * @example
  * latenessStoreContract({ test }, () => postgresLatenessStore(pool, `lateness_${randomInt(1e9)}`));
  */
-export function latenessStoreContract(hooks: ContractHooks, open: OpenStore<LatenessStore>, openDown?: OpenStore<LatenessStore>): void {
+export function latenessStoreContract(
+  hooks: ContractHooks,
+  open: OpenStore<LatenessStore>,
+  openDown?: OpenStore<LatenessStore>,
+): void {
   const { test } = hooks;
   test('holds nothing at first', async () => {
     const store = await open();
@@ -40,8 +44,11 @@ export function latenessStoreContract(hooks: ContractHooks, open: OpenStore<Late
 
   test('tells the hours that begin at an instant or later', async () => {
     const store = await open();
-    for (const hourAtMs of [five, six]) await store.put({ counter: 'a', hourAtMs, counts: { 1: 1 } });
-    const hours = await Promise.all([five, five + 1, six, six + 1].map(async (fromMs) => (await store.since(fromMs)).length));
+    for (const hourAtMs of [five, six])
+      await store.put({ counter: 'a', hourAtMs, counts: { 1: 1 } });
+    const hours = await Promise.all(
+      [five, five + 1, six, six + 1].map(async (fromMs) => (await store.since(fromMs)).length),
+    );
     assert.deepEqual(hours, [2, 1, 1, 0]);
   });
 

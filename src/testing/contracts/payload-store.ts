@@ -7,12 +7,17 @@ import { type ContractHooks, downTests, type OpenStore } from './contract.ts';
 const keepMs = 60_000;
 
 /**
- * Registers a test for each guarantee of `PayloadStore`. The ids are new in each run, so the store may hold other payloads.
+ * Registers a test for each guarantee of `PayloadStore`. The ids are new in each run, so the store
+ * may hold other payloads.
  * @param openDown returns a store whose database is unreachable; if omitted, outages are not tested
  * @example
  * payloadStoreContract({ test }, () => bucketPayloadStore(bucket));
  */
-export function payloadStoreContract(hooks: ContractHooks, open: OpenStore<PayloadStore>, openDown?: OpenStore<PayloadStore>): void {
+export function payloadStoreContract(
+  hooks: ContractHooks,
+  open: OpenStore<PayloadStore>,
+  openDown?: OpenStore<PayloadStore>,
+): void {
   const { test } = hooks;
   const newId = () => `contract-${system.randomId()}`;
   /** A store that holds these bytes. */

@@ -5,7 +5,8 @@ import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 
 /**
- * Registers a test for each guarantee of `RecordStore`. The keys are new in each run, so the store may hold other records.
+ * Registers a test for each guarantee of `RecordStore`. The keys are new in each run, so the store
+ * may hold other records.
  * @param openDown returns a store whose database is unreachable; if omitted, outages are not tested
  * @example
  * recordStoreContract({ test }, () => postgresStore(pool));
@@ -41,7 +42,9 @@ export const dedupRecordOf = (runId: string, rev: number): DedupRecord => ({
 const keepMs = 60_000;
 /** An age may be told by what is left of a time to live, which a store rounds. */
 export const roundedMs = 2;
-/** Longer than a record is kept by a store that takes the minute's milliseconds for microseconds. */
+/**
+ * Longer than a record is kept by a store that takes the minute's milliseconds for microseconds.
+ */
 const laterMs = 65;
 
 /** The same promises of every store that is a record store among others. */
@@ -80,7 +83,10 @@ export function recordTests<R extends Revised>(
     const [store, key] = [await open(), newKey()];
     const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const second = written(await store.put(key, recordOf('a', 2), first, keepMs));
-    assertStored(refused(await store.put(key, recordOf('c', 2), first, keepMs))?.record, recordOf('a', 2));
+    assertStored(
+      refused(await store.put(key, recordOf('c', 2), first, keepMs))?.record,
+      recordOf('a', 2),
+    );
     const stored = await store.get(key);
     assertStored(stored?.record, recordOf('a', 2));
     assert.equal(stored?.version, second);
@@ -99,7 +105,10 @@ export function recordTests<R extends Revised>(
     const second = written(await store.put(key, recordOf('b', 2), first, keepMs));
     const third = written(await store.put(key, recordOf('a', 3), second, keepMs));
     for (const expected of ['absent', first, second])
-      assertStored(refused(await store.put(key, recordOf('late', 2), expected, keepMs))?.record, recordOf('a', 3));
+      assertStored(
+        refused(await store.put(key, recordOf('late', 2), expected, keepMs))?.record,
+        recordOf('a', 3),
+      );
     assert.equal((await store.get(key))?.version, third);
   });
 
@@ -107,13 +116,18 @@ export function recordTests<R extends Revised>(
     const [store, key] = [await open(), newKey()];
     const before = written(await store.put(newKey(), recordOf('before', 1), 'absent', keepMs));
     written(await store.put(key, recordOf('anew', 1), 'absent', keepMs));
-    assertStored(refused(await store.put(key, recordOf('late', 2), before, keepMs))?.record, recordOf('anew', 1));
+    assertStored(
+      refused(await store.put(key, recordOf('late', 2), before, keepMs))?.record,
+      recordOf('anew', 1),
+    );
   });
 
   test('of 50 puts at once where nothing is stored, one wins', async () => {
     const [store, key] = [await open(), newKey()];
     const runs = Array.from({ length: 50 }, (_, index) => `run-${index}`);
-    const results = await Promise.all(runs.map((runId) => store.put(key, recordOf(runId, 1), 'absent', keepMs)));
+    const results = await Promise.all(
+      runs.map((runId) => store.put(key, recordOf(runId, 1), 'absent', keepMs)),
+    );
     const winners = runs.filter((_, index) => 'version' in (results[index] ?? {}));
     assert.equal(winners.length, 1);
     assert.equal((await store.get(key))?.record.runId, winners[0]);
@@ -125,7 +139,10 @@ export function recordTests<R extends Revised>(
     const raise = async (runId: string) => {
       for (;;) {
         const { record, version } = await there(store, key);
-        if ('version' in (await store.put(key, recordOf(runId, record.rev + 1), version, 'forever'))) return;
+        if (
+          'version' in (await store.put(key, recordOf(runId, record.rev + 1), version, 'forever'))
+        )
+          return;
       }
     };
     await Promise.all(Array.from({ length: 10 }, (_, writer) => raise(`run-${writer}`)));
@@ -141,7 +158,8 @@ export function recordTests<R extends Revised>(
         ...[1, 2, 3].map(() => there(store, key)),
       ]);
       version = written(result);
-      for (const { record } of reads) assertStored(record, recordOf(`run-${record.rev}`, record.rev));
+      for (const { record } of reads)
+        assertStored(record, recordOf(`run-${record.rev}`, record.rev));
     }
   });
 
@@ -155,8 +173,14 @@ export function recordTests<R extends Revised>(
       const first = await dated(store, key);
       await readLater(store, key);
       const later = await dated(store, key);
-      assert.ok(first.writtenAtMs <= first.nowMs + roundedMs, 'a record was written after it is read');
-      assert.ok(Math.abs(later.writtenAtMs - first.writtenAtMs) <= roundedMs, 'the instant of a write moves');
+      assert.ok(
+        first.writtenAtMs <= first.nowMs + roundedMs,
+        'a record was written after it is read',
+      );
+      assert.ok(
+        Math.abs(later.writtenAtMs - first.writtenAtMs) <= roundedMs,
+        'the instant of a write moves',
+      );
     });
   }
 
@@ -166,7 +190,10 @@ export function recordTests<R extends Revised>(
     const before = await readLater(store, key);
     await store.put(key, recordOf('a', 2), version, keepMs);
     const { writtenAtMs } = await dated(store, key);
-    assert.ok(writtenAtMs >= before.nowMs - roundedMs, 'a write is dated before a read that came before it');
+    assert.ok(
+      writtenAtMs >= before.nowMs - roundedMs,
+      'a write is dated before a read that came before it',
+    );
   });
 
   test('what is over is in the way of a put for as long as it is read', async () => {
@@ -210,8 +237,9 @@ async function there<R extends Revised>(store: RecordStore<R>, key: string): Pro
 }
 
 /**
- * Of three reads, the one with the latest `writtenAtMs`. A store that reads its clock and then the time to live, as Redis 7.0 does, dates a
- * write too early when its process is suspended between the two.
+ * Of three reads, the one with the latest `writtenAtMs`. A store that reads its clock and then the
+ * time to live, as Redis 7.0 does, dates a write too early when its process is suspended between
+ * the two.
  */
 async function dated<R extends Revised>(store: RecordStore<R>, key: string): Promise<Stored<R>> {
   const reads = [await there(store, key), await there(store, key), await there(store, key)];
@@ -219,7 +247,10 @@ async function dated<R extends Revised>(store: RecordStore<R>, key: string): Pro
 }
 
 /** Reads until the store's clock has gone on. */
-async function readLater<R extends Revised>(store: RecordStore<R>, key: string): Promise<Stored<R>> {
+async function readLater<R extends Revised>(
+  store: RecordStore<R>,
+  key: string,
+): Promise<Stored<R>> {
   const { nowMs } = await there(store, key);
   for (let reads = 0; reads < 100; reads++) {
     await pause(system.clock, 5);

@@ -1,7 +1,17 @@
 import assert from 'node:assert/strict';
 import type { Version } from '../../shared/core/ports.ts';
-import { carriedBy, type Entry, keptAttributesOf, type Numbering } from '../../shared/outbox/decide.ts';
-import { entryIdOf, type PendingEntry, type StreamStore, unorderedIdOf } from '../../shared/outbox/store.ts';
+import {
+  carriedBy,
+  type Entry,
+  keptAttributesOf,
+  type Numbering,
+} from '../../shared/outbox/decide.ts';
+import {
+  entryIdOf,
+  type PendingEntry,
+  type StreamStore,
+  unorderedIdOf,
+} from '../../shared/outbox/store.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 
 /** A store of streams, and its database's transactions. */
@@ -16,14 +26,32 @@ const keepMs = 60_000;
 const endOfTimeMs = Date.UTC(2100, 0, 1);
 
 const entryOf = (key: string, seq: number, changes: Partial<Entry> = {}): Entry => ({
-  ...{ v: 1, state: 'pending', stream: 's', epoch: 100, seq, key, topic: 't', nextAttemptAtMs: 1_000, attempts: 0, messageId: null },
-  message: { data: Buffer.from([0, 255, 128]), attributes: { 'ptk-key': key, __x__: 'y' }, orderingKey: 'o' },
+  v: 1,
+  state: 'pending',
+  stream: 's',
+  epoch: 100,
+  seq,
+  key,
+  topic: 't',
+  nextAttemptAtMs: 1_000,
+  attempts: 0,
+  messageId: null,
+  message: {
+    data: Buffer.from([0, 255, 128]),
+    attributes: { 'ptk-key': key, __x__: 'y' },
+    orderingKey: 'o',
+  },
   ...changes,
 });
 const unorderedOf = (key: string) => entryOf(key, 0, { stream: '', epoch: 0 });
 
 /** Gives the keys the numbers from the first on. */
-const numberingOf = (keys: readonly string[], first: number, expected: Version | 'absent', changes: Partial<Entry> = {}): Numbering => ({
+const numberingOf = (
+  keys: readonly string[],
+  first: number,
+  expected: Version | 'absent',
+  changes: Partial<Entry> = {},
+): Numbering => ({
   counter: { v: 1, next: first + keys.length, epoch: 100, rev: first, topic: 't' },
   expected,
   entries: keys.map((key, index) => entryOf(key, first + index, changes)),
@@ -56,10 +84,18 @@ export function streamStoreContract<Transaction>(
   const unordered = async (keys: readonly string[]) => {
     const { streams, transact } = await open();
     await transact(async (transaction) => {
-      for (const key of keys) await streams.setWithin(transaction, unorderedIdOf({ topic: 't', key }, 'a'), unorderedOf(key));
+      for (const key of keys)
+        await streams.setWithin(
+          transaction,
+          unorderedIdOf({ topic: 't', key }, 'a'),
+          unorderedOf(key),
+        );
     });
     for (const pending of await streams.dueUnordered(endOfTimeMs, 10))
-      await streams.note(pending, { attempts: 0, nextAttemptAtMs: 1_000 * (1 + keys.indexOf(pending.entry.key)) });
+      await streams.note(pending, {
+        attempts: 0,
+        nextAttemptAtMs: 1_000 * (1 + keys.indexOf(pending.entry.key)),
+      });
     return { streams, transact };
   };
 
@@ -82,7 +118,9 @@ export function streamStoreContract<Transaction>(
   test('of commits at once with one version, one is applied, and nothing of the others', async () => {
     const { streams, version } = await numbered(['a']);
     const keys = ['b', 'c', 'd', 'e'];
-    const results = await Promise.all(keys.map((key) => streams.append('s', numberingOf([key], 2, version))));
+    const results = await Promise.all(
+      keys.map((key) => streams.append('s', numberingOf([key], 2, version))),
+    );
     assert.equal(results.filter((result) => result).length, 1);
     assert.equal(await streams.append('s', numberingOf(['f'], 1, 'absent')), undefined);
     const winner = keys[results.findIndex((result) => result)];
@@ -106,7 +144,10 @@ export function streamStoreContract<Transaction>(
       assert.deepEqual([found?.state, found?.key, found?.messageId], ['published', 'a', 'm']);
       assertStored(found?.message, keepBody ? entry.message : null);
       assert.deepEqual(await streams.pending('s', 10), []);
-      assert.deepEqual([await streams.find('s', 99, 1), await streams.find('s', 100, 2)], [undefined, undefined]);
+      assert.deepEqual(
+        [await streams.find('s', 99, 1), await streams.find('s', 100, 2)],
+        [undefined, undefined],
+      );
     }
   });
 
@@ -119,14 +160,28 @@ export function streamStoreContract<Transaction>(
     const range = { stream: 's', epoch: 100, from: 2, to: 3 };
     const found = await streams.history(range, 10);
     assert.deepEqual(
-      found.map((one) => [one.entry.seq, one.entry.state, keptAttributesOf(one.entry), one.createdAtMs <= betweenMs]),
+      found.map((one) => [
+        one.entry.seq,
+        one.entry.state,
+        keptAttributesOf(one.entry),
+        one.createdAtMs <= betweenMs,
+      ]),
       [
         [2, 'published', { __x__: 'y' }, true],
         [3, 'pending', { __x__: 'y' }, true],
       ],
     );
-    assert.ok((found[0]?.writtenAtMs ?? 0) >= betweenMs, 'a mark did not change the time of the last write');
-    assert.deepEqual([(await streams.history(range, 1)).length, await streams.history({ ...range, epoch: 99 }, 10)], [1, []]);
+    assert.ok(
+      (found[0]?.writtenAtMs ?? 0) >= betweenMs,
+      'a mark did not change the time of the last write',
+    );
+    assert.deepEqual(
+      [
+        (await streams.history(range, 1)).length,
+        await streams.history({ ...range, epoch: 99 }, 10),
+      ],
+      [1, []],
+    );
   });
 
   test('a mark with a version holds unless its entry has changed since, and those beside it hold', async () => {
@@ -154,9 +209,13 @@ export function streamStoreContract<Transaction>(
     assert.ok(a && b, 'entries are missing');
     await streams.note(a, { state: 'dead' });
     await streams.markPublished([{ ...b, messageId: 'm' }], keepMs);
-    for (const pending of [a, b]) await streams.note(pending, { attempts: 1, nextAttemptAtMs: 2_000 });
+    for (const pending of [a, b])
+      await streams.note(pending, { attempts: 1, nextAttemptAtMs: 2_000 });
     await streams.note(b, { state: 'dead' });
-    assert.deepEqual([(await streams.find('s', 100, 1))?.state, (await streams.find('s', 100, 2))?.state], ['dead', 'published']);
+    assert.deepEqual(
+      [(await streams.find('s', 100, 1))?.state, (await streams.find('s', 100, 2))?.state],
+      ['dead', 'published'],
+    );
     assert.deepEqual(await streams.pending('s', 10), []);
     assert.deepEqual(await dueOf(streams, endOfTimeMs), []);
   });
@@ -187,7 +246,10 @@ export function streamStoreContract<Transaction>(
     const due = await streams.dueUnordered(2_000, 10);
     const claimed = await streams.claimUnordered(due.slice(0, 1), 5_000);
     assert.ok(claimed, 'what nobody has changed cannot be claimed');
-    assert.deepEqual([first(claimed).entry.attempts, first(claimed).entry.nextAttemptAtMs], [1, 5_000]);
+    assert.deepEqual(
+      [first(claimed).entry.attempts, first(claimed).entry.nextAttemptAtMs],
+      [1, 5_000],
+    );
     assert.equal(await streams.claimUnordered(due, 9_000), undefined);
     assert.deepEqual(keysOf(await streams.dueUnordered(4_999, 10)), ['b']);
     assert.deepEqual(keysOf(await streams.dueUnordered(5_000, 10)), ['b', 'a']);
@@ -216,7 +278,9 @@ export function streamStoreContract<Transaction>(
     const { streams, transact } = await unordered(['a']);
     const message = { data: Buffer.from('changed'), attributes: {} };
     const id = first(await streams.dueUnordered(endOfTimeMs, 10)).id;
-    await transact(async (transaction) => streams.setWithin(transaction, id, { ...unorderedOf('a'), message }));
+    await transact(async (transaction) =>
+      streams.setWithin(transaction, id, { ...unorderedOf('a'), message }),
+    );
     const due = await streams.dueUnordered(endOfTimeMs, 10);
     assert.equal(due.length, 1);
     assertStored(first(due).entry.message, message);
@@ -227,8 +291,18 @@ export function streamStoreContract<Transaction>(
     if (!streams.readClock) return;
     const epoch = Math.round((await streams.readClock()) * 1_000);
     await transact(async (transaction) => {
-      await streams.setWithin(transaction, 'first', { ...unorderedOf('b'), stream: 's', epoch: epoch + 1, seq: 1 });
-      await streams.setWithin(transaction, 'second', { ...unorderedOf('a'), stream: 's', epoch, seq: 2 });
+      await streams.setWithin(transaction, 'first', {
+        ...unorderedOf('b'),
+        stream: 's',
+        epoch: epoch + 1,
+        seq: 1,
+      });
+      await streams.setWithin(transaction, 'second', {
+        ...unorderedOf('a'),
+        stream: 's',
+        epoch,
+        seq: 2,
+      });
     });
     assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a', 'b']);
     const due: string[] = [];
@@ -254,7 +328,10 @@ export function streamStoreContract<Transaction>(
         2_000,
         (dueAtMs) => {
           // Nothing is due from then on, until the entry is.
-          if (dueAtMs === undefined) return void streams.note(pending, { attempts: 1, nextAttemptAtMs: 5_000 }).catch(reject);
+          if (dueAtMs === undefined)
+            return void streams
+              .note(pending, { attempts: 1, nextAttemptAtMs: 5_000 })
+              .catch(reject);
           if (dueAtMs === 2_000) return;
           stop();
           resolve(dueAtMs);
@@ -272,7 +349,8 @@ export function streamStoreContract<Transaction>(
 }
 
 /**
- * Registers a test for each guarantee that a `StreamStore` gives to sequencers in compact mode, beyond those of `streamStoreContract`.
+ * Registers a test for each guarantee that a `StreamStore` gives to sequencers in compact mode,
+ * beyond those of `streamStoreContract`.
  * @param open returns an empty store for each test
  * @example
  * compactStoreContract({ test }, async () => {
@@ -280,7 +358,10 @@ export function streamStoreContract<Transaction>(
  *   return { streams: postgresStreamStore(pool) };
  * });
  */
-export function compactStoreContract({ test }: ContractHooks, open: OpenStore<{ readonly streams: StreamStore<never> }>): void {
+export function compactStoreContract(
+  { test }: ContractHooks,
+  open: OpenStore<{ readonly streams: StreamStore<never> }>,
+): void {
   const message = {
     data: Buffer.from([0, 255, 128]),
     attributes: { 'ptk-key': 'a', 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '1' },
@@ -301,7 +382,8 @@ export function compactStoreContract({ test }: ContractHooks, open: OpenStore<{ 
   test('a carried entry is pending to whoever asks for it, and relays find its counter once it is due', async () => {
     const { streams, due } = await carrying();
     const { state, entries } = await streams.look('s', [{ key: 'a' }]);
-    for (const found of [carriedBy(state)?.entries[0], entries[0], await streams.find('s', 100, 1)]) assertEntry(found, entry);
+    for (const found of [carriedBy(state)?.entries[0], entries[0], await streams.find('s', 100, 1)])
+      assertEntry(found, entry);
     assert.deepEqual(await streams.pending('s', 10), []);
     assert.deepEqual([await due(0), await due(2_000)], [[], ['s']]);
   });
@@ -316,13 +398,20 @@ export function compactStoreContract({ test }: ContractHooks, open: OpenStore<{ 
 
   test('a write of the counter that does not name its group leaves it there', async () => {
     const { streams, version, due } = await carrying();
-    assert.ok(await streams.append('s', numberingOf(['b'], 2, version)), 'the next number was refused');
+    assert.ok(
+      await streams.append('s', numberingOf(['b'], 2, version)),
+      'the next number was refused',
+    );
     assert.deepEqual(await due(endOfTimeMs), ['s']);
   });
 
   test('a group that its counter drops is published, and its keys keep their numbers', async () => {
     const { streams, version, due } = await carrying();
-    await streams.append('s', { counter: { ...numbering.counter, rev: 2, carried: null }, expected: version, entries: [] });
+    await streams.append('s', {
+      counter: { ...numbering.counter, rev: 2, carried: null },
+      expected: version,
+      entries: [],
+    });
     const [found] = (await streams.look('s', [{ key: 'a' }])).entries;
     assert.deepEqual([found?.state, found?.seq, await due(endOfTimeMs)], ['published', 1, []]);
   });
@@ -344,14 +433,16 @@ function assertEntry(actual: Entry | undefined, expected: Entry): void {
   assertStored(Object.fromEntries(names.map((name) => [name, actual?.[name]])), expected);
 }
 
-const keysOf = (pending: readonly PendingEntry[]): string[] => pending.map(({ entry }) => entry.key);
+const keysOf = (pending: readonly PendingEntry[]): string[] =>
+  pending.map(({ entry }) => entry.key);
 
 function first([pending]: readonly PendingEntry[]): PendingEntry {
   assert.ok(pending, 'an entry is missing');
   return pending;
 }
 
-const dueOf = (streams: StreamStore<never>, nowMs: number, after?: string) => sorted(streams.dueStreams(nowMs, after));
+const dueOf = (streams: StreamStore<never>, nowMs: number, after?: string) =>
+  sorted(streams.dueStreams(nowMs, after));
 
 async function sorted(streams: AsyncIterable<string> | Iterable<string>): Promise<string[]> {
   const found: string[] = [];

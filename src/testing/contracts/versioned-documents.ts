@@ -7,7 +7,8 @@ import { assertStored, type ContractHooks, downTests, type OpenStore } from './c
 export type AnyDocument = { readonly [field: string]: unknown };
 
 /**
- * Registers a test for each guarantee of `VersionedDocuments`. The ids are new in each run, so the store may hold other documents.
+ * Registers a test for each guarantee of `VersionedDocuments`. The ids are new in each run, so the
+ * store may hold other documents.
  * @param openDown returns a store whose database is unreachable; if omitted, outages are not tested
  * @example
  * versionedDocumentsContract({ test }, () => postgresDocuments(pool, 'accounts'));
@@ -34,7 +35,12 @@ export function versionedDocumentsContract(
   });
 
   test('what is saved is loaded as it was', async () => {
-    const saved = { total: 10, lines: [{ sku: 'a.b', count: 2 }], 'a.b': { 'c/d': null }, text: 'grüße' };
+    const saved = {
+      total: 10,
+      lines: [{ sku: 'a.b', count: 2 }],
+      'a.b': { 'c/d': null },
+      text: 'grüße',
+    };
     assertStored((await holding(saved)).data, saved);
   });
 
@@ -46,7 +52,12 @@ export function versionedDocumentsContract(
 
   test('a save with the version that was loaded replaces the whole document', async () => {
     const processedEvents = { events: [], watermarkMs: 0 };
-    const { documents, id, version } = await holding({ total: 1, note: 'x', nested: { a: 1, b: 2 }, processedEvents });
+    const { documents, id, version } = await holding({
+      total: 1,
+      note: 'x',
+      nested: { a: 1, b: 2 },
+      processedEvents,
+    });
     assert.equal(await documents.save(id, { total: 2, nested: { a: 1 } }, version), 'saved');
     const loaded = await documents.load(id);
     assertStored(loaded?.data, { total: 2, nested: { a: 1 } });
@@ -55,7 +66,8 @@ export function versionedDocumentsContract(
 
   test('a save whose answer was lost lands late and changes nothing, though others have saved what was there before', async () => {
     const { documents, id, version } = await holding({ total: 1 });
-    for (const total of [2, 1]) await documents.save(id, { total }, (await documents.load(id))?.version ?? 'absent');
+    for (const total of [2, 1])
+      await documents.save(id, { total }, (await documents.load(id))?.version ?? 'absent');
     assert.equal(await documents.save(id, { total: 3 }, version), 'conflict');
     assertStored((await documents.load(id))?.data, { total: 1 });
   });
@@ -77,7 +89,9 @@ export function versionedDocumentsContract(
 
   test('of 20 saves at once with one version, one is saved', async () => {
     const { documents, id, version } = await holding({ total: 0 });
-    const results = await Promise.all(Array.from({ length: 20 }, (_, index) => documents.save(id, { total: index + 1 }, version)));
+    const results = await Promise.all(
+      Array.from({ length: 20 }, (_, index) => documents.save(id, { total: index + 1 }, version)),
+    );
     assert.equal(results.filter((result) => result === 'saved').length, 1);
     assertStored((await documents.load(id))?.data, { total: results.indexOf('saved') + 1 });
   });

@@ -1,4 +1,7 @@
-/** The ways to consume messages. With `redis`, deduplication keys are in Redis and the database is Firestore. */
+/**
+ * The ways to consume messages. With `redis`, deduplication keys are in Redis and the database is
+ * Firestore.
+ */
 export const axes = {
   store: ['firestore', 'postgres', 'redis'],
   transport: ['pull', 'push'],
@@ -13,7 +16,9 @@ export type Cell = { readonly [Axis in keyof typeof axes]: (typeof axes)[Axis][n
 export const allCells: readonly Cell[] = axes.store.flatMap((store) =>
   axes.transport.flatMap((transport) =>
     axes.order.flatMap((order) =>
-      axes.transaction.flatMap((transaction) => axes.batch.map((batch) => ({ store, transport, order, transaction, batch }))),
+      axes.transaction.flatMap((transaction) =>
+        axes.batch.map((batch) => ({ store, transport, order, transaction, batch })),
+      ),
     ),
   ),
 );
@@ -32,4 +37,10 @@ export const pairwiseCells: readonly Cell[] = [
 ];
 
 export const titleOf = ({ store, transport, order, transaction, batch }: Cell): string =>
-  [store, transport, order, transaction ? 'transaction' : 'no-transaction', batch ? 'batch' : 'single'].join(' ');
+  [
+    store,
+    transport,
+    order,
+    transaction ? 'transaction' : 'no-transaction',
+    batch ? 'batch' : 'single',
+  ].join(' ');

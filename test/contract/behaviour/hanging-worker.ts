@@ -11,12 +11,15 @@ export async function startHangingWorker(settings: Settings) {
   const started: string[] = [];
   const output: string[] = [];
   const ready = Promise.withResolvers<string>();
-  const { child, ended } = startNode({ args: [main, JSON.stringify(settings)], env: { METADATA_SERVER_DETECTION: 'none' } }, (line) => {
-    output.push(line);
-    const [event, ...values] = line.split(' ');
-    if (event === 'ready') ready.resolve(values.join());
-    if (event === 'started') started.push(...values);
-  });
+  const { child, ended } = startNode(
+    { args: [main, JSON.stringify(settings)], env: { METADATA_SERVER_DETECTION: 'none' } },
+    (line) => {
+      output.push(line);
+      const [event, ...values] = line.split(' ');
+      if (event === 'ready') ready.resolve(values.join());
+      if (event === 'started') started.push(...values);
+    },
+  );
   const kill = async () => {
     child.kill('SIGKILL');
     await ended;
@@ -27,7 +30,11 @@ export async function startHangingWorker(settings: Settings) {
   const origin = await ready.promise;
 
   const listener: Receiver['listener'] = async ({ url, body }, response) => {
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+    const request = {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    };
     const { status } = await fetch(`${origin}${url}`, request).catch(() => ({ status: 502 }));
     response.writeHead(status).end();
   };

@@ -9,7 +9,9 @@ import { onTestFinished } from 'vitest';
 export const caller = new AsyncLocalStorage<string>();
 
 /** Gets a request whose body is already parsed, as in Express. */
-export type Receiver = { listener(request: IncomingMessage & { body: unknown }, response: ServerResponse): unknown };
+export type Receiver = {
+  listener(request: IncomingMessage & { body: unknown }, response: ServerResponse): unknown;
+};
 
 /** A push endpoint that passes requests to its receivers in turn, until the test ends. */
 export async function startLoadBalancer(): Promise<{ url: string; receivers: Set<Receiver> }> {
@@ -21,7 +23,9 @@ export async function startLoadBalancer(): Promise<{ url: string; receivers: Set
       .catch(() => undefined);
     const receiver = [...receivers][turn++ % receivers.size];
     if (receiver)
-      caller.run(`request ${body?.message?.attributes?.name}`, () => receiver.listener(Object.assign(request, { body }), response));
+      caller.run(`request ${body?.message?.attributes?.name}`, () =>
+        receiver.listener(Object.assign(request, { body }), response),
+      );
     else response.writeHead(503).end();
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');

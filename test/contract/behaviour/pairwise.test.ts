@@ -5,7 +5,9 @@ import { testTable } from './table.ts';
 
 function pairsOf(cell: Cell): string[] {
   const values = Object.entries(cell).map(([axis, value]) => `${axis}: ${value}`);
-  return values.flatMap((first) => values.filter((second) => first < second).map((second) => `${first}, ${second}`));
+  return values.flatMap((first) =>
+    values.filter((second) => first < second).map((second) => `${first}, ${second}`),
+  );
 }
 
 test('the selected cells cover every pair of values', () => {

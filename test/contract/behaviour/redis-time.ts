@@ -9,11 +9,16 @@ const shortenTtl = `
   if ttl > 0 and passed > 0 then redis.call('PEXPIRE', KEYS[1], ttl - passed) end`;
 
 /**
- * A client whose keys age with manual time. The protocol derives a record's age from its remaining TTL, so before each command this client
- * shortens the key's TTL by the manual time that has passed.
+ * A client whose keys age with manual time. The protocol derives a record's age from its remaining
+ * TTL, so before each command this client shortens the key's TTL by the manual time that has
+ * passed.
  */
 export function inManualTime(redis: RedisClient, time: Time): RedisClient {
-  const age = (key: string) => redis.eval(shortenTtl, { keys: [key, `used-at:${key}`], arguments: [String(Math.ceil(time.nowMs()))] });
+  const age = (key: string) =>
+    redis.eval(shortenTtl, {
+      keys: [key, `used-at:${key}`],
+      arguments: [String(Math.ceil(time.nowMs()))],
+    });
   const afterAging =
     (method: 'eval' | 'evalSha'): RedisClient['eval'] =>
     async (script, options) => {

@@ -17,7 +17,10 @@ export const abc = ['a', 'b', 'c'];
 /** Each back-off is 20 seconds. */
 export const threeAttempts = { retry: { attempts: 3, minMs: 20 * second, maxMs: 20 * second } };
 /** A smaller batch starts only when the row waits for the work that is due. */
-export const fullBatchesOf = (size: number) => ({ ...threeAttempts, batch: { size, waitMs: 10 * minute } });
+export const fullBatchesOf = (size: number) => ({
+  ...threeAttempts,
+  batch: { size, waitMs: 10 * minute },
+});
 
 export const fail = () => Promise.reject(new RangeError('failed on purpose'));
 /** Calls without the message `b` succeed. */
@@ -27,20 +30,27 @@ export const onB =
     call.names.includes('b') ? handle(call) : undefined;
 /** Of `a`, `b` and `c`, the messages that are handled while `b` waits. */
 export const whileBWaits = ({ order }: Cell) => (order === 'plain' ? ['a', 'c'] : ['a']);
-/** A batch holds only one message of an ordering key, and the pushes of one stream share a batch only if they arrive together. */
-export const oneGroupFillsBatch = ({ order, transport }: Cell) => order === 'plain' || (order === 'stream' && transport === 'pull');
-export const waitsBetween = (calls: readonly Call[]) => calls.slice(1).map(({ atMs }, index) => atMs - Number(calls[index]?.atMs));
+/**
+ * A batch holds only one message of an ordering key, and the pushes of one stream share a batch
+ * only if they arrive together.
+ */
+export const oneGroupFillsBatch = ({ order, transport }: Cell) =>
+  order === 'plain' || (order === 'stream' && transport === 'pull');
+export const waitsBetween = (calls: readonly Call[]) =>
+  calls.slice(1).map(({ atMs }, index) => atMs - Number(calls[index]?.atMs));
 
 export const inTransaction = ({ transaction }: Cell) => transaction;
 export const isOrdered = ({ order }: Cell) => order !== 'plain';
 export const usesPool = ({ store, transaction }: Cell) => store === 'postgres' && transaction;
 
 /** After these attempts, 20 seconds apart, a message becomes a dead letter, also in a stream. */
-export const deadAfter = (attempts: number) => ({ retry: { ...threeAttempts.retry, attempts }, fifo: { onPoison: 'deadLetter' } }) as const;
+export const deadAfter = (attempts: number) =>
+  ({ retry: { ...threeAttempts.retry, attempts }, fifo: { onPoison: 'deadLetter' } }) as const;
 /** Messages that share no stream or ordering key. */
 export const unrelated = (...names: string[]) => names.map((name) => ({ name, group: name }));
 /** In a cell with batches, each call gets exactly this many messages. */
-export const batchesOf = (size: number, { batch }: Cell) => (batch ? { batch: fullBatchesOf(size).batch } : {});
+export const batchesOf = (size: number, { batch }: Cell) =>
+  batch ? { batch: fullBatchesOf(size).batch } : {};
 export const namesIn = (calls: readonly Call[]) => calls.flatMap(({ names }) => names);
 
 /** A handler that does some I/O, and the highest number of its calls that ran at once. */
@@ -59,4 +69,6 @@ export function countingOverlap(work: () => Promise<unknown>) {
 
 /** Handlers leave one connection of a Postgres pool free, so this size allows one at a time. */
 export const oneHandlerPool = 2;
-export const anyJson: StandardSchema<unknown, unknown> = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } };
+export const anyJson: StandardSchema<unknown, unknown> = {
+  '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) },
+};

@@ -12,7 +12,9 @@ import { retryRows } from './rows/retries.ts';
 import { timeoutRows } from './rows/timeouts.ts';
 import { transactionRows } from './rows/transactions.ts';
 
-/** The behaviour table. A row uses only the public API, and expects the same result in every cell. */
+/**
+ * The behaviour table. A row uses only the public API, and expects the same result in every cell.
+ */
 export const rows: readonly Row[] = [
   ...deliveryRows,
   ...retryRows,

@@ -11,12 +11,18 @@ import { inManualTime } from './redis-time.ts';
 /** A write of the application. `serial` gives the order of the writes. */
 export type Effect = { readonly serial: number; readonly name: string };
 
-/** What differs between stores: the options of `connect`, and how the application writes to its database. */
+/**
+ * What differs between stores: the options of `connect`, and how the application writes to its
+ * database.
+ */
 export type Store = {
   /** With `poolSize`, Postgres gets a separate pool. */
   options(poolSize?: number): ConnectOptions;
   /** How another process reaches the store. */
-  readonly address: { readonly postgres?: { url: string; schema: string }; readonly redis?: { url: string; deadLetterTopic: string } };
+  readonly address: {
+    readonly postgres?: { url: string; schema: string };
+    readonly redis?: { url: string; deadLetterTopic: string };
+  };
   /** Makes a write that the database rejects only at the commit. */
   writeInvalid(ptk: Toolkit, transaction: unknown): Promise<unknown>;
   write(ptk: Toolkit, transaction: unknown, subscription: string, effect: Effect): Promise<unknown>;
@@ -30,11 +36,17 @@ const deadLetterTopic = 'dead';
 const firestore: Store = {
   options: () => ({}),
   address: {},
-  writeInvalid: async (ptk, transaction) => (transaction as Transaction).update(ptk.firestore.doc('orders/missing'), { paid: true }),
+  writeInvalid: async (ptk, transaction) =>
+    (transaction as Transaction).update(ptk.firestore.doc('orders/missing'), { paid: true }),
   write: async (ptk, transaction, subscription, effect) =>
-    (transaction as Transaction).create(ptk.firestore.doc(`${subscription}/${effect.serial}`), effect),
+    (transaction as Transaction).create(
+      ptk.firestore.doc(`${subscription}/${effect.serial}`),
+      effect,
+    ),
   committed: async (ptk, subscription) =>
-    (await ptk.firestore.collection(subscription).orderBy('serial').get()).docs.map((document) => document.data() as Effect),
+    (await ptk.firestore.collection(subscription).orderBy('serial').get()).docs.map(
+      (document) => document.data() as Effect,
+    ),
   close: async () => {},
 };
 
@@ -68,13 +80,25 @@ export const openStore: Record<Cell['store'], (projectId: string, time: Time) =>
       create table ${schema}.effects (subscription text, serial integer, name text)`);
     return {
       // Only the writes use the transaction, so all stores share one type of connection.
-      options: (poolSize) => ({ database: postgres(poolSize ? newPool(poolSize) : pool, { schema }) as never }),
+      options: (poolSize) => ({
+        database: postgres(poolSize ? newPool(poolSize) : pool, { schema }) as never,
+      }),
       address: { postgres: { url, schema } },
-      writeInvalid: (_, transaction) => (transaction as pg.PoolClient).query(`insert into ${schema}.deferred values (1), (1)`),
+      writeInvalid: (_, transaction) =>
+        (transaction as pg.PoolClient).query(`insert into ${schema}.deferred values (1), (1)`),
       write: (_, transaction, subscription, { serial, name }) =>
-        (transaction as pg.PoolClient).query(`insert into ${schema}.effects values ($1, $2, $3)`, [subscription, serial, name]),
+        (transaction as pg.PoolClient).query(`insert into ${schema}.effects values ($1, $2, $3)`, [
+          subscription,
+          serial,
+          name,
+        ]),
       committed: async (_, subscription) =>
-        (await pool.query(`select serial, name from ${schema}.effects where subscription = $1 order by serial`, [subscription])).rows,
+        (
+          await pool.query(
+            `select serial, name from ${schema}.effects where subscription = $1 order by serial`,
+            [subscription],
+          )
+        ).rows,
       async close() {
         await pool.query(`drop schema ${schema} cascade`);
         await Promise.all(pools.map((one) => one.end()));

@@ -6,11 +6,20 @@ import { openProject, type Project } from './project.ts';
 import type { Row } from './row.ts';
 import { rowsOf } from './rows.ts';
 
-/** Store timeouts follow the real clock. They are all longer than this, and must not expire on a busy machine. */
+/**
+ * Store timeouts follow the real clock. They are all longer than this, and must not expire on a
+ * busy machine.
+ */
 const shortestTimeoutMs = 6_000;
 
-/** Defines a test for each row in each of the cells. Select some with `-t`, for example `-t 'postgres push .* duplicate'`. */
-export function testTable(cells: readonly Cell[], isSelected: (row: Row) => boolean = () => true): void {
+/**
+ * Defines a test for each row in each of the cells. Select some with `-t`, for example
+ * `-t 'postgres push .* duplicate'`.
+ */
+export function testTable(
+  cells: readonly Cell[],
+  isSelected: (row: Row) => boolean = () => true,
+): void {
   for (const cell of cells)
     describe(titleOf(cell), () => {
       let project: Project;
@@ -23,7 +32,9 @@ export function testTable(cells: readonly Cell[], isSelected: (row: Row) => bool
         test(title, async () => {
           stretchSystemTimeouts(shortestTimeoutMs);
           project.logLines.length = 0;
-          onTestFailed(() => console.log(project.logLines.map((line) => JSON.stringify(line)).join('\n')));
+          onTestFailed(() =>
+            console.log(project.logLines.map((line) => JSON.stringify(line)).join('\n')),
+          );
           await run(await createConsumer(project, cell));
         });
     });

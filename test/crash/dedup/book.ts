@@ -19,7 +19,8 @@ export type Book = {
 export function createBook(): Book {
   const effectsOf = new Map<Cell, number>();
   const findings: Finding[] = [];
-  const add = (kind: Finding['kind']) => (cell: Cell, text: string) => void findings.push({ cell, kind, text });
+  const add = (kind: Finding['kind']) => (cell: Cell, text: string) =>
+    void findings.push({ cell, kind, text });
   const [lost, repeated] = [add('lost'), add('repeated')];
   const shown = (cell: Cell): string => {
     const isBroken = findings.some((finding) => finding.cell === cell);
@@ -37,7 +38,11 @@ export function createBook(): Book {
     findings: () => findings,
     broken() {
       const count = (kind: Finding['kind']) =>
-        new Set(findings.filter((each) => each.kind === kind && each.cell.without === 'nothing').map(({ cell }) => cell)).size;
+        new Set(
+          findings
+            .filter((each) => each.kind === kind && each.cell.without === 'nothing')
+            .map(({ cell }) => cell),
+        ).size;
       return { lost: count('lost'), repeated: count('repeated') };
     },
     print() {
@@ -45,7 +50,10 @@ export function createBook(): Book {
       const setups: readonly Setup[] = [...new Set(cells.map(({ setup }) => setup))];
       const order: readonly string[] = [...new Set([...twoTierStops, ...inboxStops])];
       const situations = [...new Set([...order, ...cells.map(({ situation }) => situation)])];
-      for (const part of [setups.filter((setup) => !setup.includes(' ')), setups.filter((setup) => setup.includes(' '))]) {
+      for (const part of [
+        setups.filter((setup) => !setup.includes(' ')),
+        setups.filter((setup) => setup.includes(' ')),
+      ]) {
         const rows = situations.map((situation) => [
           situation,
           ...part.map((setup) => {
@@ -53,9 +61,14 @@ export function createBook(): Book {
             return cell ? shown(cell) : '';
           }),
         ]);
-        if (part.length > 0) printTable([['effects', ...part], ...rows.filter((row) => row.slice(1).some((text) => text !== ''))]);
+        if (part.length > 0)
+          printTable([
+            ['effects', ...part],
+            ...rows.filter((row) => row.slice(1).some((text) => text !== '')),
+          ]);
       }
-      for (const { cell, kind, text } of findings) if (cell.without === 'nothing') console.log(`broken (${kind}): ${cell.cell}: ${text}`);
+      for (const { cell, kind, text } of findings)
+        if (cell.without === 'nothing') console.log(`broken (${kind}): ${cell.cell}: ${text}`);
     },
   };
 }

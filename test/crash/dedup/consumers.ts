@@ -24,8 +24,15 @@ const options = { leaseMs, storeTimeoutMs };
 export const effects = 'effects';
 
 /** The handler of one cell, with what it is guarded by. */
-export async function createConsumer(parts: ConsumerParts, task: Task, stopAt: StopAt, troubled: Troubled): Promise<VerdictHandler> {
-  return task.setup === 'inbox' ? inboxConsumer(parts, task, stopAt, troubled) : leaseConsumer(parts, task, stopAt, troubled);
+export async function createConsumer(
+  parts: ConsumerParts,
+  task: Task,
+  stopAt: StopAt,
+  troubled: Troubled,
+): Promise<VerdictHandler> {
+  return task.setup === 'inbox'
+    ? inboxConsumer(parts, task, stopAt, troubled)
+    : leaseConsumer(parts, task, stopAt, troubled);
 }
 
 async function leaseConsumer(
@@ -53,7 +60,15 @@ async function leaseConsumer(
       if (kind === 'zombie') countZombie();
     },
   };
-  return createDedup({ consumer, store, system, log: silentLog, meter, effects: effectsAre, options })((_, { signal }) => handle(signal));
+  return createDedup({
+    consumer,
+    store,
+    system,
+    log: silentLog,
+    meter,
+    effects: effectsAre,
+    options,
+  })((_, { signal }) => handle(signal));
 }
 
 function inboxConsumer(
@@ -64,10 +79,16 @@ function inboxConsumer(
 ): VerdictHandler {
   const inbox = unprotectedInbox(firestoreInbox(db, system.clock, collection), without, system);
   const store = stoppingInbox(troubledInbox(inbox, trouble, troubled), stopAt);
-  return createInbox({ consumer, store, system, log: silentLog, options })(async (_, { transaction }) => {
-    await stopAt('before the write');
-    if (trouble === 'frozen in its handler, before the effect') await troubled.held();
-    transaction.set(db.collection(effects).doc(cell), { made: FieldValue.increment(1) }, { merge: true });
-    await stopAt('after the write');
-  });
+  return createInbox({ consumer, store, system, log: silentLog, options })(
+    async (_, { transaction }) => {
+      await stopAt('before the write');
+      if (trouble === 'frozen in its handler, before the effect') await troubled.held();
+      transaction.set(
+        db.collection(effects).doc(cell),
+        { made: FieldValue.increment(1) },
+        { merge: true },
+      );
+      await stopAt('after the write');
+    },
+  );
 }

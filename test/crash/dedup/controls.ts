@@ -16,16 +16,21 @@ export type Protection =
 
 type Store = RecordStore<DedupRecord>;
 
-/** A store without one protection of the protocol; as it is where the protection is no matter of the store. */
+/**
+ * A store without one protection of the protocol; as it is where the protection is no matter of the
+ * store.
+ */
 export function unprotected(store: Store, without: Protection | 'nothing', clock: Clock): Store {
   switch (without) {
     case 'done at the end alone':
       return {
         ...store,
-        put: (key, record, expected, keepMs) => store.put(key, { ...record, state: 'done' }, expected, keepMs),
+        put: (key, record, expected, keepMs) =>
+          store.put(key, { ...record, state: 'done' }, expected, keepMs),
       };
     case 'the clock of the store': {
-      const byOwnClock = (stored: Stored<DedupRecord> | undefined) => stored && { ...stored, nowMs: clock.nowMs() };
+      const byOwnClock = (stored: Stored<DedupRecord> | undefined) =>
+        stored && { ...stored, nowMs: clock.nowMs() };
       return {
         get: async (key) => byOwnClock(await store.get(key)),
         put: async (key, record, expected, keepMs) => {
@@ -43,7 +48,8 @@ export function unprotected(store: Store, without: Protection | 'nothing', clock
         },
       };
     case 'a new revision for each write': {
-      // Each write counts on from the one before it that is known to be there, and its caller knows it by the revision that it gave.
+      // Each write counts on from the one before it that is known to be there, and its caller knows
+      // it by the revision that it gave.
       const revs = new Map<string, number>();
       return {
         get: store.get,
@@ -53,7 +59,12 @@ export function unprotected(store: Store, without: Protection | 'nothing', clock
           const result = await store.put(key, sent, expected, keepMs);
           if ('version' in result) revs.set(result.version, sent.rev);
           if (!('conflict' in result) || result.conflict?.record.rev !== sent.rev) return result;
-          return { conflict: { ...result.conflict, record: { ...result.conflict.record, rev: record.rev } } };
+          return {
+            conflict: {
+              ...result.conflict,
+              record: { ...result.conflict.record, rev: record.rev },
+            },
+          };
         },
       };
     }
@@ -77,5 +88,10 @@ export const unprotectedInbox = (
   { randomId }: System,
 ): InboxStore<Transaction> => ({
   ...store,
-  transact: (key, work, keepMs) => store.transact(without === 'the marker of the inbox' ? `${key}~${randomId()}` : key, work, keepMs),
+  transact: (key, work, keepMs) =>
+    store.transact(
+      without === 'the marker of the inbox' ? `${key}~${randomId()}` : key,
+      work,
+      keepMs,
+    ),
 });

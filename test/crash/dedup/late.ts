@@ -9,7 +9,12 @@ import type { Stage } from './stage.ts';
 import { verdictOf, type Worker } from './worker-process.ts';
 
 /** Writes that land when whoever sent them has given them up. */
-export async function latePart(stage: Stage, { holder, heir }: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
+export async function latePart(
+  stage: Stage,
+  { holder, heir }: Workers,
+  book: Book,
+  chosen: (cell: Cell) => boolean,
+): Promise<void> {
   await Promise.all([
     ...lateRenewalCells.filter(chosen).map((cell) => lateRenewal(stage, holder, book, cell)),
     ...lateHereCells.filter(chosen).map(async (cell) => {
@@ -50,7 +55,10 @@ async function landsGivenBack(stage: Stage, holder: Worker, book: Book, cell: Ce
 }
 
 async function lands(stage: Stage, holder: Worker, book: Book, cell: Cell): Promise<void> {
-  await holder.until(`${cell.cell}: a write held back`, (line) => line.said === 'held back' && line.cell === cell.cell);
+  await holder.until(
+    `${cell.cell}: a write held back`,
+    (line) => line.said === 'held back' && line.cell === cell.cell,
+  );
   const line = holder.lines.find((each) => each.said === 'held back' && each.cell === cell.cell);
   if (line?.said !== 'held back') return;
   const { key, record, expected, keepMs } = line.write;
@@ -58,7 +66,15 @@ async function lands(stage: Stage, holder: Worker, book: Book, cell: Cell): Prom
   if (!('version' in put)) book.lost(cell, 'the late write was refused: the cell shows nothing');
 }
 
-/** The stores' time does not advance here, so a message that waits for the lease of the late write to end is never done. */
+/**
+ * The stores' time does not advance here, so a message that waits for the lease of the late write
+ * to end is never done.
+ */
 async function withinLease(book: Book, cell: Cell, done: () => Promise<void>): Promise<void> {
-  await done().catch((error: unknown) => book.lost(cell, `its message was not done within the lease of the late write: ${textOf(error)}`));
+  await done().catch((error: unknown) =>
+    book.lost(
+      cell,
+      `its message was not done within the lease of the late write: ${textOf(error)}`,
+    ),
+  );
 }

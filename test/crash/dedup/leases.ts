@@ -6,14 +6,21 @@ import { consumer, heldAt, leaseMs } from './plan.ts';
 import type { Stage } from './stage.ts';
 import { verdictOf, type Worker } from './worker-process.ts';
 
-/** The workers of second lives. Each has a topic of its own name, and the heir what the dead have left. */
+/**
+ * The workers of second lives. Each has a topic of its own name, and the heir what the dead have
+ * left.
+ */
 export type Workers = Readonly<Record<'heir' | 'holder' | 'ahead' | 'paused', Worker>>;
 
 /** So often a worker meets a live lease before its holder may end. */
 const meetings = 3;
 const beyondLeaseMs = leaseMs + 1_000;
 
-export async function clockPart(stage: Stage, { holder, ahead }: Workers, chosen: (cell: Cell) => boolean): Promise<void> {
+export async function clockPart(
+  stage: Stage,
+  { holder, ahead }: Workers,
+  chosen: (cell: Cell) => boolean,
+): Promise<void> {
   await Promise.all(
     clockCells.filter(chosen).map(async (cell) => {
       await entered(stage, 'holder', cell);
@@ -28,8 +35,16 @@ export async function clockPart(stage: Stage, { holder, ahead }: Workers, chosen
   );
 }
 
-/** A transaction that is frozen while another one commits. Time stands still, so it is aborted and has not expired. */
-export async function frozenInboxPart(stage: Stage, workers: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
+/**
+ * A transaction that is frozen while another one commits. Time stands still, so it is aborted and
+ * has not expired.
+ */
+export async function frozenInboxPart(
+  stage: Stage,
+  workers: Workers,
+  book: Book,
+  chosen: (cell: Cell) => boolean,
+): Promise<void> {
   const cells = frozenCells.filter((cell) => cell.setup === 'inbox' && chosen(cell));
   await pausedPart(stage, workers, book, cells, async () => {});
 }
@@ -38,12 +53,21 @@ export async function frozenInboxPart(stage: Stage, workers: Workers, book: Book
  * A run that outlives its lease: another one takes over and ends, and the late end changes nothing.
  * This ends every lease there is, also those of killed workers, so no other part may run beside it.
  */
-export async function outlivedPart(stage: Stage, workers: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
-  const paused = [...pausedCells, ...frozenCells].filter((cell) => cell.setup !== 'inbox' && chosen(cell));
+export async function outlivedPart(
+  stage: Stage,
+  workers: Workers,
+  book: Book,
+  chosen: (cell: Cell) => boolean,
+): Promise<void> {
+  const paused = [...pausedCells, ...frozenCells].filter(
+    (cell) => cell.setup !== 'inbox' && chosen(cell),
+  );
   const unrenewed = unrenewedCells.filter(chosen);
   await Promise.all(unrenewed.map((cell) => entered(stage, 'holder', cell)));
   await pausedPart(stage, workers, book, paused, () => stage.advance(beyondLeaseMs));
-  await Promise.all(unrenewed.map((cell) => outlived(stage, workers, workers.holder, book, cell, async () => {})));
+  await Promise.all(
+    unrenewed.map((cell) => outlived(stage, workers, workers.holder, book, cell, async () => {})),
+  );
 }
 
 async function pausedPart(
@@ -65,7 +89,9 @@ async function pausedPart(
     }
     return all.promise;
   };
-  await Promise.all(cells.map((cell) => outlived(stage, workers, workers.paused, book, cell, resume)));
+  await Promise.all(
+    cells.map((cell) => outlived(stage, workers, workers.paused, book, cell, resume)),
+  );
 }
 
 async function outlived(
@@ -85,7 +111,10 @@ async function outlived(
   await holder.until(`${name}: its late end`, verdictOf(name));
   const after = await recordOf(stage, cell);
   if (after?.runId !== before?.runId || after?.state !== 'done') {
-    book.repeated(cell, `after the late end the record shows ${after?.state} of run ${after?.runId}, expected done of ${before?.runId}`);
+    book.repeated(
+      cell,
+      `after the late end the record shows ${after?.state} of run ${after?.runId}, expected done of ${before?.runId}`,
+    );
   }
   // Who has begun nothing, or has stopped in time, is none.
   if (cell.trouble !== 'none') return;
@@ -93,7 +122,10 @@ async function outlived(
   if (!isCounted) book.repeated(cell, `the run that outlived its lease is not counted as a zombie`);
 }
 
-/** Its first process is between claim and end, or where its trouble is, and stays there until its release. */
+/**
+ * Its first process is between claim and end, or where its trouble is, and stays there until its
+ * release.
+ */
 export async function entered(stage: Stage, topic: string, cell: Cell): Promise<void> {
   stage.sink.hold(heldAt(cell));
   await stage.publish(topic, cell);
@@ -101,7 +133,10 @@ export async function entered(stage: Stage, topic: string, cell: Cell): Promise<
 }
 
 /** By the store that decides. */
-export async function recordOf(stage: Stage, { cell, setup }: Cell): Promise<DedupRecord | undefined> {
+export async function recordOf(
+  stage: Stage,
+  { cell, setup }: Cell,
+): Promise<DedupRecord | undefined> {
   const store = await stage.stores.truthOf(setup);
   return (await store.get(documentId(consumer, hash(cell))))?.record;
 }

@@ -10,22 +10,42 @@ export type Life = { readonly topic: string; readonly worker: Worker };
 const lanes = 3;
 
 /** A worker that has stopped with each of the cells. */
-export async function stoppedLife(stage: Stage, topic: string, cells: readonly Cell[], renewsAtStop = false): Promise<Life> {
+export async function stoppedLife(
+  stage: Stage,
+  topic: string,
+  cells: readonly Cell[],
+  renewsAtStop = false,
+): Promise<Life> {
   await stage.open(topic);
   await Promise.all(cells.map((cell) => stage.publish(topic, cell)));
   const keepsAcks = cells.some(({ stop }) => stop === 'ack called');
-  const worker = await stage.start(topic, { subscriptions: [topic], stops: true, renewsAtStop, keepsAcks });
+  const worker = await stage.start(topic, {
+    subscriptions: [topic],
+    stops: true,
+    renewsAtStop,
+    keepsAcks,
+  });
   await worker.until('stopped with all cells', ({ said }) => said === 'stopped', cells.length);
   return { topic, worker };
 }
 
-/** Kills each process once all of its cells have stopped; its topic is left behind. The seed decides which ones renew their leases meanwhile. */
-export async function killedLives(stage: Stage, cells: readonly Cell[], short: boolean, random: () => number): Promise<Life[]> {
-  const groups = [...Map.groupBy(cells, (cell) => processOf(cell, short))].map(([name, ofProcess]) => ({
-    name,
-    ofProcess,
-    renewsAtStop: random() < 0.5,
-  }));
+/**
+ * Kills each process once all of its cells have stopped; its topic is left behind. The seed decides
+ * which ones renew their leases meanwhile.
+ */
+export async function killedLives(
+  stage: Stage,
+  cells: readonly Cell[],
+  short: boolean,
+  random: () => number,
+): Promise<Life[]> {
+  const groups = [...Map.groupBy(cells, (cell) => processOf(cell, short))].map(
+    ([name, ofProcess]) => ({
+      name,
+      ofProcess,
+      renewsAtStop: random() < 0.5,
+    }),
+  );
   const lives: Life[] = [];
   const lane = async () => {
     for (let group = groups.pop(); group; group = groups.pop()) {
@@ -42,5 +62,9 @@ export async function killedLives(stage: Stage, cells: readonly Cell[], short: b
 /** What the dead have sent and no store has received yet. */
 export function lateWrites(lives: readonly Life[]): Map<string, LateWrite> {
   const lines = lives.flatMap(({ worker }) => worker.lines);
-  return new Map(lines.flatMap((line) => (line.said === 'stopped' && line.write ? [[line.cell, line.write]] : [])));
+  return new Map(
+    lines.flatMap((line) =>
+      line.said === 'stopped' && line.write ? [[line.cell, line.write]] : [],
+    ),
+  );
 }

@@ -6,7 +6,10 @@ import type { Protection } from './controls.ts';
 
 export const consumer = 'crash';
 export const projectId = 'ptk-crash-dedup';
-/** The longest lease that the toolkit allows. No run lasts this long: a lease ends only when the test moves the clocks. */
+/**
+ * The longest lease that the toolkit allows. No run lasts this long: a lease ends only when the
+ * test moves the clocks.
+ */
 export const leaseMs = 3_600_000;
 export const renewalAfterMs = leaseMs / 3;
 /** Counted on the clock of a cell, so a write times out only where the cell moves that clock. */
@@ -14,7 +17,10 @@ export const storeTimeoutMs = 60_000;
 /** The longest ack deadline that Pub/Sub allows. */
 export const longestAckDeadlineMs = 600_000;
 
-/** The awaits between receive and ack; `sent` is a write that has left the worker and not reached the store yet. */
+/**
+ * The awaits between receive and ack; `sent` is a write that has left the worker and not reached
+ * the store yet.
+ */
 export const leaseStops = [
   'received',
   'claim sent',
@@ -47,7 +53,10 @@ export type Setup = 'inbox' | 'firestore' | `${'redis' | 'twoTier'}${'' | ` ${Re
 export const redisFaults = ['flushed', 'restarted', 'failed over'] as const;
 export type RedisFault = (typeof redisFaults)[number];
 
-/** What happens to the first process that gets a message: a write of it lands when it has given that up, or it is frozen until another one is done. */
+/**
+ * What happens to the first process that gets a message: a write of it lands when it has given that
+ * up, or it is frozen until another one is done.
+ */
 export type Trouble =
   | 'none'
   | 'late renewal'
@@ -69,7 +78,15 @@ export type Task = {
   readonly effectsAre: 'internal' | 'external';
 };
 
-export const attributesOf = ({ cell, setup, stop, without, renewals, trouble, effectsAre }: Task): Record<string, string> => ({
+export const attributesOf = ({
+  cell,
+  setup,
+  stop,
+  without,
+  renewals,
+  trouble,
+  effectsAre,
+}: Task): Record<string, string> => ({
   'ptk-key': cell,
   cell,
   setup,
@@ -81,12 +98,16 @@ export const attributesOf = ({ cell, setup, stop, without, renewals, trouble, ef
 });
 export const taskOf = ({ attributes }: Message): Task => attributes as Task;
 /** Under this name the sink holds its first process: at its effect, or where its trouble comes. */
-export const heldAt = ({ cell, trouble }: Pick<Task, 'cell' | 'trouble'>): string => (trouble === 'none' ? cell : `${cell}: ${trouble}`);
+export const heldAt = ({ cell, trouble }: Pick<Task, 'cell' | 'trouble'>): string =>
+  trouble === 'none' ? cell : `${cell}: ${trouble}`;
 
 export type WorkerPlan = {
   readonly subscriptions: readonly string[];
   readonly stops: boolean;
-  /** A handler that stops also starts a renewal, so the kill meets a renewed lease or a renewal in flight. */
+  /**
+   * A handler that stops also starts a renewal, so the kill meets a renewed lease or a renewal in
+   * flight.
+   */
   readonly renewsAtStop: boolean;
   readonly hasTrouble: boolean;
   /** The client keeps its acks for an hour, as it keeps them for 100 ms by itself. */
@@ -113,6 +134,12 @@ export type Line =
   | { readonly said: 'stopped'; readonly cell: string; readonly write?: LateWrite }
   /** Sent, and never answered: it lands when it is written elsewhere. */
   | { readonly said: 'held back'; readonly cell: string; readonly write: LateWrite }
-  | { readonly said: 'verdict'; readonly cell: string; readonly messageId: string; readonly kind: Verdict['kind']; readonly reason: string }
+  | {
+      readonly said: 'verdict';
+      readonly cell: string;
+      readonly messageId: string;
+      readonly kind: Verdict['kind'];
+      readonly reason: string;
+    }
   | { readonly said: 'zombie'; readonly cell: string }
   | { readonly said: 'failed'; readonly reason: string };

@@ -21,16 +21,23 @@ export async function racePart(
   const said: string[] = [];
   for (const [setup, ofSetup] of Map.groupBy(cells, ({ setup }) => setup)) {
     const names = new Set(ofSetup.map(({ cell }) => cell));
-    const verdicts = Object.values(workers).flatMap(({ lines }) => lines.filter((line) => line.said === 'verdict' && names.has(line.cell)));
+    const verdicts = Object.values(workers).flatMap(({ lines }) =>
+      lines.filter((line) => line.said === 'verdict' && names.has(line.cell)),
+    );
     let made = 0;
     for (const cell of ofSetup) {
       const effects = stage.sink.made(cell.cell);
       made += effects;
-      if (effects < 1 || left > 0) book.lost(cell, `${effects} effects, ${left} messages of all without an ack`);
-      if (effects > 1) book.repeated(cell, `expected 1 effect of ${copies} copies, seen ${effects}`);
+      if (effects < 1 || left > 0)
+        book.lost(cell, `${effects} effects, ${left} messages of all without an ack`);
+      if (effects > 1)
+        book.repeated(cell, `expected 1 effect of ${copies} copies, seen ${effects}`);
     }
-    said.push(`${setup}: ${copies} copies of each of ${names.size} messages, ${verdicts.length} deliveries: ${made} effects`);
+    said.push(
+      `${setup}: ${copies} copies of each of ${names.size} messages, ${verdicts.length} deliveries: ${made} effects`,
+    );
   }
-  if (cells.length > 0) console.log(`${Math.round(tookMs)} ms of races on ${Object.keys(workers).length} workers`);
+  if (cells.length > 0)
+    console.log(`${Math.round(tookMs)} ms of races on ${Object.keys(workers).length} workers`);
   return said;
 }

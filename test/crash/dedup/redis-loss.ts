@@ -14,7 +14,8 @@ export async function redisPart(
 ): Promise<void> {
   const [goingOn, copied] = [goingOnCells.filter(chosen), copiedCells.filter(chosen)];
   await Promise.all([...goingOn, ...copied].map((cell) => entered(stage, 'holder', cell)));
-  if (goingOn.length + copied.length > 0 || stopped) await Promise.all(redisFaults.map(stage.loseRedis));
+  if (goingOn.length + copied.length > 0 || stopped)
+    await Promise.all(redisFaults.map(stage.loseRedis));
   await stopped?.worker.kill();
   const ended = ({ cell }: Cell) => {
     stage.sink.release(cell);

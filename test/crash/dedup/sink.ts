@@ -5,11 +5,17 @@ import { until } from '../../support/until.ts';
 export type Sink = {
   readonly url: string;
   made(cell: string): number;
-  /** The first post of the cell is counted and gets no answer before `release`: its handler is between claim and end. */
+  /**
+   * The first post of the cell is counted and gets no answer before `release`: its handler is
+   * between claim and end.
+   */
   hold(cell: string): void;
   /** Resolves with the first post of a held cell. */
   entered(cell: string): Promise<void>;
-  /** @param passedMs sent as the answer: the worker moves the cell's clock by this much before it goes on */
+  /**
+   * @param passedMs sent as the answer: the worker moves the cell's clock by this much before it
+   * goes on
+   */
   release(cell: string, passedMs?: number): void;
   close(): void;
 };

@@ -22,12 +22,17 @@ export type Stage = {
   open(name: string): Promise<void>;
   /** @returns the message ids */
   publish(topic: string, task: Task, copies?: number): Promise<string[]>;
-  start(name: string, plan: Pick<WorkerPlan, 'subscriptions'> & Partial<WorkerPlan>): Promise<Worker>;
+  start(
+    name: string,
+    plan: Pick<WorkerPlan, 'subscriptions'> & Partial<WorkerPlan>,
+  ): Promise<Worker>;
   /** Every effect of the cell, in its sink or its document. */
   made(task: Task): Promise<number>;
   /** What each of these Redis servers held is gone. */
   loseRedis(fault: RedisFault): Promise<void>;
-  /** Moves the time of Pub/Sub and of the stores. It stands still otherwise, apart from Redis's own. */
+  /**
+   * Moves the time of Pub/Sub and of the stores. It stands still otherwise, apart from Redis's own.
+   */
   advance(ms: number): Promise<void>;
   /** Waits until every message is acked. After a hang, returns how many are not. */
   unacked(): Promise<number>;
@@ -47,7 +52,12 @@ export async function openStage(): Promise<Stage> {
     startFaultyRedis(),
   ]);
   await failedOver.holdReplication();
-  const redisUrls = { sound: sound.url, flushed: flushed.url, restarted: restarted.url, 'failed over': failedOver.url };
+  const redisUrls = {
+    sound: sound.url,
+    flushed: flushed.url,
+    restarted: restarted.url,
+    'failed over': failedOver.url,
+  };
   const sink = await openSink();
   const pubsub = new PubSub({ projectId, apiEndpoint: addresses.pubsub, emulatorMode: true });
   const db = firestoreClient(addresses.firestore, projectId);
@@ -64,7 +74,9 @@ export async function openStage(): Promise<Stage> {
     },
     async publish(topic, task, copies = 1) {
       const message = { data: Buffer.from(task.cell), attributes: attributesOf(task) };
-      return Promise.all(Array.from({ length: copies }, () => pubsub.topic(topic).publishMessage(message)));
+      return Promise.all(
+        Array.from({ length: copies }, () => pubsub.topic(topic).publishMessage(message)),
+      );
     },
     async start(name, plan) {
       const defaults = {
@@ -76,7 +88,10 @@ export async function openStage(): Promise<Stage> {
         sinkUrl: sink.url,
         redisUrls,
       };
-      const env = { PUBSUB_EMULATOR_HOST: addresses.pubsub, FIRESTORE_EMULATOR_HOST: addresses.firestore };
+      const env = {
+        PUBSUB_EMULATOR_HOST: addresses.pubsub,
+        FIRESTORE_EMULATOR_HOST: addresses.firestore,
+      };
       const worker = await startWorker(name, { ...defaults, ...plan }, env);
       workers.push(worker);
       return worker;
@@ -109,7 +124,13 @@ export async function openStage(): Promise<Stage> {
       stores.close();
       sink.close();
       await Promise.all([pubsub.close(), db.terminate()]);
-      await Promise.all([sound.kill(), flushed.kill(), restarted.kill(), failedOver.close(), emulator.kill()]);
+      await Promise.all([
+        sound.kill(),
+        flushed.kill(),
+        restarted.kill(),
+        failedOver.close(),
+        emulator.kill(),
+      ]);
     },
   };
 }

@@ -8,10 +8,14 @@ import type { LateWrite, Stop } from './plan.ts';
 export type StopAt = (point: Stop, write?: LateWrite) => Promise<void>;
 
 /** A store that stops before it sends a write, or when it has been applied. */
-export const stoppingStore = (store: RecordStore<DedupRecord>, stopAt: StopAt): RecordStore<DedupRecord> => ({
+export const stoppingStore = (
+  store: RecordStore<DedupRecord>,
+  stopAt: StopAt,
+): RecordStore<DedupRecord> => ({
   ...store,
   async put(key, record, expected, keepMs) {
-    const write = record.state === 'running' ? (expected === 'absent' ? 'claim' : 'renewal') : 'end';
+    const write =
+      record.state === 'running' ? (expected === 'absent' ? 'claim' : 'renewal') : 'end';
     await stopAt(`${write} sent`, { key, record, expected, keepMs });
     const result = await store.put(key, record, expected, keepMs);
     if ('version' in result) await stopAt(`${write} applied`);
@@ -20,7 +24,10 @@ export const stoppingStore = (store: RecordStore<DedupRecord>, stopAt: StopAt): 
 });
 
 /** The store behind two tiers, which stops before the tier in front hears of the end. */
-export const stoppingTruth = (truth: RecordStore<DedupRecord>, stopAt: StopAt): RecordStore<DedupRecord> => ({
+export const stoppingTruth = (
+  truth: RecordStore<DedupRecord>,
+  stopAt: StopAt,
+): RecordStore<DedupRecord> => ({
   ...truth,
   async put(key, record, expected, keepMs) {
     const result = await truth.put(key, record, expected, keepMs);
@@ -29,7 +36,10 @@ export const stoppingTruth = (truth: RecordStore<DedupRecord>, stopAt: StopAt): 
   },
 });
 
-export const stoppingInbox = (store: InboxStore<Transaction>, stopAt: StopAt): InboxStore<Transaction> => ({
+export const stoppingInbox = (
+  store: InboxStore<Transaction>,
+  stopAt: StopAt,
+): InboxStore<Transaction> => ({
   ...store,
   async transact(key, work, keepMs) {
     await stopAt('before the transaction');

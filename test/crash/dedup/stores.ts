@@ -13,10 +13,15 @@ import { type StopAt, stoppingTruth } from './stops.ts';
 
 export const collection = 'ptk-dedup';
 const redisPrefix = 'ptk:dedup:';
-/** The most that is allowed. A call that takes longer goes on without Redis, with the same result. */
+/**
+ * The most that is allowed. A call that takes longer goes on without Redis, with the same result.
+ */
 const fastTimeoutMs = 10_000;
 
-/** Redis has no manual time, but a record's age there is the part of its time to live that has passed. Shortening the rest ages it. */
+/**
+ * Redis has no manual time, but a record's age there is the part of its time to live that has
+ * passed. Shortening the rest ages it.
+ */
 const ageScript = `for _, key in ipairs(redis.call('KEYS', ARGV[1])) do
   redis.call('PEXPIRE', key, redis.call('PTTL', key) - ARGV[2])
 end`;
@@ -42,12 +47,20 @@ export function createStores(db: Firestore, redisUrls: RedisUrls): Stores {
     return client;
   };
   const truthOf = async (setup: Setup) =>
-    setup.startsWith('redis') ? redisRecordStore<DedupRecord>(await redisOf(setup), redisPrefix, { patienceMs: hangMs }) : firestore;
+    setup.startsWith('redis')
+      ? redisRecordStore<DedupRecord>(await redisOf(setup), redisPrefix, { patienceMs: hangMs })
+      : firestore;
   return {
     async storeOf(setup, stopAt) {
       if (!setup.startsWith('twoTier')) return truthOf(setup);
       const fast = redisDoneCache(await redisOf(setup), 'ptk:done:');
-      return twoTierRecordStore({ fast, truth: stoppingTruth(firestore, stopAt), system, log: silentLog, fastTimeoutMs });
+      return twoTierRecordStore({
+        fast,
+        truth: stoppingTruth(firestore, stopAt),
+        system,
+        log: silentLog,
+        fastTimeoutMs,
+      });
     },
     truthOf,
     async ageRedis(ms) {
@@ -55,7 +68,8 @@ export function createStores(db: Firestore, redisUrls: RedisUrls): Stores {
       await client.eval(ageScript, { arguments: [`${redisPrefix}*`, String(ms)] });
     },
     close() {
-      for (const client of clients.values()) client.then((connected) => connected.destroy()).catch(() => {});
+      for (const client of clients.values())
+        client.then((connected) => connected.destroy()).catch(() => {});
     },
   };
 }

@@ -17,7 +17,10 @@ export type Troubled = {
 
 const never = new Promise<never>(() => {});
 
-/** A store that is silent to one kind of write, or whose answer to the claim is read by a process that was frozen meanwhile. */
+/**
+ * A store that is silent to one kind of write, or whose answer to the claim is read by a process
+ * that was frozen meanwhile.
+ */
 export function troubledStore(
   store: RecordStore<DedupRecord>,
   trouble: Trouble,
@@ -30,7 +33,10 @@ export function troubledStore(
       const isClaim = record.state === 'running' && expected === 'absent';
       const isRenewal = record.state === 'running' && expected !== 'absent';
       // Each renewal, so that none but the first can have landed when the run ends.
-      if ((trouble === 'late renewal' && isRenewal) || (trouble === 'late claim' && isClaim && heldWrites === 0)) {
+      if (
+        (trouble === 'late renewal' && isRenewal) ||
+        (trouble === 'late claim' && isClaim && heldWrites === 0)
+      ) {
         const isFirst = heldWrites++ === 0;
         await timeOut();
         if (isFirst) heldBack({ key, record, expected, keepMs });
@@ -44,7 +50,11 @@ export function troubledStore(
 }
 
 /** A commit of an effect is sent when its delivery was given up. */
-export function troubledInbox(store: InboxStore<Transaction>, trouble: Trouble, { timeOut, givenUp }: Troubled): InboxStore<Transaction> {
+export function troubledInbox(
+  store: InboxStore<Transaction>,
+  trouble: Trouble,
+  { timeOut, givenUp }: Troubled,
+): InboxStore<Transaction> {
   if (trouble !== 'late commit') return store;
   return {
     ...store,

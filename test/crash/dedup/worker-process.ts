@@ -3,7 +3,11 @@ import type { Line, WorkerPlan } from './plan.ts';
 
 export type Worker = AnyWorker<Line>;
 
-export const startWorker = (name: string, plan: WorkerPlan, env: Readonly<Record<string, string>>): Promise<Worker> =>
+export const startWorker = (
+  name: string,
+  plan: WorkerPlan,
+  env: Readonly<Record<string, string>>,
+): Promise<Worker> =>
   startWorkerProcess({ name, script: new URL('./worker.ts', import.meta.url), plan, env });
 
 /** That a worker has told what becomes of a delivery of the cell. */

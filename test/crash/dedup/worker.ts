@@ -28,7 +28,10 @@ import type { Troubled } from './troubles.ts';
 const plan: WorkerPlan = JSON.parse(process.argv[2] ?? '');
 const say = (line: Line) => console.log(JSON.stringify(line));
 const fail = (error: unknown) => {
-  say({ said: 'failed', reason: error instanceof Error ? (error.stack ?? error.message) : String(error) });
+  say({
+    said: 'failed',
+    reason: error instanceof Error ? (error.stack ?? error.message) : String(error),
+  });
   process.exit(1);
 };
 process.on('uncaughtException', fail);
@@ -61,10 +64,15 @@ const stopOf =
   };
 
 /** The handler of a cell, and what happens once a delivery has its verdict, which is told then. */
-type Consumer = { readonly handle: Promise<VerdictHandler>; readonly stopAt: StopAt; readonly judged: () => Promise<void> };
+type Consumer = {
+  readonly handle: Promise<VerdictHandler>;
+  readonly stopAt: StopAt;
+  readonly judged: () => Promise<void>;
+};
 const consumers = new Map<string, Consumer>();
 const consumerOf = (task: Task): Consumer => {
-  const known = consumers.get(task.cell) ?? newConsumer(plan.hasTrouble ? task : { ...task, trouble: 'none' });
+  const known =
+    consumers.get(task.cell) ?? newConsumer(plan.hasTrouble ? task : { ...task, trouble: 'none' });
   consumers.set(task.cell, known);
   return known;
 };
@@ -89,7 +97,13 @@ const newConsumer = (task: Task): Consumer => {
     if (renewals === 'made') clock.advance(passedMs);
     else clock.jump(passedMs);
   };
-  const parts = { db, stores, system: { ...system, clock }, effect, countZombie: () => say({ said: 'zombie', cell }) };
+  const parts = {
+    db,
+    stores,
+    system: { ...system, clock },
+    effect,
+    countZombie: () => say({ said: 'zombie', cell }),
+  };
   return {
     handle: createConsumer(parts, task, stopAt, troubled),
     stopAt,
@@ -105,7 +119,9 @@ const deliveries = new Map<string, Delivery>();
 const ackNow = ({ messageId, subscription }: Message) =>
   new Promise<void>((resolve, reject) => {
     const reqOpts = { subscription, ackIds: [deliveries.get(messageId)?.ackId] };
-    pubsub.request({ client: 'SubscriberClient', method: 'acknowledge', reqOpts }, (error) => (error ? reject(error) : resolve()));
+    pubsub.request({ client: 'SubscriberClient', method: 'acknowledge', reqOpts }, (error) =>
+      error ? reject(error) : resolve(),
+    );
   });
 
 const handle: VerdictHandler = async (message, context) => {
@@ -115,7 +131,13 @@ const handle: VerdictHandler = async (message, context) => {
   await stopAt('received');
   if (task.without === 'the ack after the handler') await ackNow(message).catch(fail);
   const verdict = await (await consumer.handle)(message, context);
-  say({ said: 'verdict', cell: task.cell, messageId: message.messageId, kind: verdict.kind, reason: verdict.reason });
+  say({
+    said: 'verdict',
+    cell: task.cell,
+    messageId: message.messageId,
+    kind: verdict.kind,
+    reason: verdict.reason,
+  });
   await consumer.judged();
   await stopAt('verdict known');
   return verdict;
@@ -126,7 +148,8 @@ for (const name of plan.subscriptions) {
   const subscription = pubsub.subscription(name, {
     streamingOptions: { maxStreams: 1 },
     ...(plan.keepsAcks && { batching: { maxMilliseconds: leaseMs } }),
-    // The emulator redelivers once per deadline while its time advances, so a worker that lives through that takes the longest one.
+    // The emulator redelivers once per deadline while its time advances, so a worker that lives
+    // through that takes the longest one.
     ...(!plan.stops && { minAckDeadline: Duration.from({ milliseconds: longestAckDeadlineMs }) }),
   });
   subscription.on('message', (delivery: Delivery) => {
@@ -146,7 +169,9 @@ say({ said: 'ready', pid: process.pid });
 function setClockAhead(aheadMs: number): void {
   const RealDate = Date;
   globalThis.Date = new Proxy(RealDate, {
-    construct: (target, args, newTarget) => Reflect.construct(target, args.length > 0 ? args : [target.now() + aheadMs], newTarget),
-    get: (target, name, receiver) => (name === 'now' ? () => target.now() + aheadMs : Reflect.get(target, name, receiver)),
+    construct: (target, args, newTarget) =>
+      Reflect.construct(target, args.length > 0 ? args : [target.now() + aheadMs], newTarget),
+    get: (target, name, receiver) =>
+      name === 'now' ? () => target.now() + aheadMs : Reflect.get(target, name, receiver),
   });
 }

@@ -2,7 +2,10 @@ import type { Protection } from './controls.ts';
 import { instants, keyOf, type Role, type Task, type Trouble, topics } from './plan.ts';
 import { controls, type Situation, situations, troubled } from './situations.ts';
 
-/** What is delayed under one id or key in one situation, and what must have been published of it in the end. */
+/**
+ * What is delayed under one id or key in one situation, and what must have been published of it in
+ * the end.
+ */
 export type Cell = {
   readonly cell: string;
   /** What was killed. */
@@ -16,7 +19,10 @@ export type Cell = {
   readonly asksAgain: boolean;
   /** When each key is due; no other one may be published. */
   expected: Map<string, number>;
-  /** One of these may come twice: its publish was applied, and no record knew when its process was killed. */
+  /**
+   * One of these may come twice: its publish was applied, and no record knew when its process was
+   * killed.
+   */
   readonly mayCopy: boolean;
   /** Of the process that is in its role. */
   readonly trouble: Trouble;
@@ -25,9 +31,13 @@ export type Cell = {
 /** What each way awaits, by situation and role, in its order. */
 export type Ways = (situation: Situation, role: Role) => readonly string[];
 
-type Made = Pick<Cell, 'role' | 'given' | 'stop'> & Partial<Pick<Cell, 'without' | 'asksAgain' | 'topic' | 'mayCopy' | 'trouble'>>;
+type Made = Pick<Cell, 'role' | 'given' | 'stop'> &
+  Partial<Pick<Cell, 'without' | 'asksAgain' | 'topic' | 'mayCopy' | 'trouble'>>;
 
-function cellOf({ role, given, stop, without = 'nothing', asksAgain = false, ...more }: Made, round: string): Cell {
+function cellOf(
+  { role, given, stop, without = 'nothing', asksAgain = false, ...more }: Made,
+  round: string,
+): Cell {
   const parts = [
     role,
     given.name,
@@ -52,14 +62,19 @@ function cellOf({ role, given, stop, without = 'nothing', asksAgain = false, ...
   };
 }
 
-export const walkedCells: readonly Cell[] = situations.map((given) => cellOf({ role: 'nobody', given, stop: 'nowhere' }, 'walk'));
+export const walkedCells: readonly Cell[] = situations.map((given) =>
+  cellOf({ role: 'nobody', given, stop: 'nowhere' }, 'walk'),
+);
 
 /** Without a kill. */
 export const troubledCells: readonly Cell[] = troubled.map(({ situation, ...more }) =>
   cellOf({ given: situation, asksAgain: more.role === 'client', ...more }, 'nobody killed'),
 );
 
-/** A cell for each step of each way, and for one of a client two, of which one is asked again; in short one, in turn. Controls in the first round. */
+/**
+ * A cell for each step of each way, and for one of a client two, of which one is asked again; in
+ * short one, in turn. Controls in the first round.
+ */
 export function cellsOfRound(ways: Ways, round: number, isShort: boolean): readonly Cell[] {
   const name = `round ${round}`;
   const made = (given: Situation, role: Role, stop: string): Made => ({
@@ -72,12 +87,17 @@ export function cellsOfRound(ways: Ways, round: number, isShort: boolean): reado
     given.roles.flatMap((role) =>
       ways(given, role).flatMap((stop, index) => {
         const inTurn = isShort ? [index % 2 === 0] : [false, true];
-        return (role === 'client' ? inTurn : [false]).map((asksAgain) => ({ ...made(given, role, stop), asksAgain }));
+        return (role === 'client' ? inTurn : [false]).map((asksAgain) => ({
+          ...made(given, role, stop),
+          asksAgain,
+        }));
       }),
     ),
   );
   // Every fourth one's publish may lose its answer, other ones each round.
-  const own = plain.map((each, index) => cellOf({ ...each, topic: (index + round) % 4 === 3 ? topics.lossy : topics.plain }, name));
+  const own = plain.map((each, index) =>
+    cellOf({ ...each, topic: (index + round) % 4 === 3 ? topics.lossy : topics.plain }, name),
+  );
   if (round > 0) return own;
   const without = controls.flatMap(({ situation, role, without }) =>
     ways(situation, role).map((stop) => cellOf({ ...made(situation, role, stop), without }, name)),
@@ -88,7 +108,9 @@ export function cellsOfRound(ways: Ways, round: number, isShort: boolean): reado
 /** Whether a death there is one between the publish and its record (protocol 5.6). */
 function mayCopy({ goesOn = false }: Situation, steps: readonly string[], stop: string): boolean {
   const published = steps.indexOf('publish done');
-  const recorded = steps.findIndex((step, index) => index > published && / put done( \d+)?$/.test(step));
+  const recorded = steps.findIndex(
+    (step, index) => index > published && / put done( \d+)?$/.test(step),
+  );
   const at = steps.indexOf(stop);
   return !goesOn && published >= 0 && published <= at && at < recorded;
 }

@@ -6,10 +6,16 @@ export type WorkerClock = Clock & {
   advance(ms: number): void;
 };
 
-/** The library's backoffs between retries are at most this long. Its timeouts and lease renewals are longer here. */
+/**
+ * The library's backoffs between retries are at most this long. Its timeouts and lease renewals are
+ * longer here.
+ */
 const longestBackoffMs = 5_000;
 
-/** A clock that stands still, so that no lease or timeout of a worker ends because the machine is slow. Backoffs take no time. */
+/**
+ * A clock that stands still, so that no lease or timeout of a worker ends because the machine is
+ * slow. Backoffs take no time.
+ */
 export function workerClock(): WorkerClock {
   let elapsedMs = 0;
   const timeouts = new Set<{ readonly dueAtMs: number; readonly run: () => void }>();
@@ -27,7 +33,8 @@ export function workerClock(): WorkerClock {
     },
     advance(ms) {
       elapsedMs += ms;
-      for (const timeout of [...timeouts]) if (timeout.dueAtMs <= elapsedMs && timeouts.delete(timeout)) timeout.run();
+      for (const timeout of [...timeouts])
+        if (timeout.dueAtMs <= elapsedMs && timeouts.delete(timeout)) timeout.run();
     },
   };
 }

@@ -15,12 +15,21 @@ import { firestorePayloadStore } from '../../../src/shared/firestore/payloads.ts
 import { firestoreRecordStore } from '../../../src/shared/firestore/records.ts';
 import { cloudTasksScheduler } from '../../../src/shared/google/tasks.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
-import { createPush, type PushAnswer, type PushRequest } from '../../../src/shared/transports/push.ts';
+import {
+  createPush,
+  type PushAnswer,
+  type PushRequest,
+} from '../../../src/shared/transports/push.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { createQueue } from '../queue.ts';
 import { startWalk } from '../steps.ts';
 import { workerClock } from './clock.ts';
-import { unprotectedAck, unprotectedDedup, unprotectedLedger, unprotectedNames } from './controls.ts';
+import {
+  unprotectedAck,
+  unprotectedDedup,
+  unprotectedLedger,
+  unprotectedNames,
+} from './controls.ts';
 import type { Call, CallAnswer, Line, Task, Trouble, WorkerPlan } from './plan.ts';
 import { dataOf, frozenMs, givesUpAfterMs, leaseMs, oldMs, queues, topics } from './plan.ts';
 import { troubledLedger } from './troubles.ts';
@@ -52,18 +61,27 @@ const optionsFor = (trouble: Trouble) => ({
   storeTimeoutMs: trouble.startsWith('late') ? givesUpAfterMs : 60_000,
 });
 
-export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say }: DelayingParts, given: Task): Delaying {
+export function createDelaying(
+  { db, publisher, tasks, mode, goesOn, lands, say }: DelayingParts,
+  given: Task,
+): Delaying {
   const { cell, role, without, trouble } = given;
   const clock = workerClock();
   const system: System = { ...machine, clock };
-  // Registered before the walk waits for the same promise, so the time has passed when the walk resumes.
+  // Registered before the walk waits for the same promise, so the time has passed when the walk
+  // resumes.
   if (trouble === 'frozen') void goesOn.then(() => clock.advance(frozenMs));
   const stop = mode === 'walk' ? 'nowhere' : given.stop;
   const stopped = () => say({ said: 'stopped', cell, role });
-  const walk = mode === 'work' ? undefined : startWalk(stop, stopped, given.goesOn ? goesOn : undefined);
-  const through = <Port extends object>(port: Port, name?: string) => (walk ? walk.through(port, name) : port);
+  const walk =
+    mode === 'work' ? undefined : startWalk(stop, stopped, given.goesOn ? goesOn : undefined);
+  const through = <Port extends object>(port: Port, name?: string) =>
+    walk ? walk.through(port, name) : port;
   const prefix = given.isUnrepaired ? 'unrepaired-' : '';
-  const named = unprotectedNames(cloudTasksScheduler({ client: tasks, release: {}, system }), without);
+  const named = unprotectedNames(
+    cloudTasksScheduler({ client: tasks, release: {}, system }),
+    without,
+  );
   const dedup = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
   const deadLetters = deadLetterTopic(publisher, topics.dead);
   const landed = (isApplied: boolean) => say({ said: 'landed', cell, isApplied });
@@ -72,12 +90,21 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
     setImmediate(() => clock.advance(givesUpAfterMs));
     return lands();
   };
-  const ledger = troubledLedger(firestoreDelayLedger(db, system.clock, prefix), trouble, timesOutThenLands, landed);
+  const ledger = troubledLedger(
+    firestoreDelayLedger(db, system.clock, prefix),
+    trouble,
+    timesOutThenLands,
+    landed,
+  );
   const afterAck: (() => Promise<void>)[] = [];
   const scheduler = through(named, 'task');
   const parts = {
-    // Only in a process that is killed: the driver cannot see work that a survivor does after its answer.
-    scheduler: mode === 'stop' ? unprotectedAck(scheduler, without, (work) => afterAck.push(work)) : scheduler,
+    // Only in a process that is killed: the driver cannot see work that a survivor does after its
+    // answer.
+    scheduler:
+      mode === 'stop'
+        ? unprotectedAck(scheduler, without, (work) => afterAck.push(work))
+        : scheduler,
     queues,
     ledger: through(unprotectedLedger(ledger, without), 'entry'),
     payloads: through(firestorePayloadStore(db, system.clock, prefix), 'payload'),
@@ -91,14 +118,21 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
   };
   const ended = () => walk && say({ said: 'ended', cell, role, steps: walk.steps });
 
-  const handle = createDelay({ ...parts, store: through(dedup, 'record'), ledgerAll: given.isEntered });
+  const handle = createDelay({
+    ...parts,
+    store: through(dedup, 'record'),
+    ledgerAll: given.isEntered,
+  });
   const acked = new Set<string>();
   const handled =
     ({ isOld, count }: Task): VerdictHandler =>
     async (message, context) => {
       await walk?.step('received');
       const { publishTimeMs } = message;
-      const seen = isOld && publishTimeMs !== undefined ? { ...message, publishTimeMs: publishTimeMs - oldMs } : message;
+      const seen =
+        isOld && publishTimeMs !== undefined
+          ? { ...message, publishTimeMs: publishTimeMs - oldMs }
+          : message;
       const verdict = await handle(seen, context);
       await walk?.step('verdict known');
       if (verdict.kind === 'ack') acked.add(message.messageId);
@@ -106,7 +140,11 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
       return verdict;
     };
 
-  const release = createRelease({ ...parts, store: unprotectedDedup(withRenewals(through(dedup, 'record'), dedup), without), deadLetters });
+  const release = createRelease({
+    ...parts,
+    store: unprotectedDedup(withRenewals(through(dedup, 'record'), dedup), without),
+    deadLetters,
+  });
   /** What gives a write up tells nobody before it has landed. */
   const givenUp = async <T>(work: () => Promise<T>): Promise<T> => {
     try {
@@ -123,7 +161,9 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
     const outcome = await givenUp(() => release(task));
     await walk?.step('outcome known');
     if (outcome.kind !== 'busy' || trouble === 'frozen') ended();
-    return outcome.kind === 'busy' && without === '429 for a busy release' ? { kind: 'ended' } : outcome;
+    return outcome.kind === 'busy' && without === '429 for a busy release'
+      ? { kind: 'ended' }
+      : outcome;
   };
 
   const delays = createDelays(parts);
@@ -149,14 +189,19 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
   return {
     push(task, request) {
       const push = createPush({ handle: handled(task), deadLetters, log: silentLog });
-      const { attributes = {} } = (request.body as { message?: { attributes?: Record<string, string> } }).message ?? {};
+      const { attributes = {} } =
+        (request.body as { message?: { attributes?: Record<string, string> } }).message ?? {};
       return walk ? pushes(Number(attributes.index), () => push(request)) : push(request);
     },
     pushAnswered() {
       // A failure loses the message, which the judge reports.
       for (const work of afterAck.splice(0)) work().catch(() => {});
     },
-    app: createApp({ release: walk ? (task) => dispatches(0, () => released(task)) : released, queues, log: silentLog }),
+    app: createApp({
+      release: walk ? (task) => dispatches(0, () => released(task)) : released,
+      queues,
+      log: silentLog,
+    }),
     async call(call) {
       try {
         const answer = await answered(call);
@@ -172,8 +217,16 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
 }
 
 /** A run is renewed beside its way: that is no step of it. */
-const withRenewals = (store: RecordStore<DedupRecord>, renewed: RecordStore<DedupRecord>): RecordStore<DedupRecord> => ({
+const withRenewals = (
+  store: RecordStore<DedupRecord>,
+  renewed: RecordStore<DedupRecord>,
+): RecordStore<DedupRecord> => ({
   ...store,
   put: (key, record, expected, keepMs) =>
-    (record.state === 'running' && expected !== 'absent' ? renewed : store).put(key, record, expected, keepMs),
+    (record.state === 'running' && expected !== 'absent' ? renewed : store).put(
+      key,
+      record,
+      expected,
+      keepMs,
+    ),
 });

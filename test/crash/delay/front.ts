@@ -1,9 +1,17 @@
-import { createServer, type IncomingMessage, request as requestTo, type ServerResponse } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  request as requestTo,
+  type ServerResponse,
+} from 'node:http';
 import { type Cell, taskFor } from './cells.ts';
 import { cellOfKey, goOnPath, type Role, taskHeader } from './plan.ts';
 import type { Worker } from './worker-process.ts';
 
-/** Where Pub/Sub pushes to and Cloud Tasks dispatches to, as if it were the front of both platforms: it chooses the process. */
+/**
+ * Where Pub/Sub pushes to and Cloud Tasks dispatches to, as if it were the front of both platforms:
+ * it chooses the process.
+ */
 export type Front = {
   readonly url: string;
   know(cells: readonly Cell[]): void;
@@ -12,13 +20,22 @@ export type Front = {
   /** All other ways lead to these, in turn. */
   leadOthers(workers: readonly Worker[]): void;
   killed(worker: Worker): void;
-  /** Sends to whom the way leads, in the name of a client; resolves to what is answered, or to nothing where that is an error. */
+  /**
+   * Sends to whom the way leads, in the name of a client; resolves to what is answered, or to
+   * nothing where that is an error.
+   */
   post<Answer>(cell: Cell, path: '/call' | '/repair', body?: object): Promise<Answer | undefined>;
-  /** Answers in its place what it has under way, as a platform does, and sends it nothing any more; it may go on. */
+  /**
+   * Answers in its place what it has under way, as a platform does, and sends it nothing any more;
+   * it may go on.
+   */
   left(worker: Worker): void;
   /** Tells a worker to continue with the cells that go on after their stop. */
   goOn(worker: Worker): Promise<void>;
-  /** The role of each request that a worker holds at a stop. These make no progress until the driver acts. */
+  /**
+   * The role of each request that a worker holds at a stop. These make no progress until the driver
+   * acts.
+   */
   parked(): readonly Role[];
   /** How often which answer was given on which path. */
   answers(): string;
@@ -36,8 +53,11 @@ export async function openFront(): Promise<Front> {
   let turn = 0;
   const held = new Map<() => void, Held>();
   const goingOn = new Set<Worker>();
-  const wayOf = ({ cell, role }: Asked) => ways.get(`${role} ${cell}`) ?? others[turn++ % others.length];
-  const headerOf = (cell: Cell, role: Role) => ({ [taskHeader]: JSON.stringify(taskFor(cell, role)) });
+  const wayOf = ({ cell, role }: Asked) =>
+    ways.get(`${role} ${cell}`) ?? others[turn++ % others.length];
+  const headerOf = (cell: Cell, role: Role) => ({
+    [taskHeader]: JSON.stringify(taskFor(cell, role)),
+  });
 
   const killed = (worker: Worker) => {
     for (const [way, leadsTo] of ways) if (leadsTo === worker) ways.delete(way);
@@ -46,7 +66,9 @@ export async function openFront(): Promise<Front> {
   const isParked = ({ worker, cell: { cell, given }, role }: Held) =>
     ways.get(`${role} ${cell}`) === worker &&
     !(given.goesOn && goingOn.has(worker)) &&
-    worker.lines.some((line) => (line.said === 'stopped' || line.said === 'given up') && line.cell === cell);
+    worker.lines.some(
+      (line) => (line.said === 'stopped' || line.said === 'given up') && line.cell === cell,
+    );
 
   const forward = (incoming: IncomingMessage, body: Buffer, answer: ServerResponse) => {
     const { url: path = '', method, headers } = incoming;
@@ -66,10 +88,14 @@ export async function openFront(): Promise<Front> {
     held.set(giveUp, { worker, cell, role: asked.role });
     const { 'transfer-encoding': _, ...kept } = headers;
     const given = { ...kept, ...headerOf(cell, asked.role), 'content-length': body.length };
-    const outgoing = requestTo(new URL(path, worker.url), { method, headers: given, agent: false }, (response) => {
-      response.resume().once('end', () => end(response.statusCode ?? 502));
-      response.once('error', () => end(502));
-    });
+    const outgoing = requestTo(
+      new URL(path, worker.url),
+      { method, headers: given, agent: false },
+      (response) => {
+        response.resume().once('end', () => end(response.statusCode ?? 502));
+        response.once('error', () => end(502));
+      },
+    );
     outgoing.once('error', () => end(502));
     outgoing.end(body);
   };
@@ -99,7 +125,11 @@ export async function openFront(): Promise<Front> {
     async post<Answer>(cell: Cell, path: string, body: object = {}) {
       const { url = '' } = wayOf({ cell: cell.cell, role: 'client' }) ?? {};
       const headers = headerOf(cell, 'client');
-      const response = await fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) }).catch(() => undefined);
+      const response = await fetch(url + path, {
+        method: 'POST',
+        headers,
+        body: JSON.stringify(body),
+      }).catch(() => undefined);
       return response?.ok ? ((await response.json()) as Answer) : undefined;
     },
     async goOn(worker) {
@@ -122,7 +152,10 @@ type Body = {
   readonly dueAtMs?: number;
 };
 
-function askedOf(path: string, { message, key = '', scheduledForMs = 0, dueAtMs = 0 }: Body): Asked {
+function askedOf(
+  path: string,
+  { message, key = '', scheduledForMs = 0, dueAtMs = 0 }: Body,
+): Asked {
   if (path === '/push') return { cell: message?.attributes?.cell ?? '', role: 'function' };
   return { cell: cellOfKey(key), role: scheduledForMs < dueAtMs ? 'hop' : 'release' };
 }

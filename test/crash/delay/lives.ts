@@ -5,7 +5,11 @@ import type { Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
 
 /** Cells whose ways in a role lead to one process. */
-export type Life = { readonly worker: Worker; readonly cells: readonly Cell[]; readonly role: Role };
+export type Life = {
+  readonly worker: Worker;
+  readonly cells: readonly Cell[];
+  readonly role: Role;
+};
 
 /** In which processes the ways of cells come to their stops, and what becomes of those. */
 export type Crew = {
@@ -17,8 +21,17 @@ export type Crew = {
 export const isThrough = (lives: readonly Life[]): boolean =>
   lives.every(({ worker, cells, role }) => areIn(cells, worker, role, ['stopped', 'ended']));
 
-function areIn(cells: readonly Cell[], { lines }: Worker, role: Role, says: readonly string[]): boolean {
-  const said = new Set(lines.flatMap((line) => ('role' in line && line.role === role && says.includes(line.said) ? [line.cell] : [])));
+function areIn(
+  cells: readonly Cell[],
+  { lines }: Worker,
+  role: Role,
+  says: readonly string[],
+): boolean {
+  const said = new Set(
+    lines.flatMap((line) =>
+      'role' in line && line.role === role && says.includes(line.said) ? [line.cell] : [],
+    ),
+  );
   return cells.every(({ cell }) => said.has(cell));
 }
 
@@ -39,7 +52,9 @@ export const waysOf =
   (walker: Worker, walked: readonly Cell[]): Ways =>
   (situation, role) => {
     const { cell = '' } = walked.find(({ given }) => given === situation) ?? {};
-    const line = walker.lines.find((each) => each.said === 'ended' && each.cell === cell && each.role === role);
+    const line = walker.lines.find(
+      (each) => each.said === 'ended' && each.cell === cell && each.role === role,
+    );
     return line?.said === 'ended' ? line.steps : [];
   };
 
@@ -60,7 +75,10 @@ async function goOn(stage: Stage, { worker, cells, role }: Life): Promise<void> 
   await stage.until('gone on after their stops', () => areIn(going, worker, role, ['ended']));
 }
 
-/** Each process is killed once all of its cells have stopped or ended, and every answer that it sent has arrived. */
+/**
+ * Each process is killed once all of its cells have stopped or ended, and every answer that it sent
+ * has arrived.
+ */
 export function killedCrew({ stage, book, cells, round, processes }: Killing): Crew {
   return {
     async open(role) {
@@ -80,7 +98,9 @@ export function killedCrew({ stage, book, cells, round, processes }: Killing): C
       await Promise.all(
         lives.map(async ({ worker, cells: own }) => {
           await stage.kill(worker);
-          const stopped = new Set(worker.lines.flatMap((line) => (line.said === 'stopped' ? [line.cell] : [])));
+          const stopped = new Set(
+            worker.lines.flatMap((line) => (line.said === 'stopped' ? [line.cell] : [])),
+          );
           for (const cell of own) if (!stopped.has(cell.cell)) book.unreached(cell);
         }),
       );

@@ -5,13 +5,25 @@ export const location = `projects/${projectId}/locations/local`;
 /** Several, since one of them dispatches a hundred tasks at once. */
 export const queues = [1, 2, 3, 4].map((number) => `${location}/queues/release-${number}`);
 const topicOf = (name: string) => `projects/${projectId}/topics/${name}`;
-/** Full names. What comes twice in `plain` was published twice; the answers of `lossy` may be lost. */
-export const topics = { plain: topicOf('final'), lossy: topicOf('lossy-final'), dead: topicOf('dead') } as const;
+/**
+ * Full names. What comes twice in `plain` was published twice; the answers of `lossy` may be lost.
+ */
+export const topics = {
+  plain: topicOf('final'),
+  lossy: topicOf('lossy-final'),
+  dead: topicOf('dead'),
+} as const;
 
-/** Where the clocks of the emulator and of the workers start. All of them are manual: no duration in this file is real time. */
+/**
+ * Where the clocks of the emulator and of the workers start. All of them are manual: no duration in
+ * this file is real time.
+ */
 export const startAtMs = Date.UTC(2026, 0, 1);
 export const leaseMs = 20_000;
-/** How far the clock of a frozen worker has moved when it resumes: longer than a lease, shorter than its store timeout. */
+/**
+ * How far the clock of a frozen worker has moved when it resumes: longer than a lease, shorter than
+ * its store timeout.
+ */
 export const frozenMs = 30_000;
 /** The store timeout of a worker whose write lands late: shorter than a lease. */
 export const givesUpAfterMs = 10_000;
@@ -29,15 +41,22 @@ export const instants = {
   nextOccurrence: 300_007,
 } as const;
 export const everyMs = instants.nextOccurrence - instants.due;
-/** What is published at the begin of a round as if it had lain in its subscription for so long is due after two hops. */
+/**
+ * What is published at the begin of a round as if it had lain in its subscription for so long is
+ * due after two hops.
+ */
 export const oldMs = hopMs - instants.early;
 
-/** Of what a process is killed in: the function at a message, a client at a call, the release at a hop or at its end. */
+/**
+ * Of what a process is killed in: the function at a message, a client at a call, the release at a
+ * hop or at its end.
+ */
 export type Role = 'function' | 'client' | 'hop' | 'release';
 
 /**
- * What happens to the process of a role: a write of the ledger lands when it has given that up (`claim` and `end` of a release, `call` of a client), or it
- * is frozen at its stop until another one is done.
+ * What happens to the process of a role: a write of the ledger lands when it has given that up
+ * (`claim` and `end` of a release, `call` of a client), or it is frozen at its stop until another
+ * one is done.
  */
 export type Trouble = 'none' | 'late claim' | 'late end' | 'late call' | 'frozen';
 
@@ -89,7 +108,10 @@ export const dataOf = (key: string, isLarge: boolean): Buffer =>
 
 export type WorkerPlan = {
   readonly name: string;
-  /** Walks cells and tells their steps; stops with each cell at its stop; or goes on with whatever there is. */
+  /**
+   * Walks cells and tells their steps; stops with each cell at its stop; or goes on with whatever
+   * there is.
+   */
   readonly mode: 'walk' | 'stop' | 'work';
 };
 
@@ -102,5 +124,10 @@ export type Line =
   /** Its outcome is known, and not told yet. */
   | { readonly said: 'given up'; readonly cell: string }
   /** Without a stop: at the end of its way, after these steps. */
-  | { readonly said: 'ended'; readonly cell: string; readonly role: Role; readonly steps: readonly string[] }
+  | {
+      readonly said: 'ended';
+      readonly cell: string;
+      readonly role: Role;
+      readonly steps: readonly string[];
+    }
   | { readonly said: 'failed'; readonly reason: string };

@@ -16,7 +16,10 @@ export type Round = {
 const messagesOfSource = 45;
 const tries = 10;
 
-/** All cells beside each other, from the same begin on: they are delayed, changed by calls, and released, and at each the crew ends. */
+/**
+ * All cells beside each other, from the same begin on: they are delayed, changed by calls, and
+ * released, and at each the crew ends.
+ */
 export async function playRound(round: Round): Promise<void> {
   const { stage, cells, crew } = round;
   const { front } = stage;
@@ -71,14 +74,22 @@ export async function playRound(round: Round): Promise<void> {
   await stage.until(`${round.name}: nothing is left`, stage.isEmpty);
 }
 
-export async function publishAll({ stage, name, cells, ...round }: Round, beginMs: number): Promise<void> {
+export async function publishAll(
+  { stage, name, cells, ...round }: Round,
+  beginMs: number,
+): Promise<void> {
   let source = '';
   let room = 0;
   const sent: Promise<unknown>[] = [];
   for (const cell of cells) {
     const { given } = cell;
     if (given.isRecurring) {
-      const call: Call = { ...callTo(cell), kind: 'schedule', dueAtMs: beginMs + instants.due, everyMs };
+      const call: Call = {
+        ...callTo(cell),
+        kind: 'schedule',
+        dueAtMs: beginMs + instants.due,
+        everyMs,
+      };
       sent.push(asked({ stage, name, cells, ...round }, cell, call));
     }
     if (room < given.messages.length) {
@@ -93,7 +104,12 @@ export async function publishAll({ stage, name, cells, ...round }: Round, beginM
 }
 
 /** One after the other, so that the last one has the highest id. */
-async function publishCell(stage: Stage, source: string, { cell, given, topic }: Cell, beginMs: number): Promise<void> {
+async function publishCell(
+  stage: Stage,
+  source: string,
+  { cell, given, topic }: Cell,
+  beginMs: number,
+): Promise<void> {
   for (const [index, { due, isLarge = false }] of given.messages.entries()) {
     const number = index + 1;
     const key = keyOf(cell, number);
@@ -109,7 +125,11 @@ async function publishCell(stage: Stage, source: string, { cell, given, topic }:
   }
 }
 
-const callTo = ({ cell, given, topic }: Cell) => ({ id: cell, key: keyOf(cell, given.messages.length + 1), topic });
+const callTo = ({ cell, given, topic }: Cell) => ({
+  id: cell,
+  key: keyOf(cell, given.messages.length + 1),
+  topic,
+});
 
 export function callOf(cell: Cell, beginMs: number): Call {
   const { call } = cell.given;
@@ -135,15 +155,31 @@ export async function settleCall(round: Round, cell: Cell, beginMs: number): Pro
   const to = callTo(cell);
   if (cell.asksAgain) {
     const { outcome, key, dueAtMs } = await asked(round, cell, call);
-    const expected = { schedule: undefined, reschedule: 'rescheduled', cancel: 'cancelled', get: undefined }[call.kind];
-    if (outcome !== expected) round.book.lost(cell, `${call.kind} was answered ${outcome}, expected ${expected}`);
+    const expected = {
+      schedule: undefined,
+      reschedule: 'rescheduled',
+      cancel: 'cancelled',
+      get: undefined,
+    }[call.kind];
+    if (outcome !== expected)
+      round.book.lost(cell, `${call.kind} was answered ${outcome}, expected ${expected}`);
     if (call.kind === 'schedule' && (key !== call.key || dueAtMs !== call.dueAtMs))
-      round.book.lost(cell, `schedule was answered ${key} at ${dueAtMs}, expected ${call.key} at ${call.dueAtMs}`);
+      round.book.lost(
+        cell,
+        `schedule was answered ${key} at ${dueAtMs}, expected ${call.key} at ${call.dueAtMs}`,
+      );
   }
   const { state, key = '', dueAtMs = 0 } = await asked(round, cell, { ...to, kind: 'get' });
   cell.expected = new Map(state === 'pending' ? [[key, dueAtMs]] : []);
-  const isDone = key === call.key || state === 'cancelled' || (call.kind === 'reschedule' && dueAtMs === call.dueAtMs);
-  if (cell.asksAgain && !isDone) round.book.lost(cell, `the entry is ${state}, ${key} at ${dueAtMs} after ${call.kind} was answered`);
+  const isDone =
+    key === call.key ||
+    state === 'cancelled' ||
+    (call.kind === 'reschedule' && dueAtMs === call.dueAtMs);
+  if (cell.asksAgain && !isDone)
+    round.book.lost(
+      cell,
+      `the entry is ${state}, ${key} at ${dueAtMs} after ${call.kind} was answered`,
+    );
 }
 
 /** Those that are cancelled before the end of their release, and after it. */
@@ -159,7 +195,8 @@ async function cancelLate(round: Round, cell: Cell): Promise<void> {
 
 async function endRecurrence(round: Round, cell: Cell): Promise<void> {
   const { outcome } = await asked(round, cell, { ...callTo(cell), kind: 'cancel' });
-  if (outcome !== 'cancelled') round.book.lost(cell, `the cancel of its recurrence was answered ${outcome}`);
+  if (outcome !== 'cancelled')
+    round.book.lost(cell, `the cancel of its recurrence was answered ${outcome}`);
 }
 
 /** Two repairs at once; whether both found nothing to do. */

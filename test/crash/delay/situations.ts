@@ -18,7 +18,9 @@ export type Situation = {
   readonly isNumbered?: boolean;
   /** Scheduled by a call that nothing stops, again and again. */
   readonly isRecurring?: boolean;
-  readonly call?: { readonly kind: 'schedule' | 'reschedule'; readonly due: Instant } | { readonly kind: 'cancel' };
+  readonly call?:
+    | { readonly kind: 'schedule' | 'reschedule'; readonly due: Instant }
+    | { readonly kind: 'cancel' };
   /** What its client leaves without a task is mended by the older one. */
   readonly isUnrepaired?: boolean;
   /** A cancel comes when the release has stopped. */
@@ -30,8 +32,18 @@ export type Situation = {
 };
 
 const due = { due: 'due' } as const;
-const plain: Situation = { name: 'a message', messages: [due], hasLedger: false, roles: ['function', 'release'] };
-const ledger: Situation = { name: 'with ledger', messages: [due], hasLedger: true, roles: ['function', 'release'] };
+const plain: Situation = {
+  name: 'a message',
+  messages: [due],
+  hasLedger: false,
+  roles: ['function', 'release'],
+};
+const ledger: Situation = {
+  name: 'with ledger',
+  messages: [due],
+  hasLedger: true,
+  roles: ['function', 'release'],
+};
 const cancelled: Situation = {
   name: 'cancelled at its release',
   messages: [due],
@@ -40,7 +52,11 @@ const cancelled: Situation = {
   isCancelledLate: true,
   roles: ['release'],
 };
-const raced: Situation = { ...cancelled, name: 'cancelled at its release, which goes on', goesOn: true };
+const raced: Situation = {
+  ...cancelled,
+  name: 'cancelled at its release, which goes on',
+  goesOn: true,
+};
 const scheduled: Situation = {
   name: 'schedule',
   messages: [],
@@ -51,10 +67,27 @@ const scheduled: Situation = {
 
 export const situations: readonly Situation[] = [
   plain,
-  { name: 'with payload', messages: [{ due: 'due', isLarge: true }], hasLedger: false, roles: ['function', 'release'] },
-  { name: 'in hops', messages: [due], hasLedger: false, isOld: true, roles: ['function', 'hop', 'release'] },
+  {
+    name: 'with payload',
+    messages: [{ due: 'due', isLarge: true }],
+    hasLedger: false,
+    roles: ['function', 'release'],
+  },
+  {
+    name: 'in hops',
+    messages: [due],
+    hasLedger: false,
+    isOld: true,
+    roles: ['function', 'hop', 'release'],
+  },
   { ...plain, name: 'without an id', isEntered: true },
-  { ...plain, name: 'without an id, in hops', isEntered: true, isOld: true, roles: ['function', 'hop', 'release'] },
+  {
+    ...plain,
+    name: 'without an id, in hops',
+    isEntered: true,
+    isOld: true,
+    roles: ['function', 'hop', 'release'],
+  },
   ledger,
   {
     name: 'with ledger and payload, in hops',
@@ -82,7 +115,14 @@ export const situations: readonly Situation[] = [
     call: { kind: 'schedule', due: 'due' },
     roles: ['client'],
   },
-  { name: 'cancel', messages: [due], hasLedger: true, isNumbered: true, call: { kind: 'cancel' }, roles: ['client'] },
+  {
+    name: 'cancel',
+    messages: [due],
+    hasLedger: true,
+    isNumbered: true,
+    call: { kind: 'cancel' },
+    roles: ['client'],
+  },
   {
     name: 'reschedule, later',
     messages: [{ due: 'early' }],
@@ -91,11 +131,21 @@ export const situations: readonly Situation[] = [
     call: { kind: 'reschedule', due: 'due' },
     roles: ['client'],
   },
-  { name: 'reschedule, sooner', messages: [due], hasLedger: true, call: { kind: 'reschedule', due: 'sooner' }, roles: ['client'] },
+  {
+    name: 'reschedule, sooner',
+    messages: [due],
+    hasLedger: true,
+    call: { kind: 'reschedule', due: 'sooner' },
+    roles: ['client'],
+  },
 ];
 
 /** A part of the matrix for each, in which the protection that it does without is needed. */
-export const controls: readonly { readonly without: Protection; readonly situation: Situation; readonly role: Role }[] = [
+export const controls: readonly {
+  readonly without: Protection;
+  readonly situation: Situation;
+  readonly role: Role;
+}[] = [
   { without: 'hashed task names', situation: plain, role: 'function' },
   { without: 'the task before the ack', situation: plain, role: 'function' },
   { without: 'the dedup of the release', situation: plain, role: 'release' },
@@ -107,23 +157,50 @@ export const controls: readonly { readonly without: Protection; readonly situati
 
 const goingOn = { goesOn: true } as const;
 
-/** Nobody is killed: a write of the ledger lands late, or a release is frozen between its claim and its publish. */
-export const troubled: readonly { readonly situation: Situation; readonly role: Role; readonly stop: string; readonly trouble: Trouble }[] =
-  [
-    { situation: { ...ledger, ...goingOn, name: 'its claim lands late' }, role: 'release', stop: 'nowhere', trouble: 'late claim' },
-    { situation: { ...ledger, ...goingOn, name: 'its end lands late' }, role: 'release', stop: 'nowhere', trouble: 'late end' },
-    {
-      situation: {
-        name: 'a reschedule lands late',
-        messages: [{ due: 'early' }],
-        hasLedger: true,
-        call: { kind: 'reschedule', due: 'due' },
-        roles: ['client'],
-      },
-      role: 'client',
-      stop: 'nowhere',
-      trouble: 'late call',
+/**
+ * Nobody is killed: a write of the ledger lands late, or a release is frozen between its claim and
+ * its publish.
+ */
+export const troubled: readonly {
+  readonly situation: Situation;
+  readonly role: Role;
+  readonly stop: string;
+  readonly trouble: Trouble;
+}[] = [
+  {
+    situation: { ...ledger, ...goingOn, name: 'its claim lands late' },
+    role: 'release',
+    stop: 'nowhere',
+    trouble: 'late claim',
+  },
+  {
+    situation: { ...ledger, ...goingOn, name: 'its end lands late' },
+    role: 'release',
+    stop: 'nowhere',
+    trouble: 'late end',
+  },
+  {
+    situation: {
+      name: 'a reschedule lands late',
+      messages: [{ due: 'early' }],
+      hasLedger: true,
+      call: { kind: 'reschedule', due: 'due' },
+      roles: ['client'],
     },
-    { situation: { ...plain, ...goingOn, name: 'frozen, without ledger' }, role: 'release', stop: 'record put done', trouble: 'frozen' },
-    { situation: { ...ledger, ...goingOn, name: 'frozen, with ledger' }, role: 'release', stop: 'entry put done', trouble: 'frozen' },
-  ];
+    role: 'client',
+    stop: 'nowhere',
+    trouble: 'late call',
+  },
+  {
+    situation: { ...plain, ...goingOn, name: 'frozen, without ledger' },
+    role: 'release',
+    stop: 'record put done',
+    trouble: 'frozen',
+  },
+  {
+    situation: { ...ledger, ...goingOn, name: 'frozen, with ledger' },
+    role: 'release',
+    stop: 'entry put done',
+    trouble: 'frozen',
+  },
+];

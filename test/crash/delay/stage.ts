@@ -6,19 +6,34 @@ import { startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { until } from '../../support/until.ts';
 import { type Front, openFront } from './front.ts';
-import { cellOfKey, location, projectId, queues, startAtMs, topics, type WorkerPlan } from './plan.ts';
+import {
+  cellOfKey,
+  location,
+  projectId,
+  queues,
+  startAtMs,
+  topics,
+  type WorkerPlan,
+} from './plan.ts';
 import { startWorker, type Worker } from './worker-process.ts';
 
 /**
- * The emulator that all workers use. Its time moves only while every request in flight is parked at a stop, and only as far as a retry needs
- * it to. So the speed of the machine does not decide when a lease ends or a task is due.
+ * The emulator that all workers use. Its time moves only while every request in flight is parked at
+ * a stop, and only as far as a retry needs it to. So the speed of the machine does not decide when
+ * a lease ends or a task is due.
  */
 export type Stage = {
   readonly front: Front;
   nowMs(): number;
-  /** Time goes on to an instant, and stops 1 ms before it for what comes too early; what is due then is dispatched at once. */
+  /**
+   * Time goes on to an instant, and stops 1 ms before it for what comes too early; what is due then
+   * is dispatched at once.
+   */
   leapTo(atMs: number): Promise<void>;
-  /** Waits for a condition, and moves time in small steps while only backoffs are left to wait for. @throws Error on a hang */
+  /**
+   * Waits for a condition, and moves time in small steps while only backoffs are left to wait for.
+   * @throws Error on a hang
+   */
   until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void>;
   /** Waits until every request in flight is parked. Time does not move. */
   settle(): Promise<void>;
@@ -51,7 +66,10 @@ export type Published = {
   readonly sha256: string;
 };
 
-/** Answers that are lost before or after the call was applied, now and then; and tasks that are sent twice at once. */
+/**
+ * Answers that are lost before or after the call was applied, now and then; and tasks that are sent
+ * twice at once.
+ */
 export const faults: readonly FaultRule[] = [
   ...(['fail-before', 'answer-lost'] as const).flatMap((kind): FaultRule[] => [
     { kind, rpc: 'Firestore.Commit', probability: 0.03 },
@@ -71,7 +89,10 @@ const shortPushBackoff = { minimumBackoff: { nanos: 100_000_000 }, maximumBackof
 
 export const digestOf = (data: Buffer): string => createHash('sha256').update(data).digest('hex');
 
-/** Manual time that counts the emulator's pushes and dispatches in flight. An advance does not wait for them, since parked ones never end. */
+/**
+ * Manual time that counts the emulator's pushes and dispatches in flight. An advance does not wait
+ * for them, since parked ones never end.
+ */
 function countingTime(): ManualTime & { inFlight(): number } {
   let inFlight = 0;
   const ended = () => {
@@ -88,17 +109,28 @@ function countingTime(): ManualTime & { inFlight(): number } {
   };
 }
 
-/** A subscription that nobody pulls from: its backlog is everything that was published to the topic. */
+/**
+ * A subscription that nobody pulls from: its backlog is everything that was published to the topic.
+ */
 const recorderOf = (topic: string) => topic.replace('/topics/', '/subscriptions/recorded-');
 
 /** @param seed of the emulator's faults */
 export async function openStage(seed: number): Promise<Stage> {
-  // Keeps Google's clients from looking for the metadata server. They read this only from process.env.
+  // Keeps Google's clients from looking for the metadata server. They read this only from
+  // process.env.
   process.env.METADATA_SERVER_DETECTION = 'none';
   const front = await openFront();
   const time = countingTime();
-  const emulator = await startEmulator({ time, appEngineUrl: front.url, faults: { seed, rules: [] } });
-  const pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  const emulator = await startEmulator({
+    time,
+    appEngineUrl: front.url,
+    faults: { seed, rules: [] },
+  });
+  const pubsub = new PubSub({
+    projectId,
+    apiEndpoint: emulator.pubsub.address,
+    emulatorMode: true,
+  });
   const tasks = cloudTasksClient(projectId, emulator.tasks.address);
   const sources: string[] = [];
   const workers: Worker[] = [];
@@ -108,14 +140,25 @@ export async function openStage(seed: number): Promise<Stage> {
     await pubsub.createTopic(topic);
     await pubsub.createSubscription(topic, recorderOf(topic));
   }
-  await Promise.all(queues.map((name) => tasks.createQueue({ parent: location, queue: { name, retryConfig: shortBackoff } })));
+  await Promise.all(
+    queues.map((name) =>
+      tasks.createQueue({ parent: location, queue: { name, retryConfig: shortBackoff } }),
+    ),
+  );
 
-  const backlogOf = (subscriptions: readonly string[]) => subscriptions.reduce((sum, name) => sum + emulator.pubsub.backlog(name), 0);
+  const backlogOf = (subscriptions: readonly string[]) =>
+    subscriptions.reduce((sum, name) => sum + emulator.pubsub.backlog(name), 0);
   const unfinishedTasks = () =>
-    emulator.tasks.pending().filter(({ dueAtMs, dispatchCount }) => dispatchCount > 0 || dueAtMs <= time.nowMs());
+    emulator.tasks
+      .pending()
+      .filter(({ dueAtMs, dispatchCount }) => dispatchCount > 0 || dueAtMs <= time.nowMs());
   const isSettled = () => time.inFlight() === front.parked().length;
-  const isQuiet = () => time.inFlight() === 0 && backlogOf(sources) === 0 && unfinishedTasks().length === 0;
-  /** Some task or message is unfinished without being in flight: it waits for a backoff or for its queue's rate limit. */
+  const isQuiet = () =>
+    time.inFlight() === 0 && backlogOf(sources) === 0 && unfinishedTasks().length === 0;
+  /**
+   * Some task or message is unfinished without being in flight: it waits for a backoff or for its
+   * queue's rate limit.
+   */
   const needsTime = () => {
     const unfinished = unfinishedTasks();
     return (
@@ -166,10 +209,16 @@ export async function openStage(seed: number): Promise<Stage> {
     settle,
     async retryTasks() {
       await settle();
-      const before = new Map(unfinishedTasks().map(({ name, dispatchCount }) => [name, dispatchCount]));
+      const before = new Map(
+        unfinishedTasks().map(({ name, dispatchCount }) => [name, dispatchCount]),
+      );
       await stepUntil(
         'every failed task was tried again',
-        () => isSettled() && unfinishedTasks().every(({ name, dispatchCount }) => dispatchCount > (before.get(name) ?? 0)),
+        () =>
+          isSettled() &&
+          unfinishedTasks().every(
+            ({ name, dispatchCount }) => dispatchCount > (before.get(name) ?? 0),
+          ),
       );
     },
     isQuiet,
@@ -177,7 +226,11 @@ export async function openStage(seed: number): Promise<Stage> {
     async openSource(name) {
       await pubsub.createTopic(name);
       const pushConfig = { pushEndpoint: `${front.url}/push` };
-      await pubsub.createSubscription(name, name, { ackDeadlineSeconds, pushConfig, retryPolicy: shortPushBackoff });
+      await pubsub.createSubscription(name, name, {
+        ackDeadlineSeconds,
+        pushConfig,
+        retryPolicy: shortPushBackoff,
+      });
       sources.push(`projects/${projectId}/subscriptions/${name}`);
     },
     async publish(source, data, attributes) {
@@ -186,7 +239,11 @@ export async function openStage(seed: number): Promise<Stage> {
     published(cell) {
       const all = Object.values(topics);
       const count = backlogOf(all.map(recorderOf));
-      if (count !== recorded.count) recorded = { count, byCell: Map.groupBy(all.flatMap(publishedTo), ({ key }) => cellOfKey(key)) };
+      if (count !== recorded.count)
+        recorded = {
+          count,
+          byCell: Map.groupBy(all.flatMap(publishedTo), ({ key }) => cellOfKey(key)),
+        };
       return recorded.byCell.get(cell) ?? [];
     },
     async start(name, mode) {

@@ -7,16 +7,27 @@ import type { Worker } from './worker-process.ts';
 
 const name = 'troubled';
 
-/** Writes of the ledger that land when their process has given them up, and releases that are frozen until another dispatch has published. */
-export async function troubledPart(stage: Stage, book: Book<Cell>, chosen: (cell: Cell) => boolean): Promise<readonly Cell[]> {
+/**
+ * Writes of the ledger that land when their process has given them up, and releases that are frozen
+ * until another dispatch has published.
+ */
+export async function troubledPart(
+  stage: Stage,
+  book: Book<Cell>,
+  chosen: (cell: Cell) => boolean,
+): Promise<readonly Cell[]> {
   const cells = troubledCells.filter(chosen);
-  const of = (...troubles: readonly Cell['trouble'][]) => cells.filter(({ trouble }) => troubles.includes(trouble));
+  const of = (...troubles: readonly Cell['trouble'][]) =>
+    cells.filter(({ trouble }) => troubles.includes(trouble));
   const [called, late, frozen] = [of('late call'), of('late claim', 'late end'), of('frozen')];
   if (cells.length === 0) return cells;
   const { front } = stage;
   const quiet = (what: string) => stage.until(`${name}: ${what}`, stage.isQuiet);
   stage.setFaults([]);
-  const [giving, freezing] = await Promise.all([stage.start('giving-up', 'stop'), stage.start('freezing', 'stop')]);
+  const [giving, freezing] = await Promise.all([
+    stage.start('giving-up', 'stop'),
+    stage.start('freezing', 'stop'),
+  ]);
   const beginMs = stage.nowMs();
   front.know(cells);
   for (const cell of cells) cell.expected = expectedOf(cell, beginMs);
@@ -36,7 +47,9 @@ export async function troubledPart(stage: Stage, book: Book<Cell>, chosen: (cell
   front.lead(frozen, 'release', freezing);
   await stage.leapTo(beginMs + instants.due);
   const said = (worker: Worker, what: string, those: readonly Cell[]) => () =>
-    those.every(({ cell }) => worker.lines.some((line) => line.said === what && 'cell' in line && line.cell === cell));
+    those.every(({ cell }) =>
+      worker.lines.some((line) => line.said === what && 'cell' in line && line.cell === cell),
+    );
   await stage.until(`${name}: writes given up`, said(giving, 'given up', late));
   await stage.until(`${name}: stopped at the publish`, said(freezing, 'stopped', frozen));
   freezing.pause();
@@ -60,9 +73,11 @@ export async function troubledPart(stage: Stage, book: Book<Cell>, chosen: (cell
 async function lands(worker: Worker, cells: readonly Cell[]): Promise<void> {
   await fetch(worker.url + landPath);
   for (const { cell } of cells) {
-    const isOf = (line: (typeof worker.lines)[number]) => line.said === 'landed' && line.cell === cell;
+    const isOf = (line: (typeof worker.lines)[number]) =>
+      line.said === 'landed' && line.cell === cell;
     await worker.until(`${cell}: its late write`, isOf);
     const line = worker.lines.find(isOf);
-    if (line?.said !== 'landed' || !line.isApplied) throw new Error(`${cell}: the late write was refused: it shows nothing`);
+    if (line?.said !== 'landed' || !line.isApplied)
+      throw new Error(`${cell}: the late write was refused: it shows nothing`);
   }
 }

@@ -4,7 +4,8 @@ import type { Trouble } from './plan.ts';
 const never = new Promise<never>(() => {});
 
 /**
- * A ledger that is silent to one write: the first, or, for the end of a release, the one after its claim.
+ * A ledger that is silent to one write: the first, or, for the end of a release, the one after its
+ * claim.
  * @param lands resolves when the write is to be applied
  * @param landed told whether it was
  */

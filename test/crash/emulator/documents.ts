@@ -1,4 +1,9 @@
-import { encoderOf, fieldBytes, type RawClient, rawClient } from '../../../bench/emulator/raw-client.ts';
+import {
+  encoderOf,
+  fieldBytes,
+  type RawClient,
+  rawClient,
+} from '../../../bench/emulator/raw-client.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
 const database = 'projects/crash/databases/(default)';
@@ -32,7 +37,10 @@ export function documentsPart(random: () => number): Part {
       return { update: { name, fields: { content: { stringValue: after } } }, currentDocument };
     });
     uncertain.set(pair, after);
-    await client.unary(`${service}/Commit`, encode('google.firestore.v1.CommitRequest', { database, writes }));
+    await client.unary(
+      `${service}/Commit`,
+      encode('google.firestore.v1.CommitRequest', { database, writes }),
+    );
     uncertain.delete(pair);
     held.set(pair, after);
     commits += 1;
@@ -40,8 +48,12 @@ export function documentsPart(random: () => number): Part {
   const readAll = async (client: RawClient): Promise<Map<string, string>> => {
     const documents = pairs.flatMap((pair) => sides.map((side) => nameOf(side, pair)));
     const request = encode('google.firestore.v1.BatchGetDocumentsRequest', { database, documents });
-    const found = (await client.serverStream(`${service}/BatchGetDocuments`, request)).flatMap((answer) => fieldBytes(answer, 1));
-    return new Map(found.map((document) => [textOf(fieldBytes(document, 1)[0]), contentOf(document)]));
+    const found = (await client.serverStream(`${service}/BatchGetDocuments`, request)).flatMap(
+      (answer) => fieldBytes(answer, 1),
+    );
+    return new Map(
+      found.map((document) => [textOf(fieldBytes(document, 1)[0]), contentOf(document)]),
+    );
   };
 
   return {
@@ -52,8 +64,13 @@ export function documentsPart(random: () => number): Part {
       const client = rawClient(firestore);
       await inLanes(lanes, async (lane) => {
         // A pair without an answer is left alone: nobody can say which precondition would fit.
-        const own = () => pairs.slice(lane * pairsOfLane, (lane + 1) * pairsOfLane).filter((pair) => !uncertain.has(pair));
-        await untilKilled(isKilled, () => change(client, own()[Math.floor(random() * own().length)] ?? ''));
+        const own = () =>
+          pairs
+            .slice(lane * pairsOfLane, (lane + 1) * pairsOfLane)
+            .filter((pair) => !uncertain.has(pair));
+        await untilKilled(isKilled, () =>
+          change(client, own()[Math.floor(random() * own().length)] ?? ''),
+        );
       });
       client.close();
     },
@@ -61,14 +78,26 @@ export function documentsPart(random: () => number): Part {
       const client = rawClient(firestore);
       const present = await readAll(client);
       client.close();
-      const kept = { promise: 'a document holds its last commit', confirmed: 0, lost: [] as string[], repeated: [] };
-      const gone = { promise: 'a deleted document stays deleted', confirmed: 0, lost: [] as string[], repeated: [] };
+      const kept = {
+        promise: 'a document holds its last commit',
+        confirmed: 0,
+        lost: [] as string[],
+        repeated: [],
+      };
+      const gone = {
+        promise: 'a deleted document stays deleted',
+        confirmed: 0,
+        lost: [] as string[],
+        repeated: [],
+      };
       for (const pair of pairs) {
         const [left, right] = sides.map((side) => present.get(nameOf(side, pair)));
         const expected = held.get(pair);
         const finding = expected === undefined ? gone : kept;
         finding.confirmed += 1;
-        const holds = left === right && (left === expected || (uncertain.has(pair) && left === uncertain.get(pair)));
+        const holds =
+          left === right &&
+          (left === expected || (uncertain.has(pair) && left === uncertain.get(pair)));
         if (!holds) finding.lost.push(`${pair} holds ${left} and ${right} instead of ${expected}`);
         held.set(pair, left);
       }

@@ -1,4 +1,10 @@
-import { encodedFields, encoderOf, fieldBytes, type RawClient, rawClient } from '../../../bench/emulator/raw-client.ts';
+import {
+  encodedFields,
+  encoderOf,
+  fieldBytes,
+  type RawClient,
+  rawClient,
+} from '../../../bench/emulator/raw-client.ts';
 import { until } from '../../support/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
@@ -65,15 +71,26 @@ export function messagesPart(random: () => number): Part {
       for (const { messageId } of received) if (acked.has(messageId)) repeated.add(messageId);
       onReceived(received);
     });
-    stream.write(encode('google.pubsub.v1.StreamingPullRequest', { subscription, streamAckDeadlineSeconds: 600 }));
+    stream.write(
+      encode('google.pubsub.v1.StreamingPullRequest', {
+        subscription,
+        streamAckDeadlineSeconds: 600,
+      }),
+    );
     return stream;
   };
 
   return {
     async prepare({ pubsub }) {
       const client = rawClient(pubsub);
-      await client.unary(`${publisher}/CreateTopic`, encode('google.pubsub.v1.Topic', { name: topic }));
-      await client.unary(`${subscriber}/CreateSubscription`, encode('google.pubsub.v1.Subscription', { name: subscription, topic }));
+      await client.unary(
+        `${publisher}/CreateTopic`,
+        encode('google.pubsub.v1.Topic', { name: topic }),
+      );
+      await client.unary(
+        `${subscriber}/CreateSubscription`,
+        encode('google.pubsub.v1.Subscription', { name: subscription, topic }),
+      );
       client.close();
     },
     confirmed: () => Math.min(publishes, acks),
@@ -82,7 +99,9 @@ export function messagesPart(random: () => number): Part {
       acks = 0;
       const client = rawClient(pubsub);
       const toAck: Received[] = [];
-      const stream = receive(client, (received) => toAck.push(...received.filter(() => random() < ackedShare)));
+      const stream = receive(client, (received) =>
+        toAck.push(...received.filter(() => random() < ackedShare)),
+      );
       await inLanes(publishers, () =>
         untilKilled(isKilled, async () => {
           await publish(client);
@@ -100,9 +119,12 @@ export function messagesPart(random: () => number): Part {
       });
       const confirmed = [...waiting].filter((id) => !uncertain.has(id));
       const ackedBefore = acked.size;
-      // A restarted emulator delivers its backlog in order, so whatever it has kept comes before these markers.
+      // A restarted emulator delivers its backlog in order, so whatever it has kept comes before
+      // these markers.
       const markers = await publish(client);
-      await until('the messages published after the restart are delivered', () => markers.every((id) => came.has(id)));
+      await until('the messages published after the restart are delivered', () =>
+        markers.every((id) => came.has(id)),
+      );
       const lost = confirmed.filter((id) => !came.has(id));
       for (const id of lost) waiting.delete(id);
       for (const id of uncertain) {
@@ -119,8 +141,18 @@ export function messagesPart(random: () => number): Part {
       const again = [...repeated];
       repeated.clear();
       return [
-        { promise: 'a published message is delivered', confirmed: confirmed.length, lost, repeated: [] },
-        { promise: 'an acked message stays away', confirmed: ackedBefore, lost: [], repeated: again },
+        {
+          promise: 'a published message is delivered',
+          confirmed: confirmed.length,
+          lost,
+          repeated: [],
+        },
+        {
+          promise: 'an acked message stays away',
+          confirmed: ackedBefore,
+          lost: [],
+          repeated: again,
+        },
       ];
     },
     close() {},

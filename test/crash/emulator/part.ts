@@ -24,7 +24,10 @@ export type Part = {
 };
 
 /** Repeats a step until it fails for the kill; any other failure is the run's. */
-export async function untilKilled(isKilled: () => boolean, step: () => Promise<void>): Promise<void> {
+export async function untilKilled(
+  isKilled: () => boolean,
+  step: () => Promise<void>,
+): Promise<void> {
   while (!isKilled()) {
     try {
       await step();
@@ -37,4 +40,5 @@ export async function untilKilled(isKilled: () => boolean, step: () => Promise<v
 export const inLanes = (count: number, lane: (index: number) => Promise<void>) =>
   Promise.all(Array.from({ length: count }, (_, i) => lane(i)));
 
-export const textOf = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
+export const textOf = (bytes: Uint8Array | undefined): string =>
+  Buffer.from(bytes ?? []).toString();

@@ -1,7 +1,13 @@
 import { once } from 'node:events';
 import { createServer, request as httpRequest } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { encodedFields, encoderOf, fieldBytes, type RawClient, rawClient } from '../../../bench/emulator/raw-client.ts';
+import {
+  encodedFields,
+  encoderOf,
+  fieldBytes,
+  type RawClient,
+  rawClient,
+} from '../../../bench/emulator/raw-client.ts';
 import { until } from '../../support/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
@@ -16,7 +22,10 @@ const deletedShare = 0.3;
 const namesAsked = 10;
 const alreadyExists = 6;
 
-/** Tasks due at once, which a server of this process answers with 200, and tasks due in an hour, of which some are deleted. */
+/**
+ * Tasks due at once, which a server of this process answers with 200, and tasks due in an hour, of
+ * which some are deleted.
+ */
 export async function tasksPart(random: () => number): Promise<Part> {
   const encode = encoderOf('@google-cloud/tasks');
   const now = new Set<string>();
@@ -34,7 +43,8 @@ export async function tasksPart(random: () => number): Promise<Part> {
     if (request.method === 'HEAD') return void response.end();
     const name = `${dueNow}/tasks/${request.headers['x-cloudtasks-taskname']}`;
     const before = dispatched.get(name);
-    // A kill between the 200 and its record is the one documented repeat, by the process that follows.
+    // A kill between the 200 and its record is the one documented repeat, by the process that
+    // follows.
     if (before !== undefined && before !== processes - 1) repeated.add(name);
     dispatched.set(name, processes);
     request.resume().once('end', () => response.end());
@@ -49,9 +59,14 @@ export async function tasksPart(random: () => number): Promise<Part> {
   const url = `http://127.0.0.1:${(target.address() as AddressInfo).port}/`;
 
   const createTask = (client: RawClient, parent: string, name: string) => {
-    const scheduleTime = { seconds: Math.floor(Date.now() / 1_000) + (parent === dueLater ? hourSeconds : 0) };
+    const scheduleTime = {
+      seconds: Math.floor(Date.now() / 1_000) + (parent === dueLater ? hourSeconds : 0),
+    };
     const task = { name, scheduleTime, httpRequest: { url, httpMethod: 'POST' } };
-    return client.unary(`${service}/CreateTask`, encode('google.cloud.tasks.v2.CreateTaskRequest', { parent, task }));
+    return client.unary(
+      `${service}/CreateTask`,
+      encode('google.cloud.tasks.v2.CreateTaskRequest', { parent, task }),
+    );
   };
   const create = async (client: RawClient) => {
     const [parent, book] = random() < 0.5 ? ([dueNow, now] as const) : ([dueLater, later] as const);
@@ -74,7 +89,11 @@ export async function tasksPart(random: () => number): Promise<Part> {
     const names = new Set<string>();
     let pageToken = '';
     do {
-      const request = encode('google.cloud.tasks.v2.ListTasksRequest', { parent, pageSize: 1_000, pageToken });
+      const request = encode('google.cloud.tasks.v2.ListTasksRequest', {
+        parent,
+        pageSize: 1_000,
+        pageToken,
+      });
       const page = await client.unary(`${service}/ListTasks`, request);
       for (const task of fieldBytes(page, 1)) names.add(textOf(fieldBytes(task, 1)[0]));
       pageToken = textOf(fieldBytes(page, 2)[0]);
@@ -92,7 +111,10 @@ export async function tasksPart(random: () => number): Promise<Part> {
       const client = rawClient(tasks);
       for (const name of [dueNow, dueLater]) {
         const queue = { name, rateLimits: { maxDispatchesPerSecond: 500 } };
-        await client.unary(`${service}/CreateQueue`, encode('google.cloud.tasks.v2.CreateQueueRequest', { parent: location, queue }));
+        await client.unary(
+          `${service}/CreateQueue`,
+          encode('google.cloud.tasks.v2.CreateQueueRequest', { parent: location, queue }),
+        );
       }
       client.close();
     },
@@ -100,12 +122,18 @@ export async function tasksPart(random: () => number): Promise<Part> {
     async load({ tasks }, isKilled) {
       operations = 0;
       const client = rawClient(tasks);
-      await inLanes(lanes, () => untilKilled(isKilled, () => (random() < deletedShare ? remove : create)(client)));
+      await inLanes(lanes, () =>
+        untilKilled(isKilled, () => (random() < deletedShare ? remove : create)(client)),
+      );
       client.close();
     },
     async afterKill() {
-      // Every request of the dead process must be counted as its own. Connections are accepted in order, so this one comes last.
-      const [marker] = await once(httpRequest(url, { method: 'HEAD', agent: false }).end(), 'response');
+      // Every request of the dead process must be counted as its own. Connections are accepted in
+      // order, so this one comes last.
+      const [marker] = await once(
+        httpRequest(url, { method: 'HEAD', agent: false }).end(),
+        'response',
+      );
       marker.resume();
       await until('the connections of the killed emulator are closed', () => connections === 0);
       processes += 1;
@@ -131,8 +159,18 @@ export async function tasksPart(random: () => number): Promise<Part> {
       uncertain.clear();
       return [
         { promise: 'a task is there or was dispatched', confirmed, lost: missing, repeated: again },
-        { promise: 'a deleted task stays deleted', confirmed: deleted.size, lost: back, repeated: [] },
-        { promise: 'the name of a deleted task stays taken', confirmed: asked.length, lost: free, repeated: [] },
+        {
+          promise: 'a deleted task stays deleted',
+          confirmed: deleted.size,
+          lost: back,
+          repeated: [],
+        },
+        {
+          promise: 'the name of a deleted task stays taken',
+          confirmed: asked.length,
+          lost: free,
+          repeated: [],
+        },
       ];
     },
     close() {

@@ -8,12 +8,20 @@ import { createPubsubEmulator } from '../../../src/emulator/pubsub/service.ts';
 import { createTasksEmulator } from '../../../src/emulator/tasks/service.ts';
 
 /** The emulator with a data folder and one protection less: the control of its crash test. */
-const { values } = parseArgs({ options: { 'data-dir': { type: 'string', default: '' }, without: { type: 'string', default: '' } } });
+const { values } = parseArgs({
+  options: {
+    'data-dir': { type: 'string', default: '' },
+    without: { type: 'string', default: '' },
+  },
+});
 /** More than the load can have in flight, and far fewer than it has confirmed before a kill. */
 const documentsPerBatch = 30;
 
 const weakened: Readonly<Record<string, (journal: Journal) => Journal>> = {
-  /** Writes a batch of changes only when the next one is full, so a kill at any moment loses confirmed commits. */
+  /**
+   * Writes a batch of changes only when the next one is full, so a kill at any moment loses
+   * confirmed commits.
+   */
   'writing before the answer'(journal) {
     let full: (() => void)[] = [];
     let filling: (() => void)[] = [];
@@ -39,8 +47,14 @@ const weakened: Readonly<Record<string, (journal: Journal) => Journal>> = {
 
 const weaken = weakened[values.without];
 if (!weaken) throw new Error(`there is no protection "${values.without}"`);
-const parts = { time: realTime(), faults: createFaults(), journal: weaken(sqliteJournal(values['data-dir'])) };
+const parts = {
+  time: realTime(),
+  faults: createFaults(),
+  journal: weaken(sqliteJournal(values['data-dir'])),
+};
 const pubsub = await listen(createPubsubEmulator(parts).register, 0);
 const firestore = await listen(createFirestoreEmulator(parts).register, 0);
 const tasks = await listen(createTasksEmulator({ ...parts, appEngineUrl: undefined }).register, 0);
-console.log(JSON.stringify({ pubsub: pubsub.address, firestore: firestore.address, tasks: tasks.address }));
+console.log(
+  JSON.stringify({ pubsub: pubsub.address, firestore: firestore.address, tasks: tasks.address }),
+);

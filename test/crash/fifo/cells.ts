@@ -13,7 +13,10 @@ export type Cell = {
   /** Numbers 1 to `last`, without those that are dead letters. */
   last: number;
   readonly dead: readonly number[];
-  /** How often a number may have come again: it had its effect, and no cursor knew when its process was killed. */
+  /**
+   * How often a number may have come again: it had its effect, and no cursor knew when its process
+   * was killed.
+   */
   readonly mayRepeat: Map<number, number>;
   /** Under which key each number was given; the number itself where there is no sequencer. */
   readonly keys: Map<number, string>;
@@ -23,9 +26,17 @@ export type Cell = {
   readonly span: number;
 };
 
-type Given = Pick<Cell, 'role' | 'situation' | 'stop'> & Partial<Cell> & { readonly round?: number };
+type Given = Pick<Cell, 'role' | 'situation' | 'stop'> &
+  Partial<Cell> & { readonly round?: number };
 
-export function cellOf({ role, situation, stop, round, without = 'nothing', ...given }: Given): Cell {
+export function cellOf({
+  role,
+  situation,
+  stop,
+  round,
+  without = 'nothing',
+  ...given
+}: Given): Cell {
   const parts = [role, situation, stop, ...(round === undefined ? [] : [`round ${round}`])];
   return {
     cell: `${parts.join(', ')}${without === 'nothing' ? '' : `, without ${without}`}`,
@@ -45,9 +56,12 @@ export function cellOf({ role, situation, stop, round, without = 'nothing', ...g
 }
 
 /** A number of the cell may come once more. */
-export const mayRepeat = (cell: Cell, seq: number): void => void cell.mayRepeat.set(seq, (cell.mayRepeat.get(seq) ?? 0) + 1);
+export const mayRepeat = (cell: Cell, seq: number): void =>
+  void cell.mayRepeat.set(seq, (cell.mayRepeat.get(seq) ?? 0) + 1);
 
-/** What a message of the cell tells its consumer, which ends with it or stops where it is told to. */
+/**
+ * What a message of the cell tells its consumer, which ends with it or stops where it is told to.
+ */
 export const taskFor = (
   { cell, consumer, without, trouble }: Cell,
   stops: Partial<Pick<Task, 'stop' | 'count' | 'isTogether'>> = {},

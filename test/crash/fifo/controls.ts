@@ -19,26 +19,41 @@ export type Protection =
   | 'the memory of skipped numbers';
 
 /** Numbers are given, and nothing remembers what for. */
-export const unprotectedStreams = (streams: StreamStore, without: Protection | 'nothing'): StreamStore =>
+export const unprotectedStreams = (
+  streams: StreamStore,
+  without: Protection | 'nothing',
+): StreamStore =>
   without === 'the outbox'
-    ? { ...streams, append: (stream, numbering) => streams.append(stream, { ...numbering, entries: [] }), markPublished: async () => {} }
+    ? {
+        ...streams,
+        append: (stream, numbering) => streams.append(stream, { ...numbering, entries: [] }),
+        markPublished: async () => {},
+      }
     : streams;
 
 /** Every relay gets every stream. */
-export const unprotectedLeases = (leases: RecordStore<RelayLease>, without: Protection | 'nothing'): RecordStore<RelayLease> =>
-  without === 'the lease of the relay' ? { get: async () => undefined, put: async () => ({ version: 'any' }) } : leases;
+export const unprotectedLeases = (
+  leases: RecordStore<RelayLease>,
+  without: Protection | 'nothing',
+): RecordStore<RelayLease> =>
+  without === 'the lease of the relay'
+    ? { get: async () => undefined, put: async () => ({ version: 'any' }) }
+    : leases;
 
 /** Whatever is there is written over. */
 function blindFifo(store: FifoStore): FifoStore {
   const blind = (cursors: RecordStore<Cursor>): RecordStore<Cursor> => ({
     get: cursors.get,
     async put(key, record, expected, keepMs) {
-      // Until it is applied: after an error the caller would read the cursor, and notice the other writer after all.
+      // Until it is applied: after an error the caller would read the cursor, and notice the other
+      // writer after all.
       for (;;) {
         const found = expected === 'absent' ? undefined : await cursors.get(key);
-        const result = await cursors.put(key, record, found?.version ?? expected, keepMs).catch((error: unknown) => {
-          if (errorCodeOf(error) !== 'STORE_UNAVAILABLE') throw error;
-        });
+        const result = await cursors
+          .put(key, record, found?.version ?? expected, keepMs)
+          .catch((error: unknown) => {
+            if (errorCodeOf(error) !== 'STORE_UNAVAILABLE') throw error;
+          });
         if (result && ('version' in result || !found)) return result;
       }
     },
@@ -49,11 +64,17 @@ function blindFifo(store: FifoStore): FifoStore {
 type CommandPorts = { readonly store: FifoStore; readonly deadLetters: DeadLetters };
 
 /** What an operator's commands work with. */
-export function unprotectedCommands({ store, deadLetters }: CommandPorts, without: Protection | 'nothing'): CommandPorts {
+export function unprotectedCommands(
+  { store, deadLetters }: CommandPorts,
+  without: Protection | 'nothing',
+): CommandPorts {
   switch (without) {
     case 'the claim of a command':
       // Claims are written by themselves, and the command with what leaves the park.
-      return { deadLetters, store: { ...store, put: async (_, __, expected) => ({ version: expected }) } };
+      return {
+        deadLetters,
+        store: { ...store, put: async (_, __, expected) => ({ version: expected }) },
+      };
     case 'the version in a command':
       return { deadLetters, store: blindFifo(store) };
     case 'the letter of a skipped number':
@@ -62,7 +83,8 @@ export function unprotectedCommands({ store, deadLetters }: CommandPorts, withou
       // What was done lately tells most of them, too.
       const beside: FifoStore['beside'] = (change) => ({
         get: store.get,
-        put: (key, record, ...rest) => store.beside(change).put(key, { ...record, skipped: [], recent: [] }, ...rest),
+        put: (key, record, ...rest) =>
+          store.beside(change).put(key, { ...record, skipped: [], recent: [] }, ...rest),
       });
       return { deadLetters, store: { ...store, beside } };
     }

@@ -2,7 +2,10 @@ import type { Finding } from '../book.ts';
 import type { Operated } from './plan.ts';
 import type { Begin } from './sink.ts';
 
-/** When what a worker had begun might come again: it was killed or frozen then, or its writes landed late. The instants are of `Sink.now`. */
+/**
+ * When what a worker had begun might come again: it was killed or frozen then, or its writes landed
+ * late. The instants are of `Sink.now`.
+ */
 export type Excuse = { readonly worker: string; readonly from: number; readonly to: number };
 
 export type Seen = {
@@ -29,27 +32,38 @@ export function eventsOf({ begins, commands }: Seen): string {
 }
 
 /**
- * A command whose outcome the toolkit reports as unknown either took effect or did not. The stream is sound if one of the two explains it. A
- * revision that something else is known to have written was not that command's.
+ * A command whose outcome the toolkit reports as unknown either took effect or did not. The stream
+ * is sound if one of the two explains it. A revision that something else is known to have written
+ * was not that command's.
  */
 export function judgeOperated(seen: Seen): Finding[] {
   const { commands, begins } = seen;
   const isOthers = (rev: number | undefined, own: Operated) =>
     begins.some(({ fence }) => fence === rev) ||
-    commands.some((other) => other !== own && other.kind === 'done' && other.revs.includes(rev ?? 0));
+    commands.some(
+      (other) => other !== own && other.kind === 'done' && other.revs.includes(rev ?? 0),
+    );
   const unknown = commands.find(
-    (each) => each.kind === 'refused' && each.reason.includes('may have taken effect') && !isOthers(each.revs.at(-1), each),
+    (each) =>
+      each.kind === 'refused' &&
+      each.reason.includes('may have taken effect') &&
+      !isOthers(each.revs.at(-1), each),
   );
   if (!unknown) return judgeKnown(seen);
   const assuming = (kind: Operated['kind']) =>
-    judgeOperated({ ...seen, commands: commands.map((each) => (each === unknown ? { ...each, kind, reason: '' } : each)) });
+    judgeOperated({
+      ...seen,
+      commands: commands.map((each) => (each === unknown ? { ...each, kind, reason: '' } : each)),
+    });
   const ifRefused = assuming('refused');
   return ifRefused.length === 0 || assuming('done').length === 0 ? [] : ifRefused;
 }
 
 /**
- * Goes through the runs and the commands of a stream in the order in which they held it. By the commands' own answers that tells which number is next: a
- * number begins when the one before it has begun or was passed over, and comes again only after a command that says so, or where its run lost the stream.
+ * Goes through the runs and the commands of a stream in the order in which they held it. By the
+ * commands' own answers that tells which number is next: a number begins when the one before it has
+ * begun or was passed over, and comes again only after a command that says so, or where its run
+ * lost the stream.
  */
 function judgeKnown({ last, begins, commands, letters, excuses }: Seen): Finding[] {
   const findings: Finding[] = [];
@@ -59,12 +73,17 @@ function judgeKnown({ last, begins, commands, letters, excuses }: Seen): Finding
   const taken = commands.filter(({ force }) => force).flatMap(({ revs }) => revs.slice(0, 1));
   const isExcused = (begun: Begin, again: Pick<Begin, 'fence' | 'at'>): boolean =>
     taken.some((rev) => begun.fence < rev && rev < again.fence) ||
-    excuses.some(({ worker, from, to }) => worker === begun.worker && begun.at <= to && again.at >= from);
+    excuses.some(
+      ({ worker, from, to }) => worker === begun.worker && begun.at <= to && again.at >= from,
+    );
 
   /** Passed over, and not gone back behind since. */
   const passed = new Set<number>();
   const mayBeLetters = new Set<number>();
-  /** The number at which a command has set the stream, until that begins; then the one that has begun, and may be done. */
+  /**
+   * The number at which a command has set the stream, until that begins; then the one that has
+   * begun, and may be done.
+   */
   let next: number | undefined = 1;
   let begun: Begin | undefined;
 
@@ -78,9 +97,12 @@ function judgeKnown({ last, begins, commands, letters, excuses }: Seen): Finding
   const begin = (run: Begin) => {
     const { seq } = run;
     const before = begun?.seq ?? 0;
-    if (next !== undefined && seq !== next) lost(`number ${seq} began, and ${next} was the next one`);
-    if (next === undefined && seq !== before && seq !== before + 1) lost(`number ${seq} began after ${before}`);
-    if (next === undefined && begun && seq === before && !isExcused(begun, run)) repeated(`number ${seq} came again for no reason`);
+    if (next !== undefined && seq !== next)
+      lost(`number ${seq} began, and ${next} was the next one`);
+    if (next === undefined && seq !== before && seq !== before + 1)
+      lost(`number ${seq} began after ${before}`);
+    if (next === undefined && begun && seq === before && !isExcused(begun, run))
+      repeated(`number ${seq} came again for no reason`);
     [begun, next] = [run, undefined];
   };
   const command = ({ verb, seq, revs }: Operated) => {
@@ -88,7 +110,9 @@ function judgeKnown({ last, begins, commands, letters, excuses }: Seen): Finding
     if (verb === 'resume') return;
     if (verb === 'skip') {
       const isTaken =
-        next === undefined && begun?.seq === seq && isExcused(begun, { fence: (revs.at(-1) ?? 0) + 1, at: Number.POSITIVE_INFINITY });
+        next === undefined &&
+        begun?.seq === seq &&
+        isExcused(begun, { fence: (revs.at(-1) ?? 0) + 1, at: Number.POSITIVE_INFINITY });
       if (seq !== due && !isTaken) lost(`number ${seq} was skipped, and ${due} was the next one`);
       pass(seq, seq);
     } else if (verb === 'reset') {
@@ -118,13 +142,18 @@ function judgeKnown({ last, begins, commands, letters, excuses }: Seen): Finding
     }
   }
 
-  // A command that lost the stream on its way may have stored its letter: one too many is better than one too few.
+  // A command that lost the stream on its way may have stored its letter: one too many is better
+  // than one too few.
   const isOwn = (rev: number) => !done.some(({ revs }) => revs.includes(rev));
-  for (const { verb, kind, seq, revs } of commands) if (verb === 'skip' && kind !== 'done' && revs.some(isOwn)) mayBeLetters.add(seq);
+  for (const { verb, kind, seq, revs } of commands)
+    if (verb === 'skip' && kind !== 'done' && revs.some(isOwn)) mayBeLetters.add(seq);
   const found = new Set(letters.map(({ seq }) => seq));
-  for (const seq of passed) if (!found.has(seq)) lost(`number ${seq} was passed over, and is no dead letter`);
+  for (const seq of passed)
+    if (!found.has(seq)) lost(`number ${seq} was passed over, and is no dead letter`);
   for (const { seq, reason } of letters)
-    if (!mayBeLetters.has(seq)) lost(`number ${seq} is a dead letter (${reason}), and no command passed over it`);
-  for (const { verb, seq, kind, reason } of commands) if (kind === 'failed') lost(`${verb} ${seq} failed: ${reason}`);
+    if (!mayBeLetters.has(seq))
+      lost(`number ${seq} is a dead letter (${reason}), and no command passed over it`);
+  for (const { verb, seq, kind, reason } of commands)
+    if (kind === 'failed') lost(`${verb} ${seq} failed: ${reason}`);
   return findings;
 }

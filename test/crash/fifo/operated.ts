@@ -3,23 +3,42 @@ import type { Book } from './book.ts';
 import { type Cell, cellOf, taskFor } from './cells.ts';
 import { meet } from './encounters.ts';
 import { type Excuse, eventsOf, judgeOperated } from './operated-judge.ts';
-import { leaseMs, type Operated, operatedConsumer, operatedLast, operatedPart, tickMs } from './plan.ts';
+import {
+  leaseMs,
+  type Operated,
+  operatedConsumer,
+  operatedLast,
+  operatedPart,
+  tickMs,
+} from './plan.ts';
 import type { Recorded, Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
 
-/** How many streams there are, how many commands each of two operators gives for each, for how many ticks messages come, and how often a process is killed or frozen. */
-export type Operation = { readonly streams: number; readonly commands: number; readonly ticks: number; readonly troubles: number };
+/**
+ * How many streams there are, how many commands each of two operators gives for each, for how many
+ * ticks messages come, and how often a process is killed or frozen.
+ */
+export type Operation = {
+  readonly streams: number;
+  readonly commands: number;
+  readonly ticks: number;
+  readonly troubles: number;
+};
 
 /** `judge` is for when everything is acked. */
-export type OperatorsPart = { readonly cells: readonly Cell[]; judge(letters: readonly Recorded[]): void };
+export type OperatorsPart = {
+  readonly cells: readonly Cell[];
+  judge(letters: readonly Recorded[]): void;
+};
 
 const topic = 'operated';
 /** A message may overtake others by this many ticks. */
 const jitterTicks = 2;
 
 /**
- * Two operators give commands for the same streams at any moment, while three processes handle their messages: one is killed or frozen now and then, and
- * writes of another land late. Before that two operators meet in the middle of a command, in streams of which the heirs take care.
+ * Two operators give commands for the same streams at any moment, while three processes handle
+ * their messages: one is killed or frozen now and then, and writes of another land late. Before
+ * that two operators meet in the middle of a command, in streams of which the heirs take care.
  */
 export async function operatorsPart(
   stage: Stage,
@@ -43,12 +62,31 @@ export async function operatorsPart(
   const seedOf = () => 1 + Math.floor(random() * 2 ** 31);
   let started = 0;
   const start = (lateSeed = 0): Promise<Worker> =>
-    stage.start(`operated-${++started}`, { subscriptions: [topic], sweeps: [operatedConsumer], lateSeed });
+    stage.start(`operated-${++started}`, {
+      subscriptions: [topic],
+      sweeps: [operatedConsumer],
+      lateSeed,
+    });
   const operator = (wakes: 'bring' | 'sweep') => {
-    const plan = { seed: seedOf(), tasks: operated.map((cell) => taskFor(cell)), topic, commands, ticks, wakes };
-    return stage.start(`operator who has it ${wakes === 'bring' ? 'brought' : 'swept'}`, { operator: plan });
+    const plan = {
+      seed: seedOf(),
+      tasks: operated.map((cell) => taskFor(cell)),
+      topic,
+      commands,
+      ticks,
+      wakes,
+    };
+    return stage.start(`operator who has it ${wakes === 'bring' ? 'brought' : 'swept'}`, {
+      operator: plan,
+    });
   };
-  const [late, first, second, ...operators] = await Promise.all([start(seedOf()), start(), start(), operator('bring'), operator('sweep')]);
+  const [late, first, second, ...operators] = await Promise.all([
+    start(seedOf()),
+    start(),
+    start(),
+    operator('bring'),
+    operator('sweep'),
+  ]);
   const excuses: Excuse[] = [{ worker: late.name, from: 0, to: Number.POSITIVE_INFINITY }];
 
   const coming = operated.flatMap((cell) =>
@@ -64,10 +102,17 @@ export async function operatorsPart(
       ({ at }) => Math.floor(at),
     ).values(),
   ];
-  /** The next messages wait in the resting workers, so that at the tick their runs start together with the commands. */
+  /**
+   * The next messages wait in the resting workers, so that at the tick their runs start together
+   * with the commands.
+   */
   const step = async () => {
     await stage.rest();
-    await Promise.all((batches.shift() ?? []).map(({ cell, seq }) => stage.publish(topic, taskFor(cell), operatedPart(seq))));
+    await Promise.all(
+      (batches.shift() ?? []).map(({ cell, seq }) =>
+        stage.publish(topic, taskFor(cell), operatedPart(seq)),
+      ),
+    );
     await stage.tick();
   };
   const workers = [first, second];
@@ -76,7 +121,8 @@ export async function operatorsPart(
     const [chosen, frozenMs] = [random() < 0.5 ? 0 : 1, leaseMs * (1 + random())];
     const begun = stage.sink.nextBegin(({ worker }) => workers.some(({ name }) => name === worker));
     await step();
-    // The victim is the first of the two to begin a handler, if one does. It is not held: it is hit wherever it is by then.
+    // The victim is the first of the two to begin a handler, if one does. It is not held: it is hit
+    // wherever it is by then.
     const busy = (await Promise.race([begun, stage.rest()]))?.worker;
     const victim = workers.find(({ name }) => name === busy) ?? workers[chosen] ?? first;
     const from = stage.sink.now();
@@ -93,18 +139,27 @@ export async function operatorsPart(
     excuses.push({ worker: victim.name, from, to: stage.sink.now() });
   }
   while (batches.length > 0) await step();
-  if (!(await stage.tickUntil(() => operators.every(({ lines }) => lines.some(({ said }) => said === 'operated all')))))
+  if (
+    !(await stage.tickUntil(() =>
+      operators.every(({ lines }) => lines.some(({ said }) => said === 'operated all')),
+    ))
+  )
     throw new Error('the operators have not given all their commands');
 
   // From here on the operators resume what they are told to stand still.
   const left = new Set(cells.filter(({ without }) => without === 'nothing'));
   await stage.tickUntil(async () => {
-    for (const cell of left) if ((await stage.lastOf(cell)).last === cell.last && (await stage.parkedOf(cell)) === 0) left.delete(cell);
+    for (const cell of left)
+      if ((await stage.lastOf(cell)).last === cell.last && (await stage.parkedOf(cell)) === 0)
+        left.delete(cell);
     return left.size === 0;
   });
   for (const cell of left) {
     const [{ last }, parked] = await Promise.all([stage.lastOf(cell), stage.parkedOf(cell)]);
-    book.lost(cell, `its stream stands still at ${last}, with ${parked} parked, and no operator was told`);
+    book.lost(
+      cell,
+      `its stream stands still at ${last}, with ${parked} parked, and no operator was told`,
+    );
   }
   await stage.dismiss([late, ...workers, ...operators]);
 
@@ -121,14 +176,26 @@ export async function operatorsPart(
           reason: attributes[attribute.deadReason] ?? '',
         }));
         const commands = answers.filter((each) => each.cell === cell.cell);
-        const seen = { last: cell.last, begins: stage.sink.begins(cell.cell), commands, letters, excuses };
+        const seen = {
+          last: cell.last,
+          begins: stage.sink.begins(cell.cell),
+          commands,
+          letters,
+          excuses,
+        };
         const findings = judgeOperated(seen);
         book.seen(cell);
         for (const { kind, text } of findings) book[kind](cell, text);
-        if (findings.length > 0 && cell.without === 'nothing') console.log(`${cell.cell}: ${eventsOf(seen)}`);
+        if (findings.length > 0 && cell.without === 'nothing')
+          console.log(`${cell.cell}: ${eventsOf(seen)}`);
       }
-      const kinds = Map.groupBy(answers, ({ verb, kind, force }) => `${verb}${force ? ' by force' : ''} ${kind}`);
-      console.log(`commands: ${[...kinds].map(([kind, some]) => `${kind} ${some.length}`).join(', ')}`);
+      const kinds = Map.groupBy(
+        answers,
+        ({ verb, kind, force }) => `${verb}${force ? ' by force' : ''} ${kind}`,
+      );
+      console.log(
+        `commands: ${[...kinds].map(([kind, some]) => `${kind} ${some.length}`).join(', ')}`,
+      );
     },
   };
 }

@@ -9,7 +9,10 @@ const shareOfCopies = 0.1;
 
 export type Load = { readonly messages: number; readonly streams: number; readonly kills: number };
 
-/** Two processes on the same streams, which get their messages in any order; one of them is killed now and then, and replaced. */
+/**
+ * Two processes on the same streams, which get their messages in any order; one of them is killed
+ * now and then, and replaced.
+ */
 export async function pairPart(
   stage: Stage,
   book: Book,
@@ -17,7 +20,13 @@ export async function pairPart(
   random: () => number,
 ): Promise<readonly Cell[]> {
   const cells = Array.from({ length: streams }, (_, index) =>
-    cellOf({ role: 'one of two', situation: `${messages} messages shuffled, ${kills} kills`, stop: 'anywhere', round: index, consumer }),
+    cellOf({
+      role: 'one of two',
+      situation: `${messages} messages shuffled, ${kills} kills`,
+      stop: 'anywhere',
+      round: index,
+      consumer,
+    }),
   );
   const parts = Array.from({ length: messages }, (_, index) => {
     const cell = cells[index % streams];
@@ -29,12 +38,22 @@ export async function pairPart(
   await stage.open(topic);
 
   let started = 0;
-  const start = () => stage.start(`pair-${++started}`, { subscriptions: [topic], sweeps: [consumer] });
+  const start = () =>
+    stage.start(`pair-${++started}`, { subscriptions: [topic], sweeps: [consumer] });
   const pair: [Worker, Worker] = await Promise.all([start(), start()]);
-  const handled = () => cells.reduce((sum, { cell }) => sum + new Set(stage.sink.begins(cell).map(({ seq }) => seq)).size, 0);
-  // The messages wait in the workers until the first tick, so that the first kill cannot come too late.
+  const handled = () =>
+    cells.reduce(
+      (sum, { cell }) => sum + new Set(stage.sink.begins(cell).map(({ seq }) => seq)).size,
+      0,
+    );
+  // The messages wait in the workers until the first tick, so that the first kill cannot come too
+  // late.
   await stage.rest();
-  await Promise.all(shuffled([...parts, ...copies], random).map(({ cell, part }) => stage.publish(topic, taskFor(cell), part)));
+  await Promise.all(
+    shuffled([...parts, ...copies], random).map(({ cell, part }) =>
+      stage.publish(topic, taskFor(cell), part),
+    ),
+  );
   for (let kill = 1; kill <= kills; kill++) {
     // Somewhere in the part of the messages that is this kill's.
     const at = ((kill - random()) / kills) * messages * 0.9;
@@ -50,7 +69,9 @@ export async function pairPart(
     pair[victim] = await start();
   }
   await stage.tickUntil(() => handled() >= messages);
-  for (const cell of cells) if (handled() < messages) book.lost(cell, `only ${handled()} of ${messages} messages of all were handled`);
+  for (const cell of cells)
+    if (handled() < messages)
+      book.lost(cell, `only ${handled()} of ${messages} messages of all were handled`);
   await stage.dismiss(pair);
   return cells;
 }

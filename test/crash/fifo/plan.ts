@@ -6,11 +6,19 @@ import type { StreamPosition } from '../../../src/shared/fifo/store.ts';
 import type { Protection } from './controls.ts';
 
 export const projectId = 'ptk-crash-fifo';
-/** One step of manual time. All durations here are manual time, of the emulator and of the workers alike. */
+/**
+ * One step of manual time. All durations here are manual time, of the emulator and of the workers
+ * alike.
+ */
 export const tickMs = 10_000;
-/** A holder renews its lease at every tick. The lease of a dead or frozen holder expires at the third. */
+/**
+ * A holder renews its lease at every tick. The lease of a dead or frozen holder expires at the
+ * third.
+ */
 export const leaseMs = 25_000;
-/** Longer than a lease, so that a dead worker's stream is free when its messages are redelivered. */
+/**
+ * Longer than a lease, so that a dead worker's stream is free when its messages are redelivered.
+ */
 export const ackDeadlineMs = 60_000;
 /** The store timeout of a run whose write lands late: it gives the write up at the next tick. */
 export const givesUpAfterMs = 5_000;
@@ -22,12 +30,18 @@ export const pairConsumer = 'pair';
 export const lossy = 'lossy';
 /** It stands still at poison, until an operator says how they go on. */
 export const operatedConsumer = 'operated';
-/** It has dedup under fifo, and its messages are numbered once: the cursor stands in for their records. */
+/**
+ * It has dedup under fifo, and its messages are numbered once: the cursor stands in for their
+ * records.
+ */
 export const compactConsumer = 'compact';
 /** Where `deadLetters` of a consumer go. */
 export const deadTopic = 'dead';
 
-/** What happens to the first process that gets a cell: a write of its cursor lands when it has given that up, or it is frozen until another one has gone on. */
+/**
+ * What happens to the first process that gets a cell: a write of its cursor lands when it has given
+ * that up, or it is frozen until another one has gone on.
+ */
 export type Trouble =
   | 'none'
   | 'late renewal'
@@ -71,7 +85,10 @@ export const plainPart = (seq: number, index = 0): Part => ({ seq, index, isPois
 /** Of a stream that operators change, and of one in which two of them meet. */
 export const operatedLast = 40;
 export const encounterLast = 3;
-/** One of its numbers, the same whoever publishes it: one fails until its stream stands still, and once more after that. */
+/**
+ * One of its numbers, the same whoever publishes it: one fails until its stream stands still, and
+ * once more after that.
+ */
 export const operatedPart = (seq: number): Part => ({
   ...plainPart(seq),
   originMs: Date.UTC(2026, 0, 1) + seq * 1_000,
@@ -88,15 +105,22 @@ export const attributesOf = (task: Task, part: Part): Record<string, string> => 
   task: JSON.stringify(task),
   part: JSON.stringify(part),
 });
-export const taskOf = ({ attributes }: Pick<Message, 'attributes'>): Task => JSON.parse(attributes.task ?? '');
+export const taskOf = ({ attributes }: Pick<Message, 'attributes'>): Task =>
+  JSON.parse(attributes.task ?? '');
 export const partOf = ({ attributes }: Message): Part => JSON.parse(attributes.part ?? '');
 
 /** Under this name the sink holds the first process where its trouble comes. */
-export const troubleAt = ({ cell, trouble }: Pick<Task, 'cell' | 'trouble'>): string => `${cell}: ${trouble}`;
+export const troubleAt = ({ cell, trouble }: Pick<Task, 'cell' | 'trouble'>): string =>
+  `${cell}: ${trouble}`;
 
-/** Each cell whose protections differ has cursors of its own; those of operators differ in their commands alone. */
+/**
+ * Each cell whose protections differ has cursors of its own; those of operators differ in their
+ * commands alone.
+ */
 export const consumerOf = ({ consumer, without }: Pick<Task, 'consumer' | 'without'>): string =>
-  without === 'nothing' || consumer === operatedConsumer ? consumer : `${consumer} without ${without}`;
+  without === 'nothing' || consumer === operatedConsumer
+    ? consumer
+    : `${consumer} without ${without}`;
 
 /** What one publisher or relay of a process does, once. */
 export type SenderCell = Pick<Task, 'cell' | 'stop' | 'consumer' | 'without'> & {
@@ -109,7 +133,10 @@ export type Outbox = Pick<SenderCell, 'without' | 'mode'>;
 
 export type WorkerPlan = {
   readonly name: string;
-  /** Walks a cell once and tells its steps; stops with each cell at its stop; or goes on with whatever there is. */
+  /**
+   * Walks a cell once and tells its steps; stops with each cell at its stop; or goes on with
+   * whatever there is.
+   */
   readonly mode: 'walk' | 'stop' | 'work';
   readonly publishers: readonly SenderCell[];
   readonly relays: readonly SenderCell[];
@@ -137,7 +164,10 @@ export type OperatorPlan = {
   readonly commands: number;
   /** The commands are spread over at most this many ticks. */
   readonly ticks: number;
-  /** What a command has made possible is delivered again, as by the command line, or runs in the operator's own process. */
+  /**
+   * What a command has made possible is delivered again, as by the command line, or runs in the
+   * operator's own process.
+   */
   readonly wakes: 'bring' | 'sweep';
 };
 
@@ -151,15 +181,28 @@ export type Operated = {
   /** `failed`: it threw, and nobody knows what it did. */
   readonly kind: 'done' | 'refused' | 'failed';
   readonly reason: string;
-  /** Revisions of the cursor that it wrote: where among the runs of the stream the command belongs. */
+  /**
+   * Revisions of the cursor that it wrote: where among the runs of the stream the command belongs.
+   */
   readonly revs: readonly number[];
 };
 
 /** What a worker says, one line of JSON each. */
 export type Line =
   | { readonly said: 'ready'; readonly pid: number; readonly url: string }
-  | { readonly said: 'numbered'; readonly cell: string; readonly key: string; readonly sequence: number }
-  | { readonly said: 'verdict'; readonly cell: string; readonly seq: number; readonly kind: Verdict['kind']; readonly reason: string }
+  | {
+      readonly said: 'numbered';
+      readonly cell: string;
+      readonly key: string;
+      readonly sequence: number;
+    }
+  | {
+      readonly said: 'verdict';
+      readonly cell: string;
+      readonly seq: number;
+      readonly kind: Verdict['kind'];
+      readonly reason: string;
+    }
   | { readonly said: 'stopped'; readonly cell: string }
   | ({ readonly said: 'operated' } & Operated)
   /** All commands of its plan are given. */
@@ -179,7 +222,10 @@ export type LateWrite = {
   readonly keepMs: number | 'forever';
 };
 
-/** The begin and the end of a handler's run; before that a try, which is refused as often as the number is to fail. */
+/**
+ * The begin and the end of a handler's run; before that a try, which is refused as often as the
+ * number is to fail.
+ */
 export type Post = {
   readonly phase: 'try' | 'begin' | 'end';
   readonly worker: string;

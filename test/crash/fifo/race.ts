@@ -11,16 +11,31 @@ export const raceTopic = 'raced';
 const entries = 150;
 
 function race(round: number, without: Cell['without'] = 'nothing'): SentCell {
-  const given = { role: 'none', situation: `two relays at once, ${entries} entries`, stop: 'nowhere', consumer: 'sent', without };
+  const given = {
+    role: 'none',
+    situation: `two relays at once, ${entries} entries`,
+    stop: 'nowhere',
+    consumer: 'sent',
+    without,
+  };
   const cell = cellOf({ ...given, round, last: entries });
-  return { cell, sender: { cell: cell.cell, stop: 'nowhere', consumer: 'sent', without, topic: raceTopic } };
+  return {
+    cell,
+    sender: { cell: cell.cell, stop: 'nowhere', consumer: 'sent', without, topic: raceTopic },
+  };
 }
 
 const forced = [race(0), race(0, 'the lease of the relay')];
-/** Streams that several relays get at once, from their outbox; nobody is killed. Those that `forceRaces` does not take are left to the heirs. */
+/**
+ * Streams that several relays get at once, from their outbox; nobody is killed. Those that
+ * `forceRaces` does not take are left to the heirs.
+ */
 export const races: readonly SentCell[] = [...forced, race(1), race(2)];
 
-/** A second relay makes a whole pass after the first one has published its first request, and before it has marked the entries. */
+/**
+ * A second relay makes a whole pass after the first one has published its first request, and before
+ * it has marked the entries.
+ */
 export async function forceRaces({ sending }: Stage): Promise<void> {
   for (const { sender } of forced) {
     let rival: Promise<void> | undefined;
@@ -43,10 +58,16 @@ export async function numberRaces(stage: Stage): Promise<void> {
 /** That all of the protected ones are published, copies apart. */
 export function isRun(raced: readonly Recorded[]): boolean {
   const keys = new Set(raced.map(({ attributes }) => attributes[attribute.key]));
-  return races.every(({ cell }) => cell.without !== 'nothing' || keys.has(keyOf(cell.cell, entries)));
+  return races.every(
+    ({ cell }) => cell.without !== 'nothing' || keys.has(keyOf(cell.cell, entries)),
+  );
 }
 
-async function numbered(stage: Stage, publisher: Stage['sending']['publisher'], sender: SenderCell): Promise<void> {
+async function numbered(
+  stage: Stage,
+  publisher: Stage['sending']['publisher'],
+  sender: SenderCell,
+): Promise<void> {
   const sequencer = sequencerOf({ ...stage.sending, publisher }, sender);
   const keys = Array.from({ length: entries }, (_, index) => keyOf(sender.cell, index + 1));
   await Promise.all(keys.map((key) => sequencer.publish(draftOf(sender, key))));

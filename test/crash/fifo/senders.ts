@@ -16,7 +16,13 @@ const numbers = groups.flat();
 type Made = { readonly stop: string; readonly without?: Cell['without']; readonly round?: number };
 
 export function publisherCell({ stop, without = 'nothing', round }: Made): SentCell {
-  const given = { role: 'publisher', situation: 'a message, then three at once', stop, consumer, without };
+  const given = {
+    role: 'publisher',
+    situation: 'a message, then three at once',
+    stop,
+    consumer,
+    without,
+  };
   const cell = cellOf({ ...given, ...(round !== undefined && { round }) });
   return { cell, sender: { cell: cell.cell, stop, consumer, without, topic: publisherTopic } };
 }
@@ -31,7 +37,10 @@ export function relayCell({ stop, round }: Made): SentCell {
 /** The same cell with a publisher in compact mode. */
 export function compact({ cell, sender }: SentCell): SentCell {
   const own = { cell: `compact ${cell.cell}`, consumer: compactConsumer };
-  return { cell: { ...cell, ...own, role: `compact ${cell.role}` }, sender: { ...sender, ...own, mode: 'compact' } };
+  return {
+    cell: { ...cell, ...own, role: `compact ${cell.role}` },
+    sender: { ...sender, ...own, mode: 'compact' },
+  };
 }
 
 /** Numbered, and left to the relay. It is due after `handoffMs`. */
@@ -39,14 +48,17 @@ export async function leaveToRelay(stage: Stage, cells: readonly SentCell[]): Pr
   const publisher = { publish: () => Promise.reject(new Error('left to the relay')) };
   const left = cells.map(async ({ sender }) => {
     const sequencer = sequencerOf({ ...stage.sending, publisher }, sender);
-    await Promise.all(numbers.map((index) => sequencer.publish(draftOf(sender, keyOf(sender.cell, index)))));
+    await Promise.all(
+      numbers.map((index) => sequencer.publish(draftOf(sender, keyOf(sender.cell, index)))),
+    );
     await sequencer.flush();
   });
   await Promise.all(left);
 }
 
 /**
- * The caller publishes all of its messages again under their keys, and one more; what it is told is what the consumer must see.
+ * The caller publishes all of its messages again under their keys, and one more; what it is told is
+ * what the consumer must see.
  * @returns what was told about the same key before and now, where that differs
  */
 export async function publishAgain(

@@ -4,26 +4,46 @@ import { firestoreRecordStore } from '../../../src/shared/firestore/records.ts';
 import { firestoreStreamStore } from '../../../src/shared/firestore/streams.ts';
 import type { RelayLease } from '../../../src/shared/outbox/decide.ts';
 import { createRelay } from '../../../src/shared/outbox/relay.ts';
-import { createSequencer, type Sequenced, type Sequencer } from '../../../src/shared/outbox/sequencer.ts';
+import {
+  createSequencer,
+  type Sequenced,
+  type Sequencer,
+} from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import type { Walk } from '../steps.ts';
 import { unprotectedLeases, unprotectedStreams } from './controls.ts';
 import { attributesOf, keyOf, leaseMs, type Outbox, plainPart, type SenderCell } from './plan.ts';
 import type { ProcessTime } from './time.ts';
 
-export type SendingParts = { readonly db: Firestore; readonly publisher: Publisher; readonly time: ProcessTime };
+export type SendingParts = {
+  readonly db: Firestore;
+  readonly publisher: Publisher;
+  readonly time: ProcessTime;
+};
 
 const storeTimeoutMs = 60_000;
 /** So soon a relay takes what a publisher has left. */
 export const handoffMs = 15_000;
 
-const streamsOf = ({ db, time }: SendingParts) => time.tracked(firestoreStreamStore(db, time.system.clock));
+const streamsOf = ({ db, time }: SendingParts) =>
+  time.tracked(firestoreStreamStore(db, time.system.clock));
 
-export function sequencerOf(parts: SendingParts, outbox: Outbox, through: Walk['through'] = (port) => port): Sequencer {
+export function sequencerOf(
+  parts: SendingParts,
+  outbox: Outbox,
+  through: Walk['through'] = (port) => port,
+): Sequencer {
   const streams = unprotectedStreams(through(streamsOf(parts)), outbox.without);
   const { system } = parts.time;
   const options = { handoffMs, storeTimeoutMs };
-  return createSequencer({ streams, publisher: through(parts.publisher), system, log: silentLog, options, mode: outbox.mode ?? 'outbox' });
+  return createSequencer({
+    streams,
+    publisher: through(parts.publisher),
+    system,
+    log: silentLog,
+    options,
+    mode: outbox.mode ?? 'outbox',
+  });
 }
 
 export function relayOf(
@@ -58,7 +78,10 @@ export async function relayCell(parts: SendingParts, cell: SenderCell, walk?: Wa
   await relayOf(parts, cell, own, walk?.through)();
 }
 
-/** What the consumer gets of a sequenced message: `name` is all of it, and its number is not known yet. */
+/**
+ * What the consumer gets of a sequenced message: `name` is all of it, and its number is not known
+ * yet.
+ */
 export function draftOf({ cell, topic, consumer, without }: SenderCell, name: string) {
   const task = { cell, stop: 'nowhere', consumer, without, count: 0, isTogether: true };
   const attributes = attributesOf(task, plainPart(0));
@@ -77,7 +100,9 @@ export async function publishGroups(
 ): Promise<void> {
   const sequencer = sequencerOf(parts, cell, walk.through);
   for (const group of groups) {
-    const told = group.map(async (index) => numbered(await sequencer.publish(draftOf(cell, keyOf(cell.cell, index)))));
+    const told = group.map(async (index) =>
+      numbered(await sequencer.publish(draftOf(cell, keyOf(cell.cell, index)))),
+    );
     await Promise.all(told);
     await walk.step('answered');
     // In compact mode the second group takes the place of the first in the counter.

@@ -17,7 +17,10 @@ export type Sink = {
   begins(cell: string): readonly Begin[];
   /** Numbers that began while another run of their stream was in flight. */
   overlaps(cell: string): readonly number[];
-  /** The first begin of the number gets the headers of its answer at once, and the end of it at its release. */
+  /**
+   * The first begin of the number gets the headers of its answer at once, and the end of it at its
+   * release.
+   */
   hold(cell: string, seq: number): void;
   entered(cell: string, seq: number): Promise<void>;
   release(cell: string, seq: number): void;
@@ -33,7 +36,11 @@ export type Sink = {
 };
 
 type Hold = { isEntered: boolean; readonly released: PromiseWithResolvers<void> };
-type Stream = { readonly begins: Begin[]; readonly inFlight: Set<string>; readonly overlaps: number[] };
+type Stream = {
+  readonly begins: Begin[];
+  readonly inFlight: Set<string>;
+  readonly overlaps: number[];
+};
 
 export async function openSink(): Promise<Sink> {
   const streams = new Map<string, Stream>();
@@ -44,7 +51,10 @@ export async function openSink(): Promise<Sink> {
     return stream;
   };
   const holdOf = (cell: string, seq: number): Hold => {
-    const hold = holds.get(`${cell}/${seq}`) ?? { isEntered: false, released: Promise.withResolvers() };
+    const hold = holds.get(`${cell}/${seq}`) ?? {
+      isEntered: false,
+      released: Promise.withResolvers(),
+    };
     holds.set(`${cell}/${seq}`, hold);
     return hold;
   };
@@ -71,8 +81,11 @@ export async function openSink(): Promise<Sink> {
     const begin = { worker, seq, key, fence, at: now(), beside: [...inFlight] };
     begins.push(begin);
     inFlight.add(worker);
-    for (const [fits, resolve] of watchers) if (fits(begin) && watchers.delete(fits)) resolve(begin);
-    return begins.filter((each) => each.seq === seq).length > 1 ? undefined : holds.get(`${cell}/${seq}`);
+    for (const [fits, resolve] of watchers)
+      if (fits(begin) && watchers.delete(fits)) resolve(begin);
+    return begins.filter((each) => each.seq === seq).length > 1
+      ? undefined
+      : holds.get(`${cell}/${seq}`);
   };
   const server = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
@@ -102,7 +115,8 @@ export async function openSink(): Promise<Sink> {
     begins: (cell) => streams.get(cell)?.begins ?? [],
     overlaps: (cell) => streams.get(cell)?.overlaps ?? [],
     hold: (cell, seq) => void holdOf(cell, seq),
-    entered: (cell, seq) => until(`${cell}: number ${seq} has begun`, () => holdOf(cell, seq).isEntered),
+    entered: (cell, seq) =>
+      until(`${cell}: number ${seq} has begun`, () => holdOf(cell, seq).isEntered),
     release(cell, seq) {
       holdOf(cell, seq).released.resolve();
     },

@@ -27,16 +27,23 @@ import { createProcessTime } from './time.ts';
 import { startWorker, type Worker } from './worker-process.ts';
 
 /**
- * The services that all workers use, in a process of their own, and the sink here. Time is manual in all of these processes, and only `tick`
- * moves it. Do not call other methods that start, kill or freeze a worker while a tick is under way.
+ * The services that all workers use, in a process of their own, and the sink here. Time is manual
+ * in all of these processes, and only `tick` moves it. Do not call other methods that start, kill
+ * or freeze a worker while a tick is under way.
  */
 export type Stage = {
   readonly sink: Sink;
   readonly sending: SendingParts;
   readonly pubsub: PubSub;
-  /** Resolves when every running worker is idle and has sent its acks. They start no new work until the next tick. */
+  /**
+   * Resolves when every running worker is idle and has sent its acks. They start no new work until
+   * the next tick.
+   */
   rest(): Promise<void>;
-  /** `rest`, and then time moves by `tickMs`. A worker that is held at the sink renews its leases; a dead or frozen one does not. */
+  /**
+   * `rest`, and then time moves by `tickMs`. A worker that is held at the sink renews its leases; a
+   * dead or frozen one does not.
+   */
   tick(): Promise<void>;
   /** Ticks until at least this much time has passed. */
   pass(ms: number): Promise<void>;
@@ -44,14 +51,19 @@ export type Stage = {
   tickUntil(isSo: () => boolean | Promise<boolean>): Promise<boolean>;
   /** As `kill -STOP`. */
   freeze(worker: Worker): void;
-  /** As `kill -CONT`. The worker's clock catches up at once, and its timers run at the next tick. */
+  /**
+   * As `kill -CONT`. The worker's clock catches up at once, and its timers run at the next tick.
+   */
   thaw(worker: Worker): Promise<void>;
   /** Ticks until every message is acked, and then ends these workers. */
   dismiss(workers: readonly Worker[]): Promise<void>;
   /** A topic and its subscription, both of this name. */
   open(name: string, settings?: object): Promise<void>;
   publish(topic: string, task: Task, part: Part): Promise<void>;
-  /** Every message of a topic, which is made if there is none, as it comes, by a subscription of its own. */
+  /**
+   * Every message of a topic, which is made if there is none, as it comes, by a subscription of its
+   * own.
+   */
   record(topic: string): Promise<readonly Recorded[]>;
   start(name: string, plan: Partial<WorkerPlan>): Promise<Worker>;
   /** Without a worker, the subscriptions keep their messages. */
@@ -74,13 +86,21 @@ export type Stage = {
   close(): Promise<void>;
 };
 
-export type Recorded = { readonly messageId: string; readonly attributes: Readonly<Record<string, string>> };
+export type Recorded = {
+  readonly messageId: string;
+  readonly attributes: Readonly<Record<string, string>>;
+};
 
-/** Answers that are lost before or after the call was applied, now and then, of commits and on topics of that name. */
-export const lostAnswers: readonly FaultRule[] = (['fail-before', 'answer-lost'] as const).flatMap((kind) => [
-  { kind, rpc: 'Firestore.Commit', probability: 0.03 },
-  { kind, rpc: 'Publisher.Publish', resource: lossy, probability: 0.05 },
-]);
+/**
+ * Answers that are lost before or after the call was applied, now and then, of commits and on
+ * topics of that name.
+ */
+export const lostAnswers: readonly FaultRule[] = (['fail-before', 'answer-lost'] as const).flatMap(
+  (kind) => [
+    { kind, rpc: 'Firestore.Commit', probability: 0.03 },
+    { kind, rpc: 'Publisher.Publish', resource: lossy, probability: 0.05 },
+  ],
+);
 
 const nobody = {
   publishers: [],
@@ -98,7 +118,9 @@ const longestMs = 300_000;
 
 export async function openStage(seed: number): Promise<Stage> {
   const emulator = await startEmulatorProcess('--time', 'manual', '--seed', String(seed));
-  const time = createProcessTime(Date.parse(((await emulator.ask('GET', '/time')) as { now: string }).now));
+  const time = createProcessTime(
+    Date.parse(((await emulator.ask('GET', '/time')) as { now: string }).now),
+  );
   const { system } = time;
   const { addresses } = emulator;
   const sink = await openSink();
@@ -107,7 +129,9 @@ export async function openStage(seed: number): Promise<Stage> {
   const workers: Worker[] = [];
   let kills = 0;
   const cursors = (cells: readonly Cell[]) =>
-    db.getAll(...cells.map((cell) => db.doc(`ptk-cursors/${cursorKeyOf(consumerOf(cell), cell.cell)}`)));
+    db.getAll(
+      ...cells.map((cell) => db.doc(`ptk-cursors/${cursorKeyOf(consumerOf(cell), cell.cell)}`)),
+    );
   /** Neither dead nor frozen. */
   const running = new Set<Worker>();
   const tellAll = (what: 'rest' | 'advance') =>
@@ -156,7 +180,8 @@ export async function openStage(seed: number): Promise<Stage> {
       await worker.tell('skip', system.clock.nowMs());
     },
     async dismiss(some) {
-      if (!(await tickUntil(async () => (await emulator.backlog()) === 0))) throw new Error('messages stay without an ack');
+      if (!(await tickUntil(async () => (await emulator.backlog()) === 0)))
+        throw new Error('messages stay without an ack');
       await rest();
       await Promise.all(some.map(end));
       // Ends the rest of the others.
@@ -164,10 +189,16 @@ export async function openStage(seed: number): Promise<Stage> {
     },
     async open(name, settings = {}) {
       await pubsub.createTopic(name);
-      await pubsub.createSubscription(name, name, { ackDeadlineSeconds: ackDeadlineMs / 1_000, ...settings });
+      await pubsub.createSubscription(name, name, {
+        ackDeadlineSeconds: ackDeadlineMs / 1_000,
+        ...settings,
+      });
     },
     async publish(topic, task, part) {
-      await pubsub.topic(topic).publishMessage({ data: Buffer.from(String(part.seq)), attributes: attributesOf(task, part) });
+      await pubsub.topic(topic).publishMessage({
+        data: Buffer.from(String(part.seq)),
+        attributes: attributesOf(task, part),
+      });
     },
     async record(topic) {
       const recorded: Recorded[] = [];
@@ -175,25 +206,44 @@ export async function openStage(seed: number): Promise<Stage> {
       const [{ name }] = await found.createSubscription(`recorded-${topic}`);
       const seen = new Set<string>();
       pubsub
-        .subscription(name, { streamingOptions: { maxStreams: 1 }, minAckDeadline: Duration.from({ minutes: 10 }) })
+        .subscription(name, {
+          streamingOptions: { maxStreams: 1 },
+          minAckDeadline: Duration.from({ minutes: 10 }),
+        })
         .on('message', (message) => {
           // A redelivery is not a second publish.
-          if (!seen.has(message.id)) recorded.push({ messageId: message.id, attributes: message.attributes });
+          if (!seen.has(message.id))
+            recorded.push({ messageId: message.id, attributes: message.attributes });
           seen.add(message.id);
           message.ack();
         });
       return recorded;
     },
     async start(name, plan) {
-      const env = { PUBSUB_EMULATOR_HOST: addresses.pubsub, FIRESTORE_EMULATOR_HOST: addresses.firestore };
-      const worker = await startWorker({ ...nobody, mode: 'work', ...plan, name, sinkUrl: sink.url, startMs: system.clock.nowMs() }, env);
+      const env = {
+        PUBSUB_EMULATOR_HOST: addresses.pubsub,
+        FIRESTORE_EMULATOR_HOST: addresses.firestore,
+      };
+      const worker = await startWorker(
+        {
+          ...nobody,
+          mode: 'work',
+          ...plan,
+          name,
+          sinkUrl: sink.url,
+          startMs: system.clock.nowMs(),
+        },
+        env,
+      );
       workers.push(worker);
       running.add(worker);
       return worker;
     },
     async pushTo(subscriptions, worker) {
       const config = worker ? { pushEndpoint: worker.url } : {};
-      await Promise.all(subscriptions.map((name) => pubsub.subscription(name).modifyPushConfig(config)));
+      await Promise.all(
+        subscriptions.map((name) => pubsub.subscription(name).modifyPushConfig(config)),
+      );
     },
     async kill(worker, cells) {
       await end(worker);
@@ -202,14 +252,22 @@ export async function openStage(seed: number): Promise<Stage> {
       const found = cells.length > 0 ? await cursors(cells) : [];
       cells.forEach((cell, index) => {
         const last = found[index]?.get('last') ?? 0;
-        const begun = new Set(sink.begins(cell.cell).flatMap((begin) => (begin.worker === worker.name ? [begin.seq] : [])));
+        const begun = new Set(
+          sink
+            .begins(cell.cell)
+            .flatMap((begin) => (begin.worker === worker.name ? [begin.seq] : [])),
+        );
         const uncommitted = [...begun].filter((seq) => seq > last).sort((a, b) => a - b);
         for (const seq of uncommitted.slice(0, cell.span)) mayRepeat(cell, seq);
       });
     },
     end,
     async land({ key, record, expected, keepMs, unpark }) {
-      const parts = { store: firestoreFifoStore(db, system.clock).beside({ unpark }), system, storeTimeoutMs: 10_000 };
+      const parts = {
+        store: firestoreFifoStore(db, system.clock).beside({ unpark }),
+        system,
+        storeTimeoutMs: 10_000,
+      };
       return (await settledPut(parts, key, record, expected, keepMs)).kind === 'applied';
     },
     async lastOf(cell) {
@@ -223,7 +281,9 @@ export async function openStage(seed: number): Promise<Stage> {
       const said = workers.flatMap(({ lines }) =>
         lines.flatMap((line) => (line.said === 'verdict' ? [`${line.kind} ${line.reason}`] : [])),
       );
-      return [...Map.groupBy(said, (verdict) => verdict)].map(([verdict, all]) => `${verdict} ${all.length}`).join(', ');
+      return [...Map.groupBy(said, (verdict) => verdict)]
+        .map(([verdict, all]) => `${verdict} ${all.length}`)
+        .join(', ');
     },
     backlog: emulator.backlog,
     async close() {

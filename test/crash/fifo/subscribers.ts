@@ -34,55 +34,102 @@ const variants: readonly Variant[] = [
 ];
 
 /** A cell whose messages come by a subscription of this kind. */
-export type SubscriberCell = { readonly cell: Cell; readonly way: 'pull' | 'push'; readonly variant: Variant };
+export type SubscriberCell = {
+  readonly cell: Cell;
+  readonly way: 'pull' | 'push';
+  readonly variant: Variant;
+};
 
 /** What the deliveries of each variant await, found by going through it once. */
 export type Steps = ReadonlyMap<Variant, readonly string[]>;
 
 export const keepsItsAcks = ({ cell }: SubscriberCell): boolean => cell.stop === acksKept;
 
-/** A subscription may have as few as 50 pushes under way. Stopped deliveries and their copies must leave room for the others. */
+/**
+ * A subscription may have as few as 50 pushes under way. Stopped deliveries and their copies must
+ * leave room for the others.
+ */
 const pushesAtOnce = 12;
 /** A nacked push comes again without a tick. */
 const retryPolicy = { minimumBackoff: { seconds: 0 }, maximumBackoff: { seconds: 0 } };
 
-function cellFor(way: 'pull' | 'push', variant: Variant, stop: string, more: { round?: number; consumer?: string } = {}): SubscriberCell {
+function cellFor(
+  way: 'pull' | 'push',
+  variant: Variant,
+  stop: string,
+  more: { round?: number; consumer?: string } = {},
+): SubscriberCell {
   const { situation, without } = variant;
   const numbers = { last: Math.max(...situation.order), dead: situation.poison ?? [] };
   const own = situation.consumer && { consumer: situation.consumer };
-  return { cell: cellOf({ role: way, situation: situation.name, stop, without, ...numbers, ...more, ...own }), way, variant };
+  return {
+    cell: cellOf({
+      role: way,
+      situation: situation.name,
+      stop,
+      without,
+      ...numbers,
+      ...more,
+      ...own,
+    }),
+    way,
+    variant,
+  };
 }
 
-export const walkedCells: readonly SubscriberCell[] = variants.map((variant) => cellFor('pull', variant, 'nowhere'));
+export const walkedCells: readonly SubscriberCell[] = variants.map((variant) =>
+  cellFor('pull', variant, 'nowhere'),
+);
 
 export async function stepsOf(walker: Worker): Promise<Steps> {
-  const steps = walkedCells.map(async ({ cell: { cell }, variant }) => [variant, await stepsOfCell(walker, cell)] as const);
+  const steps = walkedCells.map(
+    async ({ cell: { cell }, variant }) => [variant, await stepsOfCell(walker, cell)] as const,
+  );
   return new Map(await Promise.all(steps));
 }
 
 /** Of a worker that walks. */
 export async function stepsOfCell(walker: Worker, cell: string): Promise<readonly string[]> {
   await walker.until(`${cell}: walked`, (line) => line.said === 'ended' && line.cell === cell);
-  return walker.lines.flatMap((line) => (line.said === 'ended' && line.cell === cell ? line.steps : []));
+  return walker.lines.flatMap((line) =>
+    line.said === 'ended' && line.cell === cell ? line.steps : [],
+  );
 }
 
 /**
- * A cell for each step; in short of some situations alone. Controls in the first round of those that pull. Half of the streams go on by redelivery alone, and half by the sweep
- * too, each step in turn.
+ * A cell for each step; in short of some situations alone. Controls in the first round of those
+ * that pull. Half of the streams go on by redelivery alone, and half by the sweep too, each step in
+ * turn.
  */
-export const subscriberCells = (way: 'pull' | 'push', steps: Steps, round: number, isShort: boolean): SubscriberCell[] =>
+export const subscriberCells = (
+  way: 'pull' | 'push',
+  steps: Steps,
+  round: number,
+  isShort: boolean,
+): SubscriberCell[] =>
   [...steps].flatMap(([variant, names]) => {
     const isControl = variant.without !== 'nothing';
     if (isControl && (way === 'push' || round > 0)) return [];
     if (isShort && !isControl && !inShort[way].has(variant.situation)) return [];
     const controlStop = isShort ? /^(put|unpark) done/ : / done/;
-    const stops = isControl ? names.filter((name) => controlStop.test(name)) : way === 'pull' ? [...names, acksKept] : names;
-    const consumer = (index: number) => (isControl || (round + index) % 2 === 0 ? 'plain' : 'swept');
-    return stops.map((stop, index) => cellFor(way, variant, stop, { round, consumer: consumer(index) }));
+    const stops = isControl
+      ? names.filter((name) => controlStop.test(name))
+      : way === 'pull'
+        ? [...names, acksKept]
+        : names;
+    const consumer = (index: number) =>
+      isControl || (round + index) % 2 === 0 ? 'plain' : 'swept';
+    return stops.map((stop, index) =>
+      cellFor(way, variant, stop, { round, consumer: consumer(index) }),
+    );
   });
 
 /** Publishes what comes to the first process of each cell, on topics of this name. */
-export async function publishCells(stage: Stage, name: string, cells: readonly SubscriberCell[]): Promise<readonly string[]> {
+export async function publishCells(
+  stage: Stage,
+  name: string,
+  cells: readonly SubscriberCell[],
+): Promise<readonly string[]> {
   const topics: string[] = [];
   const sent: Promise<void>[] = [];
   let room = 0;
@@ -96,15 +143,28 @@ export async function publishCells(stage: Stage, name: string, cells: readonly S
     }
     room -= order.length;
     const topic = topics.at(-1) ?? '';
-    sent.push(...order.map((seq, index) => stage.publish(topic, task, { ...plainPart(seq, index), isPoison: poison.includes(seq) })));
+    sent.push(
+      ...order.map((seq, index) =>
+        stage.publish(topic, task, { ...plainPart(seq, index), isPoison: poison.includes(seq) }),
+      ),
+    );
   }
   await Promise.all(sent);
   return topics;
 }
 
-/** Copies of all that came but of poison, and the number that follows: of these the last alone counts, and the stream goes on. */
-export async function publishFurther(stage: Stage, topic: string, { cell, variant }: SubscriberCell): Promise<void> {
+/**
+ * Copies of all that came but of poison, and the number that follows: of these the last alone
+ * counts, and the stream goes on.
+ */
+export async function publishFurther(
+  stage: Stage,
+  topic: string,
+  { cell, variant }: SubscriberCell,
+): Promise<void> {
   const seqs = new Set(variant.situation.order.filter((seq) => !cell.dead.includes(seq)));
   cell.last = Math.max(...variant.situation.order) + 1;
-  await Promise.all([...seqs, cell.last].map((seq) => stage.publish(topic, taskFor(cell), plainPart(seq))));
+  await Promise.all(
+    [...seqs, cell.last].map((seq) => stage.publish(topic, taskFor(cell), plainPart(seq))),
+  );
 }

@@ -15,7 +15,17 @@ import { createQueue, type Queue } from '../queue.ts';
 import { startWalk, type Walk } from '../steps.ts';
 import { unprotectedFifo } from './controls.ts';
 import type { LateWrite, Line, Post, Task, WorkerPlan } from './plan.ts';
-import { compactConsumer, consumerOf, givesUpAfterMs, leaseMs, operatedConsumer, pairConsumer, partOf, taskOf, troubleAt } from './plan.ts';
+import {
+  compactConsumer,
+  consumerOf,
+  givesUpAfterMs,
+  leaseMs,
+  operatedConsumer,
+  pairConsumer,
+  partOf,
+  taskOf,
+  troubleAt,
+} from './plan.ts';
 import type { ProcessTime } from './time.ts';
 import { lateFifo, troubledFifo } from './troubles.ts';
 
@@ -27,18 +37,42 @@ export type SubscribingParts = {
   readonly say: (line: Line) => void;
 };
 
-export type Subscriber = { readonly handle: VerdictHandler; sweep(consumer: string, stream?: string): Promise<Sweep> };
+export type Subscriber = {
+  readonly handle: VerdictHandler;
+  sweep(consumer: string, stream?: string): Promise<Sweep>;
+};
 
-/** One handler per cell where it is to stop, with a walk of its own; else one for all cells with the same protections. */
-type Consumer = { readonly handle: FifoHandler; readonly queue: Queue; readonly walk: Walk | undefined; readonly acked: Set<number> };
+/**
+ * One handler per cell where it is to stop, with a walk of its own; else one for all cells with the
+ * same protections.
+ */
+type Consumer = {
+  readonly handle: FifoHandler;
+  readonly queue: Queue;
+  readonly walk: Walk | undefined;
+  readonly acked: Set<number>;
+};
 
 /** Poison is to be found soon, though a kill counts as an attempt. */
-const options = { storeTimeoutMs: 60_000, sweepAfterMs: 1_000, maxAttempts: 3, gapTimeoutMs: 86_400_000 };
+const options = {
+  storeTimeoutMs: 60_000,
+  sweepAfterMs: 1_000,
+  maxAttempts: 3,
+  gapTimeoutMs: 86_400_000,
+};
 
-export function createSubscriber({ db, deadLetters, plan, time, say }: SubscribingParts): Subscriber {
+export function createSubscriber({
+  db,
+  deadLetters,
+  plan,
+  time,
+  say,
+}: SubscribingParts): Subscriber {
   const { system } = time;
   const postTo = async (post: Post): Promise<void> => {
-    const response = await time.track(fetch(plan.sinkUrl, { method: 'POST', body: JSON.stringify(post) }));
+    const response = await time.track(
+      fetch(plan.sinkUrl, { method: 'POST', body: JSON.stringify(post) }),
+    );
     const ended = response.arrayBuffer();
     // The answer to a held post has no length yet. The process is idle while it waits for the rest.
     await (response.headers.has('content-length') ? time.track(ended) : ended);
@@ -47,9 +81,13 @@ export function createSubscriber({ db, deadLetters, plan, time, say }: Subscribi
   const consumers = new Map<string, Consumer>();
   /** Cells of which a write was held back. */
   const late = new Set<string>();
-  const writesLate = plan.lateSeed > 0 ? lateFifo(system.clock, seededRandom(plan.lateSeed)) : (store: FifoStore) => store;
+  const writesLate =
+    plan.lateSeed > 0
+      ? lateFifo(system.clock, seededRandom(plan.lateSeed))
+      : (store: FifoStore) => store;
   /** Resolves when the test lets this process go on, the first time; at once then. */
-  const held = (task: Task) => postTo({ phase: 'begin', worker: plan.name, cell: troubleAt(task), seq: 1, key: '' });
+  const held = (task: Task) =>
+    postTo({ phase: 'begin', worker: plan.name, cell: troubleAt(task), seq: 1, key: '' });
   const ran = async (message: Message, { signal, fence }: Context, walk: Walk | undefined) => {
     const task = taskOf(message);
     const { cell, trouble } = task;
@@ -61,7 +99,8 @@ export function createSubscriber({ db, deadLetters, plan, time, say }: Subscribi
     await walk?.step('effect sent');
     if (isPoison) throw new Error('poison');
     const { [attribute.sequence]: seq, [attribute.key]: key = '' } = message.attributes;
-    const post = (phase: Post['phase']) => postTo({ phase, worker: plan.name, cell, seq: Number(seq), key, fence, fails });
+    const post = (phase: Post['phase']) =>
+      postTo({ phase, worker: plan.name, cell, seq: Number(seq), key, fence, fails });
     if (fails) await post('try');
     await post('begin');
     await post('end');
@@ -80,17 +119,26 @@ export function createSubscriber({ db, deadLetters, plan, time, say }: Subscribi
   };
   const create = (task: Task): Consumer => {
     const { cell, stop } = task;
-    // Only the paused process writes blindly. Two heirs that did so would race, and might never reach the end of the stream.
-    const without = task.without === 'the version of the cursor' && !plan.hasTrouble ? 'nothing' : task.without;
+    // Only the paused process writes blindly. Two heirs that did so would race, and might never
+    // reach the end of the stream.
+    const without =
+      task.without === 'the version of the cursor' && !plan.hasTrouble ? 'nothing' : task.without;
     const trouble = plan.hasTrouble ? task.trouble : 'none';
     const stopped = () => say({ said: 'stopped', cell });
-    const walk = plan.mode === 'work' ? undefined : startWalk(plan.mode === 'walk' ? 'nowhere' : stop, stopped);
+    const walk =
+      plan.mode === 'work'
+        ? undefined
+        : startWalk(plan.mode === 'walk' ? 'nowhere' : stop, stopped);
     const heldBack = (write: LateWrite) => {
       late.add(cell);
       say({ said: 'held back', cell, write });
     };
     const troubled = { held: () => held(task), heldBack };
-    const store = troubledFifo(writesLate(time.tracked(firestoreFifoStore(db, system.clock))), trouble, troubled);
+    const store = troubledFifo(
+      writesLate(time.tracked(firestoreFifoStore(db, system.clock))),
+      trouble,
+      troubled,
+    );
     const givesUp = trouble?.startsWith('late') || plan.lateSeed > 0;
     const fifo = createFifo({
       consumer: consumerOf(task),
@@ -108,7 +156,12 @@ export function createSubscriber({ db, deadLetters, plan, time, say }: Subscribi
       },
     });
     const run: Handler = (message, context) => ran(message, context, walk);
-    return { handle: fifo(task.consumer === compactConsumer ? dedupOf(walk)(run) : run), queue: createQueue(), walk, acked: new Set() };
+    return {
+      handle: fifo(task.consumer === compactConsumer ? dedupOf(walk)(run) : run),
+      queue: createQueue(),
+      walk,
+      acked: new Set(),
+    };
   };
   const consumerFor = (task: Task): Consumer => {
     const name = plan.mode === 'work' ? consumerOf(task) : task.cell;
@@ -130,7 +183,8 @@ export function createSubscriber({ db, deadLetters, plan, time, say }: Subscribi
       if (task.trouble === 'late claim' && late.has(task.cell)) await held(task);
       await walk?.step('verdict known');
       if (verdict.kind === 'ack') acked.add(index);
-      if (walk && acked.size === task.count) say({ said: 'ended', cell: task.cell, steps: walk.steps });
+      if (walk && acked.size === task.count)
+        say({ said: 'ended', cell: task.cell, steps: walk.steps });
       return verdict;
     };
     return walk && !task.isTogether ? queue(index, delivered) : delivered();
@@ -138,6 +192,13 @@ export function createSubscriber({ db, deadLetters, plan, time, say }: Subscribi
   return {
     handle,
     sweep: (consumer, stream) =>
-      consumerFor({ cell: '', stop: '', consumer, without: 'nothing', count: 0, isTogether: false }).handle.sweep(stream),
+      consumerFor({
+        cell: '',
+        stop: '',
+        consumer,
+        without: 'nothing',
+        count: 0,
+        isTogether: false,
+      }).handle.sweep(stream),
   };
 }

@@ -4,8 +4,9 @@ import type { System } from '../../../src/shared/core/ports.ts';
 import { system } from '../../../src/shared/core/time.ts';
 
 /**
- * The manual time of one process. The driver moves it in step with the emulator's time, and only while the process is idle (see `Stage.tick`).
- * So no lease and no timeout expires because the machine is slow.
+ * The manual time of one process. The driver moves it in step with the emulator's time, and only
+ * while the process is idle (see `Stage.tick`). So no lease and no timeout expires because the
+ * machine is slow.
  */
 export type ProcessTime = {
   readonly system: System;
@@ -13,7 +14,9 @@ export type ProcessTime = {
   track<T>(work: Promise<T>): Promise<T>;
   /** Tracks every call of a port. */
   tracked<Port extends object>(port: Port): Port;
-  /** Resolves when new work may start: at once, unless `rest` was called since the last `advanceTo`. */
+  /**
+   * Resolves when new work may start: at once, unless `rest` was called since the last `advanceTo`.
+   */
   open(): Promise<void>;
   /** Holds back new work, and resolves when the process is idle. */
   rest(): Promise<void>;
@@ -26,8 +29,9 @@ export type ProcessTime = {
 };
 
 /**
- * The library's pauses between retries are short and jittered. They take no time here, so that a retry needs no tick. Its polling intervals are
- * whole numbers and must wait for a tick, or the process would never be idle.
+ * The library's pauses between retries are short and jittered. They take no time here, so that a
+ * retry needs no tick. Its polling intervals are whole numbers and must wait for a tick, or the
+ * process would never be idle.
  */
 const isRetryPause = (delayMs: number): boolean => delayMs < 2_000 && !Number.isInteger(delayMs);
 
@@ -46,7 +50,8 @@ export function createProcessTime(startMs: number): ProcessTime {
   };
   async function* trackedItems(items: AsyncIterable<unknown>) {
     const iterator = items[Symbol.asyncIterator]();
-    for (let next = await track(iterator.next()); !next.done; next = await track(iterator.next())) yield next.value;
+    for (let next = await track(iterator.next()); !next.done; next = await track(iterator.next()))
+      yield next.value;
   }
   const tracked: ProcessTime['tracked'] = (port) =>
     new Proxy(port, {

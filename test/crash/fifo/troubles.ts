@@ -12,8 +12,15 @@ export type Troubled = {
 
 const never = new Promise<never>(() => {});
 
-/** What is written beside the cursor is a commit, and arrives; of the other writes the first claims the stream, and those of its run renew it. */
-export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { held, heldBack }: Troubled): FifoStore {
+/**
+ * What is written beside the cursor is a commit, and arrives; of the other writes the first claims
+ * the stream, and those of its run renew it.
+ */
+export function troubledFifo(
+  store: FifoStore,
+  trouble: Trouble | undefined,
+  { held, heldBack }: Troubled,
+): FifoStore {
   let claim: Cursor | undefined;
   let heldWrites = 0;
   let lateRunId: string | undefined;
@@ -24,7 +31,8 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
       return {
         get: besides.get,
         async put(key, record, expected, keepMs) {
-          if (trouble !== 'late commit' || heldWrites++ > 0) return besides.put(key, record, expected, keepMs);
+          if (trouble !== 'late commit' || heldWrites++ > 0)
+            return besides.put(key, record, expected, keepMs);
           lateRunId = claim?.runId;
           heldBack({ key, record, expected, keepMs, unpark: change.unpark });
           return never;
@@ -32,7 +40,8 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
       };
     },
     async put(key, record, expected, keepMs) {
-      // A run frees its stream right after a commit without an answer. That write would race with the late one.
+      // A run frees its stream right after a commit without an answer. That write would race with
+      // the late one.
       if (record.runId === '' && record.opId === lateRunId) await never;
       if (claim?.runId !== record.runId) claim = record;
       // It may be sent again.
@@ -56,12 +65,20 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
 
 const shareOfLate = 0.03;
 
-/** Now and then a write of a cursor, be it a claim, a renewal or a commit, lands only when its run has given it up; some after the lease of that run. */
+/**
+ * Now and then a write of a cursor, be it a claim, a renewal or a commit, lands only when its run
+ * has given it up; some after the lease of that run.
+ */
 export function lateFifo(clock: Clock, random: () => number): (store: FifoStore) => FifoStore {
-  const lateWrites = (cursors: Pick<RecordStore<Cursor>, 'put'>): Pick<RecordStore<Cursor>, 'put'> => ({
+  const lateWrites = (
+    cursors: Pick<RecordStore<Cursor>, 'put'>,
+  ): Pick<RecordStore<Cursor>, 'put'> => ({
     put(...args) {
       if (random() >= shareOfLate) return cursors.put(...args);
-      clock.after(givesUpAfterMs + random() * leaseMs, () => void cursors.put(...args).catch(() => {}));
+      clock.after(
+        givesUpAfterMs + random() * leaseMs,
+        () => void cursors.put(...args).catch(() => {}),
+      );
       return never;
     },
   });

@@ -9,7 +9,16 @@ import { createPush } from '../../../src/shared/transports/push.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { startWalk, type Walk } from '../steps.ts';
 import { operate } from './operator.ts';
-import { ackDeadlineMs, acksKept, deadTopic, type Line, projectId, type SenderCell, taskOf, type WorkerPlan } from './plan.ts';
+import {
+  ackDeadlineMs,
+  acksKept,
+  deadTopic,
+  type Line,
+  projectId,
+  type SenderCell,
+  taskOf,
+  type WorkerPlan,
+} from './plan.ts';
 import { publishGroups, relayCell, relayOf } from './sending.ts';
 import { createSubscriber } from './subscribing.ts';
 import { createProcessTime } from './time.ts';
@@ -18,12 +27,18 @@ import { createProcessTime } from './time.ts';
 const plan: WorkerPlan = JSON.parse(process.argv[2] ?? '');
 const say = (line: Line) => console.log(JSON.stringify(line));
 const fail = (error: unknown) => {
-  say({ said: 'failed', reason: error instanceof Error ? (error.stack ?? error.message) : String(error) });
+  say({
+    said: 'failed',
+    reason: error instanceof Error ? (error.stack ?? error.message) : String(error),
+  });
   process.exit(1);
 };
 process.on('uncaughtException', fail);
 
-/** A process that stops has all of its cells at once; one that goes on with them is not to choke on them. */
+/**
+ * A process that stops has all of its cells at once; one that goes on with them is not to choke on
+ * them.
+ */
 const concurrency = plan.mode === 'work' ? 50 : 1_000;
 
 const db = new Firestore({ projectId });
@@ -43,8 +58,16 @@ const subscriptions = plan.subscriptions.map((name) => {
     maxAckDeadline: ackDeadline,
   });
   if (plan.mode === 'stop') subscription.on('message', keepAck);
-  // The pull has the machine's clock, like the client. It uses it only to delay nacks, and to give a delivery up after an hour.
-  startPull({ subscription, handle: subscriber.handle, deadLetters, system, log: silentLog, options: { concurrency } });
+  // The pull has the machine's clock, like the client. It uses it only to delay nacks, and to give
+  // a delivery up after an hour.
+  startPull({
+    subscription,
+    handle: subscriber.handle,
+    deadLetters,
+    system,
+    log: silentLog,
+    options: { concurrency },
+  });
   return subscription;
 });
 say({ said: 'ready', pid: process.pid, url: await serve() });
@@ -52,12 +75,16 @@ say({ said: 'ready', pid: process.pid, url: await serve() });
 await Promise.all([
   ...plan.publishers.map((cell) =>
     walked(cell, (walk) =>
-      publishGroups(parts, cell, walk, ({ key, sequence }) => say({ said: 'numbered', cell: cell.cell, key, sequence })),
+      publishGroups(parts, cell, walk, ({ key, sequence }) =>
+        say({ said: 'numbered', cell: cell.cell, key, sequence }),
+      ),
     ),
   ),
   ...plan.relays.map((cell) => walked(cell, (walk) => relayCell(parts, cell, walk))),
   ...(plan.keepsRelaying ? [relayed()] : []),
-  ...(plan.operator ? [operate(plan.operator, { db, pubsub, time, deadLetters, sweep: subscriber.sweep, say })] : []),
+  ...(plan.operator
+    ? [operate(plan.operator, { db, pubsub, time, deadLetters, sweep: subscriber.sweep, say })]
+    : []),
   ...plan.sweeps.map((consumer) => again(() => subscriber.sweep(consumer))),
 ]).catch(fail);
 
@@ -71,7 +98,10 @@ async function walked(cell: SenderCell, work: (walk: Walk) => Promise<unknown>):
 
 /** Two relays make the first pass at once: another process may start too late to meet this one. */
 async function relayed(): Promise<never> {
-  const [relay, rival] = [relayOf(parts, { without: 'nothing' }), relayOf(parts, { without: 'nothing' })];
+  const [relay, rival] = [
+    relayOf(parts, { without: 'nothing' }),
+    relayOf(parts, { without: 'nothing' }),
+  ];
   await Promise.allSettled([relay(), rival()]);
   return again(relay);
 }
@@ -89,7 +119,10 @@ function keepAck(message: Message): void {
   if (taskOf(message).stop === acksKept) message.ackWithResponse = async () => 'SUCCESS';
 }
 
-/** Sends the acks and nacks that the client has collected. It has no public method for that but `close`. */
+/**
+ * Sends the acks and nacks that the client has collected. It has no public method for that but
+ * `close`.
+ */
 function flushed(subscription: Subscription): Promise<void> {
   return Reflect.get(subscription, '_subscriber')._waitForFlush();
 }

@@ -3,8 +3,15 @@ import { join } from 'node:path';
 import type pg from 'pg';
 import type { Body } from './plan.ts';
 
-/** One effect of a handler. The effects of one call share `call`; those in a transaction have none. */
-export type Effect = { readonly key: string; readonly worker: string; readonly atMs: number; readonly call?: string };
+/**
+ * One effect of a handler. The effects of one call share `call`; those in a transaction have none.
+ */
+export type Effect = {
+  readonly key: string;
+  readonly worker: string;
+  readonly atMs: number;
+  readonly call?: string;
+};
 
 export type Entry =
   /** This message must have its effect. */
@@ -20,7 +27,10 @@ export type Entry =
   | { readonly is: 'stuck'; readonly text: string }
   | { readonly is: 'log'; readonly worker: string; readonly atMs: number; readonly text: string };
 
-/** A file that all workers of a cell append to. It stands for the world outside the database, and survives every kill. */
+/**
+ * A file that all workers of a cell append to. It stands for the world outside the database, and
+ * survives every kill.
+ */
 export function openJournal(folder: string, id: string) {
   const path = join(folder, `${id}.jsonl`);
   const lines = () => (existsSync(path) ? readFileSync(path, 'utf8').split('\n').slice(0, -1) : []);
@@ -30,11 +40,16 @@ export function openJournal(folder: string, id: string) {
       .map((line) => JSON.parse(line));
   return {
     read,
-    write: (...entries: readonly Entry[]) => appendFileSync(path, entries.map((entry) => `${JSON.stringify(entry)}\n`).join('')),
+    write: (...entries: readonly Entry[]) =>
+      appendFileSync(path, entries.map((entry) => `${JSON.stringify(entry)}\n`).join('')),
     isDone: (name: string) => read('done').some((entry) => entry.name === name),
-    /** Those outside the database, then those that have committed; each kind in the order in which they happened. */
+    /**
+     * Those outside the database, then those that have committed; each kind in the order in which
+     * they happened.
+     */
     async effects(pool: pg.Pool): Promise<Effect[]> {
-      const text = 'SELECT key, worker, extract(epoch FROM at)::float8 * 1000 AS "atMs" FROM effects WHERE cell = $1 ORDER BY id';
+      const text =
+        'SELECT key, worker, extract(epoch FROM at)::float8 * 1000 AS "atMs" FROM effects WHERE cell = $1 ORDER BY id';
       const { rows } = await pool.query<Effect>(text, [id]);
       return [...read('effect'), ...rows];
     },

@@ -5,7 +5,10 @@ import type { Body } from './plan.ts';
 export type Situation = {
   readonly name: string;
   subscribe(app: Application, options: SubscribeOptions): Promise<unknown>;
-  /** What the application publishes. Under load it runs lap after lap; `lap` makes its keys and numbers new. */
+  /**
+   * What the application publishes. Under load it runs lap after lap; `lap` makes its keys and
+   * numbers new.
+   */
   script(app: Application, lap: number): Promise<void>;
   /** It runs once, without a fault. */
   readonly isUndisturbed?: true;
@@ -21,12 +24,17 @@ type Gate = (app: Application, body: Body) => unknown;
 const single =
   (transaction: boolean, more: SubscribeOptions = {}, gate?: Gate): Subscribe =>
   (app, options) =>
-    app.ptk.subscribe(app.cell.id, async (message, context) => gate?.(app, message.json()) ?? app.effect([message.json()], context), {
-      ...options,
-      ...more,
-      fifo: { ...options.fifo, ...more.fifo },
-      transaction,
-    });
+    app.ptk.subscribe(
+      app.cell.id,
+      async (message, context) =>
+        gate?.(app, message.json()) ?? app.effect([message.json()], context),
+      {
+        ...options,
+        ...more,
+        fifo: { ...options.fifo, ...more.fifo },
+        transaction,
+      },
+    );
 
 const batched =
   (transaction: boolean): Subscribe =>
@@ -49,14 +57,23 @@ const sending: Subscribe = (app, options) =>
     async (message, context) => {
       const body: Body = message.json();
       await app.effect([body], context);
-      if (body.stream !== 'sent') await context.send({ topic: app.cell.id, stream: `${app.cell.id}/sent`, json: sentFor(body) });
+      if (body.stream !== 'sent')
+        await context.send({
+          topic: app.cell.id,
+          stream: `${app.cell.id}/sent`,
+          json: sentFor(body),
+        });
     },
     { ...options, transaction: true },
   );
 
 const plain = (name: string, lap: number): Body => ({ key: `${name} ${lap}` });
 const numbered = (stream: string, count: number, lap: number): Body[] =>
-  Array.from({ length: count }, (_, index) => lap * count + index + 1).map((n) => ({ key: `${stream} ${n}`, stream, n }));
+  Array.from({ length: count }, (_, index) => lap * count + index + 1).map((n) => ({
+    key: `${stream} ${n}`,
+    stream,
+    n,
+  }));
 const sentFor = (body: Body): Body => ({ ...body, key: `sent for ${body.key}`, stream: 'sent' });
 
 const published =
@@ -77,11 +94,16 @@ const outbox: Script = async (app, lap) => {
   await app.commit(`commit ${lap}`, bodies);
 };
 
-/** The first transaction commits after the relay has published the second, and after `seconds` more. */
+/**
+ * The first transaction commits after the relay has published the second, and after `seconds` more.
+ */
 const lateCommit =
   (seconds: number): Script =>
   async (app, lap) => {
-    const [late, early] = [[...numbered('late', 1, lap), plain('late plain', lap)], numbered('early', 1, lap)];
+    const [late, early] = [
+      [...numbered('late', 1, lap), plain('late plain', lap)],
+      numbered('early', 1, lap),
+    ];
     app.promise(...late, ...early);
     await app.once(`late commit ${lap}`, () =>
       app.inTransaction(`late commit ${lap}`, async (client) => {
@@ -99,7 +121,9 @@ const forwarded: Script = async (app, lap) => {
   await app.deliver(`deliver ${lap}`, bodies);
 };
 
-/** The later numbers are acked before the first is published, so the database has their only copy. */
+/**
+ * The later numbers are acked before the first is published, so the database has their only copy.
+ */
 const firstComesLast: Script = async (app, lap) => {
   const bodies = numbered('a', 3, lap);
   app.promise(...bodies);
@@ -112,14 +136,16 @@ const waitMs = 700;
 
 /** The first message of each lap fails once, then asks for a wait, and then succeeds. */
 const flaky: Gate = ({ journal }, { key, n = 1 }) => {
-  const isFirstTime = (name: string) => !journal.isDone(name) && (journal.write({ is: 'done', name }) ?? true);
+  const isFirstTime = (name: string) =>
+    !journal.isDone(name) && (journal.write({ is: 'done', name }) ?? true);
   if (n % 2 === 0) return undefined;
   if (isFirstTime(`${key} failed`)) throw new Error('the handler fails on purpose');
   return isFirstTime(`${key} waited`) ? retry({ delayMs: waitMs }) : undefined;
 };
 const retrying = { retry: { attempts: 100, minMs: 200, maxMs: 400 } };
 
-const refusing: Gate = ({ journal }, { key }) => (journal.isDone(`${key} repaired`) ? undefined : deadLetter('refused', 'on purpose'));
+const refusing: Gate = ({ journal }, { key }) =>
+  journal.isDone(`${key} repaired`) ? undefined : deadLetter('refused', 'on purpose');
 
 const retriedLetter: Script = async (app, lap) => {
   const body = plain('letter', lap);
@@ -127,7 +153,10 @@ const retriedLetter: Script = async (app, lap) => {
   await app.deliver(`deliver ${lap}`, [body]);
   await app.once(`${body.key} repaired`, async () => {
     await app.acked();
-    await app.until('the dead letter is stored', async () => (await app.ptk.deadLetters.count()) > 0);
+    await app.until(
+      'the dead letter is stored',
+      async () => (await app.ptk.deadLetters.count()) > 0,
+    );
   });
   await app.once(`retry ${lap}`, () => app.ptk.deadLetters.retry({}));
   await app.handled([body.key]);
@@ -149,12 +178,17 @@ const delayed =
     };
     const later = (body: Body, delayMs: number) => {
       const deliverAt = dueIn(body, delayMs);
-      return { ...app.message(body), ...(cell.without !== 'the delay' && { id: idOf(body), deliverAt }) };
+      return {
+        ...app.message(body),
+        ...(cell.without !== 'the delay' && { id: idOf(body), deliverAt }),
+      };
     };
     app.promise(near, far);
     const publish = (transaction?: Parameters<Application['publishWithin']>[0]) =>
       ptk.publish(cell.id, [later(near, waitMs), later(far, hourMs)], { transaction });
-    await app.once(`delay ${lap}`, () => (isInTransaction ? app.inTransaction(`delay ${lap}`, publish) : publish()));
+    await app.once(`delay ${lap}`, () =>
+      isInTransaction ? app.inTransaction(`delay ${lap}`, publish) : publish(),
+    );
     await app.handled(cell.without === 'the delay' ? [near.key, far.key] : [near.key]);
     await app.once(`move ${lap}`, () => ptk.delays.reschedule(idOf(far), dueIn(far, waitMs)));
   };
@@ -169,7 +203,13 @@ export const situations: readonly Situation[] = [
   { name: 'outbox', subscribe: single(true), script: outbox },
   { name: 'late commit', subscribe: single(true), script: lateCommit(0) },
   { name: 'very late commit', subscribe: single(true), script: lateCommit(7), isUndisturbed: true },
-  { name: 'very late commit, polled', subscribe: single(true), script: lateCommit(7), isUndisturbed: true, listen: false },
+  {
+    name: 'very late commit, polled',
+    subscribe: single(true),
+    script: lateCommit(7),
+    isUndisturbed: true,
+    listen: false,
+  },
   { name: 'stream', subscribe: single(false), script: twoInOrder },
   { name: 'stream in a transaction', subscribe: single(true), script: twoInOrder },
   { name: 'send', subscribe: sending, script: forwarded },
@@ -185,6 +225,9 @@ export const situations: readonly Situation[] = [
 /** @throws Error for an unknown name */
 export function situationOf(name: string): Situation {
   const found = situations.find((situation) => situation.name === name);
-  if (!found) throw new Error(`there is no situation "${name}"; there are: ${situations.map((each) => each.name).join(', ')}`);
+  if (!found)
+    throw new Error(
+      `there is no situation "${name}"; there are: ${situations.map((each) => each.name).join(', ')}`,
+    );
   return found;
 }

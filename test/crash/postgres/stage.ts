@@ -34,7 +34,11 @@ export async function openStage(keepsJournals: boolean) {
     async open({ id }: Cell): Promise<void> {
       await pubsub.createTopic(id);
       const retryPolicy = { minimumBackoff: { nanos: 2e8 }, maximumBackoff: { seconds: 1 } };
-      await pubsub.createSubscription(id, id, { ackDeadlineSeconds: 10, retainAckedMessages: true, retryPolicy });
+      await pubsub.createSubscription(id, id, {
+        ackDeadlineSeconds: 10,
+        retainAckedMessages: true,
+        retryPolicy,
+      });
     },
     async start(plan: Omit<WorkerPlan, 'databaseUrl' | 'folder'>) {
       const worker = await startWorkerProcess<Line>({
@@ -53,9 +57,16 @@ export async function openStage(keepsJournals: boolean) {
         /** @throws Error if the process has died of an unhandled error */
         check,
         kill: worker.kill,
-        /** Waits until it does nothing more, and kills it. A worker reports a stuck cell by itself, before this limit. */
+        /**
+         * Waits until it does nothing more, and kills it. A worker reports a stuck cell by itself,
+         * before this limit.
+         */
         async end() {
-          await until(`worker ${plan.name} is through its cells`, () => check() ?? over().length === plan.cells.length, 10 * hangMs);
+          await until(
+            `worker ${plan.name} is through its cells`,
+            () => check() ?? over().length === plan.cells.length,
+            10 * hangMs,
+          );
           await worker.kill();
           return over();
         },

@@ -6,7 +6,8 @@ import pg from 'pg';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';
 import { projectId } from './plan.ts';
 
-// Clients with a step before and after each call, made with the options that pg and gRPC offer for it.
+// Clients with a step before and after each call, made with the options that pg and gRPC offer for
+// it.
 
 /** @param socket the connection that is about to send a statement */
 export type Step = (what: string, socket?: Socket) => Promise<void>;
@@ -16,7 +17,8 @@ function nameOf(statement: string, schema: string): string {
   const text = statement.replaceAll(`"${schema}"`, schema).replaceAll(schema, 'ptk').trim();
   const [end] = /\b(COMMIT|ROLLBACK)$/.exec(text) ?? [];
   if (end) return end;
-  const [verb] = /^BEGIN|\b(INSERT|DELETE|(?<!FOR |KEY )UPDATE)\b/i.exec(text) ?? /^\w*/.exec(text) ?? [];
+  const [verb] =
+    /^BEGIN|\b(INSERT|DELETE|(?<!FOR |KEY )UPDATE)\b/i.exec(text) ?? /^\w*/.exec(text) ?? [];
   const [, table] = /\bptk\."?(\w+)/.exec(text) ?? /\b(orders|effects)\b/.exec(text) ?? [];
   const digest = createHash('sha1')
     .update(text.replace(/'[^']*'|\d+/g, ''))
@@ -24,13 +26,17 @@ function nameOf(statement: string, schema: string): string {
   return [verb?.toUpperCase(), table, `#${digest.slice(0, 4)}`].filter(Boolean).join(' ');
 }
 
-/** The toolkit makes its own connections from the options of this pool, so they have the steps too. */
+/**
+ * The toolkit makes its own connections from the options of this pool, so they have the steps too.
+ */
 export function steppedPool(config: pg.PoolConfig, schema: string, step: Step): pg.Pool {
   class Client extends pg.Client {
     // biome-ignore lint/suspicious/noExplicitAny: it stands for all overloads of pg's query
     override query(...args: any[]): any {
-      // These come by the clock or once for a connection, so a second run would not reach the same step. They write nothing.
-      if (/^(DISCARD PLANS|SELECT 1 WHERE pg_backend_pid)/.test(args[0])) return Reflect.apply(super.query, this, args);
+      // These come by the clock or once for a connection, so a second run would not reach the same
+      // step. They write nothing.
+      if (/^(DISCARD PLANS|SELECT 1 WHERE pg_backend_pid)/.test(args[0]))
+        return Reflect.apply(super.query, this, args);
       const callback = typeof args.at(-1) === 'function' ? args.pop() : undefined;
       const name = nameOf(args[0].text ?? args[0], schema);
       const send = async () => {
@@ -74,5 +80,8 @@ export function steppedPubsub(host: string, step: Step): PubSub {
     ...call,
     callOptions: { ...call.callOptions, interceptors: [interceptor] },
   });
-  return new PubSub({ ...pubsubSettings(projectId, host), ...{ 'grpc.callInvocationTransformer': transform } });
+  return new PubSub({
+    ...pubsubSettings(projectId, host),
+    ...{ 'grpc.callInvocationTransformer': transform },
+  });
 }

@@ -1,17 +1,25 @@
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import type { Database } from '../../../src/shared/store/database.ts';
 
-/** The usual mistake of an outbox: its relay reads only entries that are not older than the newest one that it has seen. */
+/**
+ * The usual mistake of an outbox: its relay reads only entries that are not older than the newest
+ * one that it has seen.
+ */
 export function withWatermark<Transaction>(database: Database<Transaction>): Database<Transaction> {
   return {
     openStore(parts) {
       const store = database.openStore(parts);
-      return { ...store, streams: { ...store.streams, pending: pendingAfterWatermark(store.streams) } };
+      return {
+        ...store,
+        streams: { ...store.streams, pending: pendingAfterWatermark(store.streams) },
+      };
     },
   };
 }
 
-function pendingAfterWatermark(streams: Pick<StreamStore, 'pending' | 'history'>): StreamStore['pending'] {
+function pendingAfterWatermark(
+  streams: Pick<StreamStore, 'pending' | 'history'>,
+): StreamStore['pending'] {
   let newestMs = 0;
   return async (stream, limit) => {
     const pending = await streams.pending(stream, limit);

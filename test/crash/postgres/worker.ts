@@ -9,7 +9,14 @@ import { pubsubSettings } from '../../../src/shared/google/broker.ts';
 import { startWalk } from '../steps.ts';
 import { createApplication } from './application.ts';
 import { openJournal } from './journal.ts';
-import { type Cell, type Cut, idleTimeoutOf, type Line, projectId, type WorkerPlan } from './plan.ts';
+import {
+  type Cell,
+  type Cut,
+  idleTimeoutOf,
+  type Line,
+  projectId,
+  type WorkerPlan,
+} from './plan.ts';
 import { startProxy } from './proxy.ts';
 import { situationOf } from './situations.ts';
 import { type Step, steppedPool, steppedPubsub } from './stepped.ts';
@@ -19,14 +26,23 @@ import { withWatermark } from './watermark.ts';
 const plan: WorkerPlan = JSON.parse(process.argv[2] ?? '');
 const say = (line: Line) => console.log(JSON.stringify(line));
 process.on('uncaughtException', (error) => {
-  say({ said: 'failed', reason: error instanceof Error ? (error.stack ?? error.message) : String(error) });
+  say({
+    said: 'failed',
+    reason: error instanceof Error ? (error.stack ?? error.message) : String(error),
+  });
   process.exit(1);
 });
 
 // `connect` has no options for these, and their defaults would make each recovery wait for 30 s.
-Object.assign(presets.connect.defaults, { OUTBOX_HANDOFF_MS: '5000', OUTBOX_RELAY_LEASE_MS: '5000' });
+Object.assign(presets.connect.defaults, {
+  OUTBOX_HANDOFF_MS: '5000',
+  OUTBOX_RELAY_LEASE_MS: '5000',
+});
 
-/** Under load a publisher waits for its consumers, so the backlog at the end does not depend on the machine. */
+/**
+ * Under load a publisher waits for its consumers, so the backlog at the end does not depend on the
+ * machine.
+ */
 const mostInFlight = 5;
 
 const { leaseMs, name: worker } = plan;
@@ -39,7 +55,10 @@ const outside = {
 const proxy = await startProxy(Number(new URL(plan.databaseUrl).port));
 const proxiedUrl = Object.assign(new URL(plan.databaseUrl), { port: proxy.port }).href;
 
-/** On a busy machine a login may take longer than the toolkit waits. A platform would start the service again. */
+/**
+ * On a busy machine a login may take longer than the toolkit waits. A platform would start the
+ * service again.
+ */
 const untilAvailable = <T>(call: () => Promise<T>, tries = 10): Promise<T> =>
   call().catch((error: unknown) => {
     if (tries === 1 || errorCodeOf(error) !== 'STORE_UNAVAILABLE') throw error;
@@ -72,14 +91,20 @@ async function start(cell: Cell): Promise<void> {
     step,
   );
   const pubsub = steppedPubsub(host, step);
-  const options = { schema: cell.schema, connections: 2, listen: situation.listen ?? true, idleTransactionTimeoutMs: idleTimeoutOf(cell) };
+  const options = {
+    schema: cell.schema,
+    connections: 2,
+    listen: situation.listen ?? true,
+    idleTransactionTimeoutMs: idleTimeoutOf(cell),
+  };
   const database = postgres(pool, options);
   const logged = (fields: object, text: string) => note(`${text} ${JSON.stringify(fields)}`);
   const ptk = await untilAvailable(() =>
     connect({
       projectId,
       pubsub,
-      database: cell.without === 'a relay that sees late commits' ? withWatermark(database) : database,
+      database:
+        cell.without === 'a relay that sees late commits' ? withWatermark(database) : database,
       log: { debug() {}, info() {}, warn: logged, error: logged },
     }),
   );
@@ -100,7 +125,11 @@ async function start(cell: Cell): Promise<void> {
   let steps: readonly string[] = [];
   const promised = () => journal.read('promise').map(({ key }) => key);
   const finish = async () => {
-    for (let lap = 0; lap === 0 || (cell.role === 'server killed' && !journal.isDone('load')); lap++) {
+    for (
+      let lap = 0;
+      lap === 0 || (cell.role === 'server killed' && !journal.isDone('load'));
+      lap++
+    ) {
       if (lap > 0) await app.handled(promised(), mostInFlight);
       await situation.script(app, lap);
     }

@@ -6,7 +6,10 @@ import { subscriptionOf } from 'pubsub-toolkit/subscription';
 import { cloudTasksScheduler } from 'pubsub-toolkit/tasks';
 import type { CloudTasksClient } from 'tasks-oldest';
 
-/** Only compiled, by `npm run types`: clients of another version than the one beside the package, as a workspace may have them. */
+/**
+ * Only compiled, by `npm run types`: clients of another version than the one beside the package, as
+ * a workspace may have them.
+ */
 export async function useClients(pubsub: PubSub, client: CloudTasksClient) {
   const subscription = pubsub.subscription('orders');
   const log = console;

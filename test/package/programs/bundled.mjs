@@ -2,7 +2,10 @@ import { connect } from 'pubsub-toolkit';
 
 // Once, in order and later, for a bundler. Without the variables of an emulator it starts its own.
 async function main() {
-  const ptk = await connect({ projectId: `shop-${process.pid}`, emulator: !process.env.PUBSUB_EMULATOR_HOST });
+  const ptk = await connect({
+    projectId: `shop-${process.pid}`,
+    emulator: !process.env.PUBSUB_EMULATOR_HOST,
+  });
   const seen = [];
   await ptk.subscribe('orders', (message) => void seen.push(message.text()));
   for (const text of ['a', 'a', 'b']) await ptk.publish('orders', { key: text, stream: 's', text });

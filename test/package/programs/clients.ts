@@ -15,13 +15,30 @@ import { startPull } from 'pubsub-toolkit/pull';
 import * as push from 'pubsub-toolkit/push';
 import * as redis from 'pubsub-toolkit/redis';
 import * as streams from 'pubsub-toolkit/streams';
-import { checkedFifoSubscription, checkedSubscription, subscriptionOf } from 'pubsub-toolkit/subscription';
+import {
+  checkedFifoSubscription,
+  checkedSubscription,
+  subscriptionOf,
+} from 'pubsub-toolkit/subscription';
 import { cloudTasksClient, cloudTasksScheduler } from 'pubsub-toolkit/tasks';
 import * as testing from 'pubsub-toolkit/testing';
 import * as twoTier from 'pubsub-toolkit/two-tier';
 
-/** Only compiled: whoever has clients of Google's passes them, and gets back what is of their types. */
-export const entries = [calendar, emulator, express, ioredis, keys, otel, push, redis, testing, twoTier];
+/**
+ * Only compiled: whoever has clients of Google's passes them, and gets back what is of their types.
+ */
+export const entries = [
+  calendar,
+  emulator,
+  express,
+  ioredis,
+  keys,
+  otel,
+  push,
+  redis,
+  testing,
+  twoTier,
+];
 
 const { system } = ptk;
 const { clock } = system;
@@ -39,10 +56,16 @@ export async function useClients(
     client: cloudTasksClient(projectId, undefined),
   };
   const connected = await ptk.connect({ projectId, pubsub, firestore: db });
-  await db.runTransaction((transaction) => connected.publish('orders', { key: 'order-17', json: { id: 17 } }, { transaction }));
-  await connected.subscribe('ledger', (message, { transaction }) => transaction.create(db.doc('a/d'), message.json()), {
-    transaction: true,
-  });
+  await db.runTransaction((transaction) =>
+    connected.publish('orders', { key: 'order-17', json: { id: 17 } }, { transaction }),
+  );
+  await connected.subscribe(
+    'ledger',
+    (message, { transaction }) => transaction.create(db.doc('a/d'), message.json()),
+    {
+      transaction: true,
+    },
+  );
   const publisher = pubsubPublisher(pubsub);
   const subscription = pubsub.subscription('orders');
   await checkedSubscription(subscription, { log });
@@ -51,26 +74,42 @@ export async function useClients(
 
   const store = firestore.firestoreRecordStore<ptk.DedupRecord>(db, clock, 'ptk-dedup');
   const dedup = ptk.createDedup({ consumer: 'billing', store, system, log });
-  const pull = startPull({ subscription, handle: dedup(() => firestore.createOnce(db.doc('a/b'), { a: 1 })), deadLetters, system, log });
+  const pull = startPull({
+    subscription,
+    handle: dedup(() => firestore.createOnce(db.doc('a/b'), { a: 1 })),
+    deadLetters,
+    system,
+    log,
+  });
 
   const scheduler = cloudTasksScheduler({ client, release: { service: 'release' }, system });
   const later = delays.createDelays({
     ledger: delays.firestoreDelayLedger(db, clock),
     payloads: delays.firestorePayloadStore(db, clock),
     calendar: calendar.calendar,
-    ...{ scheduler, queues: ['q'], finalTopic: 'due', publisher, system, log },
+    scheduler,
+    queues: ['q'],
+    finalTopic: 'due',
+    publisher,
+    system,
+    log,
   });
 
   const inboxStore = firestore.firestoreInbox(db, clock, 'ptk-dedup');
   const streamStore = streams.firestoreStreamStore(db, clock);
   const outbox = ptk.createOutbox({ streams: streamStore, system });
-  await db.runTransaction((transaction) => outbox.add(transaction, { topic: 'orders', key: 'order-17', json: { id: 17 } }));
+  await db.runTransaction((transaction) =>
+    outbox.add(transaction, { topic: 'orders', key: 'order-17', json: { id: 17 } }),
+  );
   const inbox = ptk.createInbox({ store: inboxStore, outbox, consumer: 'billing', system, log });
   const inboxFifo = ptk.createInboxFifo({
     store: streams.firestoreFifoStore(db, clock),
     transactions: streams.firestoreFifoTransactions(db, clock),
     inbox: inboxStore,
-    ...{ consumer: 'shipping', deadLetters, system, log },
+    consumer: 'shipping',
+    deadLetters,
+    system,
+    log,
   });
   const write = async (_: ptk.Message, { transaction }: ptk.InboxContext<Transaction>) => {
     const seen = await transaction.get(db.doc('a/c'));

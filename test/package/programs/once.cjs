@@ -1,5 +1,11 @@
 const { PubSub } = require('@google-cloud/pubsub');
-const { createDedup, createPublisher, rejectedDeadLetters, system, ToolkitError } = require('pubsub-toolkit');
+const {
+  createDedup,
+  createPublisher,
+  rejectedDeadLetters,
+  system,
+  ToolkitError,
+} = require('pubsub-toolkit');
 const { startEmulator } = require('pubsub-toolkit/emulator');
 const { pubsubPublisher } = require('pubsub-toolkit/pubsub');
 const { startPull } = require('pubsub-toolkit/pull');
@@ -15,12 +21,23 @@ async function main() {
   const [subscription] = await topic.createSubscription('orders');
   const handled = [];
   const done = Promise.withResolvers();
-  const dedup = createDedup({ consumer: 'billing', store: memoryRecordStore(system.clock), system, log });
+  const dedup = createDedup({
+    consumer: 'billing',
+    store: memoryRecordStore(system.clock),
+    system,
+    log,
+  });
   const handle = dedup((message) => {
     handled.push(Buffer.from(message.data).toString());
     if (handled.includes('last')) done.resolve();
   });
-  const pull = startPull({ subscription, handle, deadLetters: rejectedDeadLetters(log), system, log });
+  const pull = startPull({
+    subscription,
+    handle,
+    deadLetters: rejectedDeadLetters(log),
+    system,
+    log,
+  });
   const publish = createPublisher({ publisher: pubsubPublisher(pubsub), topic: 'orders', system });
   for (const key of ['order-17', 'order-17', 'last']) await publish({ key, data: key });
   await done.promise;

@@ -17,5 +17,7 @@ export async function usePostgres(tx: PrismaTransaction, pool = new Pool()): Pro
     },
     { transaction: true },
   );
-  await underFaults((own) => own.transaction((client) => client.escapeIdentifier('a')), { database: postgres(pool) });
+  await underFaults((own) => own.transaction((client) => client.escapeIdentifier('a')), {
+    database: postgres(pool),
+  });
 }

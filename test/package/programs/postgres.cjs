@@ -1,6 +1,7 @@
 const { registerHooks } = require('node:module');
 
-// Inbox, outbox, stream and delay on a pool, from CommonJS; prints what was handled, and which of Google's clients were loaded.
+// Inbox, outbox, stream and delay on a pool, from CommonJS; prints what was handled, and which of
+// Google's clients were loaded.
 const clients = new Set();
 registerHooks({
   load(url, context, next) {
@@ -16,10 +17,17 @@ const { postgres } = require('pubsub-toolkit/postgres');
 
 async function main([connectionString, schema]) {
   const pool = new Pool({ connectionString });
-  const ptk = await connect({ projectId: 'shop', emulator: true, database: postgres(pool, { schema }) });
+  const ptk = await connect({
+    projectId: 'shop',
+    emulator: true,
+    database: postgres(pool, { schema }),
+  });
   const handled = [];
   const done = Promise.withResolvers();
-  await ptk.subscribe('ledger', ({ key }) => void (handled.push(key) === 2 && done.resolve()), { topic: 'orders', transaction: true });
+  await ptk.subscribe('ledger', ({ key }) => void (handled.push(key) === 2 && done.resolve()), {
+    topic: 'orders',
+    transaction: true,
+  });
   const messages = [
     { key: 'now', stream: 's', text: 'x' },
     { key: 'later', stream: 's', text: 'x', delayMs: 100 },

@@ -1,5 +1,11 @@
 import { type IncomingMessage, type ServerResponse, request as send } from 'node:http';
-import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
+import {
+  type ClientHttp2Session,
+  connect,
+  constants,
+  type IncomingHttpHeaders,
+  type ServerHttp2Stream,
+} from 'node:http2';
 
 const ignore = () => {};
 
@@ -15,7 +21,11 @@ export function createGrpcForwarder() {
   };
   return {
     forward(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, address: string): void {
-      const upstream = sessionTo(address).request({ ...withoutToken(headers), ':scheme': 'http', ':authority': address });
+      const upstream = sessionTo(address).request({
+        ...withoutToken(headers),
+        ':scheme': 'http',
+        ':authority': address,
+      });
       let trailers: IncomingHttpHeaders = {};
       upstream.on('trailers', (given) => {
         trailers = given;
@@ -36,12 +46,20 @@ export function createGrpcForwarder() {
   };
 }
 
-export function forwardRest(request: IncomingMessage, response: ServerResponse, address: string): void {
+export function forwardRest(
+  request: IncomingMessage,
+  response: ServerResponse,
+  address: string,
+): void {
   const headers = { ...withoutToken(request.headers), host: address };
-  const upstream = send(`http://${address}${request.url}`, { method: request.method, headers, agent: false }, (answer) => {
-    const { connection: _, ...others } = answer.headers;
-    answer.pipe(response.writeHead(answer.statusCode ?? 502, others));
-  });
+  const upstream = send(
+    `http://${address}${request.url}`,
+    { method: request.method, headers, agent: false },
+    (answer) => {
+      const { connection: _, ...others } = answer.headers;
+      answer.pipe(response.writeHead(answer.statusCode ?? 502, others));
+    },
+  );
   upstream.on('error', () => response.destroy());
   response.on('close', () => upstream.destroy());
   request.pipe(upstream);

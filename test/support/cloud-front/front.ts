@@ -18,7 +18,10 @@ import { createTokens } from './tokens.ts';
 export type FrontOptions = {
   /** What the metadata servers name as the project. */
   readonly projectId: string;
-  /** What the metadata servers say of a token's lifetime; an hour by default. A token ends only by `expireTokens`. */
+  /**
+   * What the metadata servers say of a token's lifetime; an hour by default. A token ends only by
+   * `expireTokens`.
+   */
   readonly tokenSeconds?: number;
 };
 
@@ -34,12 +37,21 @@ export type FrontCall = {
 };
 
 export type CloudFront = {
-  /** Starts a metadata server for an account of the emulator. @returns the variables of a Node process that runs as it; none names an emulator */
+  /**
+   * Starts a metadata server for an account of the emulator.
+   * @returns the variables of a Node process that runs as it; none names an emulator
+   */
   account(email: string, grants?: readonly Grant[]): Promise<Readonly<Record<string, string>>>;
   readonly calls: readonly FrontCall[];
-  /** Ends the access tokens that have been used. A client gets a new one in time only if `tokenSeconds` is below its margin of some minutes. */
+  /**
+   * Ends the access tokens that have been used. A client gets a new one in time only if
+   * `tokenSeconds` is below its margin of some minutes.
+   */
   expireTokens(): void;
-  /** Sends GOAWAY on each gRPC connection; open calls go on. @returns how many connections there were */
+  /**
+   * Sends GOAWAY on each gRPC connection; open calls go on.
+   * @returns how many connections there were
+   */
   goAway(): number;
   /** Leaves the emulator running. */
   close(): Promise<void>;
@@ -54,19 +66,35 @@ const hostVariables: Readonly<Record<string, string>> = {
 };
 
 const refusals = {
-  token: { code: status.UNAUTHENTICATED, httpStatus: 401, message: 'the request has no valid access token' },
-  host: { code: status.UNIMPLEMENTED, httpStatus: 501, message: 'the front does not serve this host' },
-  routing: { code: status.INVALID_ARGUMENT, httpStatus: 400, message: 'the request has no routing header' },
+  token: {
+    code: status.UNAUTHENTICATED,
+    httpStatus: 401,
+    message: 'the request has no valid access token',
+  },
+  host: {
+    code: status.UNIMPLEMENTED,
+    httpStatus: 501,
+    message: 'the front does not serve this host',
+  },
+  routing: {
+    code: status.INVALID_ARGUMENT,
+    httpStatus: 400,
+    message: 'the request has no routing header',
+  },
 } as const;
 type Refusal = (typeof refusals)[keyof typeof refusals];
 
 const ignore = () => {};
 
 /**
- * Google's API hosts on loopback, over TLS, in front of a strict emulator. The front checks tokens and routing headers, and passes each call to the
- * ports of the token's account, so that IAM is the emulator's.
+ * Google's API hosts on loopback, over TLS, in front of a strict emulator. The front checks tokens
+ * and routing headers, and passes each call to the ports of the token's account, so that IAM is the
+ * emulator's.
  */
-export async function startCloudFront(emulator: Emulator, { projectId, tokenSeconds = 3_599 }: FrontOptions): Promise<CloudFront> {
+export async function startCloudFront(
+  emulator: Emulator,
+  { projectId, tokenSeconds = 3_599 }: FrontOptions,
+): Promise<CloudFront> {
   const folder = await mkdtemp(join(tmpdir(), 'ptk-front-'));
   const { file, ...credentials } = await makeCertificate(folder);
   const tokens = createTokens(tokenSeconds);
@@ -78,28 +106,56 @@ export async function startCloudFront(emulator: Emulator, { projectId, tokenSeco
   const sessions = new Set<ServerHttp2Session>();
 
   const listen = async (server: Server) => {
-    servers.push(server.on('connection', (socket) => sockets.add(socket.once('close', () => sockets.delete(socket)))));
+    servers.push(
+      server.on('connection', (socket) =>
+        sockets.add(socket.once('close', () => sockets.delete(socket))),
+      ),
+    );
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return (server.address() as AddressInfo).port;
   };
   /** @returns the emulator's address for the call */
-  const admit = (protocol: FrontCall['protocol'], authority = '', path = '', headers: IncomingHttpHeaders): string | Refusal => {
+  const admit = (
+    protocol: FrontCall['protocol'],
+    authority = '',
+    path = '',
+    headers: IncomingHttpHeaders,
+  ): string | Refusal => {
     const host = authority.replace(/:443$/, '');
     const account = tokens.accountOf(headers.authorization);
-    const isRouted = host !== 'firestore.googleapis.com' || headers['x-goog-request-params'] || headers['google-cloud-resource-prefix'];
-    const outcome = !account ? refusals.token : !isRouted ? refusals.routing : (account.env[hostVariables[host] ?? ''] ?? refusals.host);
-    calls.push({ account: account?.email, host, path, protocol, refusal: typeof outcome === 'string' ? undefined : outcome.message });
+    const isRouted =
+      host !== 'firestore.googleapis.com' ||
+      headers['x-goog-request-params'] ||
+      headers['google-cloud-resource-prefix'];
+    const outcome = !account
+      ? refusals.token
+      : !isRouted
+        ? refusals.routing
+        : (account.env[hostVariables[host] ?? ''] ?? refusals.host);
+    calls.push({
+      account: account?.email,
+      host,
+      path,
+      protocol,
+      refusal: typeof outcome === 'string' ? undefined : outcome.message,
+    });
     return outcome;
   };
 
   const grpc = http2.createServer();
-  grpc.on('session', (session) => sessions.add(session.on('error', ignore).once('close', () => sessions.delete(session))));
+  grpc.on('session', (session) =>
+    sessions.add(session.on('error', ignore).once('close', () => sessions.delete(session))),
+  );
   grpc.on('stream', (stream, headers) => {
     stream.on('error', ignore);
     if (stream.closed || stream.destroyed) return;
     const outcome = admit('grpc', headers[':authority'], headers[':path'], headers);
     if (typeof outcome === 'string') return forwarder.forward(stream, headers, outcome);
-    const ending = { 'content-type': 'application/grpc', 'grpc-status': outcome.code, 'grpc-message': encodeURI(outcome.message) };
+    const ending = {
+      'content-type': 'application/grpc',
+      'grpc-status': outcome.code,
+      'grpc-message': encodeURI(outcome.message),
+    };
     stream.resume().respond(ending, { endStream: true });
   });
   const rest = http.createServer({ keepAliveTimeout: 0 }, async (request, response) => {
@@ -108,13 +164,24 @@ export async function startCloudFront(emulator: Emulator, { projectId, tokenSeco
     const { headers, url } = request;
     if (url === '/oauth2/v3/certs') return answer(200, await emulator.identity.jwks());
     if (url === '/oauth2/v1/certs') return answer(200, asPem(await emulator.identity.jwks()));
-    const [, impersonated] = /^\/v1\/projects\/-\/serviceAccounts\/(.+):generateAccessToken$/.exec(url ?? '') ?? [];
+    const [, impersonated] =
+      /^\/v1\/projects\/-\/serviceAccounts\/(.+):generateAccessToken$/.exec(url ?? '') ?? [];
     if (impersonated) {
-      const allows = ({ role, on }: Grant) => role === 'roles/iam.serviceAccountTokenCreator' && on?.endsWith(`/${impersonated}`);
+      const allows = ({ role, on }: Grant) =>
+        role === 'roles/iam.serviceAccountTokenCreator' && on?.endsWith(`/${impersonated}`);
       if (!grantsOf.get(tokens.accountOf(headers.authorization)?.email)?.some(allows))
-        return answer(403, { error: { code: 403, message: 'iam.serviceAccounts.getAccessToken is denied', status: 'PERMISSION_DENIED' } });
+        return answer(403, {
+          error: {
+            code: 403,
+            message: 'iam.serviceAccounts.getAccessToken is denied',
+            status: 'PERMISSION_DENIED',
+          },
+        });
       const accessToken = tokens.issue(await emulator.account(impersonated)).access_token;
-      return answer(200, { accessToken, expireTime: new Date(emulator.time.nowMs() + tokenSeconds * 1_000).toISOString() });
+      return answer(200, {
+        accessToken,
+        expireTime: new Date(emulator.time.nowMs() + tokenSeconds * 1_000).toISOString(),
+      });
     }
     const outcome = admit('rest', headers.host, url, headers);
     if (typeof outcome === 'string') return forwardRest(request, response, outcome);
@@ -122,15 +189,23 @@ export async function startCloudFront(emulator: Emulator, { projectId, tokenSeco
     return answer(httpStatus, { error: { code: httpStatus, message, status: status[code] } });
   });
   const port = await listen(
-    tls.createServer({ ...credentials, ALPNProtocols: ['h2', 'http/1.1'], noDelay: true }, (socket) => {
-      (socket.alpnProtocol === 'h2' ? grpc : rest).emit('connection', socket.on('error', ignore));
-    }),
+    tls.createServer(
+      { ...credentials, ALPNProtocols: ['h2', 'http/1.1'], noDelay: true },
+      (socket) => {
+        (socket.alpnProtocol === 'h2' ? grpc : rest).emit('connection', socket.on('error', ignore));
+      },
+    ),
   );
 
   return {
     async account(email, grants) {
       if (grants) grantsOf.set(email, grants);
-      const metadata = metadataOf({ projectId, account: await emulator.account(email, grants), tokens, identity: emulator.identity });
+      const metadata = metadataOf({
+        projectId,
+        account: await emulator.account(email, grants),
+        tokens,
+        identity: emulator.identity,
+      });
       return {
         GCE_METADATA_HOST: `127.0.0.1:${await listen(http.createServer({ keepAliveTimeout: 0 }, metadata))}`,
         CLOUD_FRONT_PORT: String(port),

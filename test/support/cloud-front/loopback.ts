@@ -1,6 +1,7 @@
 /**
- * Loaded first by each process behind the front. Google's names lead to the front's port on 127.0.0.1. No name is resolved, and a connection to
- * anything but loopback fails before it is made.
+ * Loaded first by each process behind the front. Google's names lead to the front's port on
+ * 127.0.0.1. No name is resolved, and a connection to anything but loopback fails before it is
+ * made.
  */
 
 import dns from 'node:dns';
@@ -10,8 +11,10 @@ const frontPort = Number(process.env.CLOUD_FRONT_PORT);
 if (!(frontPort > 0)) throw new Error('CLOUD_FRONT_PORT is not set');
 
 const loopback = { address: '127.0.0.1', family: 4 };
-const isServed = (host: string) => host === loopback.address || host === 'localhost' || /\.googleapis\.com\.?$/.test(host);
-const refusal = (host: string) => Object.assign(new Error(`${host} is not served on loopback`), { code: 'ENOTFOUND' });
+const isServed = (host: string) =>
+  host === loopback.address || host === 'localhost' || /\.googleapis\.com\.?$/.test(host);
+const refusal = (host: string) =>
+  Object.assign(new Error(`${host} is not served on loopback`), { code: 'ENOTFOUND' });
 
 type Done = (error: Error | null, ...results: unknown[]) => void;
 
@@ -24,7 +27,11 @@ Object.assign(dns.promises, { lookup });
 Object.assign(dns, {
   lookup(host: string, ...rest: unknown[]) {
     const done = rest.at(-1) as Done;
-    lookup(host, rest[0]).then((found) => (Array.isArray(found) ? done(null, found) : done(null, found.address, found.family)), done);
+    lookup(host, rest[0]).then(
+      (found) =>
+        Array.isArray(found) ? done(null, found) : done(null, found.address, found.family),
+      done,
+    );
   },
 });
 
@@ -33,7 +40,10 @@ for (const name of Object.keys(dns.promises).filter((one) => /^(resolve|reverse)
   for (const owner of [dns.promises, dns.promises.Resolver.prototype])
     Object.assign(owner, { [name]: (host: string) => Promise.reject(refusal(host)) });
   for (const owner of [dns, dns.Resolver.prototype])
-    Object.assign(owner, { [name]: (host: string, ...rest: unknown[]) => process.nextTick(rest.at(-1) as Done, refusal(host)) });
+    Object.assign(owner, {
+      [name]: (host: string, ...rest: unknown[]) =>
+        process.nextTick(rest.at(-1) as Done, refusal(host)),
+    });
 }
 
 const { connect } = net.Socket.prototype;
@@ -42,8 +52,15 @@ Object.assign(net.Socket.prototype, {
     // `net.connect` passes its arguments as one array.
     const all = given.flat();
     const [first, second] = all;
-    const options = typeof first === 'object' ? first : { port: first, host: typeof second === 'string' ? second : undefined };
-    const { host, port, path } = options as { readonly host?: string; readonly port?: number | string; readonly path?: string };
+    const options =
+      typeof first === 'object'
+        ? first
+        : { port: first, host: typeof second === 'string' ? second : undefined };
+    const { host, port, path } = options as {
+      readonly host?: string;
+      readonly port?: number | string;
+      readonly path?: string;
+    };
     const isToFront = Number(port) === 443;
     if (path || !isServed(host ?? 'localhost') || !(isToFront || Number(port) >= 1_024)) {
       process.nextTick(() => this.destroy(refusal(path ?? `${host}:${port}`)));

@@ -16,7 +16,10 @@ export function createTokens(lifetimeSeconds: number) {
       if (found) found.wasUsed = true;
       return found?.account;
     },
-    /** A token that is still on its way to a process stays valid, so that a correct client cannot fail by chance. */
+    /**
+     * A token that is still on its way to a process stays valid, so that a correct client cannot
+     * fail by chance.
+     */
     expireUsed() {
       for (const [token, { wasUsed }] of tokens) if (wasUsed) tokens.delete(token);
     },

@@ -8,7 +8,10 @@ export type EndSignal = 'SIGTERM' | 'SIGKILL';
 /** How an instance ended. */
 export type Exit = {
   readonly instance: number;
-  /** `asked`: by `endRandom` or `endAll`. `itself`: the process ended without a signal from the host. */
+  /**
+   * `asked`: by `endRandom` or `endAll`. `itself`: the process ended without a signal from the
+   * host.
+   */
   readonly cause: 'idle' | 'asked' | 'itself';
   /** The first signal that the host sent. */
   readonly sent: EndSignal | undefined;
@@ -39,12 +42,17 @@ export type Instance = {
   end(signal: EndSignal, cause: Exit['cause']): Promise<Exit>;
 };
 
-/** One process, which is stopped whenever it has no request. It has CPU while it starts and after SIGTERM. */
+/**
+ * One process, which is stopped whenever it has no request. It has CPU while it starts and after
+ * SIGTERM.
+ */
 export function startInstance({ id, idleMs, graceMs, onLine, ...program }: InstancePlan): Instance {
   let state: InstanceState = 'starting';
   let requests = 0;
   let running: NodeProcess | undefined;
-  let ending: { readonly cause: Exit['cause']; readonly sent: EndSignal; readonly atMs: number } | undefined;
+  let ending:
+    | { readonly cause: Exit['cause']; readonly sent: EndSignal; readonly atMs: number }
+    | undefined;
   let overran = false;
   let timer: NodeJS.Timeout | undefined;
   const send = (signal: NodeJS.Signals) => void running?.child.kill(signal);
@@ -58,7 +66,15 @@ export function startInstance({ id, idleMs, graceMs, onLine, ...program }: Insta
     state = 'ending';
     clearTimeout(timer);
     const tookMs = ending ? performance.now() - ending.atMs : 0;
-    return { instance: id, cause: ending?.cause ?? 'itself', sent: ending?.sent, code, signal, tookMs, overran };
+    return {
+      instance: id,
+      cause: ending?.cause ?? 'itself',
+      sent: ending?.sent,
+      code,
+      signal,
+      tookMs,
+      overran,
+    };
   });
   const listening = spawned.then(async ({ port }) => {
     await until(`instance ${id} listens`, () => state === 'ending' || accepts(port));
@@ -72,7 +88,8 @@ export function startInstance({ id, idleMs, graceMs, onLine, ...program }: Insta
     state = 'ending';
     await spawned;
     if (signal === 'SIGKILL') send(signal);
-    if (ending || running?.child.exitCode !== null || running.child.signalCode !== null) return exited;
+    if (ending || running?.child.exitCode !== null || running.child.signalCode !== null)
+      return exited;
     ending = { cause, sent: signal, atMs: performance.now() };
     clearTimeout(timer);
     if (signal === 'SIGKILL') return exited;

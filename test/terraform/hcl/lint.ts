@@ -1,15 +1,33 @@
 import { usedIn } from './references.ts';
-import { declaredIn, expressionsIn, labelledIn, localsOf, type Module, type Tree, textsIn } from './tree.ts';
+import {
+  declaredIn,
+  expressionsIn,
+  labelledIn,
+  localsOf,
+  type Module,
+  type Tree,
+  textsIn,
+} from './tree.ts';
 
-export type LintRule = { readonly name: string; readonly findings: (module: Module, tree: Tree) => readonly string[] };
+export type LintRule = {
+  readonly name: string;
+  readonly findings: (module: Module, tree: Tree) => readonly string[];
+};
 
 const snakeCase = /^[a-z][a-z0-9_]*$/;
 /** What is applied by itself, and not called by another module. */
-const isRoot = (module: Module, { modules }: Tree): boolean => /^(\.|examples\/[^/]+)$/.test(module.folder) || modules.length === 1;
+const isRoot = (module: Module, { modules }: Tree): boolean =>
+  /^(\.|examples\/[^/]+)$/.test(module.folder) || modules.length === 1;
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 /** Blocks of a file that Terraform and OpenTofu 1.7 both have. */
-const knownBlocks = 'terraform provider variable output locals module resource data check moved import removed'.split(' ');
-const every = (module: Module) => module.files.flatMap(({ path, configuration }) => textsIn(configuration).map((text) => ({ path, text })));
+const knownBlocks =
+  'terraform provider variable output locals module resource data check moved import removed'.split(
+    ' ',
+  );
+const every = (module: Module) =>
+  module.files.flatMap(({ path, configuration }) =>
+    textsIn(configuration).map((text) => ({ path, text })),
+  );
 
 /** A version range with an end: a later major version may change what a resource means. */
 const isPinned = (range: unknown): boolean => /~>|<|^=?\s*\d/.test(textOf(range));
@@ -37,7 +55,9 @@ export const lintRules: readonly LintRule[] = [
     name: 'every variable has a type and a description',
     findings: (module) =>
       labelledIn(module, 'variable').flatMap(({ name, path, body }) =>
-        ['type', 'description'].filter((part) => textOf(body[part]) === '').map((part) => `${path}: var.${name} has no ${part}`),
+        ['type', 'description']
+          .filter((part) => textOf(body[part]) === '')
+          .map((part) => `${path}: var.${name} has no ${part}`),
       ),
   },
   {
@@ -52,16 +72,21 @@ export const lintRules: readonly LintRule[] = [
     findings: (module) =>
       declaredIn(module)
         .filter(({ type }) => type === 'google_pubsub_subscription_iam_member')
-        .filter(({ body }) => !JSON.stringify(body.lifecycle ?? '').includes('replace_triggered_by'))
+        .filter(
+          ({ body }) => !JSON.stringify(body.lifecycle ?? '').includes('replace_triggered_by'),
+        )
         .map(
-          ({ path, type, name }) => `${path}: ${type}.${name} needs replace_triggered_by: a subscription that is replaced loses its grants`,
+          ({ path, type, name }) =>
+            `${path}: ${type}.${name} needs replace_triggered_by: a subscription that is replaced loses its grants`,
         ),
   },
   {
     name: 'names are in snake case',
     findings: (module) =>
       [
-        ...(['variable', 'output', 'module'] as const).flatMap((kind) => labelledIn(module, kind).map(({ name }) => name)),
+        ...(['variable', 'output', 'module'] as const).flatMap((kind) =>
+          labelledIn(module, kind).map(({ name }) => name),
+        ),
         ...localsOf(module),
         ...declaredIn(module).map(({ name }) => name),
       ]
@@ -73,7 +98,11 @@ export const lintRules: readonly LintRule[] = [
     findings: (module, tree) => {
       const blocks = module.files.flatMap(({ configuration }) => configuration.terraform ?? []);
       const providers = blocks.flatMap(
-        ({ required_providers }) => (required_providers ?? []) as readonly Record<string, { source?: unknown; version?: unknown }>[],
+        ({ required_providers }) =>
+          (required_providers ?? []) as readonly Record<
+            string,
+            { source?: unknown; version?: unknown }
+          >[],
       );
       const required = providers.flatMap((provider) => Object.entries(provider));
       const others = required
@@ -84,8 +113,12 @@ export const lintRules: readonly LintRule[] = [
         .map(([name]) => `${module.folder}: the version of ${name} has no end`);
       if (!isRoot(module, tree)) return others;
       const missing = [
-        ...(blocks.some(({ required_version }) => textOf(required_version) !== '') ? [] : [`${module.folder}: no required_version`]),
-        ...(required.some(([name]) => name === 'google') ? [] : [`${module.folder}: hashicorp/google is not among required_providers`]),
+        ...(blocks.some(({ required_version }) => textOf(required_version) !== '')
+          ? []
+          : [`${module.folder}: no required_version`]),
+        ...(required.some(([name]) => name === 'google')
+          ? []
+          : [`${module.folder}: hashicorp/google is not among required_providers`]),
       ];
       return [...others, ...loose, ...missing];
     },
@@ -99,13 +132,21 @@ export const lintRules: readonly LintRule[] = [
           .map((kind) => `${path}: ${kind} is of a later version`),
       ),
       ...labelledIn(module, 'variable').flatMap(({ name, path, body }) => [
-        ...(body.ephemeral === undefined ? [] : [`${path}: var.${name} is ephemeral, which is of a later version`]),
-        ...(textsIn(body.validation).some((text) => text.replaceAll(new RegExp(`\\bvar\\.${name}\\b`, 'g'), '').includes('var.'))
-          ? [`${path}: a validation of var.${name} reads another variable, which is of a later version`]
+        ...(body.ephemeral === undefined
+          ? []
+          : [`${path}: var.${name} is ephemeral, which is of a later version`]),
+        ...(textsIn(body.validation).some((text) =>
+          text.replaceAll(new RegExp(`\\bvar\\.${name}\\b`, 'g'), '').includes('var.'),
+        )
+          ? [
+              `${path}: a validation of var.${name} reads another variable, which is of a later version`,
+            ]
           : []),
       ]),
       ...every(module)
-        .flatMap(({ path, text }) => expressionsIn(text).map((expression) => ({ path, expression })))
+        .flatMap(({ path, text }) =>
+          expressionsIn(text).map((expression) => ({ path, expression })),
+        )
         .filter(({ expression }) => /\bprovider::|\btemplatestring\(/.test(expression))
         .map(({ path, expression }) => `${path}: ${expression} is of a later version`),
     ],
@@ -115,7 +156,9 @@ export const lintRules: readonly LintRule[] = [
     findings: (module, tree) =>
       isRoot(module, tree)
         ? []
-        : labelledIn(module, 'provider').map(({ name, path }) => `${path}: provider ${name} is configured in a module`),
+        : labelledIn(module, 'provider').map(
+            ({ name, path }) => `${path}: provider ${name} is configured in a module`,
+          ),
   },
   {
     name: 'only resources of hashicorp/google',

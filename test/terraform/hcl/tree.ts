@@ -2,7 +2,10 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { parse } from '@cdktf/hcl2json';
 
-/** The content of a block: an attribute's literal, an expression as `"${…}"`, or for each block of a name a list of them. */
+/**
+ * The content of a block: an attribute's literal, an expression as `"${…}"`, or for each block of a
+ * name a list of them.
+ */
 export type Body = { readonly [name: string]: unknown };
 type Labelled = Readonly<Record<string, readonly Body[]>>;
 
@@ -34,7 +37,10 @@ export type Tree = {
 /** Every HCL file below a folder; paths are from there, with `/`. */
 export async function readTree(root: string): Promise<Tree> {
   const paths = readdirSync(root, { recursive: true, encoding: 'utf8' })
-    .filter((path) => /\.(tf|tftest\.hcl|tfvars\.example|tfvars)$/.test(path) && !path.includes('.terraform/'))
+    .filter(
+      (path) =>
+        /\.(tf|tftest\.hcl|tfvars\.example|tfvars)$/.test(path) && !path.includes('.terraform/'),
+    )
     .sort();
   const unparsed: Unparsed[] = [];
   const files: File[] = [];
@@ -42,18 +48,28 @@ export async function readTree(root: string): Promise<Tree> {
     try {
       // The parser must see a name that it knows the syntax of.
       const name = path.endsWith('.tf') ? path : `${path}.tf`;
-      files.push({ path, configuration: await parsedOnce(name, readFileSync(join(root, path), 'utf8')) });
+      files.push({
+        path,
+        configuration: await parsedOnce(name, readFileSync(join(root, path), 'utf8')),
+      });
     } catch (error) {
       unparsed.push({ path, reason: error instanceof Error ? error.message : String(error) });
     }
   }
-  const folders = new Set(files.filter(({ path }) => path.endsWith('.tf')).map(({ path }) => posix.dirname(path)));
+  const folders = new Set(
+    files.filter(({ path }) => path.endsWith('.tf')).map(({ path }) => posix.dirname(path)),
+  );
   const modules = [...folders].map((folder) => ({
     folder,
     files: files.filter(({ path }) => path.endsWith('.tf') && dirname(path) === folder),
   }));
   const ending = (end: string) => files.filter(({ path }) => path.endsWith(end));
-  return { modules, tests: ending('.tftest.hcl'), examples: [...ending('.tfvars'), ...ending('.tfvars.example')], unparsed };
+  return {
+    modules,
+    tests: ending('.tftest.hcl'),
+    examples: [...ending('.tfvars'), ...ending('.tfvars.example')],
+    unparsed,
+  };
 }
 
 export type Declared = {
@@ -69,15 +85,22 @@ export const declaredIn = ({ files }: Module): readonly Declared[] =>
   files.flatMap(({ path, configuration }) =>
     (['resource', 'data'] as const).flatMap((kind) =>
       Object.entries(configuration[kind] ?? {}).flatMap(([type, named]) =>
-        Object.entries(named).flatMap(([name, bodies]) => bodies.map((body) => ({ kind, type, name, path, body }))),
+        Object.entries(named).flatMap(([name, bodies]) =>
+          bodies.map((body) => ({ kind, type, name, path, body })),
+        ),
       ),
     ),
   );
 
 /** The blocks of a labelled kind in a module: `variable`, `output`, `module`, `provider`. */
-export const labelledIn = ({ files }: Module, kind: 'variable' | 'output' | 'module' | 'provider') =>
+export const labelledIn = (
+  { files }: Module,
+  kind: 'variable' | 'output' | 'module' | 'provider',
+) =>
   files.flatMap(({ path, configuration }) =>
-    Object.entries(configuration[kind] ?? {}).flatMap(([name, bodies]) => bodies.map((body) => ({ name, path, body }))),
+    Object.entries(configuration[kind] ?? {}).flatMap(([name, bodies]) =>
+      bodies.map((body) => ({ name, path, body })),
+    ),
   );
 
 export const localsOf = ({ files }: Module): readonly string[] =>
@@ -110,7 +133,8 @@ export function expressionsIn(text: string): readonly string[] {
 }
 
 /** Whether a value is known from the text alone. */
-export const isLiteral = (value: unknown): boolean => !(typeof value === 'string' && /(^|[^$])[$%]\{/.test(value));
+export const isLiteral = (value: unknown): boolean =>
+  !(typeof value === 'string' && /(^|[^$])[$%]\{/.test(value));
 
 const parsed = new Map<string, Configuration>();
 

@@ -16,11 +16,15 @@ function conditionedOn(values: Values): string {
 }
 
 const resourceOf: Readonly<Record<string, (values: Values) => string>> = {
-  google_artifact_registry_repository_iam_member: (values) => `${inLocation(values)}/repositories/${text(values.repository)}`,
-  google_cloud_run_v2_service_iam_member: (values) => `${inLocation(values)}/services/${text(values.name)}`,
-  google_cloud_tasks_queue_iam_member: (values) => `${inLocation(values)}/queues/${text(values.name)}`,
+  google_artifact_registry_repository_iam_member: (values) =>
+    `${inLocation(values)}/repositories/${text(values.repository)}`,
+  google_cloud_run_v2_service_iam_member: (values) =>
+    `${inLocation(values)}/services/${text(values.name)}`,
+  google_cloud_tasks_queue_iam_member: (values) =>
+    `${inLocation(values)}/queues/${text(values.name)}`,
   google_project_iam_member: conditionedOn,
-  google_pubsub_subscription_iam_member: (values) => `${inProject(values)}/subscriptions/${text(values.subscription)}`,
+  google_pubsub_subscription_iam_member: (values) =>
+    `${inProject(values)}/subscriptions/${text(values.subscription)}`,
   google_pubsub_topic_iam_member: (values) => `${inProject(values)}/topics/${text(values.topic)}`,
   google_secret_manager_secret_iam_member: (values) => text(values.secret_id),
   google_service_account_iam_member: (values) => text(values.service_account_id),
@@ -34,12 +38,18 @@ export const grantsIn = (resources: readonly Resource[]): readonly AppliedGrant[
     .map(({ type, values }) => {
       const on = resourceOf[type]?.(values);
       if (on === undefined) throw new Error(`the stage does not know what a ${type} is on`);
-      return { account: text(values.member).replace(/^serviceAccount:/, ''), role: text(values.role), on };
+      return {
+        account: text(values.member).replace(/^serviceAccount:/, ''),
+        role: text(values.role),
+        on,
+      };
     });
 
 /** The roles that the emulator enforces. */
 export const isEmulated = ({ role }: AppliedGrant): boolean =>
-  /^roles\/(pubsub\.|datastore\.|cloudtasks\.|iam\.serviceAccountUser$|appengine\.appViewer$)/.test(role);
+  /^roles\/(pubsub\.|datastore\.|cloudtasks\.|iam\.serviceAccountUser$|appengine\.appViewer$)/.test(
+    role,
+  );
 
 export type Accounts = {
   readonly hooks: Hooks;
@@ -51,10 +61,13 @@ export type Accounts = {
 export function createAccounts(emulator: Pick<Emulator, 'account'>): Accounts {
   const opened = new Set<string>();
   const envOf = async (email: string, cloud: Cloud) => {
-    // Grants are read after the ports are open, so that a later change is never overwritten by an earlier one.
+    // Grants are read after the ports are open, so that a later change is never overwritten by an
+    // earlier one.
     await emulator.account(email);
     opened.add(email);
-    const grants = grantsIn(cloud.all()).filter((grant) => grant.account === email && isEmulated(grant));
+    const grants = grantsIn(cloud.all()).filter(
+      (grant) => grant.account === email && isEmulated(grant),
+    );
     return (
       await emulator.account(
         email,

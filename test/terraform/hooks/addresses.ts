@@ -11,7 +11,10 @@ export type Addresses = {
   readonly fronts: ReadonlyMap<string, Front>;
   /** Tells a service's front where it listens. */
   serve(service: string, port: number): void;
-  /** The same value with each URL of Cloud Run replaced by that of its front on loopback. The service need not exist yet. */
+  /**
+   * The same value with each URL of Cloud Run replaced by that of its front on loopback. The
+   * service need not exist yet.
+   */
   local<Value>(value: Value, cloud: Cloud): Promise<Value>;
   close(): Promise<void>;
 };
@@ -23,10 +26,13 @@ export function createAddresses(identity: Identity): Addresses {
   const open = (service: string, cloud: Cloud) => {
     const mayInvoke = (email: string) =>
       grantsIn(cloud.all()).some(
-        ({ account, role, on }) => account === email && role === 'roles/run.invoker' && on.endsWith(`/${service}`),
+        ({ account, role, on }) =>
+          account === email && role === 'roles/run.invoker' && on.endsWith(`/${service}`),
       );
     const target = () => `http://127.0.0.1:${ports.get(service)}`;
-    const started = starting.get(service) ?? startFront({ identity, mayInvoke, target }).then((front) => fronts.set(service, front));
+    const started =
+      starting.get(service) ??
+      startFront({ identity, mayInvoke, target }).then((front) => fronts.set(service, front));
     starting.set(service, started);
     return started;
   };
@@ -36,13 +42,18 @@ export function createAddresses(identity: Identity): Addresses {
     async local(value, cloud) {
       const json = JSON.stringify(value);
       await Promise.all([...json.matchAll(runUrl)].map(([, service = '']) => open(service, cloud)));
-      return JSON.parse(json.replaceAll(runUrl, (_, service: string) => fronts.get(service)?.url ?? ''));
+      return JSON.parse(
+        json.replaceAll(runUrl, (_, service: string) => fronts.get(service)?.url ?? ''),
+      );
     },
     close: async () => void (await Promise.all([...fronts.values()].map((front) => front.close()))),
   };
 }
 
-/** The same hooks, which create and update things with local addresses. Terraform's state keeps Google's. */
+/**
+ * The same hooks, which create and update things with local addresses. Terraform's state keeps
+ * Google's.
+ */
 export const withLocalAddresses = (hooks: Hooks, { local }: Addresses): Hooks =>
   Object.fromEntries(
     Object.entries(hooks).map(([type, hook]) => [
@@ -50,7 +61,8 @@ export const withLocalAddresses = (hooks: Hooks, { local }: Addresses): Hooks =>
       {
         ...hook,
         create: async (values, cloud) => hook.create?.(await local(values, cloud), cloud),
-        update: async (values, before, cloud) => hook.update?.(await local(values, cloud), before, cloud),
+        update: async (values, before, cloud) =>
+          hook.update?.(await local(values, cloud), before, cloud),
       } satisfies Hooks[string],
     ]),
   );

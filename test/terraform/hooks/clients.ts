@@ -4,9 +4,17 @@ import type { Emulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 
 /** Google's own clients, on an emulator. */
-export function connectClients({ pubsub, tasks }: Pick<Emulator, 'pubsub' | 'tasks'>, projectId: string) {
+export function connectClients(
+  { pubsub, tasks }: Pick<Emulator, 'pubsub' | 'tasks'>,
+  projectId: string,
+) {
   const [apiEndpoint = '', port] = pubsub.address.split(':');
-  const options = { projectId, apiEndpoint, port: Number(port), sslCreds: credentials.createInsecure() };
+  const options = {
+    projectId,
+    apiEndpoint,
+    port: Number(port),
+    sslCreds: credentials.createInsecure(),
+  };
   const publisher = new v1.PublisherClient(options);
   const subscriber = new v1.SubscriberClient(options);
   const queues = cloudTasksClient(projectId, tasks.address);

@@ -2,7 +2,13 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { freePort, type ProcessPlan, type Running, run, untilAnswers } from '../../../demo/processes.ts';
+import {
+  freePort,
+  type ProcessPlan,
+  type Running,
+  run,
+  untilAnswers,
+} from '../../../demo/processes.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import type { Hook, Hooks } from '../provider/hooks.ts';
 import { objectsOf, text, type Values } from '../provider/values.ts';
@@ -10,7 +16,10 @@ import type { Accounts } from './accounts.ts';
 import type { Addresses } from './addresses.ts';
 import { codeIn, needGrants } from './starting.ts';
 
-const framework = join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js');
+const framework = join(
+  dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
+  'main.js',
+);
 
 export type DeployablesParts = {
   readonly accounts: Accounts;
@@ -30,8 +39,9 @@ export type Deployables = {
 };
 
 /**
- * Each begins when the one before it has ended, well or not. A deployable gives its database five seconds, in which it loads the client
- * too: all at once on a busy machine would take longer for the loading alone.
+ * Each begins when the one before it has ended, well or not. A deployable gives its database five
+ * seconds, in which it loads the client too: all at once on a busy machine would take longer for
+ * the loading alone.
  */
 export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();
@@ -42,8 +52,17 @@ export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
   };
 }
 
-/** Real deployables of `npm run build`, with Terraform's environment, the emulator's addresses for their accounts, and a longer startup timeout. */
-export function createDeployables({ accounts, addresses, container, appEnginePort, onLog }: DeployablesParts): Deployables {
+/**
+ * Real deployables of `npm run build`, with Terraform's environment, the emulator's addresses for
+ * their accounts, and a longer startup timeout.
+ */
+export function createDeployables({
+  accounts,
+  addresses,
+  container,
+  appEnginePort,
+  onLog,
+}: DeployablesParts): Deployables {
   const services = new Map<string, Running>();
   let appEngine: Running | undefined;
   const mounts = mkdtempSync(join(tmpdir(), 'ptk-mounts-'));
@@ -62,15 +81,27 @@ export function createDeployables({ accounts, addresses, container, appEnginePor
     const [build] = objectsOf(values.build_config);
     const entryPoint = text(build?.entry_point);
     const [stored] = objectsOf(objectsOf(build?.source)[0]?.storage_source);
-    const code = codeIn(cloud, `${text(stored?.bucket)}/${text(stored?.object)}`, 'functions-framework');
-    const ofTest = await runningAs(objectsOf(values.service_config)[0]?.service_account_email, cloud);
+    const code = codeIn(
+      cloud,
+      `${text(stored?.bucket)}/${text(stored?.object)}`,
+      'functions-framework',
+    );
+    const ofTest = await runningAs(
+      objectsOf(values.service_config)[0]?.service_account_email,
+      cloud,
+    );
     const starting = () =>
       run({
         name: text(values.name),
         script: framework,
         args: [`--target=${entryPoint}`, `--port=${port}`],
         cwd: code,
-        env: { ...functionEnvironment(values, cloud, mounts), FUNCTION_TARGET: entryPoint, PORT: String(port), ...ofTest },
+        env: {
+          ...functionEnvironment(values, cloud, mounts),
+          FUNCTION_TARGET: entryPoint,
+          PORT: String(port),
+          ...ofTest,
+        },
         untilReady: () => untilAnswers(`http://127.0.0.1:${port}`),
         onLine: lines(text(values.name)),
       });
@@ -78,14 +109,25 @@ export function createDeployables({ accounts, addresses, container, appEnginePor
     addresses.serve(text(values.name), port);
   };
   const startContainer = async (values: Values, cloud: Cloud) => {
-    if (!container) throw new Error(`the stage has no program for the Cloud Run service ${text(values.name)}`);
+    if (!container)
+      throw new Error(`the stage has no program for the Cloud Run service ${text(values.name)}`);
     const port = await freePort();
     const [template] = objectsOf(values.template);
-    const given = objectsOf(objectsOf(template?.containers)[0]?.env).map(({ name, value }) => [text(name), text(value)]);
-    const env = { ...Object.fromEntries(given), PORT: String(port), ...(await runningAs(template?.service_account, cloud)) };
+    const given = objectsOf(objectsOf(template?.containers)[0]?.env).map(({ name, value }) => [
+      text(name),
+      text(value),
+    ]);
+    const env = {
+      ...Object.fromEntries(given),
+      PORT: String(port),
+      ...(await runningAs(template?.service_account, cloud)),
+    };
     const name = text(values.name);
     const untilReady = () => untilAnswers(`http://127.0.0.1:${port}`);
-    services.set(text(values.id), await start(() => run({ ...container, name, env, untilReady, onLine: lines(name) })));
+    services.set(
+      text(values.id),
+      await start(() => run({ ...container, name, env, untilReady, onLine: lines(name) })),
+    );
     addresses.serve(name, port);
   };
   const onCloudRun = (begin: typeof startFunction): Hook => {
@@ -94,15 +136,27 @@ export function createDeployables({ accounts, addresses, container, appEnginePor
       await begin(values, cloud);
       return undefined;
     };
-    return { create, update: (values, _, cloud) => create(values, cloud), delete: async ({ id }) => services.get(text(id))?.kill() };
+    return {
+      create,
+      update: (values, _, cloud) => create(values, cloud),
+      delete: async ({ id }) => services.get(text(id))?.kill(),
+    };
   };
   const startAppEngine = async (values: Values, cloud: Cloud) => {
     const shell = text(objectsOf(values.entrypoint)[0]?.shell);
-    const code = codeIn(cloud, text(objectsOf(objectsOf(values.deployment)[0]?.zip)[0]?.source_url), shell);
+    const code = codeIn(
+      cloud,
+      text(objectsOf(objectsOf(values.deployment)[0]?.zip)[0]?.source_url),
+      shell,
+    );
     const script = /^node (\S+)$/.exec(shell)?.[1];
     if (!script) throw new Error(`App Engine is to run "${shell}", which is not node FILE`);
     // App Engine itself tells an app its project and service.
-    const ofPlatform = { GOOGLE_CLOUD_PROJECT: text(values.project), GAE_SERVICE: text(values.service), PORT: String(appEnginePort) };
+    const ofPlatform = {
+      GOOGLE_CLOUD_PROJECT: text(values.project),
+      GAE_SERVICE: text(values.service),
+      PORT: String(appEnginePort),
+    };
     const ofTest = await runningAs(values.service_account, cloud);
     const starting = () =>
       run({
@@ -144,18 +198,40 @@ export function createDeployables({ accounts, addresses, container, appEnginePor
 }
 
 const texts = (values: unknown): Record<string, string> =>
-  Object.fromEntries(Object.entries((values ?? {}) as Values).map(([name, value]) => [name, text(value)]));
+  Object.fromEntries(
+    Object.entries((values ?? {}) as Values).map(([name, value]) => [name, text(value)]),
+  );
 
 function functionEnvironment(values: Values, cloud: Cloud, mounts: string): Record<string, string> {
   const [service] = objectsOf(values.service_config);
-  const secrets = objectsOf(service?.secret_environment_variables).map(({ key, secret }) => [text(key), secretOf(text(secret), cloud)]);
-  const given: Record<string, string> = { ...texts(service?.environment_variables), ...Object.fromEntries(secrets) };
-  const files = objectsOf(service?.secret_volumes).flatMap((volume) => mounted(volume, cloud, mounts));
-  return Object.fromEntries(Object.entries(given).map(([name, value]) => [name, files.includes(value) ? join(mounts, value) : value]));
+  const secrets = objectsOf(service?.secret_environment_variables).map(({ key, secret }) => [
+    text(key),
+    secretOf(text(secret), cloud),
+  ]);
+  const given: Record<string, string> = {
+    ...texts(service?.environment_variables),
+    ...Object.fromEntries(secrets),
+  };
+  const files = objectsOf(service?.secret_volumes).flatMap((volume) =>
+    mounted(volume, cloud, mounts),
+  );
+  return Object.fromEntries(
+    Object.entries(given).map(([name, value]) => [
+      name,
+      files.includes(value) ? join(mounts, value) : value,
+    ]),
+  );
 }
 
-/** The files of a volume, which lie below `mounts`: nothing here may write where a container has them. */
-function mounted({ mount_path, secret, versions }: Values, cloud: Cloud, mounts: string): readonly string[] {
+/**
+ * The files of a volume, which lie below `mounts`: nothing here may write where a container has
+ * them.
+ */
+function mounted(
+  { mount_path, secret, versions }: Values,
+  cloud: Cloud,
+  mounts: string,
+): readonly string[] {
   const files = objectsOf(versions).map(({ path }) => join(text(mount_path), text(path)));
   mkdirSync(join(mounts, text(mount_path)), { recursive: true });
   for (const file of files) writeFileSync(join(mounts, file), secretOf(text(secret), cloud));

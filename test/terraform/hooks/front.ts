@@ -22,11 +22,17 @@ export type FrontParts = {
 
 const issuers = ['https://accounts.google.com'];
 /** Belong to one connection. */
-const notPassedOn = new Set(['connection', 'keep-alive', 'transfer-encoding', 'host', 'content-length']);
+const notPassedOn = new Set([
+  'connection',
+  'keep-alive',
+  'transfer-encoding',
+  'host',
+  'content-length',
+]);
 
 /**
- * What stands in front of a service on Cloud Run that takes no anonymous calls: a request goes through with a token of Google's, made for this
- * URL, of an account that may invoke the service.
+ * What stands in front of a service on Cloud Run that takes no anonymous calls: a request goes
+ * through with a token of Google's, made for this URL, of an account that may invoke the service.
  */
 export async function startFront({ identity, mayInvoke, target }: FrontParts): Promise<Front> {
   const counts = new Map<string, number>();
@@ -37,7 +43,12 @@ export async function startFront({ identity, mayInvoke, target }: FrontParts): P
     const token = /^Bearer (.+)$/.exec(authorization ?? '')?.[1];
     if (!token) return 'no token';
     try {
-      const ticket = await verifier.verifySignedJwtWithCertsAsync(token, await certificates(identity), url, issuers);
+      const ticket = await verifier.verifySignedJwtWithCertsAsync(
+        token,
+        await certificates(identity),
+        url,
+        issuers,
+      );
       const email = ticket.getPayload()?.email ?? '';
       if (!mayInvoke(email)) return `${email} may not invoke`;
       callers.add(email);
@@ -81,15 +92,22 @@ export async function startFront({ identity, mayInvoke, target }: FrontParts): P
 }
 
 async function certificates(identity: Identity): Promise<Record<string, string>> {
-  const { keys } = (await identity.jwks()) as { readonly keys: readonly (JsonWebKey & { readonly kid: string })[] };
+  const { keys } = (await identity.jwks()) as {
+    readonly keys: readonly (JsonWebKey & { readonly kid: string })[];
+  };
   return Object.fromEntries(
-    keys.map((key) => [key.kid, String(createPublicKey({ key, format: 'jwk' }).export({ type: 'spki', format: 'pem' }))]),
+    keys.map((key) => [
+      key.kid,
+      String(createPublicKey({ key, format: 'jwk' }).export({ type: 'spki', format: 'pem' })),
+    ]),
   );
 }
 
 const headersOf = ({ headers }: IncomingMessage): Record<string, string> =>
   Object.fromEntries(
-    Object.entries(headers).flatMap(([name, value]) => (typeof value === 'string' && !notPassedOn.has(name) ? [[name, value]] : [])),
+    Object.entries(headers).flatMap(([name, value]) =>
+      typeof value === 'string' && !notPassedOn.has(name) ? [[name, value]] : [],
+    ),
   );
 
 async function bodyOf(request: IncomingMessage): Promise<Buffer> {

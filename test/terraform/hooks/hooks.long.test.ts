@@ -27,16 +27,29 @@ afterAll(async () => {
 });
 
 const hookOf = (type: string): Required<Hook> => hooks[type] as Required<Hook>;
-const topic = (name: string): Values => ({ id: `projects/${projectId}/topics/${name}`, name, project: projectId, labels: { a: '1' } });
+const topic = (name: string): Values => ({
+  id: `projects/${projectId}/topics/${name}`,
+  name,
+  project: projectId,
+  labels: { a: '1' },
+});
 
 describe('hooks', () => {
   test('make, change and delete a topic in the emulator', async () => {
     const hook = hookOf('google_pubsub_topic');
     const values: Values = { ...topic('orders'), message_retention_duration: '600s' };
     await hook.create(values, cloud);
-    expect(emulator.pubsub.topics()).toMatchObject([{ name: values.id, labels: { a: '1' }, messageRetentionDuration: { seconds: '600' } }]);
-    await hook.update({ ...values, labels: { a: '2' }, message_retention_duration: null }, values, cloud);
-    expect(emulator.pubsub.topics()).toMatchObject([{ labels: { a: '2' }, messageRetentionDuration: null }]);
+    expect(emulator.pubsub.topics()).toMatchObject([
+      { name: values.id, labels: { a: '1' }, messageRetentionDuration: { seconds: '600' } },
+    ]);
+    await hook.update(
+      { ...values, labels: { a: '2' }, message_retention_duration: null },
+      values,
+      cloud,
+    );
+    expect(emulator.pubsub.topics()).toMatchObject([
+      { labels: { a: '2' }, messageRetentionDuration: null },
+    ]);
     expect(await hook.isThere(values, cloud)).toBe(true);
     await hook.delete(values, cloud);
     expect(await hook.isThere(values, cloud)).toBe(false);
@@ -56,8 +69,15 @@ describe('hooks', () => {
       filter: 'attributes:a',
       expiration_policy: [{ ttl: '' }],
       retry_policy: [{ minimum_backoff: '1.5s', maximum_backoff: '60s' }],
-      dead_letter_policy: [{ dead_letter_topic: topic('dead').id ?? null, max_delivery_attempts: 7 }],
-      push_config: [{ push_endpoint: 'http://127.0.0.1:9', oidc_token: [{ service_account_email: 'a@b.c', audience: 'd' }] }],
+      dead_letter_policy: [
+        { dead_letter_topic: topic('dead').id ?? null, max_delivery_attempts: 7 },
+      ],
+      push_config: [
+        {
+          push_endpoint: 'http://127.0.0.1:9',
+          oidc_token: [{ service_account_email: 'a@b.c', audience: 'd' }],
+        },
+      ],
     };
     await hook.create(values, cloud);
     expect(emulator.pubsub.subscriptions()).toMatchObject([
@@ -68,13 +88,25 @@ describe('hooks', () => {
         messageRetentionDuration: { seconds: '1200' },
         enableMessageOrdering: true,
         filter: 'attributes:a',
-        retryPolicy: { minimumBackoff: { seconds: '1', nanos: 500_000_000 }, maximumBackoff: { seconds: '60' } },
+        retryPolicy: {
+          minimumBackoff: { seconds: '1', nanos: 500_000_000 },
+          maximumBackoff: { seconds: '60' },
+        },
         deadLetterPolicy: { deadLetterTopic: topic('dead').id, maxDeliveryAttempts: 7 },
-        pushConfig: { pushEndpoint: 'http://127.0.0.1:9', oidcToken: { serviceAccountEmail: 'a@b.c', audience: 'd' } },
+        pushConfig: {
+          pushEndpoint: 'http://127.0.0.1:9',
+          oidcToken: { serviceAccountEmail: 'a@b.c', audience: 'd' },
+        },
       },
     ]);
-    await hook.update({ ...values, ack_deadline_seconds: 20, dead_letter_policy: [] }, values, cloud);
-    expect(emulator.pubsub.subscriptions()).toMatchObject([{ ackDeadlineSeconds: 20, deadLetterPolicy: null }]);
+    await hook.update(
+      { ...values, ack_deadline_seconds: 20, dead_letter_policy: [] },
+      values,
+      cloud,
+    );
+    expect(emulator.pubsub.subscriptions()).toMatchObject([
+      { ackDeadlineSeconds: 20, deadLetterPolicy: null },
+    ]);
     await hook.delete(values, cloud);
     expect(emulator.pubsub.subscriptions()).toEqual([]);
   });
@@ -85,7 +117,15 @@ describe('hooks', () => {
     const values: Values = {
       id: name,
       rate_limits: [{ max_dispatches_per_second: 5, max_concurrent_dispatches: 2 }],
-      retry_config: [{ max_attempts: -1, min_backoff: '1s', max_backoff: '300s', max_doublings: 8, max_retry_duration: '0s' }],
+      retry_config: [
+        {
+          max_attempts: -1,
+          min_backoff: '1s',
+          max_backoff: '300s',
+          max_doublings: 8,
+          max_retry_duration: '0s',
+        },
+      ],
       app_engine_routing_override: [{ service: 'release' }],
     };
     await hook.create(values, cloud);
@@ -95,8 +135,14 @@ describe('hooks', () => {
       retryConfig: { maxAttempts: -1, maxDoublings: 8 },
       appEngineRoutingOverride: { service: 'release' },
     });
-    await hook.update({ ...values, rate_limits: [{ max_dispatches_per_second: 9 }] }, values, cloud);
-    expect((await clients.queues.getQueue({ name }))[0]).toMatchObject({ rateLimits: { maxDispatchesPerSecond: 9 } });
+    await hook.update(
+      { ...values, rate_limits: [{ max_dispatches_per_second: 9 }] },
+      values,
+      cloud,
+    );
+    expect((await clients.queues.getQueue({ name }))[0]).toMatchObject({
+      rateLimits: { maxDispatchesPerSecond: 9 },
+    });
     await hook.delete(values, cloud);
     expect(await hook.isThere(values, cloud)).toBe(false);
   });
@@ -125,7 +171,10 @@ test('deployables start one after the other, also after one that did not', async
   await new Promise((resolve) => setImmediate(resolve));
   expect(events).toEqual([]);
   first.reject(new Error('no answer'));
-  expect(await Promise.allSettled(started)).toMatchObject([{ reason: { message: 'no answer' } }, { value: 'second' }]);
+  expect(await Promise.allSettled(started)).toMatchObject([
+    { reason: { message: 'no answer' } },
+    { value: 'second' },
+  ]);
 });
 
 describe('the front of a function', () => {
@@ -141,7 +190,11 @@ describe('the front of a function', () => {
     await new Promise<void>((resolve) => service.listen(0, '127.0.0.1', resolve));
     const { port } = service.address() as { port: number };
     const target = () => `http://127.0.0.1:${port}`;
-    front = await startFront({ identity: emulator.identity, mayInvoke: (email) => email === 'invoker@b.c', target });
+    front = await startFront({
+      identity: emulator.identity,
+      mayInvoke: (email) => email === 'invoker@b.c',
+      target,
+    });
   });
   afterAll(async () => {
     await front.close();
@@ -151,7 +204,8 @@ describe('the front of a function', () => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     return (await fetch(front.url, { method: 'POST', headers, body: 'a' })).status;
   };
-  const token = (audience: string, email = 'invoker@b.c') => emulator.identity.token({ audience, email });
+  const token = (audience: string, email = 'invoker@b.c') =>
+    emulator.identity.token({ audience, email });
 
   test('lets through a token for its URL of an account that may invoke, and passes it on', async () => {
     expect(await call(await token(front.url))).toBe(204);
@@ -160,7 +214,12 @@ describe('the front of a function', () => {
 
   test('refuses no token, one for another URL, one that is forged, and one of an account that may not', async () => {
     const good = await token(front.url);
-    const others = [undefined, await token('https://a.b'), `${good.slice(0, -8)}AAAAAAAA`, await token(front.url, 'other@b.c')];
+    const others = [
+      undefined,
+      await token('https://a.b'),
+      `${good.slice(0, -8)}AAAAAAAA`,
+      await token(front.url, 'other@b.c'),
+    ];
     for (const other of others) expect(await call(other)).toBe(403);
     expect(bodies).toEqual([]);
     expect(front.counts.get('other@b.c may not invoke')).toBe(1);
@@ -185,6 +244,8 @@ describe('the front of a function', () => {
     expect(await fireJob(cloud, emulator.identity, 'sweep')).toMatchObject({ status: 200 });
     expect(bodies.splice(0)).toEqual([expect.stringMatching(/^\/sweep now Bearer /)]);
     expect(await fireJob(cloud, emulator.identity, 'stranger')).toMatchObject({ status: 403 });
-    await expect(fireJob(cloud, emulator.identity, 'none')).rejects.toThrow('there is no job none that calls by HTTP');
+    await expect(fireJob(cloud, emulator.identity, 'none')).rejects.toThrow(
+      'there is no job none that calls by HTTP',
+    );
   });
 });

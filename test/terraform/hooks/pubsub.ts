@@ -3,7 +3,9 @@ import { isObject, objectsOf, text, type Values } from '../provider/values.ts';
 import { type Clients, duration } from './clients.ts';
 
 const labelsOf = ({ labels }: Values): Record<string, string> =>
-  Object.fromEntries(Object.entries(isObject(labels) ? labels : {}).map(([name, value]) => [name, text(value)]));
+  Object.fromEntries(
+    Object.entries(isObject(labels) ? labels : {}).map(([name, value]) => [name, text(value)]),
+  );
 
 /** What cannot be absent from an update: all that may change. */
 const topicOf = (values: Values) => ({
@@ -19,7 +21,10 @@ function pushConfigOf(values: Values) {
   const [push] = objectsOf(values.push_config);
   if (!push) return {};
   const [oidc] = objectsOf(push.oidc_token);
-  const oidcToken = oidc && { serviceAccountEmail: text(oidc.service_account_email), audience: text(oidc.audience) };
+  const oidcToken = oidc && {
+    serviceAccountEmail: text(oidc.service_account_email),
+    audience: text(oidc.audience),
+  };
   const [noWrapper] = objectsOf(push.no_wrapper);
   return {
     pushConfig: {
@@ -75,7 +80,10 @@ const changeable = [
 ];
 
 /** Topics and subscriptions in the emulator, as Terraform describes them. */
-export const pubsubHooks = ({ publisher, subscriber }: Pick<Clients, 'publisher' | 'subscriber'>): Hooks => ({
+export const pubsubHooks = ({
+  publisher,
+  subscriber,
+}: Pick<Clients, 'publisher' | 'subscriber'>): Hooks => ({
   google_pubsub_topic: {
     async create(values) {
       await publisher.createTopic(topicOf(values));
@@ -98,7 +106,10 @@ export const pubsubHooks = ({ publisher, subscriber }: Pick<Clients, 'publisher'
     },
     isThere: ({ id }) => isThere(subscriber.getSubscription({ subscription: text(id) })),
     async update(values) {
-      await subscriber.updateSubscription({ subscription: subscriptionOf(values), updateMask: { paths: changeable } });
+      await subscriber.updateSubscription({
+        subscription: subscriptionOf(values),
+        updateMask: { paths: changeable },
+      });
       return undefined;
     },
     async delete({ id }) {

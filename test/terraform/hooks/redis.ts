@@ -1,4 +1,8 @@
-import { addressAuthority, type RedisServer, startSecureRedisServer } from '../../support/redis-server.ts';
+import {
+  addressAuthority,
+  type RedisServer,
+  startSecureRedisServer,
+} from '../../support/redis-server.ts';
 import type { Hooks } from '../provider/hooks.ts';
 import { text } from '../provider/values.ts';
 
@@ -8,7 +12,10 @@ export type RedisServers = {
   stop(): Promise<void>;
 };
 
-/** Memorystore's instances for Redis as real servers: TLS alone, one password, and a certificate that names the address in its subject. */
+/**
+ * Memorystore's instances for Redis as real servers: TLS alone, one password, and a certificate
+ * that names the address in its subject.
+ */
 export function createRedisServers(): RedisServers {
   const servers = new Map<string, RedisServer>();
   return {
@@ -17,7 +24,11 @@ export function createRedisServers(): RedisServers {
         async create({ id, auth_string }) {
           const server = await startSecureRedisServer('default', text(auth_string), 'address');
           servers.set(text(id), server);
-          return { host: '127.0.0.1', port: server.port, server_ca_certs: [{ cert: String(addressAuthority) }] };
+          return {
+            host: '127.0.0.1',
+            port: server.port,
+            server_ca_certs: [{ cert: String(addressAuthority) }],
+          };
         },
         async delete({ id }) {
           await servers.get(text(id))?.kill();

@@ -13,7 +13,9 @@ export async function fireJob(
   identity: Identity,
   name: string,
 ): Promise<{ readonly status: number; readonly text: string }> {
-  const job = cloud.all('google_cloud_scheduler_job').find(({ values }) => values.name === name)?.values;
+  const job = cloud
+    .all('google_cloud_scheduler_job')
+    .find(({ values }) => values.name === name)?.values;
   const [target] = objectsOf(job?.http_target);
   if (!target) throw new Error(`there is no job ${name} that calls by HTTP`);
   const response = await fetch(text(target.uri), {
@@ -30,6 +32,9 @@ export async function fireJob(
 async function authorization(target: Values, identity: Identity): Promise<Record<string, string>> {
   const [oidc] = objectsOf(target.oidc_token);
   if (!oidc) return {};
-  const claims = { audience: text(oidc.audience) || text(target.uri), email: text(oidc.service_account_email) };
+  const claims = {
+    audience: text(oidc.audience) || text(target.uri),
+    email: text(oidc.service_account_email),
+  };
   return { authorization: `Bearer ${await identity.token(claims)}` };
 }

@@ -12,7 +12,10 @@ import { createRedisServers } from './redis.ts';
 import { fireJob } from './scheduler.ts';
 import { tasksHooks } from './tasks.ts';
 
-/** Where Terraform's resources are real: a strict emulator, and the deployables that it starts on it, each as its own account. */
+/**
+ * Where Terraform's resources are real: a strict emulator, and the deployables that it starts on
+ * it, each as its own account.
+ */
 export type Stage = {
   readonly provider: Provider;
   readonly cloud: Cloud;
@@ -20,7 +23,10 @@ export type Stage = {
   /** For clients in this process: `PUBSUB_EMULATOR_HOST` and the others. */
   readonly env: Readonly<Record<string, string>>;
   readonly fronts: Addresses['fronts'];
-  /** The variables of a process that has an output's variables and runs as an account, or else as the owner. */
+  /**
+   * The variables of a process that has an output's variables and runs as an account, or else as
+   * the owner.
+   */
   environment(output: unknown, account?: unknown): Promise<Readonly<Record<string, string>>>;
   /** What the deployables have logged, with the name of the function or service. */
   readonly log: readonly (Readonly<Record<string, unknown>> & { readonly resource: string })[];
@@ -37,19 +43,35 @@ export type StageOptions = {
   readonly container?: DeployablesParts['container'];
 };
 
-export async function startStage({ projectId, seed, existing = [], container }: StageOptions): Promise<Stage> {
+export async function startStage({
+  projectId,
+  seed,
+  existing = [],
+  container,
+}: StageOptions): Promise<Stage> {
   const appEnginePort = await freePort();
-  const emulator = await startEmulator({ appEngineUrl: `http://127.0.0.1:${appEnginePort}`, faults: { seed, rules: [] }, strict: true });
+  const emulator = await startEmulator({
+    appEngineUrl: `http://127.0.0.1:${appEnginePort}`,
+    faults: { seed, rules: [] },
+    strict: true,
+  });
   const clients = connectClients(emulator, projectId);
   const log: (Readonly<Record<string, unknown>> & { readonly resource: string })[] = [];
-  const onLog = (entry: Readonly<Record<string, unknown>>, resource: string) => void log.push({ ...entry, resource });
+  const onLog = (entry: Readonly<Record<string, unknown>>, resource: string) =>
+    void log.push({ ...entry, resource });
   const accounts = createAccounts(emulator);
   const addresses = createAddresses(emulator.identity);
   const deployables = createDeployables({ accounts, addresses, container, appEnginePort, onLog });
   const redis = createRedisServers();
   const hooks = withLocalAddresses({ ...pubsubHooks(clients), ...deployables.hooks }, addresses);
   const provider = await startProvider({
-    hooks: { ...hooks, ...tasksHooks(clients), ...firestoreHooks(emulator.firestore), ...redis.hooks, ...accounts.hooks },
+    hooks: {
+      ...hooks,
+      ...tasksHooks(clients),
+      ...firestoreHooks(emulator.firestore),
+      ...redis.hooks,
+      ...accounts.hooks,
+    },
     existing,
   });
   const { cloud } = provider;

@@ -11,7 +11,9 @@ const cloud = { all: () => [archive('functions'), archive('appengine')], outside
 
 describe('a deployable', () => {
   test('runs the code of the archive that it is given', () => {
-    expect(codeIn(cloud, 'code/functions-1.zip', 'functions-framework')).toMatch(/\/dist\/deploy\/functions$/);
+    expect(codeIn(cloud, 'code/functions-1.zip', 'functions-framework')).toMatch(
+      /\/dist\/deploy\/functions$/,
+    );
     const url = 'https://storage.googleapis.com/code/appengine-1.zip';
     expect(codeIn(cloud, url, 'node app.mjs')).toMatch(/\/dist\/deploy\/appengine$/);
   });
@@ -20,7 +22,9 @@ describe('a deployable', () => {
     expect(() => codeIn(cloud, 'code/functions-1.zip', 'node app.mjs')).toThrow(
       'functions.zip is started by "functions-framework", and not by "node app.mjs"',
     );
-    expect(() => codeIn(cloud, 'code/functions-2.zip', 'functions-framework')).toThrow('404: there is no object code/functions-2.zip');
+    expect(() => codeIn(cloud, 'code/functions-2.zip', 'functions-framework')).toThrow(
+      '404: there is no object code/functions-2.zip',
+    );
   });
 });
 

@@ -28,13 +28,19 @@ export function codeIn(cloud: Held, object: string, start: string): string {
   const file = basename(textOf(archive.source));
   const folder = join(built, basename(file, '.zip'));
   const { scripts } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
-  if (scripts.start !== start) throw new ApiError(`${file} is started by "${scripts.start}", and not by "${start}"`);
+  if (scripts.start !== start)
+    throw new ApiError(`${file} is started by "${scripts.start}", and not by "${start}"`);
   return folder;
 }
 
-/** @throws ApiError where a function could not use what it connects to: in production it would not start */
+/**
+ * @throws ApiError where a function could not use what it connects to: in production it would not
+ * start
+ */
 export function needGrants({ id }: Existing['values'], cloud: Held): void {
-  const applied = cloud.all().map(({ type, values }) => ({ address: textOf(values.id), type, values }));
+  const applied = cloud
+    .all()
+    .map(({ type, values }) => ({ address: textOf(values.id), type, values }));
   const world = createWorld(applied, cloud.outside());
   const reasons = deployedIn(world)
     .filter(({ values }) => values.id === id)

@@ -7,7 +7,8 @@ function queueOf(values: Values) {
   const [rates = {}] = objectsOf(values.rate_limits);
   const [retries = {}] = objectsOf(values.retry_config);
   const [routing] = objectsOf(values.app_engine_routing_override);
-  const given = (name: string, value: unknown) => (value === null || value === undefined ? {} : { [name]: value });
+  const given = (name: string, value: unknown) =>
+    value === null || value === undefined ? {} : { [name]: value };
   return {
     name: text(values.id),
     rateLimits: {
@@ -21,7 +22,9 @@ function queueOf(values: Values) {
       ...given('maxBackoff', duration(retries.max_backoff)),
       ...given('maxDoublings', retries.max_doublings),
     },
-    ...(routing && { appEngineRoutingOverride: { service: text(routing.service), version: text(routing.version) } }),
+    ...(routing && {
+      appEngineRoutingOverride: { service: text(routing.service), version: text(routing.version) },
+    }),
   };
 }
 
@@ -30,7 +33,10 @@ export const tasksHooks = ({ queues }: Pick<Clients, 'queues'>): Hooks => ({
   google_cloud_tasks_queue: {
     async create(values) {
       const queue = queueOf(values);
-      await queues.createQueue({ parent: queue.name.slice(0, queue.name.indexOf('/queues/')), queue });
+      await queues.createQueue({
+        parent: queue.name.slice(0, queue.name.indexOf('/queues/')),
+        queue,
+      });
       return undefined;
     },
     isThere: ({ id }) => isThere(queues.getQueue({ name: text(id) })),

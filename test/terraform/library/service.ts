@@ -2,11 +2,13 @@ import { createServer, type RequestListener } from 'node:http';
 import { connect, deadLetter, type Message } from '../../../src/entry/index.ts';
 
 /**
- * A user's service, which knows only Terraform's `environment` and its own names: `service.ts push|pull SUBSCRIPTION TOPIC`.
- * It prints a line for each message that it has handled, and publishes a set of messages on `POST /place`.
+ * A user's service, which knows only Terraform's `environment` and its own names:
+ * `service.ts push|pull SUBSCRIPTION TOPIC`. It prints a line for each message that it has handled,
+ * and publishes a set of messages on `POST /place`.
  */
 const [how, subscription = '', topic = ''] = process.argv.slice(2);
-// That is the default on Google Cloud. On an emulator connect would otherwise try to create what Terraform has forgotten.
+// That is the default on Google Cloud. On an emulator connect would otherwise try to create what
+// Terraform has forgotten.
 const ptk = await connect({ create: false });
 
 function handle(message: Message, { attempt }: { readonly attempt: number }) {
@@ -20,9 +22,15 @@ async function place(): Promise<void> {
   const named = (name: string, more = {}) => ({ key: name, json: { name, ...more } });
   for (const name of ['twice', 'twice', 'flaky', 'hopeless']) await ptk.publish(topic, named(name));
   for (const name of ['first', 'second', 'third'])
-    await ptk.transaction((transaction) => ptk.publish(topic, { ...named(name), stream: 'order-17' }, { transaction }));
+    await ptk.transaction((transaction) =>
+      ptk.publish(topic, { ...named(name), stream: 'order-17' }, { transaction }),
+    );
   await ptk.publish(topic, { ...named('replaced'), id: 'later', delayMs: 3_600_000 });
-  await ptk.publish(topic, { ...named('later', { dueMs: Date.now() + 1_500 }), id: 'later', delayMs: 1_500 });
+  await ptk.publish(topic, {
+    ...named('later', { dueMs: Date.now() + 1_500 }),
+    id: 'later',
+    delayMs: 1_500,
+  });
 }
 
 const options = { retry: { attempts: 3, minMs: 1_000, maxMs: 1_000 } };
@@ -38,7 +46,6 @@ const routes: Record<string, RequestListener> = {
 if (how === 'push') routes['/pubsub'] = (await ptk.receive(subscription, handle, options)).listener;
 else await ptk.subscribe(subscription, handle, options);
 
-createServer((request, response) => (routes[request.url ?? ''] ?? (() => response.end()))(request, response)).listen(
-  Number(process.env.PORT),
-  '127.0.0.1',
-);
+createServer((request, response) =>
+  (routes[request.url ?? ''] ?? (() => response.end()))(request, response),
+).listen(Number(process.env.PORT), '127.0.0.1');

@@ -16,7 +16,10 @@ const script = join(import.meta.dirname, 'service.ts');
 /** Applies an example until the test ends. `service.ts` is the image of its Cloud Run service. */
 export async function appliedExample(name: string, edits: readonly Edit[] = []): Promise<Applied> {
   const example = { name, folder: `examples/${name}`, variables: { project_id: projectId } };
-  const deployed = await applied(needTerraform(), example, { edits, container: { script, args: ['push', 'shipping', 'orders'] } });
+  const deployed = await applied(needTerraform(), example, {
+    edits,
+    container: { script, args: ['push', 'shipping', 'orders'] },
+  });
   onTestFinished(deployed.close);
   return deployed;
 }
@@ -27,7 +30,10 @@ export async function startWorker(env: Environment, subscription: string, topic:
   const url = `http://127.0.0.1:${port}`;
   const lines: Line[] = [];
   const { kill } = await run({
-    ...{ name: subscription, script, args: ['pull', subscription, topic], env: { ...env, PORT: String(port) } },
+    name: subscription,
+    script,
+    args: ['pull', subscription, topic],
+    env: { ...env, PORT: String(port) },
     untilReady: () => untilAnswers(url),
     onLine: (line) => lines.push(JSON.parse(line)),
   });
@@ -36,7 +42,11 @@ export async function startWorker(env: Environment, subscription: string, topic:
 }
 
 /** Has a service publish its messages, while the broker duplicates and reorders deliveries. */
-export async function place({ emulator }: Stage, url: string, headers: Environment = {}): Promise<void> {
+export async function place(
+  { emulator }: Stage,
+  url: string,
+  headers: Environment = {},
+): Promise<void> {
   emulator.faults.replace([
     { kind: 'duplicate', probability: 0.3 },
     { kind: 'reorder', probability: 0.3, delayMs: 500 },
@@ -45,14 +55,32 @@ export async function place({ emulator }: Stage, url: string, headers: Environme
   expect([response.status, await response.text()]).toEqual([200, '']);
 }
 
-/** Waits until a subscription is done, and expects each message once, the stream in order, none early, and the dead letter in its topic. */
-export async function expectHandled({ emulator }: Stage, name: string, subscription: string, lines: () => readonly Line[]): Promise<void> {
-  const handled = () => lines().flatMap((line) => (typeof line.handled === 'string' ? [line.handled] : []));
-  const backlogOf = (short: string) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${short}`);
-  const progress = () => [new Set(handled()).size, backlogOf(subscription), backlogOf(`${name}-dead-letter`) > 0];
+/**
+ * Waits until a subscription is done, and expects each message once, the stream in order, none
+ * early, and the dead letter in its topic.
+ */
+export async function expectHandled(
+  { emulator }: Stage,
+  name: string,
+  subscription: string,
+  lines: () => readonly Line[],
+): Promise<void> {
+  const handled = () =>
+    lines().flatMap((line) => (typeof line.handled === 'string' ? [line.handled] : []));
+  const backlogOf = (short: string) =>
+    emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${short}`);
+  const progress = () => [
+    new Set(handled()).size,
+    backlogOf(subscription),
+    backlogOf(`${name}-dead-letter`) > 0,
+  ];
   await expect.poll(progress).toEqual([6, 0, true]);
   expect(handled().toSorted()).toEqual(['first', 'flaky', 'later', 'second', 'third', 'twice']);
-  expect(handled().filter((one) => /first|second|third/.test(one))).toEqual(['first', 'second', 'third']);
+  expect(handled().filter((one) => /first|second|third/.test(one))).toEqual([
+    'first',
+    'second',
+    'third',
+  ]);
   expect(lines().filter(({ isEarly }) => isEarly)).toEqual([]);
 }
 
@@ -66,7 +94,10 @@ export async function liveDoctor(env: Environment, ...flags: readonly string[]) 
 }
 
 /** Runs `doctor --live`, and expects no finding. @returns the probes that it did not send */
-export async function skippedByDoctor(env: Environment, ...flags: readonly string[]): Promise<readonly string[]> {
+export async function skippedByDoctor(
+  env: Environment,
+  ...flags: readonly string[]
+): Promise<readonly string[]> {
   const { code, findings, notChecked } = await liveDoctor(env, ...flags);
   expect([findings, code]).toEqual([[], 0]);
   return probes.filter((probe) => notChecked.some(({ what }) => what === probe));

@@ -8,28 +8,52 @@ export const accessFaults: readonly Planted[] = [
   {
     kind: 'tasks of an account that may not publish to a target',
     tree: 'handlerLess',
-    edits: [{ file: 'grants.tf', from: 'release = concat(local.delay_topics,', to: 'release = concat([local.topics.final],' }],
+    edits: [
+      {
+        file: 'grants.tf',
+        from: 'release = concat(local.delay_topics,',
+        to: 'release = concat([local.topics.final],',
+      },
+    ],
     tier: 'B',
     says: /ptk-release@\S+, as which its tasks publish, has no roles\/pubsub\.publisher on \S+\/reminders/,
   },
   {
     kind: 'tasks of an account that their maker may not use',
     tree: 'handlerLess',
-    edits: [{ file: 'modules/delay/main.tf', from: '"roles/iam.serviceAccountUser"', to: '"roles/iam.serviceAccountViewer"' }],
+    edits: [
+      {
+        file: 'modules/delay/main.tf',
+        from: '"roles/iam.serviceAccountUser"',
+        to: '"roles/iam.serviceAccountViewer"',
+      },
+    ],
     tier: 'B',
     says: /ptk-delay@\S+ has no roles\/iam\.serviceAccountUser on ptk-release@/,
   },
   {
     kind: 'functions that their builder may not read',
     tree: 'terraform',
-    edits: [{ file: 'modules/sources/main.tf', from: '/buckets/gcf-v2-sources-', to: '/buckets/gcf-sources-' }],
+    edits: [
+      {
+        file: 'modules/sources/main.tf',
+        from: '/buckets/gcf-v2-sources-',
+        to: '/buckets/gcf-sources-',
+      },
+    ],
     tier: 'B',
     says: /ptk-builder@\S+ has no roles\/storage\.objectViewer on the buckets gcf-v2-sources-/,
   },
   {
     kind: 'a build of App Engine that may only read its staging bucket',
     tree: 'terraform',
-    edits: [{ file: 'modules/delay/main.tf', from: '"roles/storage.admin"', to: '"roles/storage.objectViewer"' }],
+    edits: [
+      {
+        file: 'modules/delay/main.tf',
+        from: '"roles/storage.admin"',
+        to: '"roles/storage.objectViewer"',
+      },
+    ],
     tier: 'B',
     says: /my-project-1@appspot\.gserviceaccount\.com has no roles\/storage\.admin on staging\./,
   },
@@ -63,7 +87,13 @@ export const accessFaults: readonly Planted[] = [
   {
     kind: 'no next hop of a long delay',
     tree: 'terraform',
-    edits: [{ file: 'modules/delay/main.tf', from: 'delay = var.enqueuer, release = var.release.member', to: 'delay = var.enqueuer' }],
+    edits: [
+      {
+        file: 'modules/delay/main.tf',
+        from: 'delay = var.enqueuer, release = var.release.member',
+        to: 'delay = var.enqueuer',
+      },
+    ],
     tier: 'B',
     says: /ptk-release@\S+ has no roles\/cloudtasks\.enqueuer on /,
   },
@@ -73,7 +103,11 @@ export const accessFaults: readonly Planted[] = [
     edits: [
       { file: 'deployables.tf', from: '    google_project_iam_member.datastore_user,\n', to: '' },
       // Each function also waits for the release function, whose URL is among its settings.
-      { file: 'deployables.tf', from: 'module.services, google_project_iam_member.datastore_user, ', to: 'module.services, ' },
+      {
+        file: 'deployables.tf',
+        from: 'module.services, google_project_iam_member.datastore_user, ',
+        to: 'module.services, ',
+      },
     ],
     tier: 'B',
     says: /it does not wait for google_project_iam_member\.datastore_user/,

@@ -14,7 +14,13 @@ export const alertFaults: readonly Planted[] = [
   {
     kind: 'tasks that publish by themselves and fail unseen',
     tree: 'handlerLess',
-    edits: [{ file: observability, from: 'if length(local.releases) == 0', to: 'if length(local.releases) > 0' }],
+    edits: [
+      {
+        file: observability,
+        from: 'if length(local.releases) == 0',
+        to: 'if length(local.releases) > 0',
+      },
+    ],
     tier: 'B',
     says: /google_cloud_tasks_queue\S+: no alert tells that its tasks fail/,
   },

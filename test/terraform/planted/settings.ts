@@ -34,7 +34,11 @@ export const settingFaults: readonly Planted[] = [
     kind: 'an attribute that is another each time',
     tree: 'terraform',
     edits: [
-      { file: 'modules/topic/main.tf', from: '= var.labels', to: '= merge(var.labels, { applied = formatdate("hhmmss", timestamp()) })' },
+      {
+        file: 'modules/topic/main.tf',
+        from: '= var.labels',
+        to: '= merge(var.labels, { applied = formatdate("hhmmss", timestamp()) })',
+      },
     ],
     tier: 'B',
     says: /google_pubsub_topic\.this: update/,
@@ -42,7 +46,13 @@ export const settingFaults: readonly Planted[] = [
   {
     kind: 'a value that the service leaves out',
     tree: 'terraform',
-    edits: [{ file: 'modules/observability/main.tf', from: 'position * 4 if position > 0', to: 'position * 4' }],
+    edits: [
+      {
+        file: 'modules/observability/main.tf',
+        from: 'position * 4 if position > 0',
+        to: 'position * 4',
+      },
+    ],
     tier: 'B',
     says: /google_monitoring_dashboard\.this: update/,
   },
@@ -57,8 +67,16 @@ export const settingFaults: readonly Planted[] = [
     kind: 'few attempts for early messages that do not park',
     tree: 'terraform',
     edits: [
-      { file: 'deployables.tf', from: '"fifo" ? var.fifo.max_delivery_attempts', to: '"fifo" ? 20' },
-      { file: 'environment.tf', from: 'SINK = local.sinks.fifo', to: 'FIFO_EARLY = "nack", SINK = local.sinks.fifo' },
+      {
+        file: 'deployables.tf',
+        from: '"fifo" ? var.fifo.max_delivery_attempts',
+        to: '"fifo" ? 20',
+      },
+      {
+        file: 'environment.tf',
+        from: 'SINK = local.sinks.fifo',
+        to: 'FIFO_EARLY = "nack", SINK = local.sinks.fifo',
+      },
     ],
     tier: 'B',
     says: /allow 100 attempts, or set early to park/,
@@ -93,7 +111,13 @@ export const settingFaults: readonly Planted[] = [
   {
     kind: 'an index that a query needs is missing',
     tree: 'terraform',
-    edits: [{ file: 'modules/firestore/main.tf', from: '= each.value.fields', to: '= slice(each.value.fields, 0, 2)' }],
+    edits: [
+      {
+        file: 'modules/firestore/main.tf',
+        from: '= each.value.fields',
+        to: '= slice(each.value.fields, 0, 2)',
+      },
+    ],
     tier: 'B',
     says: /no google_firestore_index for ptk-parked: consumer ASCENDING, stream ASCENDING, epoch/,
   },
@@ -106,7 +130,11 @@ export const settingFaults: readonly Planted[] = [
         from: 'draining                  = number',
         to: 'draining = number\n    max_attempts = number',
       },
-      { file: 'modules/delay/main.tf', from: 'max_attempts       = -1', to: 'max_attempts = var.queues.max_attempts' },
+      {
+        file: 'modules/delay/main.tf',
+        from: 'max_attempts       = -1',
+        to: 'max_attempts = var.queues.max_attempts',
+      },
     ],
     tier: 'B',
     says: /max_attempts is 10; it must be -1, or a message is lost with its task/,
@@ -114,7 +142,9 @@ export const settingFaults: readonly Planted[] = [
   {
     kind: 'functions that large messages end',
     tree: 'terraform',
-    edits: [{ file: 'variables.tf', from: 'optional(string, "512M")', to: 'optional(string, "256M")' }],
+    edits: [
+      { file: 'variables.tf', from: 'optional(string, "512M")', to: 'optional(string, "256M")' },
+    ],
     tier: 'B',
     says: /google_cloudfunctions2_function\S+: available_memory is 256M; large messages take up to 500 MB/,
   },

@@ -22,14 +22,22 @@ export const textFaults: readonly Planted[] = [
   {
     kind: 'a required argument is missing',
     tree: 'terraform',
-    edits: [{ file: subscriptionModule, from: '  topic                      = var.topic_id\n', to: '' }],
+    edits: [
+      { file: subscriptionModule, from: '  topic                      = var.topic_id\n', to: '' },
+    ],
     tier: 'A',
     says: /google_pubsub_subscription\.this: topic is required/,
   },
   {
     kind: 'a reference to nothing',
     tree: 'terraform',
-    edits: [{ file: subscriptionModule, from: '= module.dead_letter[0].topic.id', to: '= module.dead_letters[0].topic.id' }],
+    edits: [
+      {
+        file: subscriptionModule,
+        from: '= module.dead_letter[0].topic.id',
+        to: '= module.dead_letters[0].topic.id',
+      },
+    ],
     tier: 'A',
     says: /there is no module\.dead_letters/,
   },
@@ -49,21 +57,35 @@ export const textFaults: readonly Planted[] = [
   {
     kind: 'a number out of its range',
     tree: 'terraform',
-    edits: [{ file: 'modules/delay/main.tf', from: '= var.queues.max_dispatches_per_second', to: '= 501' }],
+    edits: [
+      {
+        file: 'modules/delay/main.tf',
+        from: '= var.queues.max_dispatches_per_second',
+        to: '= 501',
+      },
+    ],
     tier: 'A',
     says: /max_dispatches_per_second is 501; it must lie between 0 and 500/,
   },
   {
     kind: 'an environment name that the code does not know',
     tree: 'terraform',
-    edits: [{ file: 'environment.tf', from: 'DEAD_LETTER_TOPIC    =', to: 'DEADLETTER_TOPIC     =' }],
+    edits: [
+      { file: 'environment.tf', from: 'DEAD_LETTER_TOPIC    =', to: 'DEADLETTER_TOPIC     =' },
+    ],
     tier: 'A',
     says: /no deployable reads DEADLETTER_TOPIC/,
   },
   {
     kind: 'everybody may invoke',
     tree: 'terraform',
-    edits: [{ file: functionModule, from: '  member   = google_service_account.invoker.member', to: '  member   = "allUsers"' }],
+    edits: [
+      {
+        file: functionModule,
+        from: '  member   = google_service_account.invoker.member',
+        to: '  member   = "allUsers"',
+      },
+    ],
     tier: 'A',
     says: /allUsers/,
   },
@@ -97,7 +119,9 @@ export const textFaults: readonly Planted[] = [
   {
     kind: 'a limit that no test shows',
     tree: 'terraform',
-    edits: [{ file: 'tests/rules.tftest.hcl', from: 'expect_failures = [check.retry_pace]', to: '' }],
+    edits: [
+      { file: 'tests/rules.tftest.hcl', from: 'expect_failures = [check.retry_pace]', to: '' },
+    ],
     tier: 'A',
     says: /check\.retry_pace has 1 conditions; the tests expect 0 failures/,
   },

@@ -4,7 +4,10 @@ import { createCloud } from './cloud.ts';
 import { googleSchema } from './schema.ts';
 
 const project = { id: 'p', number: '12', region: 'europe-west1' };
-const service = (name: string) => ({ type: 'google_project_service', values: { project: 'p', service: name } });
+const service = (name: string) => ({
+  type: 'google_project_service',
+  values: { project: 'p', service: name },
+});
 
 describe('a resource', () => {
   test('is refused while its API is not enabled', () => {
@@ -13,7 +16,10 @@ describe('a resource', () => {
     expect(create).toThrow(
       '403: pubsub.googleapis.com has not been used in project p before or it is disabled; google_pubsub_topic needs it',
     );
-    cloud.create('google_project_service', { id: 'p/pubsub.googleapis.com', service: 'pubsub.googleapis.com' });
+    cloud.create('google_project_service', {
+      id: 'p/pubsub.googleapis.com',
+      service: 'pubsub.googleapis.com',
+    });
     expect(create).not.toThrow();
   });
 

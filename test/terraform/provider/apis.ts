@@ -1,6 +1,8 @@
 import { ApiError, type Cloud } from './cloud.ts';
 
-/** What must be enabled in a project before there can be a resource, by what its type begins with. */
+/**
+ * What must be enabled in a project before there can be a resource, by what its type begins with.
+ */
 const needed: Readonly<Record<string, readonly string[]>> = {
   google_app_engine_: ['appengine'],
   google_app_engine_standard_app_version: ['cloudbuild'],
@@ -27,14 +29,22 @@ const needed: Readonly<Record<string, readonly string[]>> = {
 };
 
 export const apisOf = (type: string): readonly string[] =>
-  Object.entries(needed).flatMap(([prefix, apis]) => (type.startsWith(prefix) ? apis.map((api) => `${api}.googleapis.com`) : []));
+  Object.entries(needed).flatMap(([prefix, apis]) =>
+    type.startsWith(prefix) ? apis.map((api) => `${api}.googleapis.com`) : [],
+  );
 
 export const everyApi: readonly string[] = [...new Set(Object.keys(needed).flatMap(apisOf))];
 
 /** @throws ApiError that names the first API that is not enabled at this moment */
 export function needApis(type: string, cloud: Cloud): void {
-  const services = [...cloud.all(), ...cloud.outside()].filter((resource) => resource.type === 'google_project_service');
-  const missing = apisOf(type).find((api) => !services.some(({ values }) => values.service === api));
+  const services = [...cloud.all(), ...cloud.outside()].filter(
+    (resource) => resource.type === 'google_project_service',
+  );
+  const missing = apisOf(type).find(
+    (api) => !services.some(({ values }) => values.service === api),
+  );
   if (missing)
-    throw new ApiError(`403: ${missing} has not been used in project ${cloud.project.id} before or it is disabled; ${type} needs it`);
+    throw new ApiError(
+      `403: ${missing} has not been used in project ${cloud.project.id} before or it is disabled; ${type} needs it`,
+    );
 }

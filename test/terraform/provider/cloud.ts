@@ -13,7 +13,10 @@ export type Cloud = {
   /** Made by Terraform and not yet deleted. */
   all(type?: string): readonly Resource[];
   find(type: string, id: string): Values | undefined;
-  /** What Terraform does not have: there before, or left behind by a destroy on purpose, as a database, an application or an API may be. */
+  /**
+   * What Terraform does not have: there before, or left behind by a destroy on purpose, as a
+   * database, an application or an API may be.
+   */
   outside(): readonly Resource[];
 };
 
@@ -32,41 +35,70 @@ export type WritableCloud = Cloud & {
   remove(type: string, values: Values): 'deleted' | 'abandoned';
 };
 
-/** Created by a PATCH, granted, or, as a version of App Engine, put in the place of one of the same id: there may be one already. */
+/**
+ * Created by a PATCH, granted, or, as a version of App Engine, put in the place of one of the same
+ * id: there may be one already.
+ */
 const mayExist = (type: string) =>
   type.endsWith('_iam_member') ||
-  ['google_project_service', 'google_firestore_field', 'google_app_engine_standard_app_version'].includes(type);
+  [
+    'google_project_service',
+    'google_firestore_field',
+    'google_app_engine_standard_app_version',
+  ].includes(type);
 
 /** What must be there before: type of it, and where its full name or its name stands. */
-const needs: Readonly<Record<string, readonly (readonly [type: string, name: (values: Values) => string])[]>> = {
+const needs: Readonly<
+  Record<string, readonly (readonly [type: string, name: (values: Values) => string])[]>
+> = {
   google_pubsub_subscription: [
     ['google_pubsub_topic', ({ topic }) => text(topic)],
-    ['google_pubsub_topic', ({ dead_letter_policy }) => text(objectsOf(dead_letter_policy)[0]?.dead_letter_topic)],
+    [
+      'google_pubsub_topic',
+      ({ dead_letter_policy }) => text(objectsOf(dead_letter_policy)[0]?.dead_letter_topic),
+    ],
   ],
   google_pubsub_topic_iam_member: [['google_pubsub_topic', ({ topic }) => text(topic)]],
-  google_pubsub_subscription_iam_member: [['google_pubsub_subscription', ({ subscription }) => text(subscription)]],
+  google_pubsub_subscription_iam_member: [
+    ['google_pubsub_subscription', ({ subscription }) => text(subscription)],
+  ],
   google_cloud_tasks_queue_iam_member: [['google_cloud_tasks_queue', ({ name }) => text(name)]],
-  google_cloud_run_v2_service_iam_member: [['google_cloud_run_v2_service', ({ name }) => text(name)]],
+  google_cloud_run_v2_service_iam_member: [
+    ['google_cloud_run_v2_service', ({ name }) => text(name)],
+  ],
   google_storage_bucket_object: [['google_storage_bucket', ({ bucket }) => text(bucket)]],
   google_storage_bucket_iam_member: [['google_storage_bucket', ({ bucket }) => text(bucket)]],
-  google_secret_manager_secret_version: [['google_secret_manager_secret', ({ secret }) => text(secret)]],
-  google_secret_manager_secret_iam_member: [['google_secret_manager_secret', ({ secret_id }) => text(secret_id)]],
-  google_service_account_iam_member: [['google_service_account', ({ service_account_id }) => text(service_account_id)]],
+  google_secret_manager_secret_version: [
+    ['google_secret_manager_secret', ({ secret }) => text(secret)],
+  ],
+  google_secret_manager_secret_iam_member: [
+    ['google_secret_manager_secret', ({ secret_id }) => text(secret_id)],
+  ],
+  google_service_account_iam_member: [
+    ['google_service_account', ({ service_account_id }) => text(service_account_id)],
+  ],
 };
 
 /** A resource, and what Google creates with it. */
 function withImplied(resource: Resource): readonly Resource[] {
   const { type, values } = resource;
-  if (type === 'google_cloudfunctions2_function') return [resource, { type: 'google_cloud_run_v2_service', values }];
+  if (type === 'google_cloudfunctions2_function')
+    return [resource, { type: 'google_cloud_run_v2_service', values }];
   if (type !== 'google_app_engine_application') return [resource];
-  return [resource, { type: 'google_storage_bucket', values: { id: `staging.${text(values.id)}.appspot.com` } }];
+  return [
+    resource,
+    { type: 'google_storage_bucket', values: { id: `staging.${text(values.id)}.appspot.com` } },
+  ];
 }
 
 /** A full name or a short one. */
 const isNamed = (id: string, name: string) => id === name || id.endsWith(`/${name}`);
 
 /** @param existing what the project held before; Terraform may refer to it and import it */
-export function createCloud(project: () => Project, existing: readonly Resource[] = []): WritableCloud {
+export function createCloud(
+  project: () => Project,
+  existing: readonly Resource[] = [],
+): WritableCloud {
   const resources = new Map<string, Resource>();
   const outside = new Map<string, Resource>();
   /** Of queues: a name cannot be used again for days. */
@@ -85,23 +117,30 @@ export function createCloud(project: () => Project, existing: readonly Resource[
     get project() {
       return project();
     },
-    all: (type) => [...resources.values()].filter((resource) => type === undefined || resource.type === type),
+    all: (type) =>
+      [...resources.values()].filter((resource) => type === undefined || resource.type === type),
     find: (type, id) => (resources.get(`${type} ${id}`) ?? outside.get(`${type} ${id}`))?.values,
     outside: () => [...outside.values()],
     create(type, values) {
       const key = keyOf(type, values);
-      if (tombstones.has(key)) throw new ApiError(`400: a queue of the name ${text(values.id)} was deleted a short while ago`);
-      if (!mayExist(type) && (resources.has(key) || outside.has(key))) throw new ApiError(`409: ${text(values.id)} already exists`);
+      if (tombstones.has(key))
+        throw new ApiError(
+          `400: a queue of the name ${text(values.id)} was deleted a short while ago`,
+        );
+      if (!mayExist(type) && (resources.has(key) || outside.has(key)))
+        throw new ApiError(`409: ${text(values.id)} already exists`);
       for (const [needed, nameIn] of needs[type] ?? []) {
         const name = nameIn(values);
-        if (name !== '' && name !== '_deleted-topic_' && !isThere(needed, name)) throw new ApiError(`404: ${needed} ${name} was not found`);
+        if (name !== '' && name !== '_deleted-topic_' && !isThere(needed, name))
+          throw new ApiError(`404: ${needed} ${name} was not found`);
       }
       outside.delete(key);
       resources.set(key, { type, values });
     },
     update(type, values) {
       const key = keyOf(type, values);
-      if (!resources.has(key) && !outside.has(key)) throw new ApiError(`404: ${text(values.id)} was not found`);
+      if (!resources.has(key) && !outside.has(key))
+        throw new ApiError(`404: ${text(values.id)} was not found`);
       outside.delete(key);
       resources.set(key, { type, values });
     },
@@ -121,15 +160,25 @@ export function createCloud(project: () => Project, existing: readonly Resource[
 }
 
 function protectedBy(type: string, values: Values): string | undefined {
-  if (type === 'google_memorystore_instance' && values.deletion_protection_enabled === true) return 'deletion_protection_enabled is true';
-  if (type === 'google_firestore_database' && values.deletion_policy === 'DELETE' && isProtected(values))
+  if (type === 'google_memorystore_instance' && values.deletion_protection_enabled === true)
+    return 'deletion_protection_enabled is true';
+  if (
+    type === 'google_firestore_database' &&
+    values.deletion_policy === 'DELETE' &&
+    isProtected(values)
+  )
     return 'delete_protection_state is DELETE_PROTECTION_ENABLED';
-  if (type === 'google_app_engine_standard_app_version' && !staysBehind(type, values) && values.delete_service_on_destroy !== true)
+  if (
+    type === 'google_app_engine_standard_app_version' &&
+    !staysBehind(type, values) &&
+    values.delete_service_on_destroy !== true
+  )
     return 'it is the last version of its service';
   return undefined;
 }
 
-const isProtected = ({ delete_protection_state }: Values) => delete_protection_state === 'DELETE_PROTECTION_ENABLED';
+const isProtected = ({ delete_protection_state }: Values) =>
+  delete_protection_state === 'DELETE_PROTECTION_ENABLED';
 
 function staysBehind(type: string, values: Values): boolean {
   if (type === 'google_app_engine_application') return true;

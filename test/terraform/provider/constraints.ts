@@ -1,4 +1,14 @@
-import { type Constraint, each, either, json, like, numberFrom, oneOf, secondsFrom, takenFrom } from './forms.ts';
+import {
+  type Constraint,
+  each,
+  either,
+  json,
+  like,
+  numberFrom,
+  oneOf,
+  secondsFrom,
+  takenFrom,
+} from './forms.ts';
 import { type Block, googleSchema } from './schema.ts';
 import { text, type Values, visited } from './values.ts';
 
@@ -8,14 +18,20 @@ const pubsubName = like(
   /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/,
   'of 3 to 255 letters, digits and -._~+%, begin with a letter and not with goog',
 );
-const topicId = takenFrom(/^projects\/[^/]+\/topics\/[^/]+$/, 'a full name, projects/PROJECT/topics/NAME');
+const topicId = takenFrom(
+  /^projects\/[^/]+\/topics\/[^/]+$/,
+  'a full name, projects/PROJECT/topics/NAME',
+);
 const accountEmail = takenFrom(/^[^@\s]+@[^@\s]+\.[^@\s]+$/, 'an e-mail address');
 const resourceName = like(
   /^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$/,
   'of up to 63 lower-case letters, digits and hyphens, beginning with a letter',
 );
 const secretName = like(/^[\w-]{1,255}$/, 'of up to 255 letters, digits, hyphens and underscores');
-const networkId = like(/^(projects\/[^/]+\/global\/networks\/)?[a-z][a-z0-9-]*$/, 'a network name or its full id');
+const networkId = like(
+  /^(projects\/[^/]+\/global\/networks\/)?[a-z][a-z0-9-]*$/,
+  'a network name or its full id',
+);
 export const iamMember = like(
   /^(allUsers|allAuthenticatedUsers|(user|serviceAccount|group):[^@:\s]+@[^@:\s]+\.[^@:\s]+|domain:[^@:\s]+\.[^@:\s]+|(principal|principalSet):\/\/\S+|(projectOwner|projectEditor|projectViewer):\S+)$/,
   'of the form user:E-MAIL, serviceAccount:E-MAIL, group:E-MAIL or domain:NAME',
@@ -25,9 +41,14 @@ const iamRole = like(
   'roles/NAME or the full name of a custom role',
 );
 const timeouts = like(/^(\d+(h|m|s))+$/, 'a duration of Terraform, as 60m');
-const oidc = (block: string): Readonly<Record<string, Constraint>> => ({ [`${block}.oidc_token.service_account_email`]: accountEmail });
+const oidc = (block: string): Readonly<Record<string, Constraint>> => ({
+  [`${block}.oidc_token.service_account_email`]: accountEmail,
+});
 
-/** Limits of Google's APIs by type and path, which the real provider leaves to the API in part: here each fails before apply. */
+/**
+ * Limits of Google's APIs by type and path, which the real provider leaves to the API in part: here
+ * each fails before apply.
+ */
 export const constraints: Readonly<Record<string, Readonly<Record<string, Constraint>>>> = {
   google_pubsub_topic: {
     name: pubsubName,
@@ -42,7 +63,8 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     'dead_letter_policy.max_delivery_attempts': numberFrom(5, 100),
     'retry_policy.minimum_backoff': secondsFrom(0, 600),
     'retry_policy.maximum_backoff': secondsFrom(0, 600),
-    filter: (value) => (Buffer.byteLength(text(value)) > 256 ? 'has more than 256 bytes' : undefined),
+    filter: (value) =>
+      Buffer.byteLength(text(value)) > 256 ? 'has more than 256 bytes' : undefined,
     'push_config.push_endpoint': takenFrom(/^https?:\/\/\S+$/, 'a URL'),
     ...oidc('push_config'),
   },
@@ -67,12 +89,21 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     ...oidc('http_target'),
   },
   google_firestore_database: {
-    name: either(like(/^[a-z][a-z0-9-]{2,61}[a-z0-9]$/, '(default), or of 4 to 63 lower-case letters, digits and hyphens'), '(default)'),
+    name: either(
+      like(
+        /^[a-z][a-z0-9-]{2,61}[a-z0-9]$/,
+        '(default), or of 4 to 63 lower-case letters, digits and hyphens',
+      ),
+      '(default)',
+    ),
     type: oneOf('FIRESTORE_NATIVE', 'DATASTORE_MODE'),
     deletion_policy: oneOf('ABANDON', 'DELETE'),
     delete_protection_state: oneOf('DELETE_PROTECTION_ENABLED', 'DELETE_PROTECTION_DISABLED'),
     concurrency_mode: oneOf('OPTIMISTIC', 'PESSIMISTIC', 'OPTIMISTIC_WITH_ENTITY_GROUPS'),
-    point_in_time_recovery_enablement: oneOf('POINT_IN_TIME_RECOVERY_ENABLED', 'POINT_IN_TIME_RECOVERY_DISABLED'),
+    point_in_time_recovery_enablement: oneOf(
+      'POINT_IN_TIME_RECOVERY_ENABLED',
+      'POINT_IN_TIME_RECOVERY_DISABLED',
+    ),
     database_edition: oneOf('STANDARD', 'ENTERPRISE'),
   },
   google_firestore_index: {
@@ -85,7 +116,10 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     'index_config.indexes.query_scope': oneOf('COLLECTION', 'COLLECTION_GROUP'),
   },
   google_redis_instance: {
-    name: like(/^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/, 'of up to 40 lower-case letters, digits and hyphens'),
+    name: like(
+      /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/,
+      'of up to 40 lower-case letters, digits and hyphens',
+    ),
     memory_size_gb: numberFrom(1, 300),
     tier: oneOf('BASIC', 'STANDARD_HA'),
     connect_mode: oneOf('DIRECT_PEERING', 'PRIVATE_SERVICE_ACCESS'),
@@ -101,12 +135,22 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
       )(typeof value === 'string' ? value.replaceAll('-', '--') : value),
   },
   google_memorystore_instance: {
-    instance_id: like(/^[a-z][a-z0-9-]{2,61}[a-z0-9]$/, 'of 4 to 63 lower-case letters, digits and hyphens'),
+    instance_id: like(
+      /^[a-z][a-z0-9-]{2,61}[a-z0-9]$/,
+      'of 4 to 63 lower-case letters, digits and hyphens',
+    ),
     mode: oneOf('CLUSTER', 'CLUSTER_DISABLED'),
     authorization_mode: oneOf('IAM_AUTH', 'AUTH_DISABLED'),
     transit_encryption_mode: oneOf('SERVER_AUTHENTICATION', 'TRANSIT_ENCRYPTION_DISABLED'),
     node_type: oneOf(
-      ...['SHARED_CORE_NANO', 'CUSTOM_PICO', 'CUSTOM_MICRO', 'CUSTOM_MINI', 'STANDARD_SMALL', 'STANDARD_LARGE'],
+      ...[
+        'SHARED_CORE_NANO',
+        'CUSTOM_PICO',
+        'CUSTOM_MICRO',
+        'CUSTOM_MINI',
+        'STANDARD_SMALL',
+        'STANDARD_LARGE',
+      ],
       ...['HIGHCPU_MEDIUM', 'HIGHMEM_MEDIUM', 'HIGHMEM_XLARGE', 'HIGHMEM_2XLARGE'],
     ),
     engine_version: like(/^VALKEY_\d+_\d+$/, 'a version as VALKEY_8_0'),
@@ -114,7 +158,10 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
   },
   google_cloudfunctions2_function: {
     name: resourceName,
-    'build_config.runtime': like(/^(nodejs(22|24)|python3\d+|go1\d+|java\d+)$/, 'a runtime that takes new functions, as nodejs24'),
+    'build_config.runtime': like(
+      /^(nodejs(22|24)|python3\d+|go1\d+|java\d+)$/,
+      'a runtime that takes new functions, as nodejs24',
+    ),
     'build_config.service_account': takenFrom(
       /^projects\/[^/]+\/serviceAccounts\/[^/]+$/,
       'a full id, projects/PROJECT/serviceAccounts/E-MAIL',
@@ -125,13 +172,21 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     'service_config.min_instance_count': numberFrom(0, 1_000),
     'service_config.max_instance_count': numberFrom(1, 1_000),
     'service_config.service_account_email': accountEmail,
-    'service_config.ingress_settings': oneOf('ALLOW_ALL', 'ALLOW_INTERNAL_ONLY', 'ALLOW_INTERNAL_AND_GCLB'),
+    'service_config.ingress_settings': oneOf(
+      'ALLOW_ALL',
+      'ALLOW_INTERNAL_ONLY',
+      'ALLOW_INTERNAL_AND_GCLB',
+    ),
     'service_config.vpc_connector_egress_settings': oneOf(
       'PRIVATE_RANGES_ONLY',
       'ALL_TRAFFIC',
       'VPC_CONNECTOR_EGRESS_SETTINGS_UNSPECIFIED',
     ),
-    'event_trigger.retry_policy': oneOf('RETRY_POLICY_UNSPECIFIED', 'RETRY_POLICY_DO_NOT_RETRY', 'RETRY_POLICY_RETRY'),
+    'event_trigger.retry_policy': oneOf(
+      'RETRY_POLICY_UNSPECIFIED',
+      'RETRY_POLICY_DO_NOT_RETRY',
+      'RETRY_POLICY_RETRY',
+    ),
   },
   google_app_engine_application: {
     database_type: oneOf('CLOUD_FIRESTORE', 'CLOUD_DATASTORE_COMPATIBILITY'),
@@ -142,14 +197,27 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
   },
   google_app_engine_standard_app_version: {
     service: resourceName,
-    version_id: like(/^(?!default$|latest$|ah-)[a-z0-9][a-z0-9-]{0,62}$/, 'of lower-case letters, digits and hyphens'),
-    runtime: like(/^(nodejs(22|24)|python3\d+|go1\d+|java\d+)$/, 'a runtime that takes new versions, as nodejs24'),
+    version_id: like(
+      /^(?!default$|latest$|ah-)[a-z0-9][a-z0-9-]{0,62}$/,
+      'of lower-case letters, digits and hyphens',
+    ),
+    runtime: like(
+      /^(nodejs(22|24)|python3\d+|go1\d+|java\d+)$/,
+      'a runtime that takes new versions, as nodejs24',
+    ),
     instance_class: oneOf('F1', 'F2', 'F4', 'F4_1G', 'B1', 'B2', 'B4', 'B4_1G', 'B8'),
     inbound_services: each(
       oneOf(
-        ...['MAIL', 'MAIL_BOUNCE', 'XMPP_ERROR', 'XMPP_MESSAGE', 'XMPP_SUBSCRIBE', 'XMPP_PRESENCE', 'CHANNEL_PRESENCE', 'WARMUP'].map(
-          (name) => `INBOUND_SERVICE_${name}`,
-        ),
+        ...[
+          'MAIL',
+          'MAIL_BOUNCE',
+          'XMPP_ERROR',
+          'XMPP_MESSAGE',
+          'XMPP_SUBSCRIBE',
+          'XMPP_PRESENCE',
+          'CHANNEL_PRESENCE',
+          'WARMUP',
+        ].map((name) => `INBOUND_SERVICE_${name}`),
       ),
     ),
     'deployment.zip.source_url': takenFrom(
@@ -159,35 +227,57 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
     service_account: accountEmail,
   },
   google_storage_bucket: {
-    name: like(/^(?!goog)[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$/, 'of 3 to 63 lower-case letters, digits, dots, hyphens and underscores'),
+    name: like(
+      /^(?!goog)[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$/,
+      'of 3 to 63 lower-case letters, digits, dots, hyphens and underscores',
+    ),
     public_access_prevention: oneOf('inherited', 'enforced'),
   },
   google_service_account: {
-    account_id: like(/^[a-z]([a-z0-9-]{4,28}[a-z0-9])$/, 'of 6 to 30 lower-case letters, digits and hyphens, beginning with a letter'),
+    account_id: like(
+      /^[a-z]([a-z0-9-]{4,28}[a-z0-9])$/,
+      'of 6 to 30 lower-case letters, digits and hyphens, beginning with a letter',
+    ),
   },
-  google_project_service: { service: like(/^[a-z0-9-]+\.googleapis\.com$/, 'the name of an API, as pubsub.googleapis.com') },
+  google_project_service: {
+    service: like(/^[a-z0-9-]+\.googleapis\.com$/, 'the name of an API, as pubsub.googleapis.com'),
+  },
   google_project_iam_custom_role: {
     role_id: like(/^[\w.]{3,64}$/, 'of 3 to 64 letters, digits, dots and underscores'),
     stage: oneOf('ALPHA', 'BETA', 'GA', 'DEPRECATED', 'DISABLED', 'EAP'),
   },
   google_secret_manager_secret: { secret_id: secretName },
   google_secret_manager_secret_version: {
-    secret: takenFrom(/^projects\/[^/]+\/secrets\/[^/]+$/, 'a full id, projects/PROJECT/secrets/NAME'),
+    secret: takenFrom(
+      /^projects\/[^/]+\/secrets\/[^/]+$/,
+      'a full id, projects/PROJECT/secrets/NAME',
+    ),
   },
   google_monitoring_alert_policy: {
     combiner: oneOf('AND', 'OR', 'AND_WITH_MATCHING_RESOURCE'),
     severity: oneOf('CRITICAL', 'ERROR', 'WARNING'),
-    'conditions.condition_threshold.comparison': oneOf(...['GT', 'GE', 'LT', 'LE', 'EQ', 'NE'].map((name) => `COMPARISON_${name}`)),
+    'conditions.condition_threshold.comparison': oneOf(
+      ...['GT', 'GE', 'LT', 'LE', 'EQ', 'NE'].map((name) => `COMPARISON_${name}`),
+    ),
     'conditions.condition_threshold.duration': anySeconds,
-    'conditions.condition_threshold.filter': like(/resource\.type\s*=/, 'a filter that names resource.type'),
+    'conditions.condition_threshold.filter': like(
+      /resource\.type\s*=/,
+      'a filter that names resource.type',
+    ),
     'conditions.condition_threshold.aggregations.alignment_period': secondsFrom(60, 25 * 3_600),
   },
   google_monitoring_dashboard: { dashboard_json: json },
   google_network_connectivity_service_connection_policy: { name: resourceName },
 };
 
-/** Every constraint that a configuration breaks, by path. A value that is not yet known breaks none. */
-export function broken(type: string, values: Values, block: Block | undefined = googleSchema.resources.get(type)): readonly string[] {
+/**
+ * Every constraint that a configuration breaks, by path. A value that is not yet known breaks none.
+ */
+export function broken(
+  type: string,
+  values: Values,
+  block: Block | undefined = googleSchema.resources.get(type),
+): readonly string[] {
   if (!block) return [];
   const isIam = type.endsWith('_iam_member');
   return visited(block, values).flatMap(({ path, value }) => {
@@ -207,7 +297,9 @@ export function broken(type: string, values: Values, block: Block | undefined = 
 export const exclusive: Readonly<Record<string, readonly (readonly string[])[]>> = {
   google_pubsub_subscription: [['push_config', 'bigquery_config', 'cloud_storage_config']],
   google_cloud_scheduler_job: [['http_target', 'pubsub_target', 'app_engine_http_target']],
-  google_app_engine_standard_app_version: [['automatic_scaling', 'basic_scaling', 'manual_scaling']],
+  google_app_engine_standard_app_version: [
+    ['automatic_scaling', 'basic_scaling', 'manual_scaling'],
+  ],
   google_storage_bucket_object: [['content', 'source']],
 };
 

@@ -18,13 +18,25 @@ const readers: Readonly<Record<string, Reader>> = {
     const accounts = cloud
       .all('google_service_account')
       .filter(({ values }) => text(values.account_id).startsWith(text(config.prefix)))
-      .map(({ values: { account_id = '', email = '', member = '' } }): Values => ({ account_id, email, member }));
+      .map(
+        ({ values: { account_id = '', email = '', member = '' } }): Values => ({
+          account_id,
+          email,
+          member,
+        }),
+      );
     return { id: `projects/${text(config.project)}/prefix/${text(config.prefix)}`, accounts };
   },
-  google_client_config: (_, { project }) => ({ id: `projects/${project.id}`, project: project.id, region: project.region }),
+  google_client_config: (_, { project }) => ({
+    id: `projects/${project.id}`,
+    project: project.id,
+    region: project.region,
+  }),
   google_pubsub_topic(config, cloud) {
     const name = text(config.name);
-    const id = name.startsWith('projects/') ? name : `projects/${text(config.project) || cloud.project.id}/topics/${name}`;
+    const id = name.startsWith('projects/')
+      ? name
+      : `projects/${text(config.project) || cloud.project.id}/topics/${name}`;
     if (!cloud.find('google_pubsub_topic', id)) throw new ApiError(`404: ${id} was not found`);
     return { id };
   },
@@ -33,13 +45,19 @@ const readers: Readonly<Record<string, Reader>> = {
     const found = cloud.find('google_pubsub_subscription', id);
     if (!found) throw new ApiError(`404: ${id} was not found`);
     const { topic, message_retention_duration: retention, effective_labels = null } = found;
-    return { id, topic: text(topic), message_retention_duration: text(retention), effective_labels };
+    return {
+      id,
+      topic: text(topic),
+      message_retention_duration: text(retention),
+      effective_labels,
+    };
   },
   google_cloudfunctions2_function(config, cloud) {
     const id = `projects/${text(config.project) || cloud.project.id}/locations/${text(config.location)}/functions/${text(config.name)}`;
     const found = cloud.find('google_cloudfunctions2_function', id);
     if (!found) throw new ApiError(`404: ${id} was not found`);
-    const [{ environment_variables = null, service_account_email = null, uri = null } = {}] = objectsOf(found.service_config);
+    const [{ environment_variables = null, service_account_email = null, uri = null } = {}] =
+      objectsOf(found.service_config);
     return { id, service_config: [{ environment_variables, service_account_email, uri }] };
   },
   google_storage_project_service_account(_, { project }) {
@@ -51,11 +69,15 @@ const readers: Readonly<Record<string, Reader>> = {
 /** @throws ApiError where it is not there */
 export function readData(type: string, block: Block, config: Values, cloud: Cloud): Values {
   const { project } = cloud;
-  const located = { project: config.project ?? project.id, region: config.region ?? project.region };
+  const located = {
+    project: config.project ?? project.id,
+    region: config.region ?? project.region,
+  };
   const { planned } = plan(type, block, null, { ...config, ...located });
   const found = readers[type]?.(config, cloud);
   // Defaults are for what is made: what is there has its own values.
   return { ...made(type, planned, project, found), ...found, ...given(config) };
 }
 
-const given = (config: Values): Values => Object.fromEntries(Object.entries(config).filter(([, value]) => value !== null));
+const given = (config: Values): Values =>
+  Object.fromEntries(Object.entries(config).filter(([, value]) => value !== null));

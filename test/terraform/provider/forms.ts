@@ -6,22 +6,30 @@ export type Constraint = (value: Value) => string | undefined;
 export const numberFrom =
   (min: number, max: number): Constraint =>
   (value) =>
-    typeof value === 'number' && (value < min || value > max) ? `is ${value}; it must lie between ${min} and ${max}` : undefined;
+    typeof value === 'number' && (value < min || value > max)
+      ? `is ${value}; it must lie between ${min} and ${max}`
+      : undefined;
 
 export const oneOf =
   (...allowed: readonly string[]): Constraint =>
   (value) =>
-    typeof value === 'string' && !allowed.includes(value) ? `is "${value}"; it must be one of ${allowed.join(', ')}` : undefined;
+    typeof value === 'string' && !allowed.includes(value)
+      ? `is "${value}"; it must be one of ${allowed.join(', ')}`
+      : undefined;
 
 export const like =
   (pattern: RegExp, about: string): Constraint =>
   (value) =>
-    typeof value === 'string' && !pattern.test(value) ? `is "${value}"; it must be ${about}` : undefined;
+    typeof value === 'string' && !pattern.test(value)
+      ? `is "${value}"; it must be ${about}`
+      : undefined;
 
 /** What `mock_provider` makes up for an attribute of another resource. */
 const madeUp = /^[a-z0-9]{8}$/;
 
-/** What is taken from another resource: under a mock it has no form, and the real provider takes it. */
+/**
+ * What is taken from another resource: under a mock it has no form, and the real provider takes it.
+ */
 export const takenFrom =
   (pattern: RegExp, about: string): Constraint =>
   (value) =>
@@ -34,7 +42,9 @@ export const secondsFrom =
     if (typeof value !== 'string') return undefined;
     const [, seconds] = /^(\d+(?:\.\d{1,9})?)s$/.exec(value) ?? [];
     if (seconds === undefined) return `is "${value}"; it must be seconds with an s, as "${min}s"`;
-    return Number(seconds) < min || Number(seconds) > max ? `is "${value}"; it must lie between ${min}s and ${max}s` : undefined;
+    return Number(seconds) < min || Number(seconds) > max
+      ? `is "${value}"; it must lie between ${min}s and ${max}s`
+      : undefined;
   };
 
 export const json: Constraint = (value) => {

@@ -2,8 +2,8 @@ import type { Cloud } from './cloud.ts';
 import type { Values } from './values.ts';
 
 /**
- * Makes the real thing beside what the provider keeps. What it throws is an error of Terraform's apply; attributes that it resolves to are
- * known from then on, as `{ service_config: [{ uri }] }`.
+ * Makes the real thing beside what the provider keeps. What it throws is an error of Terraform's
+ * apply; attributes that it resolves to are known from then on, as `{ service_config: [{ uri }] }`.
  */
 export type Hook = {
   create?(values: Values, cloud: Cloud): Promise<Values | undefined>;

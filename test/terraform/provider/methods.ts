@@ -6,7 +6,16 @@ import type { Hooks } from './hooks.ts';
 import { made } from './made.ts';
 import { plan } from './plan.ts';
 import { type Block, googleSchema, type Schema } from './schema.ts';
-import { completed, fromBytes, text, toBytes, Unknown, type Value, type Values, visited } from './values.ts';
+import {
+  completed,
+  fromBytes,
+  text,
+  toBytes,
+  Unknown,
+  type Value,
+  type Values,
+  visited,
+} from './values.ts';
 import { schemaMessage } from './wire.ts';
 
 type Dynamic = { readonly msgpack: Uint8Array };
@@ -30,17 +39,28 @@ export type MethodsParts = {
 };
 
 /** The methods of tfplugin5.Provider. */
-export function createMethods({ cloud, configure, hooks }: MethodsParts, schema: Schema = googleSchema): Methods {
+export function createMethods(
+  { cloud, configure, hooks }: MethodsParts,
+  schema: Schema = googleSchema,
+): Methods {
   const resource = (type: string) => blockOf(schema.resources, type);
-  const dynamic = (block: Block, values: Values | null): Dynamic => ({ msgpack: toBytes(block, values) });
+  const dynamic = (block: Block, values: Values | null): Dynamic => ({
+    msgpack: toBytes(block, values),
+  });
   return {
     GetSchema: () => ({
       provider: schemaMessage(schema.provider),
-      resourceSchemas: Object.fromEntries([...schema.resources].map(([type, block]) => [type, schemaMessage(block)])),
-      dataSourceSchemas: Object.fromEntries([...schema.data].map(([type, block]) => [type, schemaMessage(block)])),
+      resourceSchemas: Object.fromEntries(
+        [...schema.resources].map(([type, block]) => [type, schemaMessage(block)]),
+      ),
+      dataSourceSchemas: Object.fromEntries(
+        [...schema.data].map(([type, block]) => [type, schemaMessage(block)]),
+      ),
     }),
     PrepareProviderConfig: ({ config }) => ({ preparedConfig: config }),
-    ValidateResourceTypeConfig: ({ typeName, config }) => ({ diagnostics: refusals(typeName, resource(typeName), read(config)) }),
+    ValidateResourceTypeConfig: ({ typeName, config }) => ({
+      diagnostics: refusals(typeName, resource(typeName), read(config)),
+    }),
     ValidateDataSourceConfig: ({ typeName, config }) => ({
       diagnostics: readOnly(blockOf(schema.data, typeName), read(config)).map(refusal),
     }),
@@ -71,7 +91,9 @@ export function createMethods({ cloud, configure, hooks }: MethodsParts, schema:
       const block = resource(typeName);
       const before = fromBytes(priorState.msgpack);
       const planned = fromBytes(plannedState.msgpack);
-      const answer = await answered('newState', async () => dynamic(block, await applied(typeName, before, planned, cloud, hooks)));
+      const answer = await answered('newState', async () =>
+        dynamic(block, await applied(typeName, before, planned, cloud, hooks)),
+      );
       // What could not be changed is as it was.
       return { newState: priorState, legacyTypeSystem: true, ...answer };
     },
@@ -82,7 +104,9 @@ export function createMethods({ cloud, configure, hooks }: MethodsParts, schema:
     },
     ReadDataSource: ({ typeName, config }) => {
       const block = blockOf(schema.data, typeName);
-      return answered('state', async () => dynamic(block, readData(typeName, block, read(config), cloud)));
+      return answered('state', async () =>
+        dynamic(block, readData(typeName, block, read(config), cloud)),
+      );
     },
     Stop: () => ({}),
   };
@@ -101,7 +125,12 @@ async function answered(field: string, make: () => Promise<Dynamic>): Promise<ob
   try {
     return { [field]: await make() };
   } catch (error) {
-    const summary = error instanceof Error ? (error instanceof ApiError ? error.message : String(error.stack)) : String(error);
+    const summary =
+      error instanceof Error
+        ? error instanceof ApiError
+          ? error.message
+          : String(error.stack)
+        : String(error);
     return { diagnostics: [refusal(summary)] };
   }
 }
@@ -111,7 +140,9 @@ function refusals(type: string, block: Block, config: Values): readonly Diagnost
     const value: Value = config[name] ?? null;
     return value !== null && !(Array.isArray(value) && value.length === 0);
   };
-  const tooMany = (exclusive[type] ?? []).map((group) => group.filter(isSet)).filter(({ length }) => length > 1);
+  const tooMany = (exclusive[type] ?? [])
+    .map((group) => group.filter(isSet))
+    .filter(({ length }) => length > 1);
   const none = (oneNeeded[type] ?? []).filter((group) => !group.some((name) => isSet(name)));
   return [
     ...readOnly(block, config),
@@ -123,7 +154,10 @@ function refusals(type: string, block: Block, config: Values): readonly Diagnost
 
 const readOnly = (block: Block, config: Values): readonly string[] =>
   visited(block, config)
-    .filter(({ attribute, value }) => attribute.computed && !attribute.optional && !(value instanceof Unknown))
+    .filter(
+      ({ attribute, value }) =>
+        attribute.computed && !attribute.optional && !(value instanceof Unknown),
+    )
     .map(({ path }) => `${path} is set by the service; it cannot be configured`);
 
 /** Changes what there is; resolves to what has become of it. */

@@ -12,7 +12,8 @@ const blockOf = (type: string) => {
 };
 const proposed = (type: string, values: Values) => completed(blockOf(type), values);
 /** A resource as it is after its first apply. */
-const applied = (type: string, values: Values) => made(type, plan(type, blockOf(type), null, proposed(type, values)).planned, project);
+const applied = (type: string, values: Values) =>
+  made(type, plan(type, blockOf(type), null, proposed(type, values)).planned, project);
 
 describe('a resource that is to be made', () => {
   test('has what it is given, defaults, and unknown what the service decides', () => {
@@ -22,21 +23,38 @@ describe('a resource that is to be made', () => {
       null,
       proposed('google_pubsub_subscription', { name: 's', topic: 't' }),
     );
-    expect(planned).toMatchObject({ name: 's', topic: 't', message_retention_duration: '604800s', filter: null });
+    expect(planned).toMatchObject({
+      name: 's',
+      topic: 't',
+      message_retention_duration: '604800s',
+      filter: null,
+    });
     expect(planned.id).toBe(unknown);
     expect(planned.ack_deadline_seconds).toBe(unknown);
     expect(replace).toEqual([]);
   });
 
   test('has its full name after apply, and nothing unknown', () => {
-    expect(applied('google_pubsub_topic', { name: 't' })).toMatchObject({ id: 'projects/p/topics/t', project: 'p', labels: null });
+    expect(applied('google_pubsub_topic', { name: 't' })).toMatchObject({
+      id: 'projects/p/topics/t',
+      project: 'p',
+      labels: null,
+    });
     expect(applied('google_service_account', { account_id: 'worker' })).toMatchObject({
       email: 'worker@p.iam.gserviceaccount.com',
       member: 'serviceAccount:worker@p.iam.gserviceaccount.com',
       id: 'projects/p/serviceAccounts/worker@p.iam.gserviceaccount.com',
     });
-    const cache = applied('google_redis_instance', { name: 'r', memory_size_gb: 1, auth_enabled: true });
-    expect(cache).toMatchObject({ id: 'projects/p/locations/europe-west1/instances/r', host: '10.128.0.11', port: 6379 });
+    const cache = applied('google_redis_instance', {
+      name: 'r',
+      memory_size_gb: 1,
+      auth_enabled: true,
+    });
+    expect(cache).toMatchObject({
+      id: 'projects/p/locations/europe-west1/instances/r',
+      host: '10.128.0.11',
+      port: 6379,
+    });
     expect(JSON.stringify(cache)).not.toContain('known after apply');
   });
 
@@ -45,12 +63,16 @@ describe('a resource that is to be made', () => {
       'google_cloudfunctions2_function',
       blockOf('google_cloudfunctions2_function'),
       null,
-      proposed('google_cloudfunctions2_function', { name: 'f', location: 'l', service_config: [{ timeout_seconds: 9 }] }),
+      proposed('google_cloudfunctions2_function', {
+        name: 'f',
+        location: 'l',
+        service_config: [{ timeout_seconds: 9 }],
+      }),
     );
     const decided = { service_config: [{ uri: 'http://127.0.0.1:1', timeout_seconds: 5 }] };
-    expect(made('google_cloudfunctions2_function', planned, project, decided).service_config).toEqual([
-      expect.objectContaining({ uri: 'http://127.0.0.1:1', timeout_seconds: 9 }),
-    ]);
+    expect(
+      made('google_cloudfunctions2_function', planned, project, decided).service_config,
+    ).toEqual([expect.objectContaining({ uri: 'http://127.0.0.1:1', timeout_seconds: 9 })]);
   });
 });
 
@@ -63,7 +85,10 @@ describe('a resource that is there', () => {
   });
 
   test('changes in place, with what follows from the change', () => {
-    const { planned, replace } = plan(topic, blockOf(topic), before, { ...before, labels: { a: '2' } });
+    const { planned, replace } = plan(topic, blockOf(topic), before, {
+      ...before,
+      labels: { a: '2' },
+    });
     expect(planned).toMatchObject({ id: 'projects/p/topics/t', labels: { a: '2' } });
     expect(planned.effective_labels).toBe(unknown);
     expect(planned.terraform_labels).toBe(unknown);
@@ -72,12 +97,32 @@ describe('a resource that is there', () => {
 
   test.each([
     ['google_pubsub_topic', { name: 't' }, { name: 'u' }, ['name']],
-    ['google_pubsub_subscription', { name: 's', topic: 't' }, { enable_message_ordering: true }, ['enable_message_ordering']],
-    ['google_pubsub_subscription', { name: 's', topic: 't' }, { filter: 'attributes:a' }, ['filter']],
+    [
+      'google_pubsub_subscription',
+      { name: 's', topic: 't' },
+      { enable_message_ordering: true },
+      ['enable_message_ordering'],
+    ],
+    [
+      'google_pubsub_subscription',
+      { name: 's', topic: 't' },
+      { filter: 'attributes:a' },
+      ['filter'],
+    ],
     ['google_pubsub_subscription', { name: 's', topic: 't' }, { ack_deadline_seconds: 60 }, []],
-    ['google_project_iam_member', { project: 'p', role: 'r', member: 'm' }, { role: 'other' }, ['role']],
+    [
+      'google_project_iam_member',
+      { project: 'p', role: 'r', member: 'm' },
+      { role: 'other' },
+      ['role'],
+    ],
     ['google_cloud_tasks_queue', { name: 'q', location: 'l' }, { location: 'm' }, ['location']],
-    ['google_cloud_tasks_queue', { name: 'q', location: 'l' }, { rate_limits: [{ max_dispatches_per_second: 5 }] }, []],
+    [
+      'google_cloud_tasks_queue',
+      { name: 'q', location: 'l' },
+      { rate_limits: [{ max_dispatches_per_second: 5 }] },
+      [],
+    ],
     [
       'google_app_engine_standard_app_version',
       { service: 's', version_id: 'live', runtime: 'nodejs24' },
@@ -88,7 +133,9 @@ describe('a resource that is there', () => {
     '%s %j with %j is made anew for %j',
     (type, values, change, replace) => {
       const there = applied(type, values);
-      expect(plan(type, blockOf(type), there, proposed(type, { ...there, ...change })).replace).toEqual(replace);
+      expect(
+        plan(type, blockOf(type), there, proposed(type, { ...there, ...change })).replace,
+      ).toEqual(replace);
     },
   );
 });

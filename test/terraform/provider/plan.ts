@@ -1,5 +1,14 @@
 import type { Block, NestedBlock } from './schema.ts';
-import { elementsOf, isObject, objectsOf, same, Unknown, unknown, type Value, type Values } from './values.ts';
+import {
+  elementsOf,
+  isObject,
+  objectsOf,
+  same,
+  Unknown,
+  unknown,
+  type Value,
+  type Values,
+} from './values.ts';
 
 /** What replaces a resource when it changes, beside what `names` it. */
 const replacing: Readonly<Record<string, readonly string[]>> = {
@@ -9,7 +18,14 @@ const replacing: Readonly<Record<string, readonly string[]>> = {
   google_firestore_database: ['location_id', 'type', 'database_edition'],
   google_firestore_field: ['database', 'collection', 'field'],
   google_firestore_index: ['*'],
-  google_redis_instance: ['tier', 'transit_encryption_mode', 'connect_mode', 'authorized_network', 'location_id', 'reserved_ip_range'],
+  google_redis_instance: [
+    'tier',
+    'transit_encryption_mode',
+    'connect_mode',
+    'authorized_network',
+    'location_id',
+    'reserved_ip_range',
+  ],
   google_memorystore_instance: [
     'instance_id',
     'mode',
@@ -32,14 +48,22 @@ const replacing: Readonly<Record<string, readonly string[]>> = {
 };
 const naming = ['name', 'project', 'location'];
 
-/** What the service writes for an attribute that the configuration leaves out, and that is no surprise. */
+/**
+ * What the service writes for an attribute that the configuration leaves out, and that is no
+ * surprise.
+ */
 const defaults: Readonly<Record<string, Readonly<Record<string, Value>>>> = {
   google_pubsub_subscription: { message_retention_duration: '604800s' },
   google_cloud_scheduler_job: { time_zone: 'Etc/UTC', attempt_deadline: '180s' },
   google_firestore_database: { deletion_policy: 'ABANDON' },
   google_firestore_field: { database: '(default)' },
   google_firestore_index: { database: '(default)', query_scope: 'COLLECTION' },
-  google_redis_instance: { tier: 'BASIC', connect_mode: 'DIRECT_PEERING', transit_encryption_mode: 'DISABLED', auth_enabled: false },
+  google_redis_instance: {
+    tier: 'BASIC',
+    connect_mode: 'DIRECT_PEERING',
+    transit_encryption_mode: 'DISABLED',
+    auth_enabled: false,
+  },
   google_memorystore_instance: { deletion_protection_enabled: true },
   google_storage_bucket: { force_destroy: false, storage_class: 'STANDARD' },
   google_secret_manager_secret_version: { enabled: true, deletion_policy: 'DELETE' },
@@ -47,7 +71,10 @@ const defaults: Readonly<Record<string, Readonly<Record<string, Value>>>> = {
 };
 
 /** Follow from others, so that a change of those changes them. */
-const following: Readonly<Record<string, string>> = { effective_labels: 'labels', terraform_labels: 'labels' };
+const following: Readonly<Record<string, string>> = {
+  effective_labels: 'labels',
+  terraform_labels: 'labels',
+};
 
 export type Plan = {
   readonly planned: Values /** Members for whose sake the resource must be made anew. */;
@@ -61,9 +88,14 @@ export type Plan = {
  * @param proposed the configuration, with what the service had filled in before
  */
 export function plan(type: string, block: Block, prior: Values | null, proposed: Values): Plan {
-  const filled = withUnknowns(block, prior, { ...proposed, ...missing(defaults[type] ?? {}, proposed) });
+  const filled = withUnknowns(block, prior, {
+    ...proposed,
+    ...missing(defaults[type] ?? {}, proposed),
+  });
   if (!prior) return { planned: filled, replace: [] };
-  const followers = Object.entries(following).filter(([name, leader]) => name in filled && !same(prior[leader], filled[leader]));
+  const followers = Object.entries(following).filter(
+    ([name, leader]) => name in filled && !same(prior[leader], filled[leader]),
+  );
   const planned = { ...filled, ...Object.fromEntries(followers.map(([name]) => [name, unknown])) };
   const mayReplace = membersThatReplace(type, block);
   return { planned, replace: mayReplace.filter((name) => !same(prior[name], planned[name])) };
@@ -74,7 +106,8 @@ const missing = (values: Values, from: Values): Values =>
 
 function membersThatReplace(type: string, block: Block): readonly string[] {
   const own = replacing[type] ?? [];
-  if (!type.endsWith('_iam_member') && !own.includes('*')) return [...naming.filter((name) => isSettable(block, name)), ...own];
+  if (!type.endsWith('_iam_member') && !own.includes('*'))
+    return [...naming.filter((name) => isSettable(block, name)), ...own];
   return [...block.attributes.keys(), ...block.blocks.keys()].filter(
     (name) => name !== 'timeouts' && name !== 'id' && isSettable(block, name),
   );
@@ -97,11 +130,21 @@ function withUnknowns(block: Block, prior: Values | null, proposed: Values): Val
   return values;
 }
 
-function nestedWithUnknowns({ nesting, block }: NestedBlock, prior: Value | undefined, proposed: Value | undefined): Value {
+function nestedWithUnknowns(
+  { nesting, block }: NestedBlock,
+  prior: Value | undefined,
+  proposed: Value | undefined,
+): Value {
   if (proposed instanceof Unknown) return proposed;
-  if (nesting === 'single') return isObject(proposed) ? withUnknowns(block, isObject(prior) ? prior : null, proposed) : null;
+  if (nesting === 'single')
+    return isObject(proposed)
+      ? withUnknowns(block, isObject(prior) ? prior : null, proposed)
+      : null;
   const before = objectsOf(prior);
-  // The elements of a set have no places: where there was any, each is taken to have been filled in.
+  // The elements of a set have no places: where there was any, each is taken to have been filled
+  // in.
   const priorAt = (index: number) => before[nesting === 'set' ? 0 : index] ?? null;
-  return elementsOf(proposed).map((element, index) => (isObject(element) ? withUnknowns(block, priorAt(index), element) : element));
+  return elementsOf(proposed).map((element, index) =>
+    isObject(element) ? withUnknowns(block, priorAt(index), element) : element,
+  );
 }

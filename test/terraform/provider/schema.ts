@@ -11,7 +11,10 @@ export type Attribute = {
   readonly type: AttributeType;
   readonly required: boolean;
   readonly optional: boolean;
-  /** Filled in by the service where the configuration has none; without `optional` it cannot be set at all. */
+  /**
+   * Filled in by the service where the configuration has none; without `optional` it cannot be set
+   * at all.
+   */
   readonly computed: boolean;
   readonly sensitive: boolean;
 };
@@ -21,11 +24,15 @@ export type NestedBlock = {
   readonly max: number;
   readonly block: Block;
 };
-export type Block = { readonly attributes: ReadonlyMap<string, Attribute>; readonly blocks: ReadonlyMap<string, NestedBlock> };
+export type Block = {
+  readonly attributes: ReadonlyMap<string, Attribute>;
+  readonly blocks: ReadonlyMap<string, NestedBlock>;
+};
 
 /**
- * How `google-schema.json` writes a member: `"string required"`, `{ "block": "list 0..1", "of": … }`, or for a list of objects that only the
- * service fills `{ "computed": "list", "of": … }`.
+ * How `google-schema.json` writes a member: `"string required"`,
+ * `{ "block": "list 0..1", "of": … }`, or for a list of objects that only the service fills
+ * `{ "computed": "list", "of": … }`.
  */
 type KeptMember =
   | string
@@ -45,7 +52,9 @@ export type Schema = {
 };
 
 /** What hashicorp/google 7.0 takes and gives, as far as this project may use it. */
-export const googleSchema: Schema = readSchema(JSON.parse(readFileSync(new URL('./google-schema.json', import.meta.url), 'utf8')));
+export const googleSchema: Schema = readSchema(
+  JSON.parse(readFileSync(new URL('./google-schema.json', import.meta.url), 'utf8')),
+);
 
 /** @throws Error that names the member which is not written as it must be */
 export function readSchema({ provider, data, resources }: Kept): Schema {
@@ -60,16 +69,19 @@ function readBlock(kept: KeptBlock, path: string): Block {
   for (const [name, member] of Object.entries(kept)) {
     const at = `${path}.${name}`;
     if (typeof member === 'string') attributes.set(name, readAttribute(member, at));
-    else if ('block' in member) blocks.set(name, readNested(member.block, readBlock(member.of, at), at));
+    else if ('block' in member)
+      blocks.set(name, readNested(member.block, readBlock(member.of, at), at));
     else attributes.set(name, computedList(member.computed, readBlock(member.of, at)));
   }
   return { attributes, blocks };
 }
 
 function readAttribute(text: string, path: string): Attribute {
-  const [, type = '', words = ''] = /^(\S+)((?: required| optional| computed| sensitive)+)$/.exec(text) ?? [];
+  const [, type = '', words = ''] =
+    /^(\S+)((?: required| optional| computed| sensitive)+)$/.exec(text) ?? [];
   const [, collection, element] = /^(list|set|map)\((string|number|bool)\)$/.exec(type) ?? [];
-  if (!collection && !/^(string|number|bool)$/.test(type)) throw new Error(`${path} is written "${text}"`);
+  if (!collection && !/^(string|number|bool)$/.test(type))
+    throw new Error(`${path} is written "${text}"`);
   const says = (word: string) => words.includes(word);
   return {
     type: collection ? ([collection, element] as unknown as AttributeType) : (type as Primitive),
@@ -82,7 +94,13 @@ function readAttribute(text: string, path: string): Attribute {
 
 function computedList(collection: 'list' | 'set', block: Block): Attribute {
   const members = Object.fromEntries([...block.attributes].map(([name, { type }]) => [name, type]));
-  return { type: [collection, ['object', members]], required: false, optional: false, computed: true, sensitive: false };
+  return {
+    type: [collection, ['object', members]],
+    required: false,
+    optional: false,
+    computed: true,
+    sensitive: false,
+  };
 }
 
 function readNested(text: string, block: Block, path: string): NestedBlock {

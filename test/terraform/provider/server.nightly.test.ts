@@ -57,7 +57,10 @@ beforeEach(async () => {
   isThere = true;
   provider = await startProvider({
     hooks,
-    existing: [...enabledApis, { type: 'google_pubsub_topic', values: { name: 'old', project: projectId } }],
+    existing: [
+      ...enabledApis,
+      { type: 'google_pubsub_topic', values: { name: 'old', project: projectId } },
+    ],
   });
   deployment = deploymentOf(terraform, folder, deployed, provider);
   expect(await deployment.init()).toEqual([]);
@@ -86,13 +89,19 @@ describe('Terraform with the provider of the tests', () => {
     edit('owner = "ptk"', 'owner = "other"');
     expect(await deployment.changes()).toEqual(['google_pubsub_topic.main: update']);
     edit('enable_message_ordering = false', 'enable_message_ordering = true');
-    expect(await deployment.changes()).toContain('google_pubsub_subscription.main: delete and create');
+    expect(await deployment.changes()).toContain(
+      'google_pubsub_subscription.main: delete and create',
+    );
     expect(await deployment.apply()).toEqual([]);
     expect(await deployment.changes()).toEqual([]);
 
     expect(await deployment.destroy()).toEqual([]);
     expect(await deployment.leftovers()).toEqual([]);
-    expect(calls.filter(([, name]) => name === 'ptk-orders').map(([call]) => call)).toEqual(['create', 'update', 'delete']);
+    expect(calls.filter(([, name]) => name === 'ptk-orders').map(([call]) => call)).toEqual([
+      'create',
+      'update',
+      'delete',
+    ]);
   });
 
   test('makes again what is gone', async () => {
@@ -103,15 +112,21 @@ describe('Terraform with the provider of the tests', () => {
 
   test('refuses before apply what the service would refuse', async () => {
     edit('ack_deadline_seconds    = 60', 'ack_deadline_seconds    = 601');
-    expect(await deployment.apply()).toEqual([expect.stringContaining('ack_deadline_seconds is 601; it must lie between 10 and 600')]);
+    expect(await deployment.apply()).toEqual([
+      expect.stringContaining('ack_deadline_seconds is 601; it must lie between 10 and 600'),
+    ]);
     expect(provider.cloud.all()).toEqual([]);
   });
 
   test('refuses an argument that there is not, and one that cannot be set', async () => {
     edit('  name = "ptk-orders-out"', '  name = "ptk-orders-out"\n  size = 1');
-    expect(await deployment.validate()).toEqual([expect.stringContaining('An argument named "size" is not expected here')]);
+    expect(await deployment.validate()).toEqual([
+      expect.stringContaining('An argument named "size" is not expected here'),
+    ]);
     edit('size = 1', 'effective_labels = {}');
-    expect(await deployment.validate()).toEqual([expect.stringContaining('effective_labels is set by the service')]);
+    expect(await deployment.validate()).toEqual([
+      expect.stringContaining('effective_labels is set by the service'),
+    ]);
   });
 
   test('takes over what there was', async () => {
@@ -128,16 +143,22 @@ describe('Terraform with the provider of the tests', () => {
     await provider.close();
     provider = await startProvider();
     deployment = deploymentOf(needTerraform(), folder, deployed, provider);
-    expect(await deployment.apply()).toContainEqual(expect.stringContaining('403: pubsub.googleapis.com has not been used in project'));
+    expect(await deployment.apply()).toContainEqual(
+      expect.stringContaining('403: pubsub.googleapis.com has not been used in project'),
+    );
     expect(provider.cloud.all()).toEqual([]);
   });
 
   test('tells what a hook could not do, and has not made it', async () => {
     await provider.close();
-    const refusing: Hooks = { google_pubsub_topic: { create: () => Promise.reject(new Error('the emulator is full')) } };
+    const refusing: Hooks = {
+      google_pubsub_topic: { create: () => Promise.reject(new Error('the emulator is full')) },
+    };
     provider = await startProvider({ hooks: refusing, existing: enabledApis });
     deployment = deploymentOf(needTerraform(), folder, deployed, provider);
-    expect(await deployment.apply()).toContainEqual(expect.stringContaining('the emulator is full'));
+    expect(await deployment.apply()).toContainEqual(
+      expect.stringContaining('the emulator is full'),
+    );
     expect(provider.cloud.all('google_pubsub_topic')).toEqual([]);
   });
 });

@@ -9,7 +9,10 @@ import { protos } from './wire.ts';
 
 export type ProviderOptions = {
   readonly hooks?: Hooks;
-  /** What the project holds already: `{ type: 'google_pubsub_topic', values: { name: 'orders', project: 'p' } }`. */
+  /**
+   * What the project holds already:
+   * `{ type: 'google_pubsub_topic', values: { name: 'orders', project: 'p' } }`.
+   */
   readonly existing?: readonly Resource[];
 };
 
@@ -25,14 +28,21 @@ export const projectNumber = '123456789012';
 const elsewhere: Project = { id: 'no-project', number: projectNumber, region: 'europe-west1' };
 
 /** A provider of hashicorp/google on loopback; its cloud lives as long as it does. */
-export async function startProvider({ hooks = {}, existing = [] }: ProviderOptions = {}): Promise<Provider> {
+export async function startProvider({
+  hooks = {},
+  existing = [],
+}: ProviderOptions = {}): Promise<Provider> {
   let project = elsewhere;
   const cloud: WritableCloud = createCloud(() => project, existing);
   const methods = createMethods({
     cloud,
     hooks,
     configure(config) {
-      project = { ...elsewhere, id: text(config.project) || elsewhere.id, region: text(config.region) || elsewhere.region };
+      project = {
+        ...elsewhere,
+        id: text(config.project) || elsewhere.id,
+        region: text(config.region) || elsewhere.region,
+      };
     },
   });
   const server = new Server({ 'grpc.max_receive_message_length': -1 });
@@ -49,7 +59,9 @@ export async function startProvider({ hooks = {}, existing = [] }: ProviderOptio
   ]);
   server.addService(serviceOf(protos, 'tfplugin5.Provider'), Object.fromEntries(handlers));
   const port = await new Promise<number>((resolve, reject) =>
-    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) => (error ? reject(error) : resolve(bound))),
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
+      error ? reject(error) : resolve(bound),
+    ),
   );
   const reattach = {
     Protocol: 'grpc',

@@ -12,7 +12,11 @@ export const schemaMessage = (block: Block): object => ({ version: 0, block: blo
 function blockMessage({ attributes, blocks }: Block): object {
   return {
     version: 0,
-    attributes: [...attributes].map(([name, { type, ...flags }]) => ({ name, type: Buffer.from(JSON.stringify(type)), ...flags })),
+    attributes: [...attributes].map(([name, { type, ...flags }]) => ({
+      name,
+      type: Buffer.from(JSON.stringify(type)),
+      ...flags,
+    })),
     blockTypes: [...blocks].map(([typeName, { nesting, min, max, block }]) => ({
       typeName,
       nesting: nesting.toUpperCase(),

@@ -2,10 +2,18 @@ import { expect, test } from 'vitest';
 import { alertRules } from './alerts.ts';
 import { type Applied, createWorld, type Fields } from './world.ts';
 
-const resource = (type: string, values: Fields): Applied => ({ address: `${type}.a`, type, values });
+const resource = (type: string, values: Fields): Applied => ({
+  address: `${type}.a`,
+  type,
+  values,
+});
 const channel = 'projects/p/notificationChannels/1';
 const policy = (condition: Fields, more: Fields = {}) =>
-  resource('google_monitoring_alert_policy', { notification_channels: [channel], conditions: [condition], ...more });
+  resource('google_monitoring_alert_policy', {
+    notification_channels: [channel],
+    conditions: [condition],
+    ...more,
+  });
 
 const deployed = [
   resource('google_pubsub_subscription', { name: 'orders' }),
@@ -13,12 +21,18 @@ const deployed = [
   resource('google_app_engine_standard_app_version', { service: 'release' }),
   resource('google_logging_metric', {
     name: 'ptk-lateness',
-    filter: 'resource.type = "gae_app" AND resource.labels.module_id = "release" AND jsonPayload.message = "published"',
+    filter:
+      'resource.type = "gae_app" AND resource.labels.module_id = "release" AND jsonPayload.message = "published"',
   }),
 ];
 const found = (...resources: readonly Applied[]) => {
-  const world = createWorld([...deployed, ...resources], [{ type: 'google_monitoring_notification_channel', values: { id: channel } }]);
-  return alertRules.flatMap((rule) => rule.findings(world)).map((finding) => finding.replace('google_monitoring_alert_policy.a: ', ''));
+  const world = createWorld(
+    [...deployed, ...resources],
+    [{ type: 'google_monitoring_notification_channel', values: { id: channel } }],
+  );
+  return alertRules
+    .flatMap((rule) => rule.findings(world))
+    .map((finding) => finding.replace('google_monitoring_alert_policy.a: ', ''));
 };
 
 const waiting = 'pubsub.googleapis.com/subscription/num_undelivered_messages';
@@ -26,7 +40,12 @@ const onOrders = (metric: string) =>
   `resource.type = "pubsub_subscription" AND resource.labels.subscription_id = "orders" AND metric.type = "${metric}"`;
 const threshold = (change: Fields = {}, aligner = 'ALIGN_MAX') => ({
   condition_threshold: [
-    { filter: onOrders(waiting), comparison: 'COMPARISON_GT', aggregations: [{ per_series_aligner: aligner }], ...change },
+    {
+      filter: onOrders(waiting),
+      comparison: 'COMPARISON_GT',
+      aggregations: [{ per_series_aligner: aligner }],
+      ...change,
+    },
   ],
 });
 
@@ -34,13 +53,19 @@ test.each<{ what: string; condition: Fields; findings: readonly string[] }>([
   { what: 'a metric of what is deployed', condition: threshold(), findings: [] },
   {
     what: 'a metric that there is not',
-    condition: threshold({ filter: onOrders('pubsub.googleapis.com/subscription/num_undelivered_letters') }),
-    findings: ['pubsub.googleapis.com/subscription/num_undelivered_letters is no metric that is built in'],
+    condition: threshold({
+      filter: onOrders('pubsub.googleapis.com/subscription/num_undelivered_letters'),
+    }),
+    findings: [
+      'pubsub.googleapis.com/subscription/num_undelivered_letters is no metric that is built in',
+    ],
   },
   {
     what: 'a metric of another kind of resource',
     condition: threshold({ filter: onOrders('cloudtasks.googleapis.com/queue/depth') }),
-    findings: ['cloudtasks.googleapis.com/queue/depth is of cloud_tasks_queue, not of pubsub_subscription'],
+    findings: [
+      'cloudtasks.googleapis.com/queue/depth is of cloud_tasks_queue, not of pubsub_subscription',
+    ],
   },
   {
     what: 'a percentile of a number',
@@ -54,7 +79,9 @@ test.each<{ what: string; condition: Fields; findings: readonly string[] }>([
   },
   {
     what: 'every subscription of the project',
-    condition: threshold({ filter: `resource.type = "pubsub_subscription" AND metric.type = "${waiting}"` }),
+    condition: threshold({
+      filter: `resource.type = "pubsub_subscription" AND metric.type = "${waiting}"`,
+    }),
     findings: ['no subscription_id says which pubsub_subscription'],
   },
   {
@@ -72,13 +99,18 @@ test.each<{ what: string; condition: Fields; findings: readonly string[] }>([
 });
 
 const ofFifo = 'resource.type = "cloud_run_revision" AND resource.labels.service_name = ("fifo")';
-const onLogs = (payload: string) => ({ condition_matched_log: [{ filter: `${ofFifo} AND ${payload}` }] });
+const onLogs = (payload: string) => ({
+  condition_matched_log: [{ filter: `${ofFifo} AND ${payload}` }],
+});
 const nothingLike = (paths: string) => [`no line that a deployable writes has ${paths} like that`];
 
 test.each([
   { payload: 'jsonPayload.message = ("stream blocked" OR "stream diverted")', findings: [] },
   { payload: 'severity = "ERROR" AND jsonPayload.message = "stream blocked"', findings: [] },
-  { payload: 'severity = "FATAL" AND jsonPayload.message = "stream blocked"', findings: nothingLike('severity and jsonPayload.message') },
+  {
+    payload: 'severity = "FATAL" AND jsonPayload.message = "stream blocked"',
+    findings: nothingLike('severity and jsonPayload.message'),
+  },
   { payload: 'jsonPayload.msg = "stream blocked"', findings: nothingLike('jsonPayload.msg') },
   { payload: 'textPayload = "stream blocked"', findings: nothingLike('textPayload') },
 ])('an alert on lines with $payload', ({ payload, findings }) => {
@@ -91,27 +123,53 @@ test('a log metric of every line', () => {
 
 test.each([
   { query: 'sum(logging_googleapis_com:user_ptk_lateness_bucket) > 60', findings: [] },
-  { query: 'sum(logging_googleapis_com:user_ptk_lateness_bucket) < 60', findings: ['the query must end with > and a number'] },
-  { query: 'sum(logging_googleapis_com:user_lateness_bucket) > 60', findings: ['there is no such log metric'] },
+  {
+    query: 'sum(logging_googleapis_com:user_ptk_lateness_bucket) < 60',
+    findings: ['the query must end with > and a number'],
+  },
+  {
+    query: 'sum(logging_googleapis_com:user_lateness_bucket) > 60',
+    findings: ['there is no such log metric'],
+  },
 ])('an alert on $query', ({ query, findings }) => {
   const expected = findings.map((finding) => `${finding}: ${query}`);
   expect(found(policy({ condition_prometheus_query_language: [{ query }] }))).toEqual(expected);
 });
 
 test('a chart on a metric that there is not', () => {
-  const timeSeriesFilter = { filter: onOrders('a.googleapis.com/b'), aggregation: { perSeriesAligner: 'ALIGN_MAX' } };
-  const dashboard = resource('google_monitoring_dashboard', { dashboard_json: JSON.stringify({ tiles: [{ timeSeriesFilter }] }) });
-  expect(found(dashboard)).toEqual(['google_monitoring_dashboard.a: a.googleapis.com/b is no metric that is built in']);
+  const timeSeriesFilter = {
+    filter: onOrders('a.googleapis.com/b'),
+    aggregation: { perSeriesAligner: 'ALIGN_MAX' },
+  };
+  const dashboard = resource('google_monitoring_dashboard', {
+    dashboard_json: JSON.stringify({ tiles: [{ timeSeriesFilter }] }),
+  });
+  expect(found(dashboard)).toEqual([
+    'google_monitoring_dashboard.a: a.googleapis.com/b is no metric that is built in',
+  ]);
 });
 
 test('an alert that tells nobody', () => {
-  expect(found(policy(threshold(), { notification_channels: [] }))).toEqual([`it does not tell ${channel}`]);
+  expect(found(policy(threshold(), { notification_channels: [] }))).toEqual([
+    `it does not tell ${channel}`,
+  ]);
 });
 
-const cache = resource('google_redis_instance', { name: 'keys', id: 'projects/p/locations/r/instances/keys' });
-const valkey = resource('google_memorystore_instance', { name: 'projects/p/locations/r/instances/keys', instance_id: 'keys' });
+const cache = resource('google_redis_instance', {
+  name: 'keys',
+  id: 'projects/p/locations/r/instances/keys',
+});
+const valkey = resource('google_memorystore_instance', {
+  name: 'projects/p/locations/r/instances/keys',
+  instance_id: 'keys',
+});
 const memory = 'redis.googleapis.com/stats/memory/usage_ratio';
-const onMemory = (name: string, threshold_value: number, type = 'redis_instance', metric = memory) =>
+const onMemory = (
+  name: string,
+  threshold_value: number,
+  type = 'redis_instance',
+  metric = memory,
+) =>
   policy(
     threshold({
       filter: `resource.type = "${type}" AND resource.labels.instance_id = "${name}" AND metric.type = "${metric}"`,
@@ -121,18 +179,29 @@ const onMemory = (name: string, threshold_value: number, type = 'redis_instance'
 const valkeyMetric = 'memorystore.googleapis.com/instance/memory/maximum_utilization';
 
 test.each<{ what: string; given: readonly Applied[]; findings: readonly string[] }>([
-  { what: 'of its full name', given: [cache, onMemory('projects/p/locations/r/instances/keys', 0.8)], findings: [] },
+  {
+    what: 'of its full name',
+    given: [cache, onMemory('projects/p/locations/r/instances/keys', 0.8)],
+    findings: [],
+  },
   {
     what: 'of its short name, which Cloud Monitoring does not know',
     given: [cache, onMemory('keys', 0.8)],
-    findings: ['there is no redis_instance keys', `google_redis_instance.a: no alert is on its ${memory}`],
+    findings: [
+      'there is no redis_instance keys',
+      `google_redis_instance.a: no alert is on its ${memory}`,
+    ],
   },
   {
     what: 'in percent of a share',
     given: [cache, onMemory('projects/p/locations/r/instances/keys', 80)],
     findings: [`threshold_value is 80; ${memory} ends at 1`],
   },
-  { what: 'that there is not', given: [cache, policy(threshold())], findings: [`google_redis_instance.a: no alert is on its ${memory}`] },
+  {
+    what: 'that there is not',
+    given: [cache, policy(threshold())],
+    findings: [`google_redis_instance.a: no alert is on its ${memory}`],
+  },
   { what: 'that nobody wants', given: [cache], findings: [] },
   {
     what: 'of Valkey, of its short name',
@@ -151,8 +220,14 @@ test.each<{ what: string; given: readonly Applied[]; findings: readonly string[]
   expect(found(...given)).toEqual(findings);
 });
 
-const queue = resource('google_cloud_tasks_queue', { name: 'q', id: 'projects/p/locations/r/queues/q' });
-const stopped = (id: string, calls = '"google.cloud.tasks.v2.CloudTasks.PauseQueue" OR "google.cloud.tasks.v2.CloudTasks.PurgeQueue"') => ({
+const queue = resource('google_cloud_tasks_queue', {
+  name: 'q',
+  id: 'projects/p/locations/r/queues/q',
+});
+const stopped = (
+  id: string,
+  calls = '"google.cloud.tasks.v2.CloudTasks.PauseQueue" OR "google.cloud.tasks.v2.CloudTasks.PurgeQueue"',
+) => ({
   condition_matched_log: [
     {
       filter: `protoPayload.serviceName = "cloudtasks.googleapis.com" AND protoPayload.methodName = (${calls}) AND protoPayload.resourceName = "${id}"`,
@@ -161,7 +236,10 @@ const stopped = (id: string, calls = '"google.cloud.tasks.v2.CloudTasks.PauseQue
 });
 const still = {
   condition_prometheus_query_language: [
-    { query: 'sum(increase(cloudtasks_googleapis_com:queue_task_attempt_count{queue_id="q"}[3d])) > 0' },
+    {
+      query:
+        'sum(increase(cloudtasks_googleapis_com:queue_task_attempt_count{queue_id="q"}[3d])) > 0',
+    },
   ],
 };
 const failing = threshold(
@@ -174,8 +252,16 @@ const failing = threshold(
 const own = 'projects/p/locations/r/queues/q';
 
 test.each<{ what: string; conditions: readonly Fields[]; findings: readonly string[] }>([
-  { what: 'on all that can happen to it', conditions: [stopped(own), still, failing], findings: [] },
-  { what: 'none on its standstill', conditions: [stopped(own), failing], findings: ['no alert tells that it stands still'] },
+  {
+    what: 'on all that can happen to it',
+    conditions: [stopped(own), still, failing],
+    findings: [],
+  },
+  {
+    what: 'none on its standstill',
+    conditions: [stopped(own), failing],
+    findings: ['no alert tells that it stands still'],
+  },
   {
     what: 'none on a purge',
     conditions: [stopped(own, '"google.cloud.tasks.v2.CloudTasks.PauseQueue"'), still, failing],
@@ -184,11 +270,17 @@ test.each<{ what: string; conditions: readonly Fields[]; findings: readonly stri
   {
     what: 'on the calls of another queue',
     conditions: [stopped('projects/p/locations/r/queues/other'), still],
-    findings: ['there is no projects/p/locations/r/queues/other', 'no alert tells that it is paused', 'no alert tells that it is purged'],
+    findings: [
+      'there is no projects/p/locations/r/queues/other',
+      'no alert tells that it is paused',
+      'no alert tells that it is purged',
+    ],
   },
 ])('a queue with alerts, $what', ({ conditions, findings }) => {
   const told = found(queue, ...conditions.map((condition) => policy(condition)));
-  expect(told.map((finding) => finding.replace('google_cloud_tasks_queue.a: ', ''))).toEqual(findings);
+  expect(told.map((finding) => finding.replace('google_cloud_tasks_queue.a: ', ''))).toEqual(
+    findings,
+  );
 });
 
 test.each([
@@ -196,7 +288,12 @@ test.each([
     command: 'pubsub-toolkit redrive',
     findings: ['pubsub-toolkit redrive: --as is missing; it must be accept-new or keep-old'],
   },
-  { command: "export GOOGLE_CLOUD_PROJECT='p'\npubsub-toolkit redrive --subscription dead --list", findings: [] },
+  {
+    command: "export GOOGLE_CLOUD_PROJECT='p'\npubsub-toolkit redrive --subscription dead --list",
+    findings: [],
+  },
 ])('an alert that names $command', ({ command, findings }) => {
-  expect(found(policy(threshold(), { documentation: [{ content: `Run: \n${command}` }] }))).toEqual(findings);
+  expect(found(policy(threshold(), { documentation: [{ content: `Run: \n${command}` }] }))).toEqual(
+    findings,
+  );
 });

@@ -7,7 +7,10 @@ import { deployedIn, isRelease } from './deployables.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';
 
-/** What an alert, a chart or a metric of ours looks at; the aligner makes one number of the values of a period. */
+/**
+ * What an alert, a chart or a metric of ours looks at; the aligner makes one number of the values
+ * of a period.
+ */
 type Watched = { readonly address: string; readonly filter: string; readonly aligner?: string };
 
 const listOf = (value: unknown): readonly Fields[] => (value ?? []) as readonly Fields[];
@@ -26,7 +29,10 @@ const thresholds = (world: World): readonly Watched[] =>
     aligner: textOf(blockOf(of, 'aggregations')?.per_series_aligner),
   }));
 
-type Chart = { readonly filter: string; readonly aggregation: { readonly perSeriesAligner: string } };
+type Chart = {
+  readonly filter: string;
+  readonly aggregation: { readonly perSeriesAligner: string };
+};
 /** Everything of that name in a JSON text, however deep. */
 function chartsIn(json: string): readonly Chart[] {
   const found: Chart[] = [];
@@ -46,12 +52,19 @@ const charts = (world: World): readonly Watched[] =>
   );
 
 const logs = (world: World): readonly Watched[] => [
-  ...conditionsOf(world, 'condition_matched_log').map(({ address, of }) => ({ address, filter: textOf(of.filter) })),
-  ...world.all('google_logging_metric').map(({ address, values }) => ({ address, filter: textOf(values.filter) })),
+  ...conditionsOf(world, 'condition_matched_log').map(({ address, of }) => ({
+    address,
+    filter: textOf(of.filter),
+  })),
+  ...world
+    .all('google_logging_metric')
+    .map(({ address, values }) => ({ address, filter: textOf(values.filter) })),
 ];
 
 const valuesAt = (comparisons: readonly Comparison[], path: string): readonly string[] =>
-  comparisons.filter((one) => one.path === path && one.operator === '=').flatMap(({ values }) => values);
+  comparisons
+    .filter((one) => one.path === path && one.operator === '=')
+    .flatMap(({ values }) => values);
 
 /** Why a filter is about nothing that is deployed. */
 function strangersIn(comparisons: readonly Comparison[], world: World): readonly string[] {
@@ -72,7 +85,9 @@ function metricFaults(comparisons: readonly Comparison[], aligner = ''): readonl
   const metric = metrics[type];
   if (!metric) return [`${type} is no metric that is built in`];
   return [
-    ...(resource === metric.resource ? [] : [`${type} is of ${metric.resource}, not of ${resource}`]),
+    ...(resource === metric.resource
+      ? []
+      : [`${type} is of ${metric.resource}, not of ${resource}`]),
     ...(alignersOf(metric).includes(aligner) ? [] : [`${aligner} makes no number of ${type}`]),
   ];
 }
@@ -95,30 +110,40 @@ const valueAt = (entry: unknown, path: string): unknown =>
 function logFaults(comparisons: readonly Comparison[]): readonly string[] {
   const own = comparisons.filter(({ path }) => !path.startsWith('resource.'));
   const entries = own.flatMap(({ values }) => values).flatMap(entriesOf);
-  const isFound = (entry: Fields) => own.every(({ path, values }) => values.includes(String(valueAt(entry, path))));
+  const isFound = (entry: Fields) =>
+    own.every(({ path, values }) => values.includes(String(valueAt(entry, path))));
   if (own.length === 0 || entries.some(isFound)) return [];
-  return [`no line that a deployable writes has ${own.map(({ path }) => path).join(' and ')} like that`];
+  return [
+    `no line that a deployable writes has ${own.map(({ path }) => path).join(' and ')} like that`,
+  ];
 }
 
 type Faults = (comparisons: readonly Comparison[], one: Watched) => readonly string[];
 const faultsIn = (watched: readonly Watched[], faults: Faults): readonly string[] =>
   watched.flatMap((one) => {
     const comparisons = comparisonsIn(one.filter);
-    const found = comparisons ? faults(comparisons, one) : [`its filter cannot be read: ${one.filter}`];
+    const found = comparisons
+      ? faults(comparisons, one)
+      : [`its filter cannot be read: ${one.filter}`];
     return found.map((fault) => `${one.address}: ${fault}`);
   });
 
 /** Calls of a service, which Google writes down; each is on something by its full name. */
-const isOfCalls = (comparisons: readonly Comparison[]): boolean => valuesAt(comparisons, 'protoPayload.serviceName').length > 0;
+const isOfCalls = (comparisons: readonly Comparison[]): boolean =>
+  valuesAt(comparisons, 'protoPayload.serviceName').length > 0;
 
 const callsOnStrangers = (comparisons: readonly Comparison[], world: World): readonly string[] =>
   valuesAt(comparisons, 'protoPayload.resourceName')
-    .filter((name) => !world.all('google_cloud_tasks_queue').some(({ values }) => values.id === name))
+    .filter(
+      (name) => !world.all('google_cloud_tasks_queue').some(({ values }) => values.id === name),
+    )
     .map((name) => `there is no ${name}`);
 
 /** Why a command that an alert names would not run as it stands there. */
 function commandFaults(text: string): readonly string[] {
-  const told = Object.fromEntries([...text.matchAll(/(?<=\s)([A-Z_]+)=(?:'([^']*)')?/g)].map(([, name, value]) => [name, value]));
+  const told = Object.fromEntries(
+    [...text.matchAll(/(?<=\s)([A-Z_]+)=(?:'([^']*)')?/g)].map(([, name, value]) => [name, value]),
+  );
   // A secret is read by another command.
   const environment = { ...told, ...('REDIS_URL' in told && { REDIS_URL: 'rediss://10.0.0.1' }) };
   return [...text.matchAll(/pubsub-toolkit redrive([^`\n]*)/g)].flatMap(([command, args = '']) => {
@@ -134,14 +159,18 @@ function commandFaults(text: string): readonly string[] {
 
 /** What may happen to every queue, and how an alert on it shows. */
 const queueAlerts = {
-  'is paused': (filters: string, queue: Fields) => filters.includes('.PauseQueue"') && filters.includes(`"${textOf(queue.id)}"`),
-  'is purged': (filters: string, queue: Fields) => filters.includes('.PurgeQueue"') && filters.includes(`"${textOf(queue.id)}"`),
+  'is paused': (filters: string, queue: Fields) =>
+    filters.includes('.PauseQueue"') && filters.includes(`"${textOf(queue.id)}"`),
+  'is purged': (filters: string, queue: Fields) =>
+    filters.includes('.PurgeQueue"') && filters.includes(`"${textOf(queue.id)}"`),
   'stands still': (filters: string, queue: Fields) =>
-    filters.includes('cloudtasks_googleapis_com:queue_task_attempt_count') && filters.includes(textOf(queue.name)),
+    filters.includes('cloudtasks_googleapis_com:queue_task_attempt_count') &&
+    filters.includes(textOf(queue.name)),
 } as const;
 
 /** As PromQL names what a log metric of ours counts. */
-const queried = (name: string): string => `logging_googleapis_com:user_${name.replaceAll(/\W/g, '_')}_`;
+const queried = (name: string): string =>
+  `logging_googleapis_com:user_${name.replaceAll(/\W/g, '_')}_`;
 
 const inPromql = (type: string): string => type.replace('/', ':').replaceAll(/[./]/g, '_');
 
@@ -159,10 +188,16 @@ export const alertRules: readonly Rule[] = [
     findings: (world) => [
       ...conditionsOf(world, 'condition_threshold')
         .filter(({ of }) => of.comparison !== 'COMPARISON_GT')
-        .map(({ address, of }) => `${address}: comparison is ${textOf(of.comparison)}; it must be COMPARISON_GT`),
+        .map(
+          ({ address, of }) =>
+            `${address}: comparison is ${textOf(of.comparison)}; it must be COMPARISON_GT`,
+        ),
       ...conditionsOf(world, 'condition_prometheus_query_language')
         .filter(({ of }) => !/ > \d+$/.test(textOf(of.query)))
-        .map(({ address, of }) => `${address}: the query must end with > and a number: ${textOf(of.query)}`),
+        .map(
+          ({ address, of }) =>
+            `${address}: the query must end with > and a number: ${textOf(of.query)}`,
+        ),
     ],
   },
   {
@@ -171,7 +206,10 @@ export const alertRules: readonly Rule[] = [
       conditionsOf(world, 'condition_threshold').flatMap(({ address, of }) =>
         valuesAt(comparisonsIn(textOf(of.filter)) ?? [], 'metric.type')
           .filter((type) => metrics[type]?.value === 'SHARE' && Number(of.threshold_value) >= 1)
-          .map((type) => `${address}: threshold_value is ${String(of.threshold_value)}; ${type} ends at 1`),
+          .map(
+            (type) =>
+              `${address}: threshold_value is ${String(of.threshold_value)}; ${type} ends at 1`,
+          ),
       ),
   },
   {
@@ -196,7 +234,9 @@ export const alertRules: readonly Rule[] = [
   {
     name: 'every query is of a log metric that is deployed, or of one that is built in',
     findings: (world) => {
-      const names = world.all('google_logging_metric').map(({ values }) => queried(textOf(values.name)));
+      const names = world
+        .all('google_logging_metric')
+        .map(({ values }) => queried(textOf(values.name)));
       return conditionsOf(world, 'condition_prometheus_query_language')
         .filter(
           ({ of }) =>
@@ -210,7 +250,9 @@ export const alertRules: readonly Rule[] = [
     name: 'every filter of logs finds what the deployables write',
     findings: (world) =>
       faultsIn(logs(world), (comparisons) =>
-        isOfCalls(comparisons) ? callsOnStrangers(comparisons, world) : [...strangersIn(comparisons, world), ...logFaults(comparisons)],
+        isOfCalls(comparisons)
+          ? callsOnStrangers(comparisons, world)
+          : [...strangersIn(comparisons, world), ...logFaults(comparisons)],
       ),
   },
   {
@@ -219,7 +261,9 @@ export const alertRules: readonly Rule[] = [
       world
         .all('google_monitoring_alert_policy')
         .flatMap(({ address, values }) =>
-          commandFaults(textOf(blockOf(values, 'documentation')?.content)).map((fault) => `${address}: ${fault}`),
+          commandFaults(textOf(blockOf(values, 'documentation')?.content)).map(
+            (fault) => `${address}: ${fault}`,
+          ),
         ),
   },
   {
@@ -228,7 +272,9 @@ export const alertRules: readonly Rule[] = [
       const watched = [
         ...thresholds(world).map(({ filter }) => filter),
         ...logs(world).map(({ filter }) => filter),
-        ...conditionsOf(world, 'condition_prometheus_query_language').map(({ of }) => textOf(of.query)),
+        ...conditionsOf(world, 'condition_prometheus_query_language').map(({ of }) =>
+          textOf(of.query),
+        ),
       ];
       if (watched.length === 0) return [];
       const isLogged = deployedIn(world).some(isRelease);
@@ -247,10 +293,14 @@ export const alertRules: readonly Rule[] = [
   {
     name: 'every alert tells whom this project has for it',
     findings: (world) => {
-      const channels = world.there('google_monitoring_notification_channel').map(({ values }) => textOf(values.id));
+      const channels = world
+        .there('google_monitoring_notification_channel')
+        .map(({ values }) => textOf(values.id));
       return world.all('google_monitoring_alert_policy').flatMap(({ address, values }) => {
         const told = (values.notification_channels ?? []) as readonly string[];
-        return channels.filter((channel) => !told.includes(channel)).map((channel) => `${address}: it does not tell ${channel}`);
+        return channels
+          .filter((channel) => !told.includes(channel))
+          .map((channel) => `${address}: it does not tell ${channel}`);
       });
     },
   },

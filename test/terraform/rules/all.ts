@@ -14,7 +14,9 @@ import { subscriptionRules } from './subscriptions.ts';
 import { toldRules } from './told.ts';
 import type { Rule } from './world.ts';
 
-const definitions = JSON.parse(readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8')) as Definitions;
+const definitions = JSON.parse(
+  readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
+) as Definitions;
 
 /** What must hold of everything that was applied, whatever the variables were. */
 export const rules: readonly Rule[] = [

@@ -13,12 +13,17 @@ const topic = (...waitedFor: readonly string[]): Applied => ({
   values: {},
   waitedFor,
 });
-const found = (...resources: readonly Applied[]) => apiRules.flatMap((rule) => rule.findings(createWorld(resources)));
+const found = (...resources: readonly Applied[]) =>
+  apiRules.flatMap((rule) => rule.findings(createWorld(resources)));
 
 test('a resource waits for its API where that is enabled beside it', () => {
   const services = 'module.services.google_project_service.this';
   const missing = ['google_pubsub_topic.a: it does not wait for pubsub.googleapis.com'];
   expect(found(enabled('pubsub.googleapis.com'), topic(services))).toEqual([]);
-  expect(found(enabled('pubsub.googleapis.com'), topic('google_project_service.mine'))).toEqual(missing);
-  expect(found(enabled('run.googleapis.com'), topic())).toEqual(['google_pubsub_topic.a: nobody enables pubsub.googleapis.com']);
+  expect(found(enabled('pubsub.googleapis.com'), topic('google_project_service.mine'))).toEqual(
+    missing,
+  );
+  expect(found(enabled('run.googleapis.com'), topic())).toEqual([
+    'google_pubsub_topic.a: nobody enables pubsub.googleapis.com',
+  ]);
 });

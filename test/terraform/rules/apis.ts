@@ -10,7 +10,8 @@ export const apiRules: readonly Rule[] = [
         apisOf(resource.type).flatMap((api) => {
           const isEnabled = ({ values }: Pick<Applied, 'values'>) => values.service === api;
           const there = world.there('google_project_service');
-          if (there.length > 0 && !there.some(isEnabled)) return [`${resource.address}: nobody enables ${api}`];
+          if (there.length > 0 && !there.some(isEnabled))
+            return [`${resource.address}: nobody enables ${api}`];
           const enabled = world.all('google_project_service').filter(isEnabled);
           return enabled.length === 0 || enabled.some((service) => hasWaitedFor(resource, service))
             ? []

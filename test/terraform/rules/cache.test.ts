@@ -23,7 +23,14 @@ const valkey: Applied = {
   address: 'google_memorystore_instance.keys',
   type: 'google_memorystore_instance',
   values: {
-    endpoints: [{ connections: [connection('CONNECTION_TYPE_READER', '10.0.0.3'), connection('CONNECTION_TYPE_PRIMARY', '10.0.0.2')] }],
+    endpoints: [
+      {
+        connections: [
+          connection('CONNECTION_TYPE_READER', '10.0.0.3'),
+          connection('CONNECTION_TYPE_PRIMARY', '10.0.0.2'),
+        ],
+      },
+    ],
     transit_encryption_mode: 'SERVER_AUTHENTICATION',
     managed_server_ca: [{ ca_certs: [{ certificates: ['PEM', 'PEM 2'] }] }],
     engine_configs: { 'maxmemory-policy': 'noeviction' },
@@ -39,17 +46,33 @@ const secret = (id: string, secret_data: string): readonly Applied[] => [
   {
     address: `google_secret_manager_secret_iam_member.${id}`,
     type: 'google_secret_manager_secret_iam_member',
-    values: { secret_id: id, role: 'roles/secretmanager.secretAccessor', member: 'serviceAccount:worker@p.iam.gserviceaccount.com' },
+    values: {
+      secret_id: id,
+      role: 'roles/secretmanager.secretAccessor',
+      member: 'serviceAccount:worker@p.iam.gserviceaccount.com',
+    },
   },
 ];
 
-type Given = { readonly cache?: Applied; readonly url?: string; readonly ca?: string; readonly service?: Fields };
+type Given = {
+  readonly cache?: Applied;
+  readonly url?: string;
+  readonly ca?: string;
+  readonly service?: Fields;
+};
 /** What is found where a function keeps its keys in a cache. */
-function found({ cache = redis, url: given = url, ca = 'PEM', service = {} }: Given): readonly string[] {
+function found({
+  cache = redis,
+  url: given = url,
+  ca = 'PEM',
+  service = {},
+}: Given): readonly string[] {
   const more = {
     vpc_connector: 'projects/p/locations/l/connectors/c',
     secret_environment_variables: [{ key: 'REDIS_URL', secret: 'url', version: '1' }],
-    secret_volumes: [{ mount_path: '/etc/keys', secret: 'ca', versions: [{ path: 'ca.pem', version: '1' }] }],
+    secret_volumes: [
+      { mount_path: '/etc/keys', secret: 'ca', versions: [{ path: 'ca.pem', version: '1' }] },
+    ],
     ...service,
   };
   const told = toldOtherwise('fifo', { STORE: 'redis', REDIS_CA_FILE: '/etc/keys/ca.pem' }, more);
@@ -83,7 +106,11 @@ test.each<{ what: string; given: Given; findings: readonly string[] }>([
     given: { service: { vpc_connector: null } },
     findings: ['without vpc_connector it does not reach google_redis_instance.keys'],
   },
-  { what: 'the primary of Valkey', given: { cache: valkey, url: 'rediss://10.0.0.2:6379', ca: 'PEM\nPEM 2' }, findings: [] },
+  {
+    what: 'the primary of Valkey',
+    given: { cache: valkey, url: 'rediss://10.0.0.2:6379', ca: 'PEM\nPEM 2' },
+    findings: [],
+  },
   {
     what: 'a replica, which only reads',
     given: { cache: valkey, url: 'rediss://10.0.0.3:6379', ca: 'PEM\nPEM 2' },
@@ -100,7 +127,9 @@ test('secrets in the place of each other are found before anything connects', ()
 });
 
 test('a secret needs a version, and a grant', () => {
-  const service = { secret_environment_variables: [{ key: 'REDIS_URL', secret: 'other', version: '1' }] };
+  const service = {
+    secret_environment_variables: [{ key: 'REDIS_URL', secret: 'other', version: '1' }],
+  };
   expect(found({ service })).toEqual([
     `${fifo}: worker@p.iam.gserviceaccount.com has no roles/secretmanager.secretAccessor on other`,
     `${fifo}: REDIS_URL is not set; STORE=redis needs it`,

@@ -25,15 +25,21 @@ function cachesIn(world: World): readonly Cache[] {
     configs: (values.redis_configs ?? {}) as Fields,
   }));
   const valkey = world.all('google_memorystore_instance').map(({ address, values }) => {
-    const connections = listOf(blockOf(values, 'endpoints')?.connections).map((connection) => blockOf(connection, 'psc_auto_connection'));
+    const connections = listOf(blockOf(values, 'endpoints')?.connections).map((connection) =>
+      blockOf(connection, 'psc_auto_connection'),
+    );
     // The other one only reads.
-    const primary = connections.find((connection) => connection?.connection_type === 'CONNECTION_TYPE_PRIMARY');
+    const primary = connections.find(
+      (connection) => connection?.connection_type === 'CONNECTION_TYPE_PRIMARY',
+    );
     return {
       address,
       host: `${primary?.ip_address}:${primary?.port}`,
       password: '',
       isEncrypted: values.transit_encryption_mode === 'SERVER_AUTHENTICATION',
-      certificates: listOf(blockOf(values, 'managed_server_ca')?.ca_certs).flatMap(({ certificates }) => certificates as string[]),
+      certificates: listOf(blockOf(values, 'managed_server_ca')?.ca_certs).flatMap(
+        ({ certificates }) => certificates as string[],
+      ),
       configs: (values.engine_configs ?? {}) as Fields,
     };
   });
@@ -60,9 +66,14 @@ export const cacheRules: readonly Rule[] = [
         const needed = cache.isEncrypted ? 'rediss:' : 'redis:';
         const file = files[REDIS_CA_FILE] ?? '';
         return [
-          ...(protocol === needed ? [] : [`REDIS_URL begins with ${protocol}; ${cache.address} takes ${needed}`]),
-          ...(decodeURIComponent(password) === cache.password ? [] : [`REDIS_URL has not the password of ${cache.address}`]),
-          ...(cache.isEncrypted && !cache.certificates.every((certificate) => file.includes(certificate))
+          ...(protocol === needed
+            ? []
+            : [`REDIS_URL begins with ${protocol}; ${cache.address} takes ${needed}`]),
+          ...(decodeURIComponent(password) === cache.password
+            ? []
+            : [`REDIS_URL has not the password of ${cache.address}`]),
+          ...(cache.isEncrypted &&
+          !cache.certificates.every((certificate) => file.includes(certificate))
             ? [`REDIS_CA_FILE has not the certificates of ${cache.address}`]
             : []),
           ...(textOf(blockOf(values, 'service_config')?.vpc_connector) === ''

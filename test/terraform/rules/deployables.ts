@@ -18,15 +18,19 @@ export type Deployed = Applied & {
 };
 
 const kinds: readonly string[] = ['dedup', 'delay', 'fifo', 'release'];
-const blocksOf = (fields: Fields | undefined, name: string) => (fields?.[name] ?? []) as readonly Fields[];
+const blocksOf = (fields: Fields | undefined, name: string) =>
+  (fields?.[name] ?? []) as readonly Fields[];
 
 /** What a version of a secret holds; empty where there is none. */
 const secretIn = (world: World, secret: unknown, version: unknown): string =>
   textOf(
     world
       .all('google_secret_manager_secret_version')
-      .find(({ values }) => isSame(textOf(values.secret), textOf(secret)) && (version === 'latest' || values.version === version))?.values
-      .secret_data,
+      .find(
+        ({ values }) =>
+          isSame(textOf(values.secret), textOf(secret)) &&
+          (version === 'latest' || values.version === version),
+      )?.values.secret_data,
   );
 
 /** Our functions, which their entry point tells, and our App Engine services. */
@@ -39,7 +43,10 @@ export function deployedIn(world: World): readonly Deployed[] {
     const named = blocksOf(service, 'secret_environment_variables');
     const mounted = blocksOf(service, 'secret_volumes');
     const files = mounted.flatMap(({ mount_path, secret, versions }) =>
-      ((versions ?? []) as readonly Fields[]).map(({ path, version }) => [`${mount_path}/${path}`, secretIn(world, secret, version)]),
+      ((versions ?? []) as readonly Fields[]).map(({ path, version }) => [
+        `${mount_path}/${path}`,
+        secretIn(world, secret, version),
+      ]),
     );
     return [
       {
@@ -51,7 +58,12 @@ export function deployedIn(world: World): readonly Deployed[] {
         timeoutSeconds: Number(service?.timeout_seconds ?? 60),
         environment: {
           ...((service?.environment_variables ?? {}) as Texts),
-          ...Object.fromEntries(named.map(({ key, secret, version }) => [textOf(key), secretIn(world, secret, version)])),
+          ...Object.fromEntries(
+            named.map(({ key, secret, version }) => [
+              textOf(key),
+              secretIn(world, secret, version),
+            ]),
+          ),
         },
         files: Object.fromEntries(files),
         secrets: [...named, ...mounted].map(({ secret }) => textOf(secret)),
@@ -68,7 +80,10 @@ export function deployedIn(world: World): readonly Deployed[] {
       uri: '',
       timeoutSeconds: 600,
       // App Engine itself tells an app its project.
-      environment: { GOOGLE_CLOUD_PROJECT: textOf(values.project), ...((values.env_variables ?? {}) as Texts) },
+      environment: {
+        GOOGLE_CLOUD_PROJECT: textOf(values.project),
+        ...((values.env_variables ?? {}) as Texts),
+      },
       files: {},
       secrets: [],
     };
@@ -77,10 +92,12 @@ export function deployedIn(world: World): readonly Deployed[] {
 }
 
 /** Whether tasks call it, and not a subscription. */
-export const isRelease = ({ kind }: Deployed): boolean => kind === 'appengine' || kind === 'release';
+export const isRelease = ({ kind }: Deployed): boolean =>
+  kind === 'appengine' || kind === 'release';
 
 /** Whether a deployable keeps anything in Firestore. */
-export const usesFirestore = ({ kind, environment }: Deployed): boolean => kind !== 'dedup' || environment.STORE !== 'redis';
+export const usesFirestore = ({ kind, environment }: Deployed): boolean =>
+  kind !== 'dedup' || environment.STORE !== 'redis';
 
 /** The subscriptions that push to a deployable. */
 export const pushedTo = (world: World, { uri }: Deployed) =>

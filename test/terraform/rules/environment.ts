@@ -16,9 +16,13 @@ export const optionsOf: Readonly<Record<Deployable, readonly OptionTable[]>> = {
   release: [delayOptions],
 };
 
-const namesIn = (table: OptionTable): readonly string[] => Object.values(table).map(({ env }) => env);
+const namesIn = (table: OptionTable): readonly string[] =>
+  Object.values(table).map(({ env }) => env);
 /** Every name that some deployable reads. */
-export const declaredNames: ReadonlySet<string> = new Set([...Object.keys(settings), ...Object.values(optionsOf).flat().flatMap(namesIn)]);
+export const declaredNames: ReadonlySet<string> = new Set([
+  ...Object.keys(settings),
+  ...Object.values(optionsOf).flat().flatMap(namesIn),
+]);
 
 export const environmentRules: readonly Rule[] = [
   {

@@ -4,7 +4,9 @@ import { type Changes, findingsWith, soundResources, worldWith } from './sound-w
 import { createWorld } from './world.ts';
 
 const database = 'projects/p/databases/ptk';
-const onDatabase = (expression: string): Changes => ({ 'google_project_iam_member.state': { condition: [{ expression }] } });
+const onDatabase = (expression: string): Changes => ({
+  'google_project_iam_member.state': { condition: [{ expression }] },
+});
 const lacksDatabase = `google_cloudfunctions2_function.fifo: worker@p.iam.gserviceaccount.com has no roles/datastore.user on ${database}`;
 
 test.each<{ what: string; changes: Changes; findings: readonly string[] }>([
@@ -13,12 +15,22 @@ test.each<{ what: string; changes: Changes; findings: readonly string[] }>([
     changes: onDatabase('resource.name == "projects/p/databases/(default)"'),
     findings: [lacksDatabase],
   },
-  { what: 'a condition of another kind', changes: onDatabase('request.time < timestamp("2026-01-01")'), findings: [lacksDatabase] },
-  { what: 'databases whose names begin so', changes: onDatabase('resource.name.startsWith("projects/p/databases/p")'), findings: [] },
+  {
+    what: 'a condition of another kind',
+    changes: onDatabase('request.time < timestamp("2026-01-01")'),
+    findings: [lacksDatabase],
+  },
+  {
+    what: 'databases whose names begin so',
+    changes: onDatabase('resource.name.startsWith("projects/p/databases/p")'),
+    findings: [],
+  },
   {
     what: 'a sink that nobody granted',
     changes: { 'google_pubsub_topic_iam_member.out': null },
-    findings: ['google_cloudfunctions2_function.fifo: worker@p.iam.gserviceaccount.com has no roles/pubsub.publisher on out'],
+    findings: [
+      'google_cloudfunctions2_function.fifo: worker@p.iam.gserviceaccount.com has no roles/pubsub.publisher on out',
+    ],
   },
   {
     what: 'dead letters that nobody granted',
@@ -44,7 +56,9 @@ test.each<{ what: string; changes: Changes; findings: readonly string[] }>([
   {
     what: 'an application that it may not see',
     changes: { 'google_project_iam_member.enqueuer': null },
-    findings: ['google_cloudfunctions2_function.delay: enqueuer@p.iam.gserviceaccount.com has no roles/appengine.appViewer on projects/p'],
+    findings: [
+      'google_cloudfunctions2_function.delay: enqueuer@p.iam.gserviceaccount.com has no roles/appengine.appViewer on projects/p',
+    ],
   },
   {
     what: 'a subscription that it may not ask about',
@@ -62,10 +76,16 @@ test('a function waits for its grants, but for those on what is made after it', 
   const found = (waitedFor: readonly string[]) => {
     const resources = worldWith()
       .all()
-      .map((resource) => (resource.address === 'google_cloudfunctions2_function.fifo' ? { ...resource, waitedFor } : resource));
+      .map((resource) =>
+        resource.address === 'google_cloudfunctions2_function.fifo'
+          ? { ...resource, waitedFor }
+          : resource,
+      );
     return rules.flatMap((rule) => rule.findings(createWorld(resources)));
   };
   expect(Object.keys(soundResources)).toEqual(expect.arrayContaining(needed));
   expect(found(needed)).toEqual([]);
-  expect(found(needed.slice(1))).toEqual(['google_cloudfunctions2_function.fifo: it does not wait for google_project_iam_member.state']);
+  expect(found(needed.slice(1))).toEqual([
+    'google_cloudfunctions2_function.fifo: it does not wait for google_project_iam_member.state',
+  ]);
 });

@@ -1,11 +1,23 @@
 import { type Deployed, deployedIn, pushedTo } from './deployables.ts';
 import { type Told, toldOf } from './told.ts';
-import { type Applied, blockOf, type Fields, hasWaitedFor, isSame, type Rule, textOf, type World } from './world.ts';
+import {
+  type Applied,
+  blockOf,
+  type Fields,
+  hasWaitedFor,
+  isSame,
+  type Rule,
+  textOf,
+  type World,
+} from './world.ts';
 
 /** A role, and the one resource that it is needed on. */
 export type Need = { readonly role: string; readonly on: string };
 
-/** The grants of each role, and which member names what they are on. All other roles are granted on the project. */
+/**
+ * The grants of each role, and which member names what they are on. All other roles are granted on
+ * the project.
+ */
 const placeOf: Readonly<Record<string, readonly [type: string, on: string]>> = {
   'roles/cloudtasks.enqueuer': ['google_cloud_tasks_queue_iam_member', 'name'],
   'roles/cloudtasks.taskDeleter': ['google_cloud_tasks_queue_iam_member', 'name'],
@@ -20,7 +32,8 @@ const placeOf: Readonly<Record<string, readonly [type: string, on: string]>> = {
 /** Whether a grant on the project that has a condition is one on this resource too. */
 function includes(condition: Fields | undefined, resource: string): boolean {
   if (!condition) return true;
-  const [, how, name = ''] = /^resource\.name( == |\.startsWith\()"([^"]*)"\)?$/.exec(textOf(condition.expression)) ?? [];
+  const [, how, name = ''] =
+    /^resource\.name( == |\.startsWith\()"([^"]*)"\)?$/.exec(textOf(condition.expression)) ?? [];
   return how === ' == ' ? resource === name : how !== undefined && resource.startsWith(name);
 }
 
@@ -30,7 +43,9 @@ export function grantOf(world: World, { role, on }: Need, email: string): Applie
   return world
     .all(type)
     .filter(({ values }) => values.role === role && values.member === `serviceAccount:${email}`)
-    .find(({ values }) => (member ? isSame(textOf(values[member]), on) : includes(blockOf(values, 'condition'), on)));
+    .find(({ values }) =>
+      member ? isSame(textOf(values[member]), on) : includes(blockOf(values, 'condition'), on),
+    );
 }
 
 /** By which role a deployable uses what it is told of. */
@@ -48,22 +63,33 @@ const madeLater = ['DEAD_LETTER_TOPIC', 'SUBSCRIPTION'];
 const callers = 'DRAINING_QUEUES';
 
 function neededFor({ environment }: Deployed, told: readonly Told[]): readonly Need[] {
-  const database = (name: string) => `projects/${environment.GOOGLE_CLOUD_PROJECT}/databases/${name}`;
-  return told.map(({ type, name }) => ({ role: roleOn[type] ?? '', on: type === 'google_firestore_database' ? database(name) : name }));
+  const database = (name: string) =>
+    `projects/${environment.GOOGLE_CLOUD_PROJECT}/databases/${name}`;
+  return told.map(({ type, name }) => ({
+    role: roleOn[type] ?? '',
+    on: type === 'google_firestore_database' ? database(name) : name,
+  }));
 }
 
 /** What a deployable uses as it starts, or when the first message comes. */
 export function neededAtStart(deployed: Deployed): readonly Need[] {
   const { kind, environment, secrets } = deployed;
-  const told = toldOf(deployed).filter(({ variable }) => variable !== callers && !madeLater.includes(variable));
+  const told = toldOf(deployed).filter(
+    ({ variable }) => variable !== callers && !madeLater.includes(variable),
+  );
   const queues = told.filter(({ type }) => type === 'google_cloud_tasks_queue');
-  const callsAppEngine = queues.length > 0 && environment.DELAY_MODE !== 'handler-less' && !environment.RELEASE_URL;
+  const callsAppEngine =
+    queues.length > 0 && environment.DELAY_MODE !== 'handler-less' && !environment.RELEASE_URL;
   return [
     ...neededFor(deployed, told),
     ...secrets.map((on) => ({ role: 'roles/secretmanager.secretAccessor', on })),
     // The function also takes away what was replaced.
-    ...(kind === 'delay' ? queues.map(({ name }) => ({ role: 'roles/cloudtasks.taskDeleter', on: name })) : []),
-    ...(callsAppEngine ? [{ role: 'roles/appengine.appViewer', on: `projects/${environment.GOOGLE_CLOUD_PROJECT}` }] : []),
+    ...(kind === 'delay'
+      ? queues.map(({ name }) => ({ role: 'roles/cloudtasks.taskDeleter', on: name }))
+      : []),
+    ...(callsAppEngine
+      ? [{ role: 'roles/appengine.appViewer', on: `projects/${environment.GOOGLE_CLOUD_PROJECT}` }]
+      : []),
   ];
 }
 
@@ -71,11 +97,20 @@ function neededLater(world: World, deployed: Deployed): readonly Need[] {
   const told = toldOf(deployed).filter(({ variable }) => madeLater.includes(variable));
   // The delay function asks which topic a message comes from.
   const asked = deployed.kind === 'delay' ? pushedTo(world, deployed) : [];
-  return [...neededFor(deployed, told), ...asked.map(({ values }) => ({ role: 'roles/pubsub.viewer', on: textOf(values.id) }))];
+  return [
+    ...neededFor(deployed, told),
+    ...asked.map(({ values }) => ({ role: 'roles/pubsub.viewer', on: textOf(values.id) })),
+  ];
 }
 
-export const lacking = (world: World, { serviceAccount }: Deployed, needs: readonly Need[]): readonly string[] =>
-  needs.filter((need) => !grantOf(world, need, serviceAccount)).map(({ role, on }) => `${serviceAccount} has no ${role} on ${on}`);
+export const lacking = (
+  world: World,
+  { serviceAccount }: Deployed,
+  needs: readonly Need[],
+): readonly string[] =>
+  needs
+    .filter((need) => !grantOf(world, need, serviceAccount))
+    .map(({ role, on }) => `${serviceAccount} has no ${role} on ${on}`);
 
 export const grantRules: readonly Rule[] = [
   {
@@ -93,7 +128,9 @@ export const grantRules: readonly Rule[] = [
       deployedIn(world)
         .filter(({ kind }) => kind !== 'appengine')
         .flatMap((deployed) => {
-          const grants = neededAtStart(deployed).flatMap((need) => grantOf(world, need, deployed.serviceAccount) ?? []);
+          const grants = neededAtStart(deployed).flatMap(
+            (need) => grantOf(world, need, deployed.serviceAccount) ?? [],
+          );
           return grants
             .filter((grant) => !hasWaitedFor(deployed, grant))
             .map(({ address }) => `${deployed.address}: it does not wait for ${address}`);
@@ -103,13 +140,20 @@ export const grantRules: readonly Rule[] = [
     name: 'tasks that publish by themselves do so as an account that may',
     findings: (world) =>
       deployedIn(world)
-        .filter(({ kind, environment }) => kind === 'delay' && environment.DELAY_MODE === 'handler-less')
+        .filter(
+          ({ kind, environment }) => kind === 'delay' && environment.DELAY_MODE === 'handler-less',
+        )
         .flatMap((deployed) => {
           const email = deployed.environment.RELEASE_ACCOUNT ?? '';
-          const topics = neededAtStart(deployed).filter(({ role }) => role === 'roles/pubsub.publisher');
+          const topics = neededAtStart(deployed).filter(
+            ({ role }) => role === 'roles/pubsub.publisher',
+          );
           return topics
             .filter((need) => !grantOf(world, need, email))
-            .map(({ role, on }) => `${deployed.address}: ${email}, as which its tasks publish, has no ${role} on ${on}`);
+            .map(
+              ({ role, on }) =>
+                `${deployed.address}: ${email}, as which its tasks publish, has no ${role} on ${on}`,
+            );
         }),
   },
 ];

@@ -19,19 +19,31 @@ const handlerLess: Changes = {
   'google_project_iam_member.enqueuer': null,
 };
 
-test.each<{ what: string; changes?: Changes; grants?: readonly Applied[]; findings: readonly string[] }>([
+test.each<{
+  what: string;
+  changes?: Changes;
+  grants?: readonly Applied[];
+  findings: readonly string[];
+}>([
   { what: 'may do all that they must', findings: [] },
   {
     what: 'may not publish',
     changes: { 'google_pubsub_topic_iam_member.release': null },
-    findings: [`${release}, as which its tasks publish, has no roles/pubsub.publisher on projects/p/topics/out`],
+    findings: [
+      `${release}, as which its tasks publish, has no roles/pubsub.publisher on projects/p/topics/out`,
+    ],
   },
   {
     what: 'are of an account that their maker may not use',
     grants: [],
-    findings: [`enqueuer@p.iam.gserviceaccount.com has no roles/iam.serviceAccountUser on ${release}`],
+    findings: [
+      `enqueuer@p.iam.gserviceaccount.com has no roles/iam.serviceAccountUser on ${release}`,
+    ],
   },
-])('tasks that publish by themselves and $what', ({ changes = {}, grants = [asRelease], findings }) => {
-  const found = findings.map((finding) => `google_cloudfunctions2_function.delay: ${finding}`);
-  expect(findingsWith({ ...handlerLess, ...changes }, grants)).toEqual(found);
-});
+])(
+  'tasks that publish by themselves and $what',
+  ({ changes = {}, grants = [asRelease], findings }) => {
+    const found = findings.map((finding) => `google_cloudfunctions2_function.delay: ${finding}`);
+    expect(findingsWith({ ...handlerLess, ...changes }, grants)).toEqual(found);
+  },
+);

@@ -6,7 +6,10 @@ import { blockOf, hasWaitedFor, type Rule, textOf } from './world.ts';
 const finer = /^roles\/(pubsub|storage|cloudtasks|run|secretmanager|iam|cloudfunctions)\./;
 /** Have nothing finer, and a condition that names the one resource. */
 const conditioned = /^roles\/datastore\./;
-/** Buckets that a service makes when it first needs them, so that nothing can be granted on them before. */
+/**
+ * Buckets that a service makes when it first needs them, so that nothing can be granted on them
+ * before.
+ */
 const laterBuckets = /^resource\.name\.startsWith\("projects\/_\/buckets\/gcf-v2-sources-"\)$/;
 
 export const identityRules: readonly Rule[] = [
@@ -16,17 +19,30 @@ export const identityRules: readonly Rule[] = [
       deployedIn(world).flatMap((deployed) => {
         const jobs = world
           .all('google_cloud_scheduler_job')
-          .filter(({ values }) => deployed.uri !== '' && textOf(blockOf(values, 'http_target')?.uri).startsWith(deployed.uri));
+          .filter(
+            ({ values }) =>
+              deployed.uri !== '' &&
+              textOf(blockOf(values, 'http_target')?.uri).startsWith(deployed.uri),
+          );
         const callers = [
-          ...pushedTo(world, deployed).map(({ address, values }) => ({ address, call: blockOf(values, 'push_config') })),
+          ...pushedTo(world, deployed).map(({ address, values }) => ({
+            address,
+            call: blockOf(values, 'push_config'),
+          })),
           ...jobs.map(({ address, values }) => ({ address, call: blockOf(values, 'http_target') })),
         ];
         return callers.flatMap(({ address, call }) => {
           const oidc = blockOf(call, 'oidc_token');
           const email = textOf(oidc?.service_account_email);
           if (!oidc) return [`${address}: it calls ${deployed.name} without oidc_token`];
-          if (oidc.audience !== undefined && oidc.audience !== null && oidc.audience !== deployed.uri)
-            return [`${address}: the audience is ${String(oidc.audience)}; ${deployed.name} takes ${deployed.uri}`];
+          if (
+            oidc.audience !== undefined &&
+            oidc.audience !== null &&
+            oidc.audience !== deployed.uri
+          )
+            return [
+              `${address}: the audience is ${String(oidc.audience)}; ${deployed.name} takes ${deployed.uri}`,
+            ];
           return grantOf(world, { role: 'roles/run.invoker', on: deployed.name }, email)
             ? []
             : [`${address}: ${email} has no roles/run.invoker on ${deployed.name}`];
@@ -41,11 +57,18 @@ export const identityRules: readonly Rule[] = [
         const { address, serviceAccount } = one;
         // A draining release does the same work as its successor.
         const others = deployed.filter(
-          (other) => other !== one && other.serviceAccount === serviceAccount && !(isRelease(one) && isRelease(other)),
+          (other) =>
+            other !== one &&
+            other.serviceAccount === serviceAccount &&
+            !(isRelease(one) && isRelease(other)),
         );
         if (serviceAccount === '' || /^\d+-compute@|@appspot\./.test(serviceAccount))
           return [`${address}: it runs as the project's default account`];
-        return others.length > 0 ? [`${address}: it shares ${serviceAccount} with ${others.map((other) => other.address).join(', ')}`] : [];
+        return others.length > 0
+          ? [
+              `${address}: it shares ${serviceAccount} with ${others.map((other) => other.address).join(', ')}`,
+            ]
+          : [];
       });
     },
   },
@@ -54,8 +77,13 @@ export const identityRules: readonly Rule[] = [
     findings: (world) =>
       world.all('google_project_iam_member').flatMap(({ address, values }) => {
         const role = textOf(values.role);
-        if (/^roles\/(owner|editor|viewer)$/.test(role)) return [`${address}: ${role} on the project`];
-        if (role === 'roles/storage.objectViewer' && laterBuckets.test(textOf(blockOf(values, 'condition')?.expression))) return [];
+        if (/^roles\/(owner|editor|viewer)$/.test(role))
+          return [`${address}: ${role} on the project`];
+        if (
+          role === 'roles/storage.objectViewer' &&
+          laterBuckets.test(textOf(blockOf(values, 'condition')?.expression))
+        )
+          return [];
         if (finer.test(role)) return [`${address}: ${role} can be granted on the one resource`];
         return conditioned.test(role) && !blockOf(values, 'condition')
           ? [`${address}: ${role} needs a condition that names the database`]
@@ -67,9 +95,15 @@ export const identityRules: readonly Rule[] = [
     findings: (world) =>
       world.all('google_cloudfunctions2_function').flatMap(({ address, values }) => {
         const email = textOf(blockOf(values, 'build_config')?.service_account).replace(/^.*\//, '');
-        return grantOf(world, { role: 'roles/storage.objectViewer', on: 'projects/_/buckets/gcf-v2-sources-' }, email)
+        return grantOf(
+          world,
+          { role: 'roles/storage.objectViewer', on: 'projects/_/buckets/gcf-v2-sources-' },
+          email,
+        )
           ? []
-          : [`${address}: ${email} has no roles/storage.objectViewer on the buckets gcf-v2-sources-…`];
+          : [
+              `${address}: ${email} has no roles/storage.objectViewer on the buckets gcf-v2-sources-…`,
+            ];
       }),
   },
   {
@@ -82,11 +116,16 @@ export const identityRules: readonly Rule[] = [
           { role: 'roles/artifactregistry.writer', on: `projects/${project}` },
           { role: 'roles/logging.logWriter', on: `projects/${project}` },
         ];
-        return [textOf(version.values.service_account), `${project}@appspot.gserviceaccount.com`].flatMap((email) =>
+        return [
+          textOf(version.values.service_account),
+          `${project}@appspot.gserviceaccount.com`,
+        ].flatMap((email) =>
           needs.flatMap((need) => {
             const grant = grantOf(world, need, email);
             if (!grant) return [`${version.address}: ${email} has no ${need.role} on ${need.on}`];
-            return hasWaitedFor(version, grant) ? [] : [`${version.address}: it does not wait for ${grant.address}`];
+            return hasWaitedFor(version, grant)
+              ? []
+              : [`${version.address}: it does not wait for ${grant.address}`];
           }),
         );
       }),
@@ -94,13 +133,17 @@ export const identityRules: readonly Rule[] = [
   {
     name: 'tasks call the release function at its URL, as an account that may invoke it',
     findings: (world) =>
-      deployedIn(world).flatMap(({ address, environment: { RELEASE_URL: url, RELEASE_ACCOUNT: email = '' } }) => {
-        if (url === undefined) return [];
-        const release = deployedIn(world).find(({ kind, uri }) => kind === 'release' && uri === url);
-        if (!release) return [`${address}: no release function is at ${url}`];
-        return grantOf(world, { role: 'roles/run.invoker', on: release.name }, email)
-          ? []
-          : [`${address}: ${email} has no roles/run.invoker on ${release.name}`];
-      }),
+      deployedIn(world).flatMap(
+        ({ address, environment: { RELEASE_URL: url, RELEASE_ACCOUNT: email = '' } }) => {
+          if (url === undefined) return [];
+          const release = deployedIn(world).find(
+            ({ kind, uri }) => kind === 'release' && uri === url,
+          );
+          if (!release) return [`${address}: no release function is at ${url}`];
+          return grantOf(world, { role: 'roles/run.invoker', on: release.name }, email)
+            ? []
+            : [`${address}: ${email} has no roles/run.invoker on ${release.name}`];
+        },
+      ),
   },
 ];

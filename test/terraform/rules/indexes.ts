@@ -7,13 +7,25 @@ export type Definitions = {
     readonly collectionGroup: string;
     readonly fields: readonly { readonly fieldPath: string; readonly order: string }[];
   }[];
-  readonly fieldOverrides: readonly { readonly collectionGroup: string; readonly fieldPath: string; readonly ttl?: boolean }[];
+  readonly fieldOverrides: readonly {
+    readonly collectionGroup: string;
+    readonly fieldPath: string;
+    readonly ttl?: boolean;
+  }[];
 };
 
-const signature = (collection: string, fields: readonly (readonly [path: string, order: string])[]): string =>
-  `${collection}: ${fields.map(([path, order]) => `${path} ${order}`).join(', ')}`;
+const signature = (
+  collection: string,
+  fields: readonly (readonly [path: string, order: string])[],
+): string => `${collection}: ${fields.map(([path, order]) => `${path} ${order}`).join(', ')}`;
 
-const ofReleases = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters', 'ptk-services'];
+const ofReleases = [
+  'ptk-delays',
+  'ptk-payloads',
+  'ptk-lateness',
+  'ptk-dead-letters',
+  'ptk-services',
+];
 /** Where each deployable writes records that Firestore itself is to remove. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
   dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services'],
@@ -26,13 +38,20 @@ const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
 /** What a `firestore.indexes.json` lacks, whatever of it a deployment takes. */
 export const endlessIn = ({ fieldOverrides }: Definitions): readonly string[] =>
   [...new Set(Object.values(endingCollections).flat())]
-    .filter((collection) => !fieldOverrides.some(({ collectionGroup, ttl }) => collectionGroup === collection && ttl))
+    .filter(
+      (collection) =>
+        !fieldOverrides.some(({ collectionGroup, ttl }) => collectionGroup === collection && ttl),
+    )
     .map((collection) => `no field of ${collection} has a TTL`);
 
 /** Collections that only the fifo function and publishers with numbers query. */
-const needIndexes = (world: World): boolean => deployedIn(world).some(({ kind }) => kind === 'fifo');
+const needIndexes = (world: World): boolean =>
+  deployedIn(world).some(({ kind }) => kind === 'fifo');
 
-/** Rules about the indexes of a database that this deployment makes; `definitions` says which the queries need. */
+/**
+ * Rules about the indexes of a database that this deployment makes; `definitions` says which the
+ * queries need.
+ */
 export const indexRules = (definitions: Definitions): readonly Rule[] => [
   {
     name: 'the composite indexes are those that the queries need',
@@ -46,15 +65,21 @@ export const indexRules = (definitions: Definitions): readonly Rule[] => [
         ),
       );
       const deployed = world.all('google_firestore_index').map(({ values }) => {
-        const fields = ((values.fields ?? []) as readonly Fields[]).filter(({ field_path }) => field_path !== '__name__');
+        const fields = ((values.fields ?? []) as readonly Fields[]).filter(
+          ({ field_path }) => field_path !== '__name__',
+        );
         return signature(
           textOf(values.collection),
           fields.map(({ field_path, order }) => [textOf(field_path), textOf(order)]),
         );
       });
       return [
-        ...needed.filter((index) => !deployed.includes(index)).map((index) => `no google_firestore_index for ${index}`),
-        ...deployed.filter((index) => !needed.includes(index)).map((index) => `no query needs the google_firestore_index for ${index}`),
+        ...needed
+          .filter((index) => !deployed.includes(index))
+          .map((index) => `no google_firestore_index for ${index}`),
+        ...deployed
+          .filter((index) => !needed.includes(index))
+          .map((index) => `no query needs the google_firestore_index for ${index}`),
       ];
     },
   },
@@ -66,7 +91,9 @@ export const indexRules = (definitions: Definitions): readonly Rule[] => [
         .all('google_firestore_field')
         .filter(({ values }) => Array.isArray(values.ttl_config) && values.ttl_config.length > 0);
       const collections = deployedIn(world).flatMap(({ kind, environment }) =>
-        endingCollections[kind].map((collection) => `${environment.COLLECTION_PREFIX ?? ''}${collection}`),
+        endingCollections[kind].map(
+          (collection) => `${environment.COLLECTION_PREFIX ?? ''}${collection}`,
+        ),
       );
       return [...new Set(collections)]
         .filter((collection) => !ending.some(({ values }) => values.collection === collection))

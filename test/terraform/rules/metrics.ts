@@ -9,44 +9,98 @@ export type Metric = {
 
 /** Those that are of use here. Of each of them more is worse. */
 export const metrics: Readonly<Record<string, Metric>> = {
-  'appengine.googleapis.com/http/server/response_count': { resource: 'gae_app', kind: 'DELTA', value: 'INT64' },
-  'cloudtasks.googleapis.com/queue/depth': { resource: 'cloud_tasks_queue', kind: 'GAUGE', value: 'INT64' },
-  'cloudtasks.googleapis.com/queue/task_attempt_count': { resource: 'cloud_tasks_queue', kind: 'DELTA', value: 'INT64' },
-  'cloudtasks.googleapis.com/queue/task_attempt_delays': { resource: 'cloud_tasks_queue', kind: 'DELTA', value: 'DISTRIBUTION' },
+  'appengine.googleapis.com/http/server/response_count': {
+    resource: 'gae_app',
+    kind: 'DELTA',
+    value: 'INT64',
+  },
+  'cloudtasks.googleapis.com/queue/depth': {
+    resource: 'cloud_tasks_queue',
+    kind: 'GAUGE',
+    value: 'INT64',
+  },
+  'cloudtasks.googleapis.com/queue/task_attempt_count': {
+    resource: 'cloud_tasks_queue',
+    kind: 'DELTA',
+    value: 'INT64',
+  },
+  'cloudtasks.googleapis.com/queue/task_attempt_delays': {
+    resource: 'cloud_tasks_queue',
+    kind: 'DELTA',
+    value: 'DISTRIBUTION',
+  },
   'memorystore.googleapis.com/instance/memory/maximum_utilization': {
     resource: 'memorystore.googleapis.com/Instance',
     kind: 'GAUGE',
     value: 'SHARE',
   },
-  'pubsub.googleapis.com/subscription/num_undelivered_messages': { resource: 'pubsub_subscription', kind: 'GAUGE', value: 'INT64' },
-  'pubsub.googleapis.com/subscription/oldest_unacked_message_age': { resource: 'pubsub_subscription', kind: 'GAUGE', value: 'INT64' },
-  'redis.googleapis.com/stats/memory/usage_ratio': { resource: 'redis_instance', kind: 'GAUGE', value: 'SHARE' },
-  'run.googleapis.com/request_count': { resource: 'cloud_run_revision', kind: 'DELTA', value: 'INT64' },
+  'pubsub.googleapis.com/subscription/num_undelivered_messages': {
+    resource: 'pubsub_subscription',
+    kind: 'GAUGE',
+    value: 'INT64',
+  },
+  'pubsub.googleapis.com/subscription/oldest_unacked_message_age': {
+    resource: 'pubsub_subscription',
+    kind: 'GAUGE',
+    value: 'INT64',
+  },
+  'redis.googleapis.com/stats/memory/usage_ratio': {
+    resource: 'redis_instance',
+    kind: 'GAUGE',
+    value: 'SHARE',
+  },
+  'run.googleapis.com/request_count': {
+    resource: 'cloud_run_revision',
+    kind: 'DELTA',
+    value: 'INT64',
+  },
 };
 
 /** What makes one number of the values of a period. */
 export const alignersOf = ({ kind, value }: Metric): readonly string[] => {
-  if (value === 'DISTRIBUTION') return ['ALIGN_PERCENTILE_99', 'ALIGN_PERCENTILE_95', 'ALIGN_PERCENTILE_50', 'ALIGN_PERCENTILE_05'];
-  return kind === 'GAUGE' ? ['ALIGN_MIN', 'ALIGN_MAX', 'ALIGN_MEAN'] : ['ALIGN_DELTA', 'ALIGN_RATE'];
+  if (value === 'DISTRIBUTION')
+    return [
+      'ALIGN_PERCENTILE_99',
+      'ALIGN_PERCENTILE_95',
+      'ALIGN_PERCENTILE_50',
+      'ALIGN_PERCENTILE_05',
+    ];
+  return kind === 'GAUGE'
+    ? ['ALIGN_MIN', 'ALIGN_MAX', 'ALIGN_MEAN']
+    : ['ALIGN_DELTA', 'ALIGN_RATE'];
 };
 
 /** Monitored resources: the label that names one, and where Terraform has that name. */
-export const monitored: Readonly<Record<string, readonly [label: string, type: string, member: string]>> = {
+export const monitored: Readonly<
+  Record<string, readonly [label: string, type: string, member: string]>
+> = {
   cloud_run_revision: ['service_name', 'google_cloudfunctions2_function', 'name'],
   cloud_tasks_queue: ['queue_id', 'google_cloud_tasks_queue', 'name'],
   gae_app: ['module_id', 'google_app_engine_standard_app_version', 'service'],
-  'memorystore.googleapis.com/Instance': ['instance_id', 'google_memorystore_instance', 'instance_id'],
+  'memorystore.googleapis.com/Instance': [
+    'instance_id',
+    'google_memorystore_instance',
+    'instance_id',
+  ],
   pubsub_subscription: ['subscription_id', 'google_pubsub_subscription', 'name'],
   // By its full name alone.
   redis_instance: ['instance_id', 'google_redis_instance', 'id'],
 };
 
 /** One of the comparisons that a filter joins by AND. */
-export type Comparison = { readonly path: string; readonly operator: string; readonly values: readonly string[] };
+export type Comparison = {
+  readonly path: string;
+  readonly operator: string;
+  readonly values: readonly string[];
+};
 
-const comparison = /([\w.]+) (=|!=|>=|>|<=|<) ("[^"]*"|\("[^"]*"(?: OR "[^"]*")*\)|\w+)(?: AND |$)/y;
+const comparison =
+  /([\w.]+) (=|!=|>=|>|<=|<) ("[^"]*"|\("[^"]*"(?: OR "[^"]*")*\)|\w+)(?: AND |$)/y;
 
-/** A filter of Cloud Monitoring or Cloud Logging; nothing where it is written in another way than ours are. */
+/**
+ * A filter of Cloud Monitoring or Cloud Logging; nothing where it is written in another way than
+ * ours are.
+ */
 export function comparisonsIn(filter: string): readonly Comparison[] | undefined {
   const found: Comparison[] = [];
   comparison.lastIndex = 0;

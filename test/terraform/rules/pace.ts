@@ -1,14 +1,19 @@
 import { type Deployed, deployedIn, isRelease } from './deployables.ts';
 import { blockOf, type Rule } from './world.ts';
 
-const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);
+const sum = (numbers: readonly number[]): number =>
+  numbers.reduce((total, number) => total + number, 0);
 
 /** How many tasks the instances of a release take at a time. */
 function capacityOf({ kind, values }: Deployed): number {
-  const [service, scaling] = [blockOf(values, 'service_config'), blockOf(values, 'automatic_scaling')];
+  const [service, scaling] = [
+    blockOf(values, 'service_config'),
+    blockOf(values, 'automatic_scaling'),
+  ];
   return kind === 'release'
     ? Number(service?.max_instance_count) * Number(service?.max_instance_request_concurrency)
-    : Number(blockOf(scaling, 'standard_scheduler_settings')?.max_instances) * Number(scaling?.max_concurrent_requests);
+    : Number(blockOf(scaling, 'standard_scheduler_settings')?.max_instances) *
+        Number(scaling?.max_concurrent_requests);
 }
 
 export const paceRules: readonly Rule[] = [
@@ -16,7 +21,11 @@ export const paceRules: readonly Rule[] = [
     name: 'queues dispatch no more at a time than the release takes',
     findings: (world) => {
       const queues = world.all('google_cloud_tasks_queue');
-      const dispatched = sum(queues.map(({ values }) => Number(blockOf(values, 'rate_limits')?.max_concurrent_dispatches)));
+      const dispatched = sum(
+        queues.map(({ values }) =>
+          Number(blockOf(values, 'rate_limits')?.max_concurrent_dispatches),
+        ),
+      );
       return deployedIn(world)
         .filter((deployed) => isRelease(deployed) && !(dispatched <= capacityOf(deployed)))
         .map(

@@ -4,7 +4,9 @@ import { type Fields, worldOf } from './world.ts';
 
 const orders = soundResources['google_pubsub_subscription.orders'];
 const [fifoService] = soundResources['google_cloudfunctions2_function.fifo'].service_config;
-const [sweepTarget] = soundResources['google_cloud_scheduler_job.sweep'].http_target as readonly [Fields];
+const [sweepTarget] = soundResources['google_cloud_scheduler_job.sweep'].http_target as readonly [
+  Fields,
+];
 
 const subscription = (change: Fields): Changes => ({ 'google_pubsub_subscription.orders': change });
 const deadLetters = (max_delivery_attempts: number) => ({
@@ -15,7 +17,10 @@ const service = (change: Fields): Changes => ({
 });
 const environment = (variables: Fields) => toldOtherwise('fifo', variables);
 
-/** What is changed, and the one finding that must come of it; where there is none, the other side of the limit. */
+/**
+ * What is changed, and the one finding that must come of it; where there is none, the other side of
+ * the limit.
+ */
 const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   [
     'no grant to publish dead letters',
@@ -32,7 +37,11 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     { 'google_pubsub_topic_iam_member.agent': { member: 'user:a@b.c' } },
     'has no roles/pubsub.publisher on projects/p/topics/dead',
   ],
-  ['no grant to ack', { 'google_pubsub_subscription_iam_member.agent': null }, 'the Pub/Sub agent has no roles/pubsub.subscriber on it'],
+  [
+    'no grant to ack',
+    { 'google_pubsub_subscription_iam_member.agent': null },
+    'the Pub/Sub agent has no roles/pubsub.subscriber on it',
+  ],
   [
     'no subscription of dead letters',
     { 'google_pubsub_subscription.dead': { topic: 'projects/p/topics/out' } },
@@ -43,19 +52,30 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     { 'google_pubsub_subscription.dead': { message_retention_duration: '604799s' } },
     'no subscription keeps messages for 604800s or more',
   ],
-  ['dead letters of a week', { 'google_pubsub_subscription.dead': { message_retention_duration: '604800s' } }],
+  [
+    'dead letters of a week',
+    { 'google_pubsub_subscription.dead': { message_retention_duration: '604800s' } },
+  ],
   [
     'a subscription that expires',
     { 'google_pubsub_subscription.dead': { expiration_policy: [{ ttl: '2678400s' }] } },
     'it is deleted after 31 idle days',
   ],
-  ['ordering', subscription({ enable_message_ordering: true }), 'enable_message_ordering must be false'],
+  [
+    'ordering',
+    subscription({ enable_message_ordering: true }),
+    'enable_message_ordering must be false',
+  ],
   [
     'a deadline below the timeout',
     subscription({ ack_deadline_seconds: 59 }),
     'ack_deadline_seconds is 59; google_cloudfunctions2_function.fifo may run for 60 s',
   ],
-  ['a lease below the deadline', environment({ DEDUP_LEASE_MS: '59999' }), 'leaseMs is 59999; it must be at least 60000'],
+  [
+    'a lease below the deadline',
+    environment({ DEDUP_LEASE_MS: '59999' }),
+    'leaseMs is 59999; it must be at least 60000',
+  ],
   ['a lease as long as the deadline', environment({ DEDUP_LEASE_MS: '60000' })],
   [
     'keys that end a second too soon',
@@ -68,15 +88,27 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     { ...subscription(deadLetters(99)), ...environment({ FIFO_EARLY: 'nack' }) },
     'allow 100 attempts, or set early to park',
   ],
-  ['100 attempts for nacked messages', { ...subscription(deadLetters(100)), ...environment({ FIFO_EARLY: 'nack' }) }],
+  [
+    '100 attempts for nacked messages',
+    { ...subscription(deadLetters(100)), ...environment({ FIFO_EARLY: 'nack' }) },
+  ],
   ['5 attempts for parked messages', subscription(deadLetters(5))],
-  ['a call without a token', subscription({ push_config: [{ push_endpoint: fifoService.uri }] }), 'it calls ptk-fifo without oidc_token'],
+  [
+    'a call without a token',
+    subscription({ push_config: [{ push_endpoint: fifoService.uri }] }),
+    'it calls ptk-fifo without oidc_token',
+  ],
   [
     'an audience of another',
     {
       'google_cloud_scheduler_job.sweep': {
         http_target: [
-          { ...sweepTarget, oidc_token: [{ service_account_email: 'invoker@p.iam.gserviceaccount.com', audience: 'https://a' }] },
+          {
+            ...sweepTarget,
+            oidc_token: [
+              { service_account_email: 'invoker@p.iam.gserviceaccount.com', audience: 'https://a' },
+            ],
+          },
         ],
       },
     },
@@ -94,16 +126,28 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   ],
   [
     'an account of two',
-    { 'google_app_engine_standard_app_version.release': { service_account: 'enqueuer@p.iam.gserviceaccount.com' } },
+    {
+      'google_app_engine_standard_app_version.release': {
+        service_account: 'enqueuer@p.iam.gserviceaccount.com',
+      },
+    },
     'it shares enqueuer@p.iam.gserviceaccount.com with google_cloudfunctions2_function.delay',
   ],
-  ['an editor', { 'google_project_iam_member.state': { role: 'roles/editor' } }, 'roles/editor on the project'],
+  [
+    'an editor',
+    { 'google_project_iam_member.state': { role: 'roles/editor' } },
+    'roles/editor on the project',
+  ],
   [
     'a publisher of every topic',
     { 'google_project_iam_member.state': { role: 'roles/pubsub.publisher' } },
     'roles/pubsub.publisher can be granted on the one resource',
   ],
-  ['every database', { 'google_project_iam_member.state': { condition: [] } }, 'roles/datastore.user needs a condition'],
+  [
+    'every database',
+    { 'google_project_iam_member.state': { condition: [] } },
+    'roles/datastore.user needs a condition',
+  ],
   [
     'a builder of functions that cannot read them',
     { 'google_project_iam_member.sources': null },
@@ -131,7 +175,11 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   ],
   ['a function of just as much memory as it takes', service({ available_memory: '500M' })],
   ['a name that nobody reads', environment({ SINKS: 'a' }), 'fifo reads no SINKS'],
-  ['an option of another deployable', toldOtherwise('delay', { FIFO_LEASE_MS: '60000' }), 'delay reads no FIFO_LEASE_MS'],
+  [
+    'an option of another deployable',
+    toldOtherwise('delay', { FIFO_LEASE_MS: '60000' }),
+    'delay reads no FIFO_LEASE_MS',
+  ],
   ['no consumer', environment({ CONSUMER: undefined }), 'CONSUMER is not set; fifo needs it'],
   [
     'an option out of its range',
@@ -145,24 +193,52 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   ],
   [
     'tasks that end',
-    { 'google_cloud_tasks_queue.main': { retry_config: [{ max_attempts: 100, max_retry_duration: '0s' }] } },
+    {
+      'google_cloud_tasks_queue.main': {
+        retry_config: [{ max_attempts: 100, max_retry_duration: '0s' }],
+      },
+    },
     'max_attempts is 100; it must be -1',
   ],
   [
     'tasks of an hour',
-    { 'google_cloud_tasks_queue.main': { retry_config: [{ max_attempts: -1, max_retry_duration: '3600s' }] } },
+    {
+      'google_cloud_tasks_queue.main': {
+        retry_config: [{ max_attempts: -1, max_retry_duration: '3600s' }],
+      },
+    },
     'max_retry_duration is 3600s; it must be "0s"',
   ],
-  ['a cache that evicts', { 'google_redis_instance.main': { redis_configs: {} } }, 'maxmemory-policy must be noeviction'],
-  ['code under a fixed name', { 'google_storage_bucket_object.code': { name: 'code.zip' } }, 'its name must hold a hash of the content'],
-  ['no sweep', { 'google_cloud_scheduler_job.sweep': null }, 'no Cloud Scheduler job posts to /sweep'],
+  [
+    'a cache that evicts',
+    { 'google_redis_instance.main': { redis_configs: {} } },
+    'maxmemory-policy must be noeviction',
+  ],
+  [
+    'code under a fixed name',
+    { 'google_storage_bucket_object.code': { name: 'code.zip' } },
+    'its name must hold a hash of the content',
+  ],
+  [
+    'no sweep',
+    { 'google_cloud_scheduler_job.sweep': null },
+    'no Cloud Scheduler job posts to /sweep',
+  ],
   [
     'a sweep once an hour',
     { 'google_cloud_scheduler_job.sweep': { schedule: '0 * * * *' } },
     'google_cloud_scheduler_job.sweep: schedule is 0 * * * *; it must be * * * * *',
   ],
-  ['no index', { 'google_firestore_index.c': null }, 'no google_firestore_index for ptk-parked: consumer ASCENDING, dueAt ASCENDING'],
-  ['no TTL policy', { 'google_firestore_field.dedup': null }, 'no google_firestore_field with ttl_config for ptk-dedup'],
+  [
+    'no index',
+    { 'google_firestore_index.c': null },
+    'no google_firestore_index for ptk-parked: consumer ASCENDING, dueAt ASCENDING',
+  ],
+  [
+    'no TTL policy',
+    { 'google_firestore_field.dedup': null },
+    'no google_firestore_field with ttl_config for ptk-dedup',
+  ],
   [
     'payloads that stay for ever',
     { 'google_firestore_field.payloads': { ttl_config: [] } },
@@ -175,11 +251,14 @@ describe('the rules', () => {
     expect(findingsWith({})).toEqual([]);
   });
 
-  test.each(cases.map(([what, changes, finding]) => ({ what, changes, finding })))('$what', ({ changes, finding }) => {
-    const found = findingsWith(changes);
-    if (finding === undefined) expect(found).toEqual([]);
-    else expect(found).toContainEqual(expect.stringContaining(finding));
-  });
+  test.each(cases.map(([what, changes, finding]) => ({ what, changes, finding })))(
+    '$what',
+    ({ changes, finding }) => {
+      const found = findingsWith(changes);
+      if (finding === undefined) expect(found).toEqual([]);
+      else expect(found).toContainEqual(expect.stringContaining(finding));
+    },
+  );
 
   test('a function to which nothing pushes', () => {
     expect(findingsWith({ 'google_pubsub_subscription.later': null })).toContain(
@@ -190,14 +269,26 @@ describe('the rules', () => {
   test('an index that no query needs', () => {
     const values = { collection: 'ptk-dedup', fields: [{ field_path: 'a', order: 'ASCENDING' }] };
     const index = { address: 'google_firestore_index.e', type: 'google_firestore_index', values };
-    expect(findingsWith({}, [index])).toEqual(['no query needs the google_firestore_index for ptk-dedup: a ASCENDING']);
+    expect(findingsWith({}, [index])).toEqual([
+      'no query needs the google_firestore_index for ptk-dedup: a ASCENDING',
+    ]);
   });
 });
 
 test('a state is read through its modules, without data sources', () => {
-  const resource = (mode: string, address: string) => ({ mode, address, type: 'google_pubsub_topic', values: { id: address } });
+  const resource = (mode: string, address: string) => ({
+    mode,
+    address,
+    type: 'google_pubsub_topic',
+    values: { id: address },
+  });
   const world = worldOf({
-    values: { root_module: { resources: [resource('data', 'a')], child_modules: [{ resources: [resource('managed', 'b')] }] } },
+    values: {
+      root_module: {
+        resources: [resource('data', 'a')],
+        child_modules: [{ resources: [resource('managed', 'b')] }],
+      },
+    },
   });
   expect(world.all('google_pubsub_topic').map(({ address }) => address)).toEqual(['b']);
   expect(worldOf({}).all('google_pubsub_topic')).toEqual([]);

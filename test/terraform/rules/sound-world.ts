@@ -13,27 +13,47 @@ const publisher = 'roles/pubsub.publisher';
 const queue = `${project}/locations/europe-west1/queues/q`;
 const index = (collection: string, ...fields: readonly string[]): Fields => ({
   collection,
-  fields: [...fields.map((field_path) => ({ field_path, order: 'ASCENDING' })), { field_path: '__name__', order: 'ASCENDING' }],
+  fields: [
+    ...fields.map((field_path) => ({ field_path, order: 'ASCENDING' })),
+    { field_path: '__name__', order: 'ASCENDING' },
+  ],
 });
 const ending = (collection: string): Fields => ({ collection, ttl_config: [{ state: 'ACTIVE' }] });
-const buildOf = (entry_point: string): Fields => ({ entry_point, service_account: `${project}/serviceAccounts/${account('builder')}` });
+const buildOf = (entry_point: string): Fields => ({
+  entry_point,
+  service_account: `${project}/serviceAccounts/${account('builder')}`,
+});
 const readsBuckets = (name: string, prefix: string): Fields => ({
   role: 'roles/storage.objectViewer',
   member: member(name),
   condition: [{ expression: `resource.name.startsWith("projects/_/buckets/${prefix}")` }],
 });
 const defaultAccount = 'serviceAccount:p@appspot.gserviceaccount.com';
-const stages = (builder: string): Fields => ({ role: 'roles/storage.admin', member: builder, bucket: 'staging.p.appspot.com' });
+const stages = (builder: string): Fields => ({
+  role: 'roles/storage.admin',
+  member: builder,
+  bucket: 'staging.p.appspot.com',
+});
 const usesDatabase = (name: string): Fields => ({
   role: 'roles/datastore.user',
   member: member(name),
   condition: [{ expression: `resource.name == "${project}/databases/ptk"` }],
 });
-const job = (path: string): Fields => ({ name: path, schedule: '* * * * *', http_target: [{ uri: `${uri}/${path}`, oidc_token: oidc }] });
+const job = (path: string): Fields => ({
+  name: path,
+  schedule: '* * * * *',
+  http_target: [{ uri: `${uri}/${path}`, oidc_token: oidc }],
+});
 
-/** A fifo function, and a delay function with its App Engine service, as they are after apply. Every rule holds. */
+/**
+ * A fifo function, and a delay function with its App Engine service, as they are after apply. Every
+ * rule holds.
+ */
 export const soundResources = {
-  'google_pubsub_topic.orders': { id: `${project}/topics/orders`, message_retention_duration: null },
+  'google_pubsub_topic.orders': {
+    id: `${project}/topics/orders`,
+    message_retention_duration: null,
+  },
   'google_pubsub_topic.out': { id: `${project}/topics/out` },
   'google_pubsub_topic.dead': { id: `${project}/topics/dead` },
   'google_pubsub_subscription.orders': {
@@ -44,7 +64,9 @@ export const soundResources = {
     enable_message_ordering: false,
     expiration_policy: never,
     push_config: [{ push_endpoint: uri, oidc_token: oidc }],
-    dead_letter_policy: [{ dead_letter_topic: `${project}/topics/dead`, max_delivery_attempts: 100 }],
+    dead_letter_policy: [
+      { dead_letter_topic: `${project}/topics/dead`, max_delivery_attempts: 100 },
+    ],
     retry_policy: [{ minimum_backoff: '1s', maximum_backoff: '60s' }],
   },
   'google_pubsub_subscription.later': {
@@ -55,7 +77,9 @@ export const soundResources = {
     push_config: [
       {
         push_endpoint: 'https://delay.run.app',
-        oidc_token: [{ service_account_email: account('invoker'), audience: 'https://delay.run.app' }],
+        oidc_token: [
+          { service_account_email: account('invoker'), audience: 'https://delay.run.app' },
+        ],
       },
     ],
   },
@@ -67,11 +91,31 @@ export const soundResources = {
   },
   'google_pubsub_topic_iam_member.agent': { topic: 'dead', role: publisher, member: agent },
   'google_pubsub_topic_iam_member.dead': { topic: 'dead', role: publisher, member: worker },
-  'google_pubsub_topic_iam_member.out': { topic: `${project}/topics/out`, role: publisher, member: worker },
-  'google_pubsub_topic_iam_member.enqueuer': { topic: 'out', role: publisher, member: member('enqueuer') },
-  'google_pubsub_topic_iam_member.release': { topic: 'out', role: publisher, member: member('release') },
-  'google_pubsub_subscription_iam_member.viewer': { subscription: 'later', role: 'roles/pubsub.viewer', member: member('enqueuer') },
-  'google_pubsub_subscription_iam_member.agent': { subscription: 'orders', role: 'roles/pubsub.subscriber', member: agent },
+  'google_pubsub_topic_iam_member.out': {
+    topic: `${project}/topics/out`,
+    role: publisher,
+    member: worker,
+  },
+  'google_pubsub_topic_iam_member.enqueuer': {
+    topic: 'out',
+    role: publisher,
+    member: member('enqueuer'),
+  },
+  'google_pubsub_topic_iam_member.release': {
+    topic: 'out',
+    role: publisher,
+    member: member('release'),
+  },
+  'google_pubsub_subscription_iam_member.viewer': {
+    subscription: 'later',
+    role: 'roles/pubsub.viewer',
+    member: member('enqueuer'),
+  },
+  'google_pubsub_subscription_iam_member.agent': {
+    subscription: 'orders',
+    role: 'roles/pubsub.subscriber',
+    member: agent,
+  },
   'google_cloudfunctions2_function.fifo': {
     name: 'ptk-fifo',
     build_config: [buildOf('fifo')],
@@ -114,8 +158,14 @@ export const soundResources = {
     service: 'release',
     project: 'p',
     service_account: account('release'),
-    env_variables: { FIRESTORE_DATABASE: 'ptk', TASK_QUEUES: queue, FINAL_TOPIC: `${project}/topics/out` },
-    automatic_scaling: [{ max_concurrent_requests: 10, standard_scheduler_settings: [{ max_instances: 10 }] }],
+    env_variables: {
+      FIRESTORE_DATABASE: 'ptk',
+      TASK_QUEUES: queue,
+      FINAL_TOPIC: `${project}/topics/out`,
+    },
+    automatic_scaling: [
+      { max_concurrent_requests: 10, standard_scheduler_settings: [{ max_instances: 10 }] },
+    ],
   },
   'google_service_account.release': { id: `${project}/serviceAccounts/${account('release')}` },
   'google_app_engine_application.main': { location_id: 'europe-west' },
@@ -125,9 +175,21 @@ export const soundResources = {
     rate_limits: [{ max_concurrent_dispatches: 100 }],
     retry_config: [{ max_attempts: -1, max_retry_duration: '0s' }],
   },
-  'google_cloud_tasks_queue_iam_member.main': { name: 'q', role: 'roles/cloudtasks.enqueuer', member: member('enqueuer') },
-  'google_cloud_tasks_queue_iam_member.release': { name: 'q', role: 'roles/cloudtasks.enqueuer', member: member('release') },
-  'google_cloud_tasks_queue_iam_member.deleter': { name: 'q', role: 'roles/cloudtasks.taskDeleter', member: member('enqueuer') },
+  'google_cloud_tasks_queue_iam_member.main': {
+    name: 'q',
+    role: 'roles/cloudtasks.enqueuer',
+    member: member('enqueuer'),
+  },
+  'google_cloud_tasks_queue_iam_member.release': {
+    name: 'q',
+    role: 'roles/cloudtasks.enqueuer',
+    member: member('release'),
+  },
+  'google_cloud_tasks_queue_iam_member.deleter': {
+    name: 'q',
+    role: 'roles/cloudtasks.taskDeleter',
+    member: member('enqueuer'),
+  },
   'google_cloud_run_v2_service_iam_member.fifo': {
     name: 'ptk-fifo',
     role: 'roles/run.invoker',
@@ -141,15 +203,33 @@ export const soundResources = {
   'google_project_iam_member.state': usesDatabase('worker'),
   'google_project_iam_member.ledger': usesDatabase('enqueuer'),
   'google_project_iam_member.due': usesDatabase('release'),
-  'google_project_iam_member.enqueuer': { role: 'roles/appengine.appViewer', member: member('enqueuer') },
-  'google_project_iam_member.release': { role: 'roles/appengine.appViewer', member: member('release') },
+  'google_project_iam_member.enqueuer': {
+    role: 'roles/appengine.appViewer',
+    member: member('enqueuer'),
+  },
+  'google_project_iam_member.release': {
+    role: 'roles/appengine.appViewer',
+    member: member('release'),
+  },
   'google_project_iam_member.sources': readsBuckets('builder', 'gcf-v2-sources-'),
   'google_storage_bucket_iam_member.release': stages(member('release')),
   'google_storage_bucket_iam_member.default': stages(defaultAccount),
-  'google_project_iam_member.release_image': { role: 'roles/artifactregistry.writer', member: member('release') },
-  'google_project_iam_member.default_image': { role: 'roles/artifactregistry.writer', member: defaultAccount },
-  'google_project_iam_member.release_log': { role: 'roles/logging.logWriter', member: member('release') },
-  'google_project_iam_member.default_log': { role: 'roles/logging.logWriter', member: defaultAccount },
+  'google_project_iam_member.release_image': {
+    role: 'roles/artifactregistry.writer',
+    member: member('release'),
+  },
+  'google_project_iam_member.default_image': {
+    role: 'roles/artifactregistry.writer',
+    member: defaultAccount,
+  },
+  'google_project_iam_member.release_log': {
+    role: 'roles/logging.logWriter',
+    member: member('release'),
+  },
+  'google_project_iam_member.default_log': {
+    role: 'roles/logging.logWriter',
+    member: defaultAccount,
+  },
   'google_cloud_scheduler_job.sweep': job('sweep'),
   'google_cloud_scheduler_job.relay': job('relay'),
   'google_firestore_database.main': { id: `${project}/databases/ptk` },
@@ -168,8 +248,19 @@ export const soundResources = {
   'google_firestore_index.d': index('ptk-parked', 'consumer', 'stream', 'epoch', 'seq'),
   'google_firestore_index.failures': index('ptk-dedup', 'state', 'failure.name', 'failure.code'),
   'google_firestore_index.runs': index('ptk-dedup', 'state', 'renewedAt'),
-  'google_firestore_index.retrying': index('ptk-dedup', 'state', 'retrying.shard', 'retrying.untilAt'),
-  'google_firestore_index.retrying_of': index('ptk-dedup', 'retrying.consumer', 'state', 'retrying.shard', 'retrying.untilAt'),
+  'google_firestore_index.retrying': index(
+    'ptk-dedup',
+    'state',
+    'retrying.shard',
+    'retrying.untilAt',
+  ),
+  'google_firestore_index.retrying_of': index(
+    'ptk-dedup',
+    'retrying.consumer',
+    'state',
+    'retrying.shard',
+    'retrying.untilAt',
+  ),
   'google_firestore_index.targets': index('ptk-delays', 'state', 'target'),
   'google_redis_instance.main': { redis_configs: { 'maxmemory-policy': 'noeviction' } },
   'google_storage_bucket_object.code': { name: `code-${'a'.repeat(64)}.zip` },
@@ -179,11 +270,22 @@ export type Address = keyof typeof soundResources;
 
 export type Changes = Readonly<Partial<Record<Address, Fields | null>>>;
 
-/** That world with members changed; a resource of null is not there, and neither is a member of undefined. */
+/**
+ * That world with members changed; a resource of null is not there, and neither is a member of
+ * undefined.
+ */
 export function worldWith(changes: Changes = {}, more: readonly Applied[] = []): World {
   const resources = Object.entries(soundResources).flatMap(([address, values]): Applied[] => {
     const change = changes[address as Address];
-    return change === null ? [] : [{ address, type: address.slice(0, address.indexOf('.')), values: { ...values, ...change } }];
+    return change === null
+      ? []
+      : [
+          {
+            address,
+            type: address.slice(0, address.indexOf('.')),
+            values: { ...values, ...change },
+          },
+        ];
   });
   return createWorld([...resources, ...more]);
 }
@@ -194,9 +296,16 @@ export const findingsWith = (changes: Changes, more: readonly Applied[] = []): r
 
 type Service = { readonly environment_variables: Fields };
 /** Other environment variables of a function; one of undefined is not set. */
-export function toldOtherwise(name: 'delay' | 'fifo', variables: Fields, more: Fields = {}): Changes {
-  const [service] = soundResources[`google_cloudfunctions2_function.${name}`].service_config as readonly [Service];
-  const given = Object.entries({ ...service.environment_variables, ...variables }).filter(([, value]) => value !== undefined);
+export function toldOtherwise(
+  name: 'delay' | 'fifo',
+  variables: Fields,
+  more: Fields = {},
+): Changes {
+  const [service] = soundResources[`google_cloudfunctions2_function.${name}`]
+    .service_config as readonly [Service];
+  const given = Object.entries({ ...service.environment_variables, ...variables }).filter(
+    ([, value]) => value !== undefined,
+  );
   const changed = { ...service, ...more, environment_variables: Object.fromEntries(given) };
   return { [`google_cloudfunctions2_function.${name}`]: { service_config: [changed] } };
 }

@@ -2,7 +2,10 @@ import { deployedIn } from './deployables.ts';
 import { blockOf, type Rule, secondsOf, textOf } from './world.ts';
 
 /** App Engine calls two regions by other names than the rest of the cloud. */
-const aliases: Readonly<Record<string, string>> = { 'europe-west': 'europe-west1', 'us-central': 'us-central1' };
+const aliases: Readonly<Record<string, string>> = {
+  'europe-west': 'europe-west1',
+  'us-central': 'us-central1',
+};
 
 export const storeRules: readonly Rule[] = [
   {
@@ -14,7 +17,10 @@ export const storeRules: readonly Rule[] = [
         return world
           .all('google_cloud_tasks_queue')
           .filter((queue) => queue.values.location !== region)
-          .map((queue) => `${queue.address}: it is in ${textOf(queue.values.location)}; App Engine is in ${region}`);
+          .map(
+            (queue) =>
+              `${queue.address}: it is in ${textOf(queue.values.location)}; App Engine is in ${region}`,
+          );
       }),
   },
   {
@@ -39,7 +45,10 @@ export const storeRules: readonly Rule[] = [
       world
         .all('google_storage_bucket_object')
         .filter(({ values }) => !/[0-9a-f]{32,64}/.test(textOf(values.name)))
-        .map(({ address }) => `${address}: its name must hold a hash of the content, or a new archive is not deployed`),
+        .map(
+          ({ address }) =>
+            `${address}: its name must hold a hash of the content, or a new archive is not deployed`,
+        ),
   },
   {
     name: 'the fifo function is swept and its outbox relayed every minute',
@@ -48,10 +57,14 @@ export const storeRules: readonly Rule[] = [
         .filter(({ kind }) => kind === 'fifo')
         .flatMap(({ address, uri }) =>
           ['/sweep', '/relay'].flatMap((path) => {
-            const job = world.all('google_cloud_scheduler_job').find(({ values }) => blockOf(values, 'http_target')?.uri === uri + path);
+            const job = world
+              .all('google_cloud_scheduler_job')
+              .find(({ values }) => blockOf(values, 'http_target')?.uri === uri + path);
             if (!job) return [`${address}: no Cloud Scheduler job posts to ${path}`];
             const { schedule } = job.values;
-            return schedule === '* * * * *' ? [] : [`${job.address}: schedule is ${textOf(schedule)}; it must be * * * * *`];
+            return schedule === '* * * * *'
+              ? []
+              : [`${job.address}: schedule is ${textOf(schedule)}; it must be * * * * *`];
           }),
         ),
   },

@@ -1,9 +1,21 @@
 import type { NumberOption } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
-import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
+import {
+  checkFifoSubscription,
+  checkSubscription,
+  type SubscriptionFacts,
+} from '../../../src/shared/transports/subscription.ts';
 import { type Deployed, deployedIn, isRelease, pushedTo } from './deployables.ts';
-import { type Applied, blockOf, isSame, type Rule, secondsOf, textOf, type World } from './world.ts';
+import {
+  type Applied,
+  blockOf,
+  isSame,
+  type Rule,
+  secondsOf,
+  textOf,
+  type World,
+} from './world.ts';
 
 const day = 86_400;
 const serverDefaultSeconds = { minimum: 10, maximum: 600, retention: 7 * day } as const;
@@ -14,8 +26,11 @@ function factsOf({ values }: Applied, world: World): SubscriptionFacts {
   const deadLetters = blockOf(values, 'dead_letter_policy');
   return {
     ackDeadlineSeconds: Number(values.ack_deadline_seconds ?? 10),
-    retentionSeconds: secondsOf(values.message_retention_duration) ?? serverDefaultSeconds.retention,
-    topicRetentionSeconds: secondsOf(world.named('google_pubsub_topic', textOf(values.topic))?.values.message_retention_duration),
+    retentionSeconds:
+      secondsOf(values.message_retention_duration) ?? serverDefaultSeconds.retention,
+    topicRetentionSeconds: secondsOf(
+      world.named('google_pubsub_topic', textOf(values.topic))?.values.message_retention_duration,
+    ),
     retainAcked: values.retain_acked_messages === true,
     maxDeliveryAttempts: deadLetters ? Number(deadLetters.max_delivery_attempts ?? 5) : undefined,
     retryPolicy: retries && {
@@ -31,15 +46,28 @@ function factsOf({ values }: Applied, world: World): SubscriptionFacts {
 /** How long the letters of a subscription's dead-letter topic are kept, at the most. */
 function deadLetterSeconds({ values }: Applied, world: World): number {
   const topic = textOf(blockOf(values, 'dead_letter_policy')?.dead_letter_topic);
-  const kept = world.all('google_pubsub_subscription').filter((other) => topic !== '' && isSame(textOf(other.values.topic), topic));
-  return Math.max(0, ...kept.map((other) => secondsOf(other.values.message_retention_duration) ?? serverDefaultSeconds.retention));
+  const kept = world
+    .all('google_pubsub_subscription')
+    .filter((other) => topic !== '' && isSame(textOf(other.values.topic), topic));
+  return Math.max(
+    0,
+    ...kept.map(
+      (other) =>
+        secondsOf(other.values.message_retention_duration) ?? serverDefaultSeconds.retention,
+    ),
+  );
 }
 
-const dedups = ({ kind, environment }: Deployed): boolean => (kind === 'dedup' || kind === 'fifo') && environment.DEDUP_MODE !== 'off';
+const dedups = ({ kind, environment }: Deployed): boolean =>
+  (kind === 'dedup' || kind === 'fifo') && environment.DEDUP_MODE !== 'off';
 
 const pushes = (world: World) =>
   deployedIn(world).flatMap((deployed) =>
-    pushedTo(world, deployed).map((subscription) => ({ deployed, subscription, facts: factsOf(subscription, world) })),
+    pushedTo(world, deployed).map((subscription) => ({
+      deployed,
+      subscription,
+      facts: factsOf(subscription, world),
+    })),
   );
 
 export const subscriptionRules: readonly Rule[] = [
@@ -55,8 +83,13 @@ export const subscriptionRules: readonly Rule[] = [
     findings: (world) =>
       world
         .all('google_pubsub_subscription')
-        .filter(({ values }) => values.enable_message_ordering === true && blockOf(values, 'push_config'))
-        .map(({ address }) => `${address}: enable_message_ordering must be false; an early message would stay in front of its predecessor`),
+        .filter(
+          ({ values }) => values.enable_message_ordering === true && blockOf(values, 'push_config'),
+        )
+        .map(
+          ({ address }) =>
+            `${address}: enable_message_ordering must be false; an early message would stay in front of its predecessor`,
+        ),
   },
   {
     name: 'Pub/Sub waits for an answer as long as a function may run',
@@ -78,13 +111,20 @@ export const subscriptionRules: readonly Rule[] = [
             leaseMs: inForce(dedupOptions.leaseMs, deployed),
             ttlSeconds: inForce(dedupOptions.ttlSeconds, deployed),
           };
-          const neededSeconds = facts.retentionSeconds + deadLetterSeconds(subscription, world) + day;
-          const refused = checkSubscription(facts, options).filter(({ level }) => level === 'refuse');
+          const neededSeconds =
+            facts.retentionSeconds + deadLetterSeconds(subscription, world) + day;
+          const refused = checkSubscription(facts, options).filter(
+            ({ level }) => level === 'refuse',
+          );
           const short =
             options.ttlSeconds < neededSeconds
-              ? [`DEDUP_TTL_SECONDS is ${options.ttlSeconds}; retention, dead-letter retention and a day are ${neededSeconds}`]
+              ? [
+                  `DEDUP_TTL_SECONDS is ${options.ttlSeconds}; retention, dead-letter retention and a day are ${neededSeconds}`,
+                ]
               : [];
-          return [...refused.map(({ text }) => text), ...short].map((reason) => `${deployed.address}: ${reason}`);
+          return [...refused.map(({ text }) => text), ...short].map(
+            (reason) => `${deployed.address}: ${reason}`,
+          );
         }),
   },
   {
@@ -95,14 +135,19 @@ export const subscriptionRules: readonly Rule[] = [
         .flatMap(({ deployed, subscription, facts }) => {
           const leaseMs = inForce(fifoOptions.leaseMs, deployed);
           const early = deployed.environment.FIFO_EARLY === 'nack' ? 'nack' : 'park';
-          const findings = checkFifoSubscription(facts, { early, leaseMs }).filter(({ level }) => level === 'refuse');
+          const findings = checkFifoSubscription(facts, { early, leaseMs }).filter(
+            ({ level }) => level === 'refuse',
+          );
           return findings.map(({ text }) => `${subscription.address}: ${text}`);
         }),
   },
 ];
 
 /** The value in force; one that is refused at the start is told of by another rule. */
-function inForce({ env, min, max, default: otherwise }: NumberOption, { environment }: Deployed): number {
+function inForce(
+  { env, min, max, default: otherwise }: NumberOption,
+  { environment }: Deployed,
+): number {
   const value = Number(environment[env] ?? otherwise);
   return value >= min && value <= max ? value : otherwise;
 }

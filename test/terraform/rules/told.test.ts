@@ -15,7 +15,12 @@ test.each<{ what: string; name: 'delay' | 'fifo'; variables: Fields; finding: st
     finding: 'DEAD_LETTER_TOPIC names projects/p/topics/deadletter',
   },
   { what: 'a sink', name: 'fifo', variables: { SINK: 'topic:outs' }, finding: 'SINK names outs' },
-  { what: 'a subscription', name: 'fifo', variables: { SUBSCRIPTION: 'other' }, finding: 'SUBSCRIPTION names other' },
+  {
+    what: 'a subscription',
+    name: 'fifo',
+    variables: { SUBSCRIPTION: 'other' },
+    finding: 'SUBSCRIPTION names other',
+  },
   {
     what: 'one of its targets',
     name: 'delay',
@@ -34,7 +39,12 @@ test.each<{ what: string; name: 'delay' | 'fifo'; variables: Fields; finding: st
     variables: { DRAINING_QUEUES: `${queue}/r` },
     finding: `DRAINING_QUEUES names ${queue}/r`,
   },
-  { what: 'a database', name: 'delay', variables: { FIRESTORE_DATABASE: 'other' }, finding: 'FIRESTORE_DATABASE names other' },
+  {
+    what: 'a database',
+    name: 'delay',
+    variables: { FIRESTORE_DATABASE: 'other' },
+    finding: 'FIRESTORE_DATABASE names other',
+  },
   {
     what: 'no database, which is the default one',
     name: 'delay',
@@ -46,9 +56,12 @@ test.each<{ what: string; name: 'delay' | 'fifo'; variables: Fields; finding: st
   expect(findingsWith(toldOtherwise(name, variables))).toContain(found);
 });
 
-test.each(['https://example.com/orders', 'module:./orders.mjs'])('a sink that is %s is no topic', (sink) => {
-  expect(findingsWith(toldOtherwise('fifo', { SINK: sink }))).toEqual([]);
-});
+test.each(['https://example.com/orders', 'module:./orders.mjs'])(
+  'a sink that is %s is no topic',
+  (sink) => {
+    expect(findingsWith(toldOtherwise('fifo', { SINK: sink }))).toEqual([]);
+  },
+);
 
 test('what the project held before is there', () => {
   const resources = worldWith({ 'google_pubsub_topic.out': null }).all();
@@ -68,9 +81,13 @@ test('tasks are made in a queue that is to be emptied', () => {
 });
 
 test('tasks go to a service that is not deployed', () => {
-  const routed = { 'google_cloud_tasks_queue.main': { app_engine_routing_override: [{ service: 'default' }] } };
+  const routed = {
+    'google_cloud_tasks_queue.main': { app_engine_routing_override: [{ service: 'default' }] },
+  };
   const finding = 'its tasks go to the service default; deployed is release';
   expect(findingsWith(routed)).toEqual([`google_cloud_tasks_queue.main: ${finding}`]);
-  expect(findingsWith(toldOtherwise('delay', { RELEASE_SERVICE: 'default' }))).toEqual([`${delay}: ${finding}`]);
+  expect(findingsWith(toldOtherwise('delay', { RELEASE_SERVICE: 'default' }))).toEqual([
+    `${delay}: ${finding}`,
+  ]);
   expect(findingsWith(toldOtherwise('delay', { RELEASE_SERVICE: 'release' }))).toEqual([]);
 });

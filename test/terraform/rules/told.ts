@@ -24,7 +24,9 @@ export function toldOf(deployed: Deployed): readonly Told[] {
     const type = namesOf[variable];
     // A sink may be a URL or a module too.
     const names = variable === 'SINK' ? (/^topic:(.+)$/.exec(value)?.[1] ?? '') : value;
-    return type === undefined ? [] : names.split(',').flatMap((name) => (name === '' ? [] : [{ variable, type, name }]));
+    return type === undefined
+      ? []
+      : names.split(',').flatMap((name) => (name === '' ? [] : [{ variable, type, name }]));
   });
 }
 
@@ -34,34 +36,55 @@ export const toldRules: readonly Rule[] = [
     findings: (world) =>
       deployedIn(world).flatMap((deployed) =>
         toldOf(deployed)
-          .filter(({ type, name }) => !world.there(type).some(({ values }) => isSame(textOf(values.id), name)))
-          .map(({ variable, name }) => `${deployed.address}: ${variable} names ${name}, which is not there`),
+          .filter(
+            ({ type, name }) =>
+              !world.there(type).some(({ values }) => isSame(textOf(values.id), name)),
+          )
+          .map(
+            ({ variable, name }) =>
+              `${deployed.address}: ${variable} names ${name}, which is not there`,
+          ),
       ),
   },
   {
     name: 'no tasks are made in a queue that is to be emptied',
     findings: (world) => {
-      const told = deployedIn(world).flatMap((deployed) => toldOf(deployed).map((one) => ({ ...one, address: deployed.address })));
-      const draining = told.flatMap(({ variable, name }) => (variable === 'DRAINING_QUEUES' ? [name] : []));
+      const told = deployedIn(world).flatMap((deployed) =>
+        toldOf(deployed).map((one) => ({ ...one, address: deployed.address })),
+      );
+      const draining = told.flatMap(({ variable, name }) =>
+        variable === 'DRAINING_QUEUES' ? [name] : [],
+      );
       return told
         .filter(({ variable, name }) => variable === 'TASK_QUEUES' && draining.includes(name))
-        .map(({ address, name }) => `${address}: TASK_QUEUES names ${name}, which is among DRAINING_QUEUES`);
+        .map(
+          ({ address, name }) =>
+            `${address}: TASK_QUEUES names ${name}, which is among DRAINING_QUEUES`,
+        );
     },
   },
   {
     name: 'tasks go to the App Engine service that is deployed',
     findings: (world) => {
-      const services = deployedIn(world).flatMap(({ kind, name }) => (kind === 'appengine' ? [name] : []));
+      const services = deployedIn(world).flatMap(({ kind, name }) =>
+        kind === 'appengine' ? [name] : [],
+      );
       const called = [
         ...world.all('google_cloud_tasks_queue').map(({ address, values }) => ({
           address,
           service: textOf(blockOf(values, 'app_engine_routing_override')?.service),
         })),
-        ...deployedIn(world).map(({ address, environment }) => ({ address, service: environment.RELEASE_SERVICE ?? '' })),
+        ...deployedIn(world).map(({ address, environment }) => ({
+          address,
+          service: environment.RELEASE_SERVICE ?? '',
+        })),
       ];
       return called
         .filter(({ service }) => service !== '' && !services.includes(service))
-        .map(({ address, service }) => `${address}: its tasks go to the service ${service}; deployed is ${services.join(', ') || 'none'}`);
+        .map(
+          ({ address, service }) =>
+            `${address}: its tasks go to the service ${service}; deployed is ${services.join(', ') || 'none'}`,
+        );
     },
   },
 ];

@@ -1,4 +1,6 @@
-/** A resource as `terraform show -json` has it after apply: every value is known, blocks are lists. */
+/**
+ * A resource as `terraform show -json` has it after apply: every value is known, blocks are lists.
+ */
 export type Applied = {
   readonly address: string;
   readonly type: string;
@@ -35,12 +37,18 @@ export const worldOf = (shown: Shown, existing: readonly Existing[] = []): World
     shown.values
       ? resourcesOf(shown.values.root_module)
       : // A plan does not say what waits for what.
-        resourcesOf(shown.planned_values?.root_module).map(({ waitedFor: _, ...resource }) => resource),
+        resourcesOf(shown.planned_values?.root_module).map(
+          ({ waitedFor: _, ...resource }) => resource,
+        ),
     existing,
   );
 
-export function createWorld(resources: readonly Applied[], existing: readonly Existing[] = []): World {
-  const all = (type?: string) => resources.filter((resource) => type === undefined || resource.type === type);
+export function createWorld(
+  resources: readonly Applied[],
+  existing: readonly Existing[] = [],
+): World {
+  const all = (type?: string) =>
+    resources.filter((resource) => type === undefined || resource.type === type);
   return {
     all,
     named: (type, name) => all(type).find(({ values }) => isSame(textOf(values.id), name)),
@@ -48,10 +56,18 @@ export function createWorld(resources: readonly Applied[], existing: readonly Ex
   };
 }
 
-const resourcesOf = ({ resources = [], child_modules = [] }: ShownModule = {}): readonly Applied[] => [
+const resourcesOf = ({
+  resources = [],
+  child_modules = [],
+}: ShownModule = {}): readonly Applied[] => [
   ...resources
     .filter(({ mode }) => mode === 'managed')
-    .map(({ address, type, values = {}, depends_on = [] }) => ({ address, type, values, waitedFor: depends_on })),
+    .map(({ address, type, values = {}, depends_on = [] }) => ({
+      address,
+      type,
+      values,
+      waitedFor: depends_on,
+    })),
   ...child_modules.flatMap(resourcesOf),
 ];
 
@@ -60,7 +76,8 @@ export const hasWaitedFor = ({ waitedFor }: Applied, { address }: Applied): bool
   waitedFor === undefined || waitedFor.includes(address.replaceAll(/\[[^\]]*\]/g, ''));
 
 /** Whether two names, full or short, are of one resource. */
-export const isSame = (one: string, other: string): boolean => one === other || one.endsWith(`/${other}`) || other.endsWith(`/${one}`);
+export const isSame = (one: string, other: string): boolean =>
+  one === other || one.endsWith(`/${other}`) || other.endsWith(`/${one}`);
 
 export const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 
@@ -71,7 +88,12 @@ export const blockOf = (fields: Fields | undefined, name: string): Fields | unde
 };
 
 export const secondsOf = (duration: unknown): number | undefined =>
-  typeof duration === 'string' && /^[\d.]+s$/.test(duration) ? Number(duration.slice(0, -1)) : undefined;
+  typeof duration === 'string' && /^[\d.]+s$/.test(duration)
+    ? Number(duration.slice(0, -1))
+    : undefined;
 
 /** A rule that holds in every deployment; each finding names the resource and what to change. */
-export type Rule = { readonly name: string; readonly findings: (world: World) => readonly string[] };
+export type Rule = {
+  readonly name: string;
+  readonly findings: (world: World) => readonly string[];
+};

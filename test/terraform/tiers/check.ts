@@ -1,9 +1,14 @@
 export type Tier = 'A' | 'B' | 'C';
 
 /** One thing that was looked at. Without findings it holds. */
-export type Check = { readonly tier: Tier; readonly name: string; readonly findings: readonly string[] };
+export type Check = {
+  readonly tier: Tier;
+  readonly name: string;
+  readonly findings: readonly string[];
+};
 
-export const failed = (checks: readonly Check[]): readonly Check[] => checks.filter(({ findings }) => findings.length > 0);
+export const failed = (checks: readonly Check[]): readonly Check[] =>
+  checks.filter(({ findings }) => findings.length > 0);
 
 /** What became of deployments, from their first plan to their end. */
 export type Lived = {
@@ -17,15 +22,24 @@ export type Lived = {
 const figures = ['applied', 'secondPlanChanges', 'leftAfterDestroy', 'messagesThrough'] as const;
 
 export function together(lives: readonly Lived[]): Lived {
-  const sums = figures.map((figure) => [figure, lives.reduce((sum, lived) => sum + lived[figure], 0)]);
-  return { checks: lives.flatMap(({ checks }) => checks), ...(Object.fromEntries(sums) as Omit<Lived, 'checks'>) };
+  const sums = figures.map((figure) => [
+    figure,
+    lives.reduce((sum, lived) => sum + lived[figure], 0),
+  ]);
+  return {
+    checks: lives.flatMap(({ checks }) => checks),
+    ...(Object.fromEntries(sums) as Omit<Lived, 'checks'>),
+  };
 }
 
 /** Takes a line about what has just run. */
 export type Say = (line: string) => void;
 
 /** One deployment in a line. */
-export function lineOf(name: string, { checks, applied, secondPlanChanges, leftAfterDestroy, messagesThrough }: Lived): string {
+export function lineOf(
+  name: string,
+  { checks, applied, secondPlanChanges, leftAfterDestroy, messagesThrough }: Lived,
+): string {
   const failures = failed(checks).length;
   const all = [
     `${applied} resources applied`,

@@ -25,14 +25,25 @@ export type Deployment = {
 /** Of every argument, so that no terminal decides what is printed. */
 const plain = ['-no-color', '-input=false'] as const;
 
-export function deploymentOf(binary: string, root: string, { folder, variables }: Case, provider: Provider): Deployment {
+export function deploymentOf(
+  binary: string,
+  root: string,
+  { folder, variables }: Case,
+  provider: Provider,
+): Deployment {
   // Variables of the environment need no quoting, and one that the root does not know is ignored.
   const given = Object.fromEntries(
-    Object.entries(variables).map(([name, value]) => [`TF_VAR_${name}`, typeof value === 'string' ? value : JSON.stringify(value)]),
+    Object.entries(variables).map(([name, value]) => [
+      `TF_VAR_${name}`,
+      typeof value === 'string' ? value : JSON.stringify(value),
+    ]),
   );
   const terraform = terraformIn(binary, join(root, folder), { ...provider.env, ...given });
   const step = async (...args: readonly string[]) => refusal(await terraform.run(...args));
-  const planned = async (): Promise<{ readonly refused: readonly string[]; readonly shown: PlanJson }> => {
+  const planned = async (): Promise<{
+    readonly refused: readonly string[];
+    readonly shown: PlanJson;
+  }> => {
     const refused = await step('plan', '-out=next.tfplan', ...plain);
     if (refused.length > 0) return { refused, shown: {} };
     const { stdout } = await terraform.run('show', '-json', 'next.tfplan');
@@ -48,10 +59,9 @@ export function deploymentOf(binary: string, root: string, { folder, variables }
     async state() {
       const { stdout } = await terraform.run('show', '-json');
       const shown = JSON.parse(stdout);
-      const outputs = Object.entries((shown.values?.outputs ?? {}) as Record<string, { value: unknown }>).map(([name, { value }]) => [
-        name,
-        value,
-      ]);
+      const outputs = Object.entries(
+        (shown.values?.outputs ?? {}) as Record<string, { value: unknown }>,
+      ).map(([name, { value }]) => [name, value]);
       return { ...shown, outputs: Object.fromEntries(outputs) };
     },
     async changes() {
@@ -59,7 +69,9 @@ export function deploymentOf(binary: string, root: string, { folder, variables }
       const resources = (shown.resource_changes ?? []).filter(
         ({ change }) => !change.actions.every((action) => action === 'no-op' || action === 'read'),
       );
-      const outputs = Object.entries(shown.output_changes ?? {}).filter(([, { actions }]) => actions.some((action) => action !== 'no-op'));
+      const outputs = Object.entries(shown.output_changes ?? {}).filter(([, { actions }]) =>
+        actions.some((action) => action !== 'no-op'),
+      );
       return [
         ...refused,
         ...resources.map(({ address, change }) => `${address}: ${change.actions.join(' and ')}`),
@@ -79,7 +91,10 @@ export function deploymentOf(binary: string, root: string, { folder, variables }
 }
 
 type PlanJson = Shown & {
-  readonly resource_changes?: readonly { readonly address: string; readonly change: { readonly actions: readonly string[] } }[];
+  readonly resource_changes?: readonly {
+    readonly address: string;
+    readonly change: { readonly actions: readonly string[] };
+  }[];
   readonly output_changes?: Readonly<Record<string, { readonly actions: readonly string[] }>>;
 };
 

@@ -16,7 +16,8 @@ type Sound = {
   close(): Promise<void>;
 };
 
-const findingsOfTierA = async (root: string) => (await tierA(root)).flatMap(({ findings }) => findings);
+const findingsOfTierA = async (root: string) =>
+  (await tierA(root)).flatMap(({ findings }) => findings);
 
 async function parsed(): Promise<Sound> {
   return {
@@ -38,10 +39,15 @@ async function applied(binary: string, tree: Planted['tree']): Promise<Sound> {
   const { root, remove } = copyOf(treeOfRepository);
   const provider = await startProvider({ existing: trees[tree].existing ?? [] });
   const deployment = deploymentOf(binary, root, trees[tree], provider);
-  const broken = (shown: Shown) => rules.flatMap(({ findings }) => findings(worldOf(shown, provider.cloud.outside())));
+  const broken = (shown: Shown) =>
+    rules.flatMap(({ findings }) => findings(worldOf(shown, provider.cloud.outside())));
   const refusedAtFirst = [...(await deployment.init()), ...(await deployment.apply())];
   return {
-    findings: [...refusedAtFirst, ...broken(await deployment.state()), ...(await deployment.changes())],
+    findings: [
+      ...refusedAtFirst,
+      ...broken(await deployment.state()),
+      ...(await deployment.changes()),
+    ],
     async look({ edits, says }) {
       const takeBack = plant(root, edits);
       try {
@@ -49,7 +55,12 @@ async function applied(binary: string, tree: Planted['tree']): Promise<Sound> {
         const found = refused.length > 0 ? refused : broken(shown);
         if (found.some((finding) => says.test(finding))) return found;
         // What waits for what, and what is another value each time, shows only after an apply.
-        return [...found, ...(await deployment.apply()), ...broken(await deployment.state()), ...(await deployment.changes())];
+        return [
+          ...found,
+          ...(await deployment.apply()),
+          ...broken(await deployment.state()),
+          ...(await deployment.changes()),
+        ];
       } finally {
         takeBack();
       }
@@ -85,7 +96,9 @@ export function createPlanting(binary: string | undefined) {
       const found = await look({ edits, says });
       if (!found.some((finding) => says.test(finding)))
         return `no finding says ${says}; there are: ${found.join(' | ').slice(0, 1_000) || 'none'}`;
-      return findings.some((finding) => says.test(finding)) ? `a finding says ${says} without the fault` : undefined;
+      return findings.some((finding) => says.test(finding))
+        ? `a finding says ${says} without the fault`
+        : undefined;
     },
     async close(): Promise<void> {
       for (const { close } of await Promise.all(sound.values())) await close();

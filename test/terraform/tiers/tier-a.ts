@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { misfits } from '../hcl/fits-schema.ts';
 import { lintRules } from '../hcl/lint.ts';
 import { unresolved } from '../hcl/references.ts';
-import { declaredIn, expressionsIn, labelledIn, readTree, type Tree, textsIn } from '../hcl/tree.ts';
+import {
+  declaredIn,
+  expressionsIn,
+  labelledIn,
+  readTree,
+  type Tree,
+  textsIn,
+} from '../hcl/tree.ts';
 import { nameless, untested } from '../hcl/untested.ts';
 import { declaredNames } from '../rules/environment.ts';
 import { type Definitions, endlessIn } from '../rules/indexes.ts';
@@ -12,7 +19,11 @@ import type { Check } from './check.ts';
 /** What can be told of a folder of HCL without Terraform. */
 export async function tierA(root: string): Promise<readonly Check[]> {
   const tree = await readTree(root);
-  const check = (name: string, findings: readonly string[]): Check => ({ tier: 'A', name, findings });
+  const check = (name: string, findings: readonly string[]): Check => ({
+    tier: 'A',
+    name,
+    findings,
+  });
   const each = (name: string, findingsOf: (module: Tree['modules'][number]) => readonly string[]) =>
     tree.modules.map((module) => check(`${module.folder}: ${name}`, findingsOf(module)));
   return [
@@ -22,7 +33,9 @@ export async function tierA(root: string): Promise<readonly Check[]> {
     ),
     ...each('every block fits the schema', (module) =>
       declaredIn(module).flatMap((declared) =>
-        misfits(declared).map((reason) => `${declared.path}: ${declared.type}.${declared.name}: ${reason}`),
+        misfits(declared).map(
+          (reason) => `${declared.path}: ${declared.type}.${declared.name}: ${reason}`,
+        ),
       ),
     ),
     ...each('every reference is to something', (module) => unresolved(module, tree)),
@@ -50,17 +63,30 @@ function strangeVariables({ modules, tests, examples }: Tree): readonly string[]
   };
   const missing = (path: string, folder: string, names: readonly string[]) => {
     const known = of(folder);
-    return known ? names.filter((name) => !known.has(name)).map((name) => `${path}: there is no variable ${name}`) : [];
+    return known
+      ? names
+          .filter((name) => !known.has(name))
+          .map((name) => `${path}: there is no variable ${name}`)
+      : [];
   };
   const folderOf = (path: string) => path.replace(/(^|\/)(tests\/)?[^/]+$/, '') || '.';
-  const blocks = (value: unknown): readonly Record<string, unknown>[] => (Array.isArray(value) ? value : []);
+  const blocks = (value: unknown): readonly Record<string, unknown>[] =>
+    Array.isArray(value) ? value : [];
   return [
-    ...examples.flatMap(({ path, configuration }) => missing(path, folderOf(path), Object.keys(configuration))),
+    ...examples.flatMap(({ path, configuration }) =>
+      missing(path, folderOf(path), Object.keys(configuration)),
+    ),
     ...tests.flatMap(({ path, configuration }) => {
-      const runs = Object.values((configuration.run ?? {}) as Record<string, unknown>).flatMap(blocks);
+      const runs = Object.values((configuration.run ?? {}) as Record<string, unknown>).flatMap(
+        blocks,
+      );
       // A run of another module has its variables.
       const own = runs.filter((run) => !('module' in run)).flatMap((run) => blocks(run.variables));
-      return missing(path, folderOf(path), [...blocks(configuration.variables), ...own].flatMap(Object.keys));
+      return missing(
+        path,
+        folderOf(path),
+        [...blocks(configuration.variables), ...own].flatMap(Object.keys),
+      );
     }),
   ];
 }
@@ -72,14 +98,22 @@ function strangeNames({ modules }: Tree): readonly string[] {
   const names = modules.flatMap(({ files }) =>
     files.flatMap(({ path, configuration }) =>
       [
-        ...textsIn(configuration).filter((text) => /^[A-Z][A-Z0-9_]{3,}$/.test(text) && isKey(configuration, text)),
+        ...textsIn(configuration).filter(
+          (text) => /^[A-Z][A-Z0-9_]{3,}$/.test(text) && isKey(configuration, text),
+        ),
         ...textsIn(configuration)
           .flatMap(expressionsIn)
           .flatMap((expression) => [...expression.matchAll(given)].map(([, name = '']) => name)),
       ].map((name) => ({ path, name })),
     ),
   );
-  return [...new Set(names.filter(({ name }) => !declaredNames.has(name)).map(({ path, name }) => `${path}: no deployable reads ${name}`))];
+  return [
+    ...new Set(
+      names
+        .filter(({ name }) => !declaredNames.has(name))
+        .map(({ path, name }) => `${path}: no deployable reads ${name}`),
+    ),
+  ];
 }
 
 /** Whether a text is the name of a member somewhere, and not only a value. */

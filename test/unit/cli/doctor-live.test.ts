@@ -1,11 +1,21 @@
 import { describe, expect, test } from 'vitest';
 import { decideFields } from '../../../src/cli/doctor/decide-fields.ts';
-import { decideForwarding, decidePush, decideRelease } from '../../../src/cli/doctor/decide-live.ts';
+import {
+  decideForwarding,
+  decidePush,
+  decideRelease,
+} from '../../../src/cli/doctor/decide-live.ts';
 import type { Place } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import { factsOf } from '../../../src/shared/transports/subscription.ts';
 
-const place: Place = { projectId: 'shop', database: 'ptk', prefix: '', emulators: {}, folder: '/package' };
+const place: Place = {
+  projectId: 'shop',
+  database: 'ptk',
+  prefix: '',
+  emulators: {},
+  folder: '/package',
+};
 
 test('the fix of a missing exemption indexes the queried fields before it disables the automatic indexes', () => {
   const wanted = [
@@ -29,11 +39,17 @@ describe('dead-letter grants', () => {
 
   test('may be those of the project', () => {
     const project = { value: [{ role: 'roles/pubsub.editor', members }] };
-    expect(decideForwarding(place, 'billing', found, { ...none, project })).toMatchObject({ findings: [], checked: [{}] });
+    expect(decideForwarding(place, 'billing', found, { ...none, project })).toMatchObject({
+      findings: [],
+      checked: [{}],
+    });
   });
 
   test("are not called missing while the project's policy cannot be read", () => {
-    const outcome = decideForwarding(place, 'billing', found, { ...none, project: { unchecked: 'denied' } });
+    const outcome = decideForwarding(place, 'billing', found, {
+      ...none,
+      project: { unchecked: 'denied' },
+    });
     expect(outcome).toMatchObject({ findings: [], checked: [], notChecked: [{}, {}] });
   });
 });
@@ -43,7 +59,9 @@ test('the query of a push endpoint is never printed', () => {
   for (const account of ['', 'push@example.com']) {
     const push = { endpoint, audience: endpoint, account, dropsAttributes: false };
     for (const audience of ['', 'other'])
-      expect(JSON.stringify(decidePush(place, 's', push, { account: '', audience }))).not.toContain('secret');
+      expect(JSON.stringify(decidePush(place, 's', push, { account: '', audience }))).not.toContain(
+        'secret',
+      );
   }
 });
 
@@ -54,7 +72,10 @@ test.each([
   [409, 9, false],
   [404, 1, true],
 ])('a release that answers %i at attempt %i has failed: %s', (status, dispatchCount, hasFailed) => {
-  const task = { dispatchCount, lastAttempt: { responseStatus: { code: 2, message: `HTTP status code ${status}` } } };
+  const task = {
+    dispatchCount,
+    lastAttempt: { responseStatus: { code: 2, message: `HTTP status code ${status}` } },
+  };
   const probe = { release: {}, queue: 'q', topic: 'probe', isOwnTopic: false, hasClaimed: false };
   expect(decideRelease(place, task, probe) !== undefined).toBe(hasFailed);
 });
@@ -67,11 +88,19 @@ describe('the output of Terraform', () => {
     [variables],
     [{ environment: { value: variables } }],
     [{ environment: ofFunctions, connect_environment: { value: variables } }],
-  ])('%j has the variables', (output) => expect(parseTerraformOutput(JSON.stringify(output))).toEqual({ variables, subscriptions: [] }));
+  ])('%j has the variables', (output) =>
+    expect(parseTerraformOutput(JSON.stringify(output))).toEqual({ variables, subscriptions: [] }),
+  );
 
   test.each([
-    ['password = "secret"', /^--terraform is not JSON; pass the output of `terraform output -json`$/],
+    [
+      'password = "secret"',
+      /^--terraform is not JSON; pass the output of `terraform output -json`$/,
+    ],
     ['null', /has no output/],
-    [JSON.stringify({ a: { value: variables }, b: { value: variables } }), /several services \(a, b\)/],
+    [
+      JSON.stringify({ a: { value: variables }, b: { value: variables } }),
+      /several services \(a, b\)/,
+    ],
   ])('%s is refused', (json, message) => expect(() => parseTerraformOutput(json)).toThrow(message));
 });

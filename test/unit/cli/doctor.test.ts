@@ -11,11 +11,22 @@ import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import type { Subject } from '../../../src/shared/core/diagnosis.ts';
 import { described, type Finding } from '../../../src/shared/diagnosis/describe.ts';
 import type { RegisteredSubscription } from '../../../src/shared/services/registry.ts';
-import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
+import {
+  checkFifoSubscription,
+  checkSubscription,
+  type SubscriptionFacts,
+} from '../../../src/shared/transports/subscription.ts';
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
-const queueFlags = '--max-attempts=-1 --max-retry-duration=0s --min-backoff=1s --max-backoff=300s --max-doublings=8';
-const cloud: Place = { projectId: 'shop', database: '(default)', prefix: '', emulators: {}, folder: '/package' };
+const queueFlags =
+  '--max-attempts=-1 --max-retry-duration=0s --min-backoff=1s --max-backoff=300s --max-doublings=8';
+const cloud: Place = {
+  projectId: 'shop',
+  database: '(default)',
+  prefix: '',
+  emulators: {},
+  folder: '/package',
+};
 
 const fitting: SubscriptionFacts = {
   ackDeadlineSeconds: 60,
@@ -40,18 +51,29 @@ const nothing: Attention = {
   letters: { groups: [], total: none, retrying: none, isMore: false },
   topics: [],
   registry: { subscriptions: [registered('billing')], unreadable: 0, isMore: false },
-  ...{ retired: [], only: undefined, unknown: [], isEmpty: false },
+  retired: [],
+  only: undefined,
+  unknown: [],
+  isEmpty: false,
 };
 
-function registered(name: string, more: Partial<RegisteredSubscription> = {}): RegisteredSubscription {
+function registered(
+  name: string,
+  more: Partial<RegisteredSubscription> = {},
+): RegisteredSubscription {
   const own = { version: '0.3.0', lastSeenAtMs: nowMs, deadLetterTopic: '' };
   return {
-    ...{ ...own, consumer: name, name, topic: '', delivery: 'pull', policyTopic: '', gapTimeoutMs: null, keys: 'database' },
-    ...{
-      storesDeadLetters: true,
-      status: 'up',
-      service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] },
-    },
+    ...own,
+    consumer: name,
+    name,
+    topic: '',
+    delivery: 'pull',
+    policyTopic: '',
+    gapTimeoutMs: null,
+    keys: 'database',
+    storesDeadLetters: true,
+    status: 'up',
+    service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] },
     ...more,
   };
 }
@@ -61,7 +83,14 @@ const well: Facts = {
   settings: [],
   clients: [{ name: '@google-cloud/pubsub', installed: '6.9.0', range: '6.3.0' }],
   services: { pubsub: { value: 'answers' }, firestore: { value: 'answers' } },
-  topics: [{ name: 'orders', need: 'SINK publishes to it', isForLetters: false, subscriptions: { value: [] } }],
+  topics: [
+    {
+      name: 'orders',
+      need: 'SINK publishes to it',
+      isForLetters: false,
+      subscriptions: { value: [] },
+    },
+  ],
   subscriptions: [{ name: 'billing', found: { value: found({}) } }],
   consuming: { leaseMs: 60_000, ttlSeconds: 691_200, fifo: undefined },
   indexes: [{ collection: 'ptk-parked', fields: ['consumer', 'dueAt'], isThere: { value: true } }],
@@ -73,11 +102,22 @@ const well: Facts = {
 const seen = (change: Partial<Facts>) => diagnose({ ...well, ...change });
 const commands = (change: Partial<Facts>) => seen(change).findings.map(({ command }) => command);
 
-const attending = (change: Partial<Attention>) => ({ attention: { value: { ...nothing, ...change } } });
+const attending = (change: Partial<Attention>) => ({
+  attention: { value: { ...nothing, ...change } },
+});
 
-function withProblems(subjects: readonly Subject[], finding: Omit<Finding, 'level'>, isMore = false) {
-  const problems = subjects.map((subject) => ({ ...subject, diagnosis: described({ level: 'problem', ...finding }) }));
-  return { problems: { groups: [{ cause: finding.cause, problems, isMore }], notChecked: [], nowMs } };
+function withProblems(
+  subjects: readonly Subject[],
+  finding: Omit<Finding, 'level'>,
+  isMore = false,
+) {
+  const problems = subjects.map((subject) => ({
+    ...subject,
+    diagnosis: described({ level: 'problem', ...finding }),
+  }));
+  return {
+    problems: { groups: [{ cause: finding.cause, problems, isMore }], notChecked: [], nowMs },
+  };
 }
 
 describe('doctor', () => {
@@ -96,17 +136,15 @@ describe('doctor', () => {
     });
     expect(findings).toEqual([]);
     expect(notChecked.map(({ what }) => what)).toEqual([
-      ...[
-        'Pub/Sub',
-        'topic t',
-        'subscription s',
-        'index of c by a, b',
-        'outbox',
-        'streams',
-        'delayed messages',
-        'handlers',
-        'dead letters',
-      ],
+      'Pub/Sub',
+      'topic t',
+      'subscription s',
+      'index of c by a, b',
+      'outbox',
+      'streams',
+      'delayed messages',
+      'handlers',
+      'dead letters',
     ]);
   });
 
@@ -131,14 +169,16 @@ describe('doctor', () => {
     ['disabled', 'gcloud services enable pubsub.googleapis.com --project=shop'],
     ['stranger', 'gcloud auth application-default login'],
   ] as const)('a service that is %s: %s', (reach, command) => {
-    expect(commands({ services: { ...well.services, pubsub: { value: reach } } })).toEqual([command]);
+    expect(commands({ services: { ...well.services, pubsub: { value: reach } } })).toEqual([
+      command,
+    ]);
   });
 
   test('a service in the cloud beside emulators is led to the emulator, too', () => {
     const place = { ...cloud, emulators: { pubsub: '127.0.0.1:8085' } };
-    expect(commands({ place, services: { ...well.services, firestore: { value: 'elsewhere' } } })).toEqual([
-      'export FIRESTORE_EMULATOR_HOST=127.0.0.1:8080',
-    ]);
+    expect(
+      commands({ place, services: { ...well.services, firestore: { value: 'elsewhere' } } }),
+    ).toEqual(['export FIRESTORE_EMULATOR_HOST=127.0.0.1:8080']);
   });
 
   test('a topic that is missing is made, and one of dead letters gets a subscription', () => {
@@ -149,15 +189,27 @@ describe('doctor', () => {
     expect(commands({ topics: [{ ...topic, subscriptions: { value: [] } }] })).toEqual([
       'gcloud pubsub subscriptions create letters --topic=letters --expiration-period=never --message-retention-duration=31d --project=shop',
     ]);
-    expect(seen(attending({ topics: [{ kind: 'not-checked', subscription: 'box', why: '' }] }))).toMatchObject({
+    expect(
+      seen(attending({ topics: [{ kind: 'not-checked', subscription: 'box', why: '' }] })),
+    ).toMatchObject({
       findings: [],
-      notChecked: [{ what: 'dead letters in box', command: 'npx pubsub-toolkit dead-letters import --subscription box' }],
+      notChecked: [
+        {
+          what: 'dead letters in box',
+          command: 'npx pubsub-toolkit dead-letters import --subscription box',
+        },
+      ],
     });
   });
 
   test('the advice to import dead letters warns that the subscription may be another program’s', () => {
-    expect(seen(attending({ topics: [{ kind: 'waiting', subscription: 'box', atLeast: 2 }] })).findings).toMatchObject([
-      { command: 'npx pubsub-toolkit dead-letters import --subscription box', details: [expect.stringContaining('Another program')] },
+    expect(
+      seen(attending({ topics: [{ kind: 'waiting', subscription: 'box', atLeast: 2 }] })).findings,
+    ).toMatchObject([
+      {
+        command: 'npx pubsub-toolkit dead-letters import --subscription box',
+        details: [expect.stringContaining('Another program')],
+      },
     ]);
   });
 
@@ -165,7 +217,12 @@ describe('doctor', () => {
   const queue = 'projects/shop/locations/l/queues/q';
 
   test.each<readonly [Subject, Omit<Finding, 'level'>, string, string]>([
-    [inStream, { cause: 'attempts-exhausted', action: 'retry' }, "stream 'order 17'", "fifo resume --consumer billing 'order 17'"],
+    [
+      inStream,
+      { cause: 'attempts-exhausted', action: 'retry' },
+      "stream 'order 17'",
+      "fifo resume --consumer billing 'order 17'",
+    ],
     [
       inStream,
       { cause: 'new-epoch', action: 'reset', epoch: 7 },
@@ -184,40 +241,76 @@ describe('doctor', () => {
       'stream -s',
       'fifo skip --number 1 --consumer=-c -- -s',
     ],
-    [inStream, { cause: 'handler-hung', action: 'restart' }, "stream 'order 17'", "fifo status --consumer billing 'order 17'"],
-    [inStream, { cause: 'not-delivered', sequence: 4 }, "stream 'order 17'", "fifo status --consumer billing 'order 17'"],
+    [
+      inStream,
+      { cause: 'handler-hung', action: 'restart' },
+      "stream 'order 17'",
+      "fifo status --consumer billing 'order 17'",
+    ],
+    [
+      inStream,
+      { cause: 'not-delivered', sequence: 4 },
+      "stream 'order 17'",
+      "fifo status --consumer billing 'order 17'",
+    ],
     [
       inStream,
       { cause: 'dead-letter', action: 'retry', deadLetter: { id: 'ab', reason: 'attempts' } },
       "stream 'order 17'",
       'dead-letters retry ab',
     ],
-    [{ consumer: 'c', key: 'k' }, { cause: 'handler-failed', action: 'retry' }, 'message k', 'message --retry --consumer c k'],
+    [
+      { consumer: 'c', key: 'k' },
+      { cause: 'handler-failed', action: 'retry' },
+      'message k',
+      'message --retry --consumer c k',
+    ],
     [{ key: 'k' }, { cause: 'unpublished', action: 'relay' }, 'relay', 'relay --once'],
     [{ key: 'k' }, { cause: 'queue-purged', action: 'repair' }, 'delayed messages', 'delay repair'],
   ])('%j with %j', (subject, finding, what, words) => {
-    expect(seen(attending(withProblems([subject], finding))).findings).toMatchObject([{ what, command: `npx pubsub-toolkit ${words}` }]);
+    expect(seen(attending(withProblems([subject], finding))).findings).toMatchObject([
+      { what, command: `npx pubsub-toolkit ${words}` },
+    ]);
   });
 
   test.each([
     ['paused', `gcloud tasks queues resume ${queue} --project=shop`],
     ['missing', `gcloud tasks queues create ${queue} ${queueFlags} --project=shop`],
   ] as const)('a queue that is %s', (queueState, command) => {
-    const stopped = withProblems([{ queue }, inStream], { cause: 'queue-stopped', action: 'resume-queue', queue, queueState });
+    const stopped = withProblems([{ queue }, inStream], {
+      cause: 'queue-stopped',
+      action: 'resume-queue',
+      queue,
+      queueState,
+    });
     expect(commands(attending(stopped))).toEqual([command]);
   });
 
   test('problems with one fix are one finding, and a list that is cut says so', () => {
-    const pending = withProblems([{ key: 'a' }, { key: 'b' }], { cause: 'unpublished', action: 'relay' }, true);
+    const pending = withProblems(
+      [{ key: 'a' }, { key: 'b' }],
+      { cause: 'unpublished', action: 'relay' },
+      true,
+    );
     expect(seen(attending(pending))).toMatchObject({
-      findings: [{ what: 'relay', details: expect.arrayContaining(['Affected: message a, message b']) }],
+      findings: [
+        { what: 'relay', details: expect.arrayContaining(['Affected: message a, message b']) },
+      ],
       notChecked: [{ what: 'more messages pending in the outbox' }],
     });
   });
 
   test('dead letters whose retry has not finished are not passed over as "none is stored"', () => {
-    const letters = { groups: [], total: none, retrying: { count: 3, isMore: false }, isMore: false };
-    const { notChecked, checked } = decideAttention({ ...nothing, letters }, { projectId: 'shop', tasksEmulator: undefined });
+    const letters = {
+      groups: [],
+      total: none,
+      retrying: { count: 3, isMore: false },
+      isMore: false,
+    };
+    const { notChecked, checked } = decideAttention(
+      { ...nothing, letters },
+      { projectId: 'shop', tasksEmulator: undefined },
+    );
     expect(notChecked).toContainEqual({
       what: 'the retry of 3 dead letters',
       why: 'it was requested and has not finished. If this count does not fall, check that the service is running',
@@ -228,15 +321,27 @@ describe('doctor', () => {
 
   test('overdue retries of dead letters are one finding', () => {
     const subjects = ['a', 'b'].map((key) => ({ consumer: 'billing', key }));
-    const overdue = withProblems(subjects, { cause: 'retry-requested', isStalled: true, deadLetter: { id: 'ab', reason: 'attempts' } });
+    const overdue = withProblems(subjects, {
+      cause: 'retry-requested',
+      isStalled: true,
+      deadLetter: { id: 'ab', reason: 'attempts' },
+    });
     expect(seen(attending(overdue)).findings).toMatchObject([
-      { what: 'retries of dead letters', command: 'npx pubsub-toolkit dead-letters list --retrying --consumer billing' },
+      {
+        what: 'retries of dead letters',
+        command: 'npx pubsub-toolkit dead-letters list --retrying --consumer billing',
+      },
     ]);
   });
 
   test('a consumer narrows it to its own problems', () => {
-    const blocked = withProblems([inStream, { consumer: 'other', stream: 's' }], { cause: 'attempts-exhausted', action: 'retry' });
-    expect(seen(attending({ ...blocked, only: ['other'] })).findings).toMatchObject([{ what: 'stream s' }]);
+    const blocked = withProblems([inStream, { consumer: 'other', stream: 's' }], {
+      cause: 'attempts-exhausted',
+      action: 'retry',
+    });
+    expect(seen(attending({ ...blocked, only: ['other'] })).findings).toMatchObject([
+      { what: 'stream s' },
+    ]);
   });
 
   test('a pull service that has stopped is a finding, unless its subscription was deleted; an idle push service is none', () => {
@@ -245,7 +350,9 @@ describe('doctor', () => {
       registered('gone', { status: 'down' }),
       registered('push', { status: 'idle' }),
     ];
-    expect(seen(attending({ registry: { ...nothing.registry, subscriptions }, retired: ['gone'] }))).toMatchObject({
+    expect(
+      seen(attending({ registry: { ...nothing.registry, subscriptions }, retired: ['gone'] })),
+    ).toMatchObject({
       findings: [{ what: 'service of down' }],
       notChecked: [{ what: 'service of gone' }],
     });
@@ -256,12 +363,27 @@ describe('doctor', () => {
       hasFoundNothing({ ...well, place, topics: [], subscriptions: [], ...attending(change) });
     const local = { ...cloud, emulators: { firestore: '127.0.0.1:8080' } };
     expect([isNothing({}, local), isNothing({ isEmpty: true })]).toEqual([false, false]);
-    expect([isNothing({ isEmpty: true }, local), isNothing({ only: ['biling'], unknown: ['biling'] })]).toEqual([true, true]);
+    expect([
+      isNothing({ isEmpty: true }, local),
+      isNothing({ only: ['biling'], unknown: ['biling'] }),
+    ]).toEqual([true, true]);
   });
 
   test('the message and stack of an error are in no finding, since they may hold user data', () => {
-    const failure = { name: 'TypeError', code: '', place: '', message: 'card 4242', stack: 'at card 4242' };
-    const printed = JSON.stringify(seen(attending(withProblems([inStream], { cause: 'attempts-exhausted', action: 'retry', failure }))));
+    const failure = {
+      name: 'TypeError',
+      code: '',
+      place: '',
+      message: 'card 4242',
+      stack: 'at card 4242',
+    };
+    const printed = JSON.stringify(
+      seen(
+        attending(
+          withProblems([inStream], { cause: 'attempts-exhausted', action: 'retry', failure }),
+        ),
+      ),
+    );
     expect(printed).toContain('Last error: TypeError');
     expect(printed).not.toContain('4242');
   });
@@ -275,11 +397,17 @@ describe('doctor', () => {
       otherActions: ['skip'],
       failure,
     });
-    expect(problemLines(seen({ ...attending(blocked), services: { pubsub: { unchecked: text } } })).join('')).not.toMatch(/\p{C}/u);
+    expect(
+      problemLines(seen({ ...attending(blocked), services: { pubsub: { unchecked: text } } })).join(
+        '',
+      ),
+    ).not.toMatch(/\p{C}/u);
   });
 
   test('an index that is missing is made, under the prefix of its collection', () => {
-    const indexes = [{ collection: 'shop-ptk-parked', fields: ['consumer', 'dueAt'], isThere: { value: false } }];
+    const indexes = [
+      { collection: 'shop-ptk-parked', fields: ['consumer', 'dueAt'], isThere: { value: false } },
+    ];
     expect(commands({ indexes })).toEqual([
       "gcloud firestore indexes composite create --database='(default)' --collection-group=shop-ptk-parked --query-scope=collection --field-config=field-path=consumer,order=ascending --field-config=field-path=dueAt,order=ascending --project=shop",
     ]);
@@ -300,8 +428,14 @@ describe('whatever consumers refuse or warn of in a subscription', () => {
       { maxDeliveryAttempts: 5, retryPolicy: undefined },
       'gcloud pubsub subscriptions update s --min-retry-delay=10s --max-retry-delay=600s --dead-letter-topic=letters --max-delivery-attempts=100 --project=shop',
     ],
-    [{ retryPolicy: undefined }, 'gcloud pubsub subscriptions update s --min-retry-delay=10s --max-retry-delay=600s --project=shop'],
-    [{ maxDeliveryAttempts: 5 }, 'gcloud pubsub subscriptions update s --clear-dead-letter-policy --project=shop'],
+    [
+      { retryPolicy: undefined },
+      'gcloud pubsub subscriptions update s --min-retry-delay=10s --max-retry-delay=600s --project=shop',
+    ],
+    [
+      { maxDeliveryAttempts: 5 },
+      'gcloud pubsub subscriptions update s --clear-dead-letter-policy --project=shop',
+    ],
     [
       { ordering: true },
       'gcloud pubsub subscriptions delete s --project=shop && gcloud pubsub subscriptions create s --topic=orders --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --project=shop',
@@ -310,7 +444,10 @@ describe('whatever consumers refuse or warn of in a subscription', () => {
 
   test.each(unfit)('%j is fixed by %s', (facts, command) => {
     const its = found(facts);
-    const texts = [...checkSubscription(its.facts, rules), ...checkFifoSubscription(its.facts, fifo)].map(({ text }) => text);
+    const texts = [
+      ...checkSubscription(its.facts, rules),
+      ...checkFifoSubscription(its.facts, fifo),
+    ].map(({ text }) => text);
     expect(texts.map((text) => changeFor(text, 's', its, fixes))).toContain(command);
   });
 });
@@ -319,18 +456,35 @@ describe('settings that are wrong', () => {
   const GOOGLE_CLOUD_PROJECT = 'shop';
 
   test('are told all at once, and the defaults count in their place', () => {
-    const { wrong, settings, numbers } = soundSettings({ GOOGLE_CLOUD_PROJECT, LOG_LEVEL: 'loud', STORE: 'redis', DEDUP_LEASE_MS: '5' });
+    const { wrong, settings, numbers } = soundSettings({
+      GOOGLE_CLOUD_PROJECT,
+      LOG_LEVEL: 'loud',
+      STORE: 'redis',
+      DEDUP_LEASE_MS: '5',
+    });
     expect(wrong).toEqual([
       { name: 'LOG_LEVEL', why: 'LOG_LEVEL is "loud"; it must be one of debug, info, warn, error' },
       { name: 'STORE', why: 'REDIS_URL is not set; STORE=redis needs it' },
-      { name: 'DEDUP_LEASE_MS', why: expect.stringContaining('DEDUP_LEASE_MS is "5"; it must be a whole number from') },
+      {
+        name: 'DEDUP_LEASE_MS',
+        why: expect.stringContaining('DEDUP_LEASE_MS is "5"; it must be a whole number from'),
+      },
     ]);
-    expect([settings.LOG_LEVEL, settings.STORE, numbers.dedup.leaseMs]).toEqual(['info', 'firestore', 60_000]);
+    expect([settings.LOG_LEVEL, settings.STORE, numbers.dedup.leaseMs]).toEqual([
+      'info',
+      'firestore',
+      60_000,
+    ]);
   });
 
   test('a variable that lacks another is fixed by setting that one', () => {
-    const { wrong } = soundSettings({ GOOGLE_CLOUD_PROJECT, RELEASE_URL: 'https://shop.example.com' });
-    expect(settingsOf({ settings: wrong }).findings).toMatchObject([{ command: 'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT' }]);
+    const { wrong } = soundSettings({
+      GOOGLE_CLOUD_PROJECT,
+      RELEASE_URL: 'https://shop.example.com',
+    });
+    expect(settingsOf({ settings: wrong }).findings).toMatchObject([
+      { command: 'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT' },
+    ]);
   });
 
   test('are those of variables that a program reads', () => {
@@ -351,5 +505,7 @@ test('a subscription that expires and a queue with an attempt limit are reported
     'gcloud pubsub subscriptions update billing --expiration-period=never --project=shop',
     `gcloud tasks queues update q ${queueFlags} --project=shop`,
   ]);
-  expect(commands({ ...limits, place: { ...cloud, emulators: { pubsub: '127.0.0.1:8085' } } })).toEqual([]);
+  expect(
+    commands({ ...limits, place: { ...cloud, emulators: { pubsub: '127.0.0.1:8085' } } }),
+  ).toEqual([]);
 });

@@ -5,7 +5,10 @@ import type { Diagnosis } from '../../../src/shared/core/diagnosis.ts';
 
 const linesOf = (diagnosis: Partial<Diagnosis>) =>
   fixLines(
-    commandsOf({ key: 'k', diagnosis: { otherActions: [], ...diagnosis } as Diagnosis }, { projectId: 'p', tasksEmulator: undefined }),
+    commandsOf(
+      { key: 'k', diagnosis: { otherActions: [], ...diagnosis } as Diagnosis },
+      { projectId: 'p', tasksEmulator: undefined },
+    ),
   );
 
 test('a delayed message that needs nothing offers to publish it now, and not "instead"', () => {

@@ -8,11 +8,18 @@ import { needOf } from '../../../src/cli/plan/input.ts';
 import { listPrices } from '../../../src/cli/plan/prices.ts';
 import { recorded } from '../../../src/cli/plan/recorded.ts';
 import { usageOf } from '../../../src/cli/plan/usage.ts';
-import { type CountedWay, type Counts, countedIn, measures, total } from '../../../src/cli/plan/ways.ts';
+import {
+  type CountedWay,
+  type Counts,
+  countedIn,
+  measures,
+  total,
+} from '../../../src/cli/plan/ways.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { invocationOf } from '../../support/invocation.ts';
 
-const need = (...args: string[]) => needOf(invocationOf('plan', ['--rate', '1', ...args]).flags, recorded);
+const need = (...args: string[]) =>
+  needOf(invocationOf('plan', ['--rate', '1', ...args]).flags, recorded);
 
 function plan(line: string, table = recorded): MonthPlan {
   const { way, load } = need(...line.split(' '));
@@ -21,10 +28,14 @@ function plan(line: string, table = recorded): MonthPlan {
 
 async function run(...args: string[]) {
   const lines: string[] = [];
-  return { code: await runCli(['plan', ...args], {}, (line) => lines.push(line)), text: lines.join('\n') };
+  return {
+    code: await runCli(['plan', ...args], {}, (line) => lines.push(line)),
+    text: lines.join('\n'),
+  };
 }
 
-const amountOf = (line: string, name: string) => plan(line).items.find(({ item }) => item === name)?.amount ?? 0;
+const amountOf = (line: string, name: string) =>
+  plan(line).items.find(({ item }) => item === name)?.amount ?? 0;
 
 describe('flags', () => {
   test.each([
@@ -51,14 +62,22 @@ describe('flags', () => {
     ['--rate', 'perSecond', 0.125, ['0.125', '0,125', '.125', '10800/Day']],
     ['--size', 'bytes', 2_048, ['2048', '2,048 bytes', '2KiB', '2 Ki']],
     ['--size', 'bytes', 500_000, ['500k', '500 KB', '0.5MB']],
-    ['--delay', 'delayMs', 5_400_000, ['90m', '90 Minutes', '1.5h', '1h30m', '1 hour 30 min', '5400s']],
+    [
+      '--delay',
+      'delayMs',
+      5_400_000,
+      ['90m', '90 Minutes', '1.5h', '1h30m', '1 hour 30 min', '5400s'],
+    ],
     ['--duplicates', 'duplicates', 0.05, ['5%', '5 %', '0.05', '0,05']],
   ] as const)('%s is read as people type it: %s %d', (flag, name, value, texts) => {
     for (const text of texts) expect(need(flag, text).load[name], text).toBeCloseTo(value, 6);
   });
 
   test.each([
-    ['--rate', ['', '0', '-5', 'many', '1.500', '2M', '5/fortnight', '5/s/s', '5/0s', '5/M', '0x10']],
+    [
+      '--rate',
+      ['', '0', '-5', 'many', '1.500', '2M', '5/fortnight', '5/s/s', '5/0s', '5/M', '0x10'],
+    ],
     ['--size', ['11MB', '1GB', 'kB']],
     ['--delay', ['60', '1M', '1h30', 'soon']],
     ['--duplicates', ['5', '1', '101%']],
@@ -108,7 +127,10 @@ describe('a month', () => {
       deliveries: 1,
     };
     const table: CountedWay[] = [
-      { way: { via: 'connect', store: 'firestore' }, arrivals: { single, redelivered: { 'reads a': 2, 'refused a': 1, deliveries: 1 } } },
+      {
+        way: { via: 'connect', store: 'firestore' },
+        arrivals: { single, redelivered: { 'reads a': 2, 'refused a': 1, deliveries: 1 } },
+      },
     ];
     const { items, cost } = plan('--rate 100M/month --size 10 --duplicates 10% --keep 2mo', table);
     expect(Object.fromEntries(items.map((item) => [item.item, item.cost.toFixed(2)]))).toEqual({
@@ -134,36 +156,50 @@ describe('a month', () => {
   });
 
   test('has a write for each chunk of a large delayed message', () => {
-    const writes = (size: string) => amountOf(`--rate 1/month --delay --size ${size}`, 'Firestore writes');
+    const writes = (size: string) =>
+      amountOf(`--rate 1/month --delay --size ${size}`, 'Firestore writes');
     expect(writes('2.5MB') - writes('1kB')).toBeCloseTo(3);
   });
 
   test('of compact streams has a write more for a message behind which its stream rests, and fewer for bursts', () => {
-    const writes = (line: string) => amountOf(`--rate 100M/month --order compact ${line}`, 'Firestore writes') / 1e8;
+    const writes = (line: string) =>
+      amountOf(`--rate 100M/month --order compact ${line}`, 'Firestore writes') / 1e8;
     expect(writes('--streams 1M') - writes('--streams 1')).toBeCloseTo(1);
     expect(writes('--together 100%')).toBeLessThan(writes('--streams 1') - 1);
   });
 
   test('of functions bills their requests, and instances only while they are busy', () => {
-    expect(amountOf('--rate 1M/month --via functions --delay', 'Function requests')).toBeCloseTo(2e6);
+    expect(amountOf('--rate 1M/month --via functions --delay', 'Function requests')).toBeCloseTo(
+      2e6,
+    );
     expect(amountOf('--rate 1000 --via functions', 'Function time')).toBeCloseTo(5 * 730);
-    expect(amountOf('--rate 36k/month --via functions --handling 20ms', 'Function time')).toBeCloseTo(1);
+    expect(
+      amountOf('--rate 36k/month --via functions --handling 20ms', 'Function time'),
+    ).toBeCloseTo(1);
     expect(amountOf('--rate 1 --delay', 'App Engine release')).toBeCloseTo(730);
     expect(amountOf('--delay handler-less', 'App Engine release')).toBe(0);
   });
 
   test('takes a larger cache where that is cheaper', () => {
     const table: CountedWay[] = [
-      { way: { via: 'connect', store: 'redis' }, arrivals: { single: { redisBytes: 0.8 * 2 ** 30 }, redelivered: {} } },
+      {
+        way: { via: 'connect', store: 'redis' },
+        arrivals: { single: { redisBytes: 0.8 * 2 ** 30 }, redelivered: {} },
+      },
     ];
-    const sizes = [0.1, 1.5, 3.5, 20.5].map((gib) => plan(`--store redis --keep 1d --rate ${gib}/day`, table).items[0]?.amount);
+    const sizes = [0.1, 1.5, 3.5, 20.5].map(
+      (gib) => plan(`--store redis --keep 1d --rate ${gib}/day`, table).items[0]?.amount,
+    );
     expect(sizes).toEqual([1, 2, 5, 21]);
   });
 
   test('of all functions together, added up from their stages, is what was counted of the whole', () => {
     const { way, load } = need('--rate', '100', '--via', 'functions', '--order', '--delay');
-    const operations = (counts: Counts = {}) => measures.filter((name) => !name.endsWith('Bytes')).map((name) => total(counts, name));
-    expect(operations(usageOf(recorded, way, load).counts)).toEqual(operations(countedIn(recorded, way)?.arrivals.single));
+    const operations = (counts: Counts = {}) =>
+      measures.filter((name) => !name.endsWith('Bytes')).map((name) => total(counts, name));
+    expect(operations(usageOf(recorded, way, load).counts)).toEqual(
+      operations(countedIn(recorded, way)?.arrivals.single),
+    );
   });
 
   test("goes by Terraform's defaults", () => {
@@ -173,7 +209,8 @@ describe('a month', () => {
       'functions.max_instances': deployed.instances,
       'app_engine.max_instances': deployed.releaseInstances,
     };
-    for (const [name, value] of Object.entries(defaults)) expect(inputs).toContain(`| \`${name}\` | \`number\` | \`${value}\` |`);
+    for (const [name, value] of Object.entries(defaults))
+      expect(inputs).toContain(`| \`${name}\` | \`number\` | \`${value}\` |`);
   });
 });
 
@@ -200,7 +237,9 @@ describe('limits', () => {
   });
 
   test('stored retries are billed, and refused for a way that stores none', () => {
-    expect(amountOf('--retries 50%', 'Firestore writes')).toBeCloseTo(2 * amountOf('--retries 0%', 'Firestore writes'));
+    expect(amountOf('--retries 50%', 'Firestore writes')).toBeCloseTo(
+      2 * amountOf('--retries 0%', 'Firestore writes'),
+    );
     for (const line of ['--retries 1% --order', '--retries 1% --via functions'])
       expect(() => plan(line)).toThrow('--retries is for connect');
   });
@@ -210,7 +249,10 @@ describe('limits', () => {
       code: 1,
       text: expect.stringContaining('store the body elsewhere'),
     });
-    expect(await run('--rate', '2000', '--delay')).toEqual({ code: 0, text: expect.stringContaining('use 5 queues') });
+    expect(await run('--rate', '2000', '--delay')).toEqual({
+      code: 0,
+      text: expect.stringContaining('use 5 queues'),
+    });
   });
 });
 
@@ -222,7 +264,10 @@ describe('the cheapest way', () => {
 
   test('is told with what it gives up, beside the cheapest that gives up nothing', () => {
     const { ways, cheapestWithoutTradeOff } = plan('--rate 50 --order');
-    expect(ways[0]).toMatchObject({ way: { order: 'compact' }, tradeOffs: ['a key may be used in one stream only'] });
+    expect(ways[0]).toMatchObject({
+      way: { order: 'compact' },
+      tradeOffs: ['a key may be used in one stream only'],
+    });
     expect(cheapestWithoutTradeOff).toBe('connect: once (firestore), in order (outbox)');
     expect(plan('--rate 50 --keep 1h --store inbox')).toMatchObject({
       cheapest: 'connect: once (redis)',
@@ -245,7 +290,9 @@ describe('a file of prices', () => {
   });
 
   test('replaces those that it names, however it was saved', async () => {
-    const own = await withPrices(Buffer.from('\ufeff{\r\n// ours\r\n"Writes_per_100k": "0,18",\r\n}', 'utf16le'));
+    const own = await withPrices(
+      Buffer.from('\ufeff{\r\n// ours\r\n"Writes_per_100k": "0,18",\r\n}', 'utf16le'),
+    );
     expect(own.prices).toEqual({ ...listPrices, writesPer100k: 0.18 });
     expect(own.cost).toBeGreaterThan(plan('--rate 1').cost);
   });

@@ -28,9 +28,12 @@ describe('help', () => {
 });
 
 describe('arguments', () => {
-  test.each(['migrate ', 'migrate --databaseurl='])('%sURL is refused without its password', (line) => {
-    expect(() => parse(`${line}postgres://app:s3cret@db/shop`)).toThrow('postgres://…@db/shop');
-  });
+  test.each(['migrate ', 'migrate --databaseurl='])(
+    '%sURL is refused without its password',
+    (line) => {
+      expect(() => parse(`${line}postgres://app:s3cret@db/shop`)).toThrow('postgres://…@db/shop');
+    },
+  );
 
   test.each([
     ['fifo --json status s', ['fifo', 'status', '--json', 's']],
@@ -61,7 +64,10 @@ describe('arguments', () => {
   });
 
   test.each([
-    ['redrive --key a --key=-b', { key: ['a', '-b'], source: [], 'dry-run': false, topic: undefined }],
+    [
+      'redrive --key a --key=-b',
+      { key: ['a', '-b'], source: [], 'dry-run': false, topic: undefined },
+    ],
     ['console --port 1 --port=2', { port: '2', host: '127.0.0.1', 'no-payloads': false }],
     ['console --no-payloads', { 'no-payloads': true }],
     ['plan --order --delay 5s --rate -5', { order: 'outbox', delay: '5s', rate: '-5' }],
@@ -85,12 +91,18 @@ describe('a failure', () => {
     [new UsageError('--limit is "x"'), 'USAGE'],
     [new ToolkitError('INVALID_SETTINGS', 'A is not set'), 'INVALID_SETTINGS'],
     [Object.assign(new Error('5 NOT_FOUND: no topic'), { code: 5 }), 'NOT_FOUND'],
-    [new Error('not pulled', { cause: Object.assign(new Error('7'), { code: 7 }) }), 'PERMISSION_DENIED'],
+    [
+      new Error('not pulled', { cause: Object.assign(new Error('7'), { code: 7 }) }),
+      'PERMISSION_DENIED',
+    ],
     [new Error('port 80 is in use'), 'FAILED'],
     [malformed('at is x'), 'MALFORMED_MESSAGE'],
     ['text', 'FAILED'],
   ])('%s has the code %s', (error, code) => {
-    expect(failureOf(error)).toEqual({ code, message: error instanceof Error ? error.message : error });
+    expect(failureOf(error)).toEqual({
+      code,
+      message: error instanceof Error ? error.message : error,
+    });
   });
 });
 

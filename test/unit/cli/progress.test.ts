@@ -8,7 +8,11 @@ function setUp(isTerminal = true) {
   const { time } = manualSystem();
   const written: string[] = [];
   const write = (text: string) => void written.push(text);
-  const progress = createProgress({ clock: time, print: (line) => write(`${line}\n`), terminal: isTerminal ? write : undefined });
+  const progress = createProgress({
+    clock: time,
+    print: (line) => write(`${line}\n`),
+    terminal: isTerminal ? write : undefined,
+  });
   return { progress, time, written };
 }
 
@@ -28,7 +32,11 @@ test('after two seconds a line says each second what goes on, and is gone in the
   progress.say('asking for topics');
   await time.advance(1_000);
   progress.end();
-  expect(written).toEqual([`${clear}doctor: looking (2 s)`, `${clear}doctor: looking, asking for topics (3 s)`, clear]);
+  expect(written).toEqual([
+    `${clear}doctor: looking (2 s)`,
+    `${clear}doctor: looking, asking for topics (3 s)`,
+    clear,
+  ]);
 });
 
 test('what the command prints does not stand behind that line', async () => {

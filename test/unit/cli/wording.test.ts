@@ -7,13 +7,31 @@ import { described } from '../../../src/shared/diagnosis/describe.ts';
 
 test('a process that died is not called hung', () => {
   const died = described({ cause: 'process-died', level: 'problem' });
-  expect([stateText(died), String(diagnosisBadge(died))]).toEqual(['process died', expect.stringContaining('>process died<')]);
+  expect([stateText(died), String(diagnosisBadge(died))]).toEqual([
+    'process died',
+    expect.stringContaining('>process died<'),
+  ]);
 });
 
 test('the hashes of a conflict say what they are', () => {
   const [fingerprint, stored] = ['a'.repeat(64), 'b'.repeat(64)];
-  const detail = JSON.stringify({ consumer: 'c', keyHash: 'c'.repeat(64), fingerprint, stored, firstSeenAt: '2026-01-01T00:00:00.000Z' });
-  const letter = { id: 'l', state: 'dead', key: 'k', consumer: 'c', subscription: 's', stream: '', reason: 'conflict', attempts: 0 };
+  const detail = JSON.stringify({
+    consumer: 'c',
+    keyHash: 'c'.repeat(64),
+    fingerprint,
+    stored,
+    firstSeenAt: '2026-01-01T00:00:00.000Z',
+  });
+  const letter = {
+    id: 'l',
+    state: 'dead',
+    key: 'k',
+    consumer: 'c',
+    subscription: 's',
+    stream: '',
+    reason: 'conflict',
+    attempts: 0,
+  };
   const lines = letterLines({ ...letter, detail, deadAtMs: 0 } as DeadLetterRow);
   expect(lines.filter((line) => /[ab]{64}/.test(line))).toEqual([
     `this message  content hash ${fingerprint}`,

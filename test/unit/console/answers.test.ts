@@ -6,7 +6,11 @@ import type { PageSources } from '../../../src/console/reads/registered.ts';
 function world(isFree = false) {
   const clock = { ms: 0, monotonicMs: () => clock.ms };
   const cost: number[] = [];
-  const answers = createAnswers(async () => ({ sources: {} as PageSources, reads: 2, nowMs: clock.ms, lacksIndex: false }), clock, isFree);
+  const answers = createAnswers(
+    async () => ({ sources: {} as PageSources, reads: 2, nowMs: clock.ms, lacksIndex: false }),
+    clock,
+    isFree,
+  );
   /** A request has a reader of its own. */
   const reader = () => answers.reader(({ reads }) => cost.push(reads));
   const store = { isDown: false };

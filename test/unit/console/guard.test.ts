@@ -1,7 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { mayAct, refusalOf } from '../../../src/console/guard.ts';
 
-const own = { host: 'localhost:8888', 'sec-fetch-site': 'same-origin', 'sec-fetch-mode': 'navigate' };
+const own = {
+  host: 'localhost:8888',
+  'sec-fetch-site': 'same-origin',
+  'sec-fetch-mode': 'navigate',
+};
 
 describe('a request is taken', () => {
   test.each([
@@ -12,8 +16,16 @@ describe('a request is taken', () => {
     ['by IPv6', 'GET', { host: '[::1]:8888' }],
     ['by an allowed name, in any letter case', 'GET', { host: 'Console.example.com' }],
     ['as a form of a page of the console', 'POST', own],
-    ['as a form, from a browser that only tells its origin', 'POST', { host: 'localhost:8888', origin: 'http://localhost:8888' }],
-    ['as a form behind a proxy that changes the host', 'POST', { ...own, host: 'console.example.com', origin: 'http://localhost:8888' }],
+    [
+      'as a form, from a browser that only tells its origin',
+      'POST',
+      { host: 'localhost:8888', origin: 'http://localhost:8888' },
+    ],
+    [
+      'as a form behind a proxy that changes the host',
+      'POST',
+      { ...own, host: 'console.example.com', origin: 'http://localhost:8888' },
+    ],
   ])('%s', (_, method, headers) => {
     expect(refusalOf({ method, headers }, ['console.example.com'])).toBeUndefined();
   });
@@ -24,10 +36,18 @@ describe('a request is refused', () => {
     ['that reads by a name which points here', 'GET', { host: 'evil.example' }],
     ['without a host', 'GET', {}],
     ['by a name that only begins like one of ours', 'GET', { host: 'localhost.evil.example' }],
-    ['by a page of another site that reads', 'GET', { ...own, 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' }],
+    [
+      'by a page of another site that reads',
+      'GET',
+      { ...own, 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'no-cors' },
+    ],
     ['as a form of another site', 'POST', { ...own, 'sec-fetch-site': 'cross-site' }],
     ['as a form of another port', 'POST', { ...own, 'sec-fetch-site': 'same-site' }],
-    ['as a form of another origin', 'POST', { host: 'localhost:8888', origin: 'http://localhost:9999' }],
+    [
+      'as a form of another origin',
+      'POST',
+      { host: 'localhost:8888', origin: 'http://localhost:9999' },
+    ],
     ['as a form of a page without an origin', 'POST', { host: 'localhost:8888', origin: 'null' }],
     ['as a form that does not say whence', 'POST', { host: 'localhost:8888' }],
     ['by another method that does not say whence', 'DELETE', { host: 'localhost:8888' }],
@@ -37,11 +57,10 @@ describe('a request is refused', () => {
 });
 
 test('who may act may do all, who may read nothing, and others what is named', () => {
-  expect(['act', 'read', 'none', ['fifo.resume']].map((access) => mayAct(access as never, 'fifo.resume'))).toEqual([
-    true,
-    false,
-    false,
-    true,
-  ]);
+  expect(
+    ['act', 'read', 'none', ['fifo.resume']].map((access) =>
+      mayAct(access as never, 'fifo.resume'),
+    ),
+  ).toEqual([true, false, false, true]);
   expect(mayAct(['fifo.resume'], 'fifo.skip')).toBe(false);
 });

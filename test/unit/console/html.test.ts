@@ -10,7 +10,9 @@ test('a text is shown as it is, between tags and in attributes', () => {
 });
 
 test('markup of a template is taken as markup, also in lists', () => {
-  expect(String(html`<ul>${['a', '<b>'].map((text) => html`<li>${text}</li>`)}</ul>`)).toBe('<ul><li>a</li><li>&lt;b&gt;</li></ul>');
+  expect(String(html`<ul>${['a', '<b>'].map((text) => html`<li>${text}</li>`)}</ul>`)).toBe(
+    '<ul><li>a</li><li>&lt;b&gt;</li></ul>',
+  );
 });
 
 test('what is not there leaves nothing, and zero is a number', () => {

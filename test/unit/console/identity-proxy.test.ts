@@ -4,7 +4,10 @@ import { expect, test } from 'vitest';
 import { identityProxy } from '../../../src/console/identity-proxy.ts';
 
 const audience = '/projects/1/global/backendServices/2';
-const [google, stranger] = [1, 2].map(() => generateKeyPairSync('ec', { namedCurve: 'P-256' })) as [Pair, Pair];
+const [google, stranger] = [1, 2].map(() => generateKeyPairSync('ec', { namedCurve: 'P-256' })) as [
+  Pair,
+  Pair,
+];
 type Pair = ReturnType<typeof generateKeyPairSync>;
 
 const callerOf = identityProxy({
@@ -18,19 +21,31 @@ const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('bas
 /** As the proxy signs it for a request; the fields given differ. */
 function assertion(claims: object = {}, { privateKey }: Pair = google): string {
   const now = Math.floor(Date.now() / 1_000);
-  const own = { iss: 'https://cloud.google.com/iap', aud: audience, email: 'ada@example.com', iat: now, exp: now + 600 };
+  const own = {
+    iss: 'https://cloud.google.com/iap',
+    aud: audience,
+    email: 'ada@example.com',
+    iat: now,
+    exp: now + 600,
+  };
   const signed = `${part({ alg: 'ES256', kid: 'key1' })}.${part({ ...own, ...claims })}`;
   return `${signed}.${sign('sha256', Buffer.from(signed), { key: privateKey, dsaEncoding: 'ieee-p1363' }).toString('base64url')}`;
 }
 
-const asking = (headers: Readonly<Record<string, string>>) => callerOf({ headers } as unknown as IncomingMessage);
+const asking = (headers: Readonly<Record<string, string>>) =>
+  callerOf({ headers } as unknown as IncomingMessage);
 
 test('whom the proxy lets through is known by name, and may do what the console was told', async () => {
-  expect(await asking({ 'x-goog-iap-jwt-assertion': assertion() })).toEqual({ access: 'act', name: 'ada@example.com' });
+  expect(await asking({ 'x-goog-iap-jwt-assertion': assertion() })).toEqual({
+    access: 'act',
+    name: 'ada@example.com',
+  });
 });
 
 test('a request that only names a user did not come through the proxy', async () => {
-  expect(await asking({ 'x-goog-authenticated-user-email': 'accounts.google.com:ada@example.com' })).toEqual({ access: 'none' });
+  expect(
+    await asking({ 'x-goog-authenticated-user-email': 'accounts.google.com:ada@example.com' }),
+  ).toEqual({ access: 'none' });
 });
 
 test.each([

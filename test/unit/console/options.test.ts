@@ -8,5 +8,7 @@ test('an option that is misspelt is refused, and not left out', () => {
 });
 
 test('a value of the wrong type is refused', () => {
-  expect(() => consoleHandler({ payloads: 'false' as never })).toThrow('consoleHandler: payloads is "false"; it must be true or false');
+  expect(() => consoleHandler({ payloads: 'false' as never })).toThrow(
+    'consoleHandler: payloads is "false"; it must be true or false',
+  );
 });

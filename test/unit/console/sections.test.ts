@@ -2,7 +2,10 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { sections } from '../../../src/console/sections.ts';
 
-const named = sections.flatMap(({ actions = {}, looks = {} }) => [...Object.keys(actions), ...Object.keys(looks)]);
+const named = sections.flatMap(({ actions = {}, looks = {} }) => [
+  ...Object.keys(actions),
+  ...Object.keys(looks),
+]);
 
 test('every action has a unique name, which the manual lists', () => {
   const manual = readFileSync(new URL('../../../docs/internals/tools.md', import.meta.url), 'utf8');
@@ -13,5 +16,7 @@ test('every action has a unique name, which the manual lists', () => {
 
 test('a page that is reached from another one is under a page of the menu', () => {
   const menu = sections.filter(({ under }) => under === undefined).map(({ path }) => path);
-  expect(sections.flatMap(({ under }) => under ?? []).filter((path) => !menu.includes(path))).toEqual([]);
+  expect(
+    sections.flatMap(({ under }) => under ?? []).filter((path) => !menu.includes(path)),
+  ).toEqual([]);
 });

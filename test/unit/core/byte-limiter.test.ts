@@ -3,12 +3,15 @@ import { createByteLimiter } from '../../../src/shared/core/byte-limiter.ts';
 
 const kb = 1_000;
 
-/** A room for 1 MB; `come` lets somebody in by name, `inside` are those who are in, in their order. */
+/**
+ * A room for 1 MB; `come` lets somebody in by name, `inside` are those who are in, in their order.
+ */
 function setUp() {
   const room = createByteLimiter(1_000 * kb);
   const leaves = new Map<string, () => void>();
   return {
-    come: (name: string, bytes: number) => room.enter(bytes, (leave) => void leaves.set(name, leave)),
+    come: (name: string, bytes: number) =>
+      room.enter(bytes, (leave) => void leaves.set(name, leave)),
     go(name: string) {
       const leave = leaves.get(name) ?? expect.fail(`${name} is not in`);
       leaves.delete(name);
@@ -20,7 +23,8 @@ function setUp() {
 
 test('lets in what fits, and the others by their order as room is left', () => {
   const { come, go, inside } = setUp();
-  for (const [name, size] of Object.entries({ a: 600, b: 400, c: 700, d: 200, e: 200 })) come(name, size * kb);
+  for (const [name, size] of Object.entries({ a: 600, b: 400, c: 700, d: 200, e: 200 }))
+    come(name, size * kb);
   expect(inside()).toEqual(['a', 'b']);
   go('b');
   expect(inside()).toEqual(['a']);

@@ -6,7 +6,10 @@ import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import { twoTierRecordStore } from '../../../src/shared/dedup/two-tier.ts';
 import { firestoreRecordStore } from '../../../src/shared/firestore/records.ts';
 import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
-import { deadLetterTopic, rejectedDeadLetters } from '../../../src/shared/transports/dead-letters.ts';
+import {
+  deadLetterTopic,
+  rejectedDeadLetters,
+} from '../../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../../src/shared/transports/pull.ts';
 import { checkClient } from '../../../src/shared/transports/pull-client.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
@@ -17,7 +20,8 @@ import { counting } from '../../support/memory-dedup-workers.ts';
 const system = manualSystem();
 const parts = { consumer: 'c', system, log: silentLog };
 const store = memoryRecordStore(system.clock);
-const invalid = (message: RegExp) => expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) });
+const invalid = (message: RegExp) =>
+  expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) });
 /** As plain JavaScript calls it. */
 const called = (make: unknown, ...args: readonly unknown[]) => {
   try {
@@ -29,18 +33,43 @@ const called = (make: unknown, ...args: readonly unknown[]) => {
 
 describe('plain JavaScript is told at construction', () => {
   test.each([
-    ['createDedup without parts', createDedup, undefined, /^createDedup takes an object .* given undefined$/],
+    [
+      'createDedup without parts',
+      createDedup,
+      undefined,
+      /^createDedup takes an object .* given undefined$/,
+    ],
     [
       'createDedup without a store',
       createDedup,
       parts,
       /^createDedup was given no store; it needs a record store, created by firestoreRecordStore/,
     ],
-    ['createDedup with a promise of one', createDedup, { ...parts, store: Promise.resolve(store) }, /given object without get as store/],
+    [
+      'createDedup with a promise of one',
+      createDedup,
+      { ...parts, store: Promise.resolve(store) },
+      /given object without get as store/,
+    ],
     ['createDedup without a log', createDedup, { ...parts, store, log: undefined }, /given no log/],
-    ['createInbox with a record store', createInbox, { ...parts, store }, /without transact as store/],
-    ['createIdempotent without a system', createIdempotent, { ...parts, store, system: undefined }, /given no system/],
-    ['startPull without a subscription', startPull, { ...parts, handle: async () => {} }, /given no subscription/],
+    [
+      'createInbox with a record store',
+      createInbox,
+      { ...parts, store },
+      /without transact as store/,
+    ],
+    [
+      'createIdempotent without a system',
+      createIdempotent,
+      { ...parts, store, system: undefined },
+      /given no system/,
+    ],
+    [
+      'startPull without a subscription',
+      startPull,
+      { ...parts, handle: async () => {} },
+      /given no subscription/,
+    ],
   ])('%s', (_, make, given, message) => {
     expect(called(make, given)).toEqual(invalid(message));
   });
@@ -51,9 +80,17 @@ describe('plain JavaScript is told at construction', () => {
       () => called(deadLetterTopic, { topic() {} }, 'dead'),
       /without publish as publisher; .*pubsubPublisher/,
     ],
-    ['deadLetterTopic without a topic', () => called(deadLetterTopic, { publish() {} }), /given no topic/],
+    [
+      'deadLetterTopic without a topic',
+      () => called(deadLetterTopic, { publish() {} }),
+      /given no topic/,
+    ],
     ['rejectedDeadLetters without a log', () => called(rejectedDeadLetters), /given no log/],
-    ['pubsubPublisher with a topic', () => called(pubsubPublisher, { publishMessage() {} }), /it needs a PubSub client/],
+    [
+      'pubsubPublisher with a topic',
+      () => called(pubsubPublisher, { publishMessage() {} }),
+      /it needs a PubSub client/,
+    ],
     [
       'a store with an app of firebase-admin',
       () => called(firestoreRecordStore, { name: 'app' }, system.clock, 'c'),
@@ -70,11 +107,15 @@ describe('plain JavaScript is told at construction', () => {
 
   test('dedup around a fifo layer, which would stop its streams', () => {
     const fifo = Object.assign(async () => {}, { sweep: async () => ({}) });
-    expect(called(createDedup({ ...parts, store } as never), fifo)).toEqual(invalid(/fifo\(dedup\(handle\)\)/));
+    expect(called(createDedup({ ...parts, store } as never), fifo)).toEqual(
+      invalid(/fifo\(dedup\(handle\)\)/),
+    );
   });
 
   test.each([undefined, null, {}, Promise.resolve()])('a handler that is %o', (handle) => {
-    expect(called(createDedup({ ...parts, store } as never), handle)).toEqual(invalid(/takes a handler function/));
+    expect(called(createDedup({ ...parts, store } as never), handle)).toEqual(
+      invalid(/takes a handler function/),
+    );
   });
 
   test('and what is right is taken', () => {
@@ -92,12 +133,20 @@ test.each([
   [undefined, true],
 ])('a subscription of the Pub/Sub client %s is taken: %s', (libVersion, isTaken) => {
   const subscription = { pubsub: { options: { libVersion } } } as unknown as Subscription;
-  expect(called(checkClient, subscription)).toEqual(isTaken ? undefined : invalid(new RegExp(`${libVersion}.*needs 5.3.1 or later`)));
+  expect(called(checkClient, subscription)).toEqual(
+    isTaken ? undefined : invalid(new RegExp(`${libVersion}.*needs 5.3.1 or later`)),
+  );
 });
 
 test('a pull of such a client is refused at construction', () => {
   const methods = { on() {}, off() {}, close() {}, setOptions() {} };
   const subscription = { ...methods, pubsub: { options: { libVersion: '5.2.0' } } };
-  const given = { subscription, handle: async () => {}, deadLetters: keptDeadLetters(), system, log: silentLog };
+  const given = {
+    subscription,
+    handle: async () => {},
+    deadLetters: keptDeadLetters(),
+    system,
+    log: silentLog,
+  };
   expect(called(startPull, given)).toEqual(invalid(/@google-cloud\/pubsub 5\.2\.0/));
 });

@@ -1,5 +1,11 @@
 import { expect, test } from 'vitest';
-import { dataFingerprintOf, encodeName, hash, keyHashOf, shardOf } from '../../../src/shared/core/message.ts';
+import {
+  dataFingerprintOf,
+  encodeName,
+  hash,
+  keyHashOf,
+  shardOf,
+} from '../../../src/shared/core/message.ts';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
 import { entryIdOf } from '../../../src/shared/outbox/store.ts';
 import { idVectors } from '../../support/id-vectors.ts';
@@ -9,7 +15,8 @@ const functions: Readonly<Record<string, (...inputs: string[]) => string>> = {
   sha: hash,
   shard: (name) => String(shardOf(name)),
   keyHash: keyHashOf,
-  fingerprint: (text, times = '1') => dataFingerprintOf({ data: Buffer.from(text.repeat(Number(times))) }),
+  fingerprint: (text, times = '1') =>
+    dataFingerprintOf({ data: Buffer.from(text.repeat(Number(times))) }),
   'outbox id': (stream, key) => entryIdOf({ stream, key }),
   'ledger id': ledgerKeyOf,
 };
@@ -18,6 +25,9 @@ test('the manual has a test vector for each id and hash that a publisher needs',
   expect(new Set(idVectors.map(({ name }) => name))).toEqual(new Set(Object.keys(functions)));
 });
 
-test.each(idVectors)('the test vector for $name of $inputs matches the source', ({ name, inputs, result }) => {
-  expect(functions[name]?.(...inputs)).toBe(result);
-});
+test.each(idVectors)(
+  'the test vector for $name of $inputs matches the source',
+  ({ name, inputs, result }) => {
+    expect(functions[name]?.(...inputs)).toBe(result);
+  },
+);

@@ -3,7 +3,13 @@ import type { DelaysParts } from '../../../src/entry/delays.ts';
 import type { EmulatorOptions } from '../../../src/entry/emulator.ts';
 import type { IdempotencyKeyParts } from '../../../src/entry/express.ts';
 import type * as Main from '../../../src/entry/index.ts';
-import { createDedup, createPublisher, createRepair, createSequencer, system } from '../../../src/entry/index.ts';
+import {
+  createDedup,
+  createPublisher,
+  createRepair,
+  createSequencer,
+  system,
+} from '../../../src/entry/index.ts';
 import type { PullParts } from '../../../src/entry/pull.ts';
 import type { PushParts } from '../../../src/entry/push.ts';
 import type { RedisStoreOptions } from '../../../src/entry/redis.ts';
@@ -17,24 +23,46 @@ const publisher = { publish: async () => ['1'] };
 
 function warnings() {
   const texts: string[] = [];
-  const emitted = vi.spyOn(process, 'emitWarning').mockImplementation((text) => void texts.push(String(text)));
+  const emitted = vi
+    .spyOn(process, 'emitWarning')
+    .mockImplementation((text) => void texts.push(String(text)));
   onTestFinished(() => emitted.mockRestore());
-  return { texts, log: { debug() {}, info() {}, warn: (_: object, text: string) => void texts.push(text), error() {} } };
+  return {
+    texts,
+    log: {
+      debug() {},
+      info() {},
+      warn: (_: object, text: string) => void texts.push(text),
+      error() {},
+    },
+  };
 }
 
 test.each([
   [{ keyof: () => 'a' }, 'createDedup has no "keyof", so it is ignored. Did you mean keyOf?'],
-  [{ ttlSeconds: 60 }, 'createDedup has no "ttlSeconds", so it is ignored. Numeric options belong in options'],
+  [
+    { ttlSeconds: 60 },
+    'createDedup has no "ttlSeconds", so it is ignored. Numeric options belong in options',
+  ],
   [{ onPoison: 'block' }, 'createDedup has no "onPoison", so it is ignored.'],
 ])('a factory warns once of a member that it ignores: %j', (more, text) => {
   const { texts, log } = warnings();
-  for (const consumer of ['a', 'b']) createDedup({ consumer, store, system, log, ...more } as never);
+  for (const consumer of ['a', 'b'])
+    createDedup({ consumer, store, system, log, ...more } as never);
   expect(texts).toEqual([expect.stringContaining(text)]);
 });
 
 test('parts that several factories share, and undefined, are no cause for a warning', () => {
   const { texts, log } = warnings();
-  createDedup({ consumer: 'a', store, system, log, publisher, deadLetters: publisher, other: undefined } as never);
+  createDedup({
+    consumer: 'a',
+    store,
+    system,
+    log,
+    publisher,
+    deadLetters: publisher,
+    other: undefined,
+  } as never);
   expect(texts).toEqual([]);
 });
 
@@ -46,14 +74,30 @@ test("without a log the warning is Node's", () => {
 
 test('a draft with an unknown member is published, with a warning', async () => {
   const { texts, log } = warnings();
-  await createPublisher({ publisher, topic: 'orders', system })({ data: 'a', deliverAt: new Date() } as never);
-  const sequencer = createSequencer({ streams: { look: unused, append: unused }, publisher, system, log } as never);
-  await sequencer.publish({ topic: 'orders', stream: 's', data: 'a', delay: 5 } as never).catch(() => {});
-  expect(texts).toEqual([expect.stringContaining('Did you mean deliverAtMs?'), expect.stringContaining('Did you mean delayMs?')]);
+  await createPublisher({ publisher, topic: 'orders', system })({
+    data: 'a',
+    deliverAt: new Date(),
+  } as never);
+  const sequencer = createSequencer({
+    streams: { look: unused, append: unused },
+    publisher,
+    system,
+    log,
+  } as never);
+  await sequencer
+    .publish({ topic: 'orders', stream: 's', data: 'a', delay: 5 } as never)
+    .catch(() => {});
+  expect(texts).toEqual([
+    expect.stringContaining('Did you mean deliverAtMs?'),
+    expect.stringContaining('Did you mean delayMs?'),
+  ]);
 });
 
 test('every member of the types is known', () => {
-  type Unknown<Taker extends keyof typeof knownMembers, Parts> = Exclude<keyof Parts, (typeof knownMembers)[Taker][number]>;
+  type Unknown<Taker extends keyof typeof knownMembers, Parts> = Exclude<
+    keyof Parts,
+    (typeof knownMembers)[Taker][number]
+  >;
   expectTypeOf<
     | Unknown<'createDedup', Main.DedupParts>
     | Unknown<'createIdempotent', Main.IdempotentParts>

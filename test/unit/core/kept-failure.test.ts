@@ -1,14 +1,35 @@
 import { expect, test } from 'vitest';
 import { failureOfVerdict, nack, verdictOfError } from '../../../src/shared/core/delivery.ts';
-import { asHandlerFailure, failureLine, failureOf, keptFailureOf, ToolkitError } from '../../../src/shared/core/errors.ts';
+import {
+  asHandlerFailure,
+  failureLine,
+  failureOf,
+  keptFailureOf,
+  ToolkitError,
+} from '../../../src/shared/core/errors.ts';
 
 test.each<[string, unknown, string, string]>([
   ['an error has its class', new TypeError('card 4111'), 'TypeError', ''],
-  ['a code is kept', Object.assign(new Error('no'), { code: 'ECONNREFUSED' }), 'Error', 'ECONNREFUSED'],
+  [
+    'a code is kept',
+    Object.assign(new Error('no'), { code: 'ECONNREFUSED' }),
+    'Error',
+    'ECONNREFUSED',
+  ],
   ['a number is a code too', Object.assign(new Error('no'), { code: 14 }), 'Error', '14'],
   ['a text may be data', 'card 4111', '', ''],
-  ['so may what stands in place of a name or a code', { name: 'card 4111', code: { card: 4111 } }, '', ''],
-  ['and what is longer than a word', { name: 'a'.repeat(65), code: 'a'.repeat(64) }, '', 'a'.repeat(64)],
+  [
+    'so may what stands in place of a name or a code',
+    { name: 'card 4111', code: { card: 4111 } },
+    '',
+    '',
+  ],
+  [
+    'and what is longer than a word',
+    { name: 'a'.repeat(65), code: 'a'.repeat(64) },
+    '',
+    'a'.repeat(64),
+  ],
   ['nothing was thrown', undefined, '', ''],
 ])('%s', (_, error, name, code) => {
   expect(keptFailureOf(error)).toMatchObject({ name, code });
@@ -26,12 +47,26 @@ test.each([
   ],
   ['code without a function', 'no', '    at /app/src/billing.js:17:9', 'src/billing.js:17'],
   ['a file at the root', 'no', '    at charge (/billing.js:17:9)', 'billing.js:17'],
-  ['a folder of Windows with a space', 'no', '    at async charge (C:\\our app\\billing.js:17:9)', 'app\\billing.js:17'],
-  ['what called a package', 'no', `${node}\n${packaged}\n    at async charge (/app/src/billing.js:17:9)`, 'src/billing.js:17'],
+  [
+    'a folder of Windows with a space',
+    'no',
+    '    at async charge (C:\\our app\\billing.js:17:9)',
+    'app\\billing.js:17',
+  ],
+  [
+    'what called a package',
+    'no',
+    `${node}\n${packaged}\n    at async charge (/app/src/billing.js:17:9)`,
+    'src/billing.js:17',
+  ],
   ['a package alone', 'no', `${packaged}\n${node}\n    at new Promise (<anonymous>)`, ''],
   ['a text that looks like a call', 'no\n    at card (/4111/1111:2:3)\n', node, ''],
 ])('the place of %s', (_, message, calls, place) => {
-  expect(keptFailureOf({ name: 'Error', message, stack: `Error: ${message}\n${calls}` })).toEqual({ name: 'Error', code: '', place });
+  expect(keptFailureOf({ name: 'Error', message, stack: `Error: ${message}\n${calls}` })).toEqual({
+    name: 'Error',
+    code: '',
+    place,
+  });
 });
 
 test('an error whose text was changed has no place, since its stack still has the old one', () => {
@@ -58,7 +93,11 @@ test('a verdict tells the failure behind it, and looks like any other', () => {
 const coded = (code: string) => Object.assign(new Error('s3cret'), { code });
 
 test('the codes inside an AggregateError are causes, each once, also in a copy', () => {
-  const all = new AggregateError([coded('ECONNREFUSED'), coded('ECONNREFUSED'), coded('ETIMEDOUT')]);
+  const all = new AggregateError([
+    coded('ECONNREFUSED'),
+    coded('ECONNREFUSED'),
+    coded('ETIMEDOUT'),
+  ]);
   for (const error of [new TypeError('fetch failed', { cause: all }), all, asHandlerFailure(all)])
     expect(keptFailureOf(error).causes).toEqual(['ECONNREFUSED', 'ETIMEDOUT']);
 });
@@ -66,12 +105,12 @@ test('the codes inside an AggregateError are causes, each once, also in a copy',
 test('details are bounded and well-formed, and a long message leaves room for the calls', () => {
   const error = new Error(`\0\u001b[2J\udc00\n${'😀'.repeat(5_000)}`);
   const { message = '', stack = '' } = keptFailureOf(asHandlerFailure(error), true);
-  expect([message.slice(0, 7), message.length, message.isWellFormed(), stack.isWellFormed()]).toEqual([
-    '\uFFFD\uFFFD[2J\uFFFD\n',
-    1_000,
-    true,
-    true,
-  ]);
+  expect([
+    message.slice(0, 7),
+    message.length,
+    message.isWellFormed(),
+    stack.isWellFormed(),
+  ]).toEqual(['\uFFFD\uFFFD[2J\uFFFD\n', 1_000, true, true]);
   expect(stack).toContain('kept-failure.test.ts');
   expect(keptFailureOf(error)).not.toHaveProperty('message');
 });
@@ -88,15 +127,25 @@ test.each([
 
 test.each([
   [{ name: '', code: '', place: '' }, 'an error without a name'],
-  [{ name: 'TypeError', code: '', place: 'src/a.ts:1', causes: ['ECONNREFUSED'] }, 'TypeError (caused by ECONNREFUSED) at src/a.ts:1'],
-  [{ name: 'Error', code: 'E1', place: '', causes: ['A', 'B'], message: 'a\n\u001bb\u202ec' }, 'Error (E1, caused by A, B): a b c'],
+  [
+    { name: 'TypeError', code: '', place: 'src/a.ts:1', causes: ['ECONNREFUSED'] },
+    'TypeError (caused by ECONNREFUSED) at src/a.ts:1',
+  ],
+  [
+    { name: 'Error', code: 'E1', place: '', causes: ['A', 'B'], message: 'a\n\u001bb\u202ec' },
+    'Error (E1, caused by A, B): a b c',
+  ],
 ])('%j is one line', (failure, line) => {
   expect(failureLine(failure)).toBe(line);
 });
 
 test('a log line has the codes of an error and of its causes, and not the text of a cause', () => {
   const refused = Object.assign(new Error('s3cret'), { code: 'ECONNREFUSED' });
-  const fields = failureOf(Object.assign(new TypeError('fetch failed', { cause: new AggregateError([refused]) }), { code: 'E_PAY' }));
+  const fields = failureOf(
+    Object.assign(new TypeError('fetch failed', { cause: new AggregateError([refused]) }), {
+      code: 'E_PAY',
+    }),
+  );
   expect(fields).toMatchObject({ error: 'TypeError', code: 'E_PAY', causes: ['ECONNREFUSED'] });
   expect(JSON.stringify(fields)).not.toContain('s3cret');
 });

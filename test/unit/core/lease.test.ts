@@ -24,7 +24,11 @@ async function hold(
   const record: Held = { rev: 1, runId: 'me', leaseMs: 3_000, state: 'running' };
   const put = await records.put('k', record, 'absent', 'forever');
   if (!('version' in put)) throw new Error('the key was taken');
-  const parts = { store: faultyStore(storeOf(records, system.clock), faults), system, storeTimeoutMs: 500 };
+  const parts = {
+    store: faultyStore(storeOf(records, system.clock), faults),
+    system,
+    storeTimeoutMs: 500,
+  };
   const lease = new Lease<Held>(parts, silentLog, {
     key: 'k',
     record,
@@ -53,17 +57,20 @@ describe('lease', () => {
   test.each([
     ['another run has taken over', 'other', false],
     ['the caller has given it up', '', true],
-  ])('writes nothing more where %s while it was locked, also by a renewal that waited', async (_, runId, isEnd) => {
-    const { system, records, lease } = await hold();
-    const lock = (await lease.lock()) ?? expect.fail();
-    const renewal = lease.renew();
-    await records.put('k', { ...lock.record, rev: 2, runId }, lock.version, 'forever');
-    const there = await records.get('k');
-    await lock.settle({ ...lock.record, runId: '' }, false);
-    expect(await renewal).toBe(isEnd);
-    await system.time.advance(10_000);
-    expect((await records.get('k'))?.version).toBe(there?.version);
-  });
+  ])(
+    'writes nothing more where %s while it was locked, also by a renewal that waited',
+    async (_, runId, isEnd) => {
+      const { system, records, lease } = await hold();
+      const lock = (await lease.lock()) ?? expect.fail();
+      const renewal = lease.renew();
+      await records.put('k', { ...lock.record, rev: 2, runId }, lock.version, 'forever');
+      const there = await records.get('k');
+      await lock.settle({ ...lock.record, runId: '' }, false);
+      expect(await renewal).toBe(isEnd);
+      await system.time.advance(10_000);
+      expect((await records.get('k'))?.version).toBe(there?.version);
+    },
+  );
 
   test('writes nothing more after its end', async () => {
     const { system, records, lease } = await hold();
@@ -85,16 +92,19 @@ describe('lease', () => {
     [2_500, 500],
     [2_999, 1],
     [3_500, 0],
-  ])('counts from the sending of its claim: one that took %d ms is over after %d more', async (claimTookMs, leftMs) => {
-    const { system, lease } = await hold(
-      Array.from({ length: 200 }, () => 'failed'),
-      claimTookMs,
-    );
-    await system.time.advance(Math.max(leftMs - 1, 0));
-    expect(lease.signal().aborted).toBe(leftMs === 0);
-    await system.time.advance(1);
-    expect(lease.signal().aborted).toBe(true);
-  });
+  ])(
+    'counts from the sending of its claim: one that took %d ms is over after %d more',
+    async (claimTookMs, leftMs) => {
+      const { system, lease } = await hold(
+        Array.from({ length: 200 }, () => 'failed'),
+        claimTookMs,
+      );
+      await system.time.advance(Math.max(leftMs - 1, 0));
+      expect(lease.signal().aborted).toBe(leftMs === 0);
+      await system.time.advance(1);
+      expect(lease.signal().aborted).toBe(true);
+    },
+  );
 
   test('renews a third of its length after its claim was sent, and at once where that is past', async () => {
     for (const [claimTookMs, renewedAfterMs] of [
@@ -124,7 +134,12 @@ describe('lease', () => {
   test('is lost to a run that took over, which keeps its record', async () => {
     const { system, records, lease } = await hold();
     const current = await records.get('k');
-    await records.put('k', { rev: 2, runId: 'other', leaseMs: 3_000, state: 'running' }, current?.version ?? '', 'forever');
+    await records.put(
+      'k',
+      { rev: 2, runId: 'other', leaseMs: 3_000, state: 'running' },
+      current?.version ?? '',
+      'forever',
+    );
     await system.time.advance(1_000);
     expect(lease.signal().aborted).toBe(true);
     expect(await lease.end(done, 'forever')).toBe('lost');
@@ -141,13 +156,20 @@ describe('lease', () => {
   test('is lost to a run that took over after its last renewal: its end finds that out by itself', async () => {
     const { records, lease } = await hold();
     const current = await records.get('k');
-    await records.put('k', { rev: 2, runId: 'other', leaseMs: 3_000, state: 'running' }, current?.version ?? '', 'forever');
+    await records.put(
+      'k',
+      { rev: 2, runId: 'other', leaseMs: 3_000, state: 'running' },
+      current?.version ?? '',
+      'forever',
+    );
     expect(await lease.end(done, 'forever')).toBe('lost');
     expect((await records.get('k'))?.record).toMatchObject({ runId: 'other', state: 'running' });
   });
 
   test('whose record the store has lost goes on, is not taken for lost, and writes its end anew', async () => {
-    const { system, store, lease } = await hold([], 0, (_, clock) => memoryRecordStore<Held>(clock));
+    const { system, store, lease } = await hold([], 0, (_, clock) =>
+      memoryRecordStore<Held>(clock),
+    );
     await system.time.advance(2_500);
     expect([lease.signal().aborted, await store.get('k')]).toEqual([false, undefined]);
     expect(await lease.end(done, 'forever')).toBe('recordLost');
@@ -217,13 +239,23 @@ describe('lease', () => {
       const put = await records.put('k', record, 'absent', 'forever');
       if (!('version' in put)) throw new Error('the key was taken');
       const parts = { store: storeOf?.(records) ?? records, system, storeTimeoutMs: 500 };
-      const claimed = { key: 'k', record, version: put.version, sentAtMs: clock.monotonicMs(), keepMs: 'forever' as const };
+      const claimed = {
+        key: 'k',
+        record,
+        version: put.version,
+        sentAtMs: clock.monotonicMs(),
+        keepMs: 'forever' as const,
+      };
       return { clock, records, lease: new Lease<Held>(parts, silentLog, claimed) };
     }
 
     test('is over for whoever asks its signal, before any timer has run', async () => {
       const { clock, lease } = await frozen();
-      const [signal, joined, refused] = [lease.signal(), anySignal(new AbortController().signal, lease.signal()), lease.signal()];
+      const [signal, joined, refused] = [
+        lease.signal(),
+        anySignal(new AbortController().signal, lease.signal()),
+        lease.signal(),
+      ];
       expect([signal.aborted, joined.aborted]).toEqual([false, false]);
       clock.freeze(3_000);
       expect(() => joined.throwIfAborted()).toThrow('the lease of 3000 ms is over');
@@ -235,10 +267,17 @@ describe('lease', () => {
       const { clock, records, lease } = await frozen();
       expect(lease.isOver()).toBe(false);
       clock.freeze(3_000);
-      expect([lease.isOver(), await lease.renew(), lease.isOver(), lease.signal().aborted]).toEqual([true, true, false, false]);
+      expect([lease.isOver(), await lease.renew(), lease.isOver(), lease.signal().aborted]).toEqual(
+        [true, true, false, false],
+      );
       clock.freeze(3_000);
       const current = await records.get('k');
-      await records.put('k', { rev: 3, runId: 'other', leaseMs: 3_000, state: 'running' }, current?.version ?? '', 'forever');
+      await records.put(
+        'k',
+        { rev: 3, runId: 'other', leaseMs: 3_000, state: 'running' },
+        current?.version ?? '',
+        'forever',
+      );
       expect([await lease.renew(), lease.signal().aborted]).toEqual([false, true]);
     });
   });

@@ -3,17 +3,22 @@ import { forwarded } from '../../../src/shared/core/forwarded-messages.ts';
 import { dedupKeyOf, fingerprintOf, hash, traceIdOf } from '../../../src/shared/core/message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
-const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
+const malformed = (reason: RegExp) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 const subscription = 'projects/p/subscriptions/s';
 const events = { 'ce-source': '//pubsub/t', 'ce-id': '7' };
 
 describe('dedupKeyOf', () => {
   test('takes the key of the user before every other', () => {
-    expect(dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'stamped', ...events } }), () => 'own')).toBe('own');
+    expect(
+      dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'stamped', ...events } }), () => 'own'),
+    ).toBe('own');
   });
 
   test('takes ptk-key where the user has no key for this message', () => {
-    expect(dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'stamped', ...events } }), () => undefined)).toBe('stamped');
+    expect(
+      dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'stamped', ...events } }), () => undefined),
+    ).toBe('stamped');
   });
 
   test('takes source and id of a CloudEvent before the message id', () => {
@@ -23,30 +28,43 @@ describe('dedupKeyOf', () => {
   test.each([{ 'ce-source': '//pubsub/t' }, { 'ce-id': '7' }])(
     'takes the message id where %o is only half of a CloudEvent',
     (attributes) => {
-      expect(dedupKeyOf(testMessage({ messageId: '9', subscription, attributes }))).toBe('projects/p/subscriptions/s/9');
+      expect(dedupKeyOf(testMessage({ messageId: '9', subscription, attributes }))).toBe(
+        'projects/p/subscriptions/s/9',
+      );
     },
   );
 
   test('tells two subscriptions apart that hand out the same message id', () => {
-    const other = dedupKeyOf(testMessage({ messageId: '9', subscription: 'projects/p/subscriptions/other' }));
+    const other = dedupKeyOf(
+      testMessage({ messageId: '9', subscription: 'projects/p/subscriptions/other' }),
+    );
     expect(other).not.toBe(dedupKeyOf(testMessage({ messageId: '9', subscription })));
   });
 
-  test.each(['', ' ', '\n'])('refuses the empty ptk-key %j and does not fall back to the message id', (key) => {
-    expect(() => dedupKeyOf(testMessage({ attributes: { 'ptk-key': key } }))).toThrow(malformed(/^ptk-key is empty$/));
-  });
+  test.each(['', ' ', '\n'])(
+    'refuses the empty ptk-key %j and does not fall back to the message id',
+    (key) => {
+      expect(() => dedupKeyOf(testMessage({ attributes: { 'ptk-key': key } }))).toThrow(
+        malformed(/^ptk-key is empty$/),
+      );
+    },
+  );
 
   test('refuses an empty key made by the user', () => {
     expect(() => dedupKeyOf(testMessage(), () => '')).toThrow(malformed(/keyOf is empty/));
   });
 
   test('refuses a key with half of a character', () => {
-    expect(() => dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'a\ud83d' } }))).toThrow(malformed(/lone surrogate/));
+    expect(() => dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'a\ud83d' } }))).toThrow(
+      malformed(/lone surrogate/),
+    );
     expect(dedupKeyOf(testMessage({ attributes: { 'ptk-key': 'a\ud83d\ude00' } }))).toBe('a😀');
   });
 
   test('refuses a message without any id', () => {
-    expect(() => dedupKeyOf(testMessage({ messageId: '' }))).toThrow(malformed(/messageId is empty/));
+    expect(() => dedupKeyOf(testMessage({ messageId: '' }))).toThrow(
+      malformed(/messageId is empty/),
+    );
   });
 });
 
@@ -54,19 +72,27 @@ describe('fingerprintOf', () => {
   const plain = { data: Buffer.from('body'), attributes: { a: '1', b: '2' } };
 
   test('is the SHA-256 of the sorted attributes and the data', () => {
-    expect(fingerprintOf(plain)).toBe('fa77e2e8e93aa6fab13feaa97a8eb600547173e548c8cb1acc5b8cc9f259ce7a');
+    expect(fingerprintOf(plain)).toBe(
+      'fa77e2e8e93aa6fab13feaa97a8eb600547173e548c8cb1acc5b8cc9f259ce7a',
+    );
   });
 
   test('does not depend on the order of attributes', () => {
     expect(fingerprintOf({ ...plain, attributes: { b: '2', a: '1' } })).toBe(fingerprintOf(plain));
   });
 
-  test.each(['ptk-key', 'ptk-seq', 'ptk-origin-time', 'CloudPubSubDeadLetterSourceDeliveryCount', 'googclient_schemaname', 'traceparent'])(
-    'does not see %s, which another publish try may change',
-    (name) => {
-      expect(fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } })).toBe(fingerprintOf(plain));
-    },
-  );
+  test.each([
+    'ptk-key',
+    'ptk-seq',
+    'ptk-origin-time',
+    'CloudPubSubDeadLetterSourceDeliveryCount',
+    'googclient_schemaname',
+    'traceparent',
+  ])('does not see %s, which another publish try may change', (name) => {
+    expect(fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } })).toBe(
+      fingerprintOf(plain),
+    );
+  });
 
   test.each<[string, Partial<typeof plain>]>([
     ['other data', { data: Buffer.from('bodx') }],
@@ -78,28 +104,46 @@ describe('fingerprintOf', () => {
   });
 
   test.each(['xptk-key', 'traceparents', 'tracestate2'])('sees %s, which is the user’s', (name) => {
-    expect(fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } })).not.toBe(fingerprintOf(plain));
+    expect(fingerprintOf({ ...plain, attributes: { ...plain.attributes, [name]: 'x' } })).not.toBe(
+      fingerprintOf(plain),
+    );
   });
 });
 
 describe('forwarded', () => {
-  const message = testMessage({ messageId: '5', data: Buffer.from([0x00, 0xff]), attributes: { a: '1' }, orderingKey: 'o' });
+  const message = testMessage({
+    messageId: '5',
+    data: Buffer.from([0x00, 0xff]),
+    attributes: { a: '1' },
+    orderingKey: 'o',
+  });
 
   test('stamps key and origin on the first hop, and keeps body, attributes and ordering key', () => {
     expect(forwarded(message, 'k')).toEqual({
       data: Buffer.from([0x00, 0xff]),
-      attributes: { a: '1', 'ptk-key': 'k', 'ptk-origin-id': '5', 'ptk-origin-time': '2026-01-01T00:00:00.000Z' },
+      attributes: {
+        a: '1',
+        'ptk-key': 'k',
+        'ptk-origin-id': '5',
+        'ptk-origin-time': '2026-01-01T00:00:00.000Z',
+      },
       orderingKey: 'o',
     });
   });
 
   test('leaves on a later hop what the first one stamped', () => {
-    const stamps = { 'ptk-key': 'first', 'ptk-origin-id': '1', 'ptk-origin-time': '2025-01-01T00:00:00.000Z' };
+    const stamps = {
+      'ptk-key': 'first',
+      'ptk-origin-id': '1',
+      'ptk-origin-time': '2025-01-01T00:00:00.000Z',
+    };
     expect(forwarded({ ...message, attributes: stamps }, 'second').attributes).toEqual(stamps);
   });
 
   test('lets what this hop adds win', () => {
-    expect(forwarded({ ...message, attributes: { a: '1' } }, 'k', { a: '2' }).attributes).toMatchObject({ a: '2' });
+    expect(
+      forwarded({ ...message, attributes: { a: '1' } }, 'k', { a: '2' }).attributes,
+    ).toMatchObject({ a: '2' });
   });
 
   test('invents neither a publish time nor an ordering key', () => {
@@ -115,12 +159,18 @@ describe('forwarded', () => {
     expect(keyOnward('order-17', `order-17${mark}`)).toBe(`order-17${mark}`);
     expect(keyOnward('order-17', `["7"]${mark}`)).toBe(`order-17${mark}`);
     expect(keyOnward(`order-17${mark}`, `order-17${mark}`)).toBe(`order-17${mark}`);
-    expect(keyOnward('k'.repeat(1_020), `own${mark}`)).toBe(`sha256:${hash(`${'k'.repeat(1_020)}${mark}`)}`);
+    expect(keyOnward('k'.repeat(1_020), `own${mark}`)).toBe(
+      `sha256:${hash(`${'k'.repeat(1_020)}${mark}`)}`,
+    );
   });
 
   test('leaves behind what the Pub/Sub client wrote for one topic, and goes on with its trace', () => {
     const parent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
-    const schema = { googclient_schemaname: 's', googclient_schemarevisionid: '1', googclient_schemaencoding: 'JSON' };
+    const schema = {
+      googclient_schemaname: 's',
+      googclient_schemarevisionid: '1',
+      googclient_schemaencoding: 'JSON',
+    };
     const attributes = { a: '1', ...schema, googclient_traceparent: parent };
     const outgoing = forwarded({ ...message, attributes }, 'k');
     expect(outgoing.attributes).toEqual({
@@ -131,17 +181,25 @@ describe('forwarded', () => {
       'ptk-origin-time': '2026-01-01T00:00:00.000Z',
     });
     expect(traceIdOf({ ...message, ...outgoing })).toBe(traceIdOf({ ...message, attributes }));
-    expect(forwarded({ ...message, attributes: { ...attributes, traceparent: 'own' } }, 'k').attributes).toMatchObject({
+    expect(
+      forwarded({ ...message, attributes: { ...attributes, traceparent: 'own' } }, 'k').attributes,
+    ).toMatchObject({
       traceparent: 'own',
     });
   });
 
   test('keeps a trace that has both forms readable for Google’s clients, and the state of one that has only theirs', () => {
     const google = { googclient_traceparent: 'parent', googclient_tracestate: 'a=1' };
-    const onward = (attributes: Record<string, string>) => forwarded({ ...message, attributes }, 'k').attributes;
-    expect(onward({ ...google, traceparent: 'parent' })).toMatchObject({ ...google, traceparent: 'parent' });
+    const onward = (attributes: Record<string, string>) =>
+      forwarded({ ...message, attributes }, 'k').attributes;
+    expect(onward({ ...google, traceparent: 'parent' })).toMatchObject({
+      ...google,
+      traceparent: 'parent',
+    });
     expect(onward(google)).toMatchObject({ traceparent: 'parent', tracestate: 'a=1' });
-    expect(onward({ ...google, traceparent: 'other' })).not.toHaveProperty('googclient_traceparent');
+    expect(onward({ ...google, traceparent: 'other' })).not.toHaveProperty(
+      'googclient_traceparent',
+    );
   });
 });
 

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { documentId, encodeName, hash } from '../../../src/shared/core/message.ts';
 
-const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
+const malformed = (reason: RegExp) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
 describe('hash', () => {
   test.each([
@@ -29,7 +30,9 @@ describe('encodeName', () => {
 
   test('refuses an empty name and half of a character, and says which name', () => {
     expect(() => encodeName('', 'the stream')).toThrow(malformed(/^the stream is empty$/));
-    expect(() => encodeName('\udc00', 'the stream')).toThrow(malformed(/^the stream holds a lone surrogate$/));
+    expect(() => encodeName('\udc00', 'the stream')).toThrow(
+      malformed(/^the stream holds a lone surrogate$/),
+    );
   });
 });
 
@@ -41,6 +44,8 @@ describe('documentId', () => {
 
   test('may have 1,500 bytes and not one more', () => {
     expect(documentId('x'.repeat(1_000), 'y'.repeat(499))).toHaveLength(1_500);
-    expect(() => documentId('x'.repeat(1_000), 'y'.repeat(500))).toThrow(malformed(/1501 bytes is needed; at most 1500/));
+    expect(() => documentId('x'.repeat(1_000), 'y'.repeat(500))).toThrow(
+      malformed(/1501 bytes is needed; at most 1500/),
+    );
   });
 });

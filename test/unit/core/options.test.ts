@@ -19,7 +19,10 @@ describe('readOptions', () => {
 
   test('takes an explicit value before the environment, a 0 too', () => {
     const environment = { X_LEASE_MS: '600', X_ATTEMPTS: '3' };
-    expect(readOptions(table, { leaseMs: 700, attempts: 0 }, environment)).toEqual({ leaseMs: 700, attempts: 0 });
+    expect(readOptions(table, { leaseMs: 700, attempts: 0 }, environment)).toEqual({
+      leaseMs: 700,
+      attempts: 0,
+    });
   });
 
   test.each([100, 1_000])('takes %d, an end of the range', (leaseMs) => {
@@ -27,29 +30,52 @@ describe('readOptions', () => {
     expect(readOptions(table, {}, { X_LEASE_MS: String(leaseMs) }).leaseMs).toBe(leaseMs);
   });
 
-  test.each([99, 1_001, 500.5, Number.NaN, Number.POSITIVE_INFINITY])('refuses the explicit value %d', (leaseMs) => {
-    expect(() => readOptions(table, { leaseMs })).toThrow(invalid(`leaseMs is ${leaseMs}; it must be a whole number from 100 to 1000`));
-  });
-
-  test.each(['99', '1001', '500.5', '', '1m', '5e2', '-500', '5 00', '500,0', '0x1f4', 'NaN', ' ', '""'])(
-    'refuses %j from the environment',
-    (text) => {
-      const message = `X_LEASE_MS is ${JSON.stringify(text)}; it must be a whole number from 100 to 1000`;
-      expect(() => readOptions(table, {}, { X_LEASE_MS: text })).toThrow(invalid(message));
+  test.each([99, 1_001, 500.5, Number.NaN, Number.POSITIVE_INFINITY])(
+    'refuses the explicit value %d',
+    (leaseMs) => {
+      expect(() => readOptions(table, { leaseMs })).toThrow(
+        invalid(`leaseMs is ${leaseMs}; it must be a whole number from 100 to 1000`),
+      );
     },
   );
 
-  test.each([' 500', '500\n', '500\r', '"500"', "'500'", ' "500 " '])('takes %j from the environment, whatever wrote it down', (text) => {
-    expect(readOptions(table, {}, { X_LEASE_MS: text }).leaseMs).toBe(500);
+  test.each([
+    '99',
+    '1001',
+    '500.5',
+    '',
+    '1m',
+    '5e2',
+    '-500',
+    '5 00',
+    '500,0',
+    '0x1f4',
+    'NaN',
+    ' ',
+    '""',
+  ])('refuses %j from the environment', (text) => {
+    const message = `X_LEASE_MS is ${JSON.stringify(text)}; it must be a whole number from 100 to 1000`;
+    expect(() => readOptions(table, {}, { X_LEASE_MS: text })).toThrow(invalid(message));
   });
 
+  test.each([' 500', '500\n', '500\r', '"500"', "'500'", ' "500 " '])(
+    'takes %j from the environment, whatever wrote it down',
+    (text) => {
+      expect(readOptions(table, {}, { X_LEASE_MS: text }).leaseMs).toBe(500);
+    },
+  );
+
   test('a bad explicit value is named even where the environment holds a good one', () => {
-    expect(() => readOptions(table, { leaseMs: 99 }, { X_LEASE_MS: '500' })).toThrow(/^leaseMs is 99;/);
+    expect(() => readOptions(table, { leaseMs: 99 }, { X_LEASE_MS: '500' })).toThrow(
+      /^leaseMs is 99;/,
+    );
   });
 
   test('refuses an option that there is not, and lists those that there are', () => {
     const misspelt: object = { leaseMS: 500 };
-    expect(() => readOptions(table, misspelt)).toThrow(invalid('there is no option leaseMS; there are leaseMs, attempts'));
+    expect(() => readOptions(table, misspelt)).toThrow(
+      invalid('there is no option leaseMS; there are leaseMs, attempts'),
+    );
   });
 
   test('does not care for other variables of the environment', () => {
@@ -58,7 +84,8 @@ describe('readOptions', () => {
 });
 
 describe('the time-out of stores', () => {
-  const read = (environment: Record<string, string>) => readOptions(fifoOptions, {}, environment).storeTimeoutMs;
+  const read = (environment: Record<string, string>) =>
+    readOptions(fifoOptions, {}, environment).storeTimeoutMs;
 
   test.each<[number, Record<string, string>]>([
     [10_000, {}],
@@ -70,6 +97,8 @@ describe('the time-out of stores', () => {
   });
 
   test('is refused by the name of the variable that was set', () => {
-    expect(() => read({ STORE_TIMEOUT_MS: '1' })).toThrow('STORE_TIMEOUT_MS is "1"; it must be a whole number from 100 to 60000');
+    expect(() => read({ STORE_TIMEOUT_MS: '1' })).toThrow(
+      'STORE_TIMEOUT_MS is "1"; it must be a whole number from 100 to 60000',
+    );
   });
 });

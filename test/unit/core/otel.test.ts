@@ -44,10 +44,24 @@ describe('the numbers of dedup in OpenTelemetry', () => {
   test('are exact: runs, and duplicates by what made them', async () => {
     const { counts, worker, done } = setUp();
     const deliver = worker()(done);
-    const messages = [keyed('m1'), keyed('m1'), keyed('m1'), keyed('m2'), keyed('m3', 'x', { 'ptk-origin-id': 'm1' }), keyed('m4', 'y')];
+    const messages = [
+      keyed('m1'),
+      keyed('m1'),
+      keyed('m1'),
+      keyed('m2'),
+      keyed('m3', 'x', { 'ptk-origin-id': 'm1' }),
+      keyed('m4', 'y'),
+    ];
     for (const message of messages) await deliver(message, context());
-    await worker()(() => Promise.reject(new Error(secret)))(testMessage({ messageId: 'm5' }), context());
-    const { 'ptk.store.duration{put ok}': ok, 'ptk.store.duration{put conflict}': refused, ...counted } = await counts();
+    await worker()(() => Promise.reject(new Error(secret)))(
+      testMessage({ messageId: 'm5' }),
+      context(),
+    );
+    const {
+      'ptk.store.duration{put ok}': ok,
+      'ptk.store.duration{put conflict}': refused,
+      ...counted
+    } = await counts();
     expect(counted).toEqual({
       'ptk.dedup.handled{processed}': 1,
       'ptk.dedup.handled{failed}': 1,
@@ -89,7 +103,10 @@ describe('the numbers of dedup in OpenTelemetry', () => {
   test('are exact: a record that the store lost, and results that were not kept', async () => {
     const { counts, system, records, worker } = setUp();
     let store = records;
-    const lossy: RecordStore<DedupRecord> = { get: (key) => store.get(key), put: (...args) => store.put(...args) };
+    const lossy: RecordStore<DedupRecord> = {
+      get: (key) => store.get(key),
+      put: (...args) => store.put(...args),
+    };
     await worker({ store: lossy })(async () => {
       store = memoryRecordStore<DedupRecord>(system.clock);
     })(keyed('m1'), context());
@@ -107,13 +124,17 @@ describe('the numbers of dedup in OpenTelemetry', () => {
   test('are exact: runs without dedup, and what shadow mode would not have run', async () => {
     const { counts, system, worker, done } = setUp();
     const down = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down'));
-    await settled(system, worker({ store: { get: down, put: down }, onOutage: 'open' })(done)(keyed('m1'), context()));
+    await settled(
+      system,
+      worker({ store: { get: down, put: down }, onOutage: 'open' })(done)(keyed('m1'), context()),
+    );
     const keyOf = () => {
       throw new ToolkitError('KEY_MISSING', 'no key');
     };
     await worker({ keyOf, onMissingKey: 'run' })(done)(keyed('m2'), context());
     const shadow = worker({ shadow: true })(done);
-    for (const message of [keyed('m3'), keyed('m3'), keyed('m4', 'y')]) await shadow(message, context());
+    for (const message of [keyed('m3'), keyed('m3'), keyed('m4', 'y')])
+      await shadow(message, context());
     expect(withoutStore(await counts())).toEqual({
       'ptk.dedup.unguarded{outage}': 1,
       'ptk.dedup.unguarded{key missing}': 1,
@@ -127,27 +148,38 @@ describe('the numbers of dedup in OpenTelemetry', () => {
     ['done', 'done', 'ptk.dedup.duplicates{redelivery}'],
     ['runAgain', 'run_again', 'ptk.dedup.handled{processed}'],
     ['escalate', 'escalated', undefined],
-  ] as const)('are exact: a dead run with effects outside, of which one says %s', async (answer, decision, then) => {
-    const { counts, system, records, worker, done } = setUp();
-    const silent = silentStore<DedupRecord>();
-    const dying = {
-      get: silent.get,
-      put: (...args: Parameters<typeof records.put>) => (args[2] === 'absent' ? records : silent).put(...args),
-    };
-    const parts = { effects: 'external', reconcile: async () => answer } as const;
-    void worker({ ...parts, store: dying })(() => new Promise(() => {}))(keyed('m1'), context());
-    await system.time.advance(3_001);
-    await worker(parts)(done)(keyed('m1'), context());
-    expect(withoutStore(await counts())).toEqual({ [`ptk.dedup.abandoned{${decision}}`]: 1, ...(then && { [then]: 1 }) });
-  });
+  ] as const)(
+    'are exact: a dead run with effects outside, of which one says %s',
+    async (answer, decision, then) => {
+      const { counts, system, records, worker, done } = setUp();
+      const silent = silentStore<DedupRecord>();
+      const dying = {
+        get: silent.get,
+        put: (...args: Parameters<typeof records.put>) =>
+          (args[2] === 'absent' ? records : silent).put(...args),
+      };
+      const parts = { effects: 'external', reconcile: async () => answer } as const;
+      void worker({ ...parts, store: dying })(() => new Promise(() => {}))(keyed('m1'), context());
+      await system.time.advance(3_001);
+      await worker(parts)(done)(keyed('m1'), context());
+      expect(withoutStore(await counts())).toEqual({
+        [`ptk.dedup.abandoned{${decision}}`]: 1,
+        ...(then && { [then]: 1 }),
+      });
+    },
+  );
 
   test('have the consumer’s name, and hold neither key nor payload', async () => {
     const { reader, worker, done } = setUp();
-    for (const message of [keyed('m1'), keyed('m1'), keyed('m2', 'y')]) await worker()(done)(message, context());
+    for (const message of [keyed('m1'), keyed('m1'), keyed('m2', 'y')])
+      await worker()(done)(message, context());
     const { resourceMetrics } = await reader.collect();
     expect(JSON.stringify(resourceMetrics)).not.toContain(secret);
-    const dedup = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics).filter(({ descriptor }) => /dedup/.test(descriptor.name));
-    for (const { dataPoints } of dedup) for (const { attributes } of dataPoints) expect(attributes).toMatchObject({ consumer: 'c' });
+    const dedup = resourceMetrics.scopeMetrics
+      .flatMap(({ metrics }) => metrics)
+      .filter(({ descriptor }) => /dedup/.test(descriptor.name));
+    for (const { dataPoints } of dedup)
+      for (const { attributes } of dataPoints) expect(attributes).toMatchObject({ consumer: 'c' });
   });
 });
 
@@ -156,12 +188,20 @@ describe('otelMeter', () => {
     const { meter, reader, counts } = sdk();
     const { record } = otelMeter(meter);
     const names = Object.keys(metrics) as (keyof typeof metrics)[];
-    for (const name of [...names, ...names]) record(name, { kind: 'a' }, metrics[name].kind === 'histogram' ? 2.5 : undefined);
+    for (const name of [...names, ...names])
+      record(name, { kind: 'a' }, metrics[name].kind === 'histogram' ? 2.5 : undefined);
     record('ptk.dedup.handled', { kind: 'a' }, 5);
-    expect(await counts()).toEqual({ ...Object.fromEntries(names.map((name) => [`${name}{a}`, 2])), 'ptk.dedup.handled{a}': 7 });
+    expect(await counts()).toEqual({
+      ...Object.fromEntries(names.map((name) => [`${name}{a}`, 2])),
+      'ptk.dedup.handled{a}': 7,
+    });
     const { resourceMetrics } = await reader.collect();
-    const described = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics.map(({ descriptor }) => descriptor));
-    expect(described.map(({ name, description }) => [name, description])).toEqual(names.map((name) => [name, metrics[name].about]));
+    const described = resourceMetrics.scopeMetrics.flatMap(({ metrics }) =>
+      metrics.map(({ descriptor }) => descriptor),
+    );
+    expect(described.map(({ name, description }) => [name, description])).toEqual(
+      names.map((name) => [name, metrics[name].about]),
+    );
     expect(described.find(({ name }) => name === 'ptk.store.duration')?.unit).toBe('ms');
   });
 

@@ -14,14 +14,26 @@ test('a put that is never settled says what the store said first, and takes no l
   const refuse = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', `refused ${++calls}`));
   const store = { get: refuse, put: refuse };
   const put = settledPut({ store, system, storeTimeoutMs: 500 }, 'k', record, 'absent', 'forever');
-  await expect(settled(system, put)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE', message: expect.stringMatching(/refused 1$/) });
+  await expect(settled(system, put)).rejects.toMatchObject({
+    code: 'STORE_UNAVAILABLE',
+    message: expect.stringMatching(/refused 1$/),
+  });
   expect(calls).toBeGreaterThan(2);
 });
 
 test('a put that is never answered says how long it waited', async () => {
   const system = manualSystem();
-  const put = settledPut({ store: silentStore(), system, storeTimeoutMs: 500 }, 'k', record, 'absent', 'forever');
-  await expect(settled(system, put)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE', message: expect.stringContaining('500 ms') });
+  const put = settledPut(
+    { store: silentStore(), system, storeTimeoutMs: 500 },
+    'k',
+    record,
+    'absent',
+    'forever',
+  );
+  await expect(settled(system, put)).rejects.toMatchObject({
+    code: 'STORE_UNAVAILABLE',
+    message: expect.stringContaining('500 ms'),
+  });
 });
 
 test.each([
@@ -33,7 +45,11 @@ test.each([
   const store = faultyStore(memoryRecordStore<Revised>(system.clock), [fault]);
   const sentAtMs = system.clock.monotonicMs();
   const put = settledPut({ store, system, storeTimeoutMs: 500 }, 'k', record, 'absent', 'forever');
-  expect(await settled(system, put)).toEqual({ kind: 'applied', version: (await store.get('k'))?.version, sentAtMs });
+  expect(await settled(system, put)).toEqual({
+    kind: 'applied',
+    version: (await store.get('k'))?.version,
+    sentAtMs,
+  });
   expect(store.calls.filter((call) => call === 'put')).toHaveLength(puts);
 });
 
@@ -64,5 +80,7 @@ test('a hundred puts that a store refuses ask it again together, and all go on w
   expect(calls.filter((atMs) => atMs > 1_000).length / 9).toBeLessThan(40);
   isDown = false;
   await system.time.advance(2_000);
-  expect((await Promise.all(puts)).map(({ kind }) => kind)).toEqual(Array.from({ length: 100 }, () => 'applied'));
+  expect((await Promise.all(puts)).map(({ kind }) => kind)).toEqual(
+    Array.from({ length: 100 }, () => 'applied'),
+  );
 });

@@ -5,7 +5,10 @@ import { shareCalls } from '../../../src/shared/core/shared-calls.ts';
 import { system } from '../../../src/shared/core/time.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';
 
-/** A service that answers in upper case. It refuses a call with `bad`, and a call with `slow` waits for the gate. */
+/**
+ * A service that answers in upper case. It refuses a call with `bad`, and a call with `slow` waits
+ * for the gate.
+ */
 function service(more = {}) {
   const { time } = manualSystem();
   const calls: string[] = [];
@@ -23,12 +26,17 @@ function service(more = {}) {
     sendAlone: async (request) => (await call([request])).join(),
     sendTogether: async (requests) =>
       (await call(requests)).map((response) =>
-        response === 'TAKEN' ? { error: new Error('taken') } : response === 'AGAIN' ? 'alone' : { response },
+        response === 'TAKEN'
+          ? { error: new Error('taken') }
+          : response === 'AGAIN'
+            ? 'alone'
+            : { response },
       ),
     isDueToOne: (error) => Object(error).message === 'bad',
     ...more,
   });
-  const outcomes = (...requests: string[]) => Promise.all(requests.map((request) => send(request).catch(String)));
+  const outcomes = (...requests: string[]) =>
+    Promise.all(requests.map((request) => send(request).catch(String)));
   return { time, calls, slow, send, outcomes };
 }
 
@@ -49,7 +57,11 @@ test('with the system clock, requests share a call however many promises lie bet
 
 test.each([
   ['items', ['a', 'b', 'c', 'd', 'e', 'f'], ['a b c d', 'e f']],
-  ['bytes', ['a', 'x'.repeat(21), 'b', 'y'.repeat(19), 'c'], ['a', 'x'.repeat(21), `b ${'y'.repeat(19)}`, 'c']],
+  [
+    'bytes',
+    ['a', 'x'.repeat(21), 'b', 'y'.repeat(19), 'c'],
+    ['a', 'x'.repeat(21), `b ${'y'.repeat(19)}`, 'c'],
+  ],
   ['ids', ['a', 'b', 'a', 'c'], ['a b', 'a c']],
 ])('calls are cut by their %s', async (_, requests, expected) => {
   const { outcomes, calls } = service();
@@ -88,7 +100,10 @@ test('a slow request holds up the others only until they are resent, and the lat
 });
 
 test('a resent request that gets no answer waits for the shared call', async () => {
-  const { send, time, slow } = service({ resendAfterMs: 1_000, sendAlone: () => Promise.reject(new Error('closed')) });
+  const { send, time, slow } = service({
+    resendAfterMs: 1_000,
+    sendAlone: () => Promise.reject(new Error('closed')),
+  });
   const both = Promise.all([send('a'), send('slow')]);
   await time.advance(0);
   await time.advance(1_000);
@@ -101,7 +116,12 @@ test('requests are sent in a program that faked the timers before it imported th
     mock.timers.enable();
     const { system } = await import(${JSON.stringify(new URL('../../../src/shared/core/time.ts', import.meta.url))});
     system.clock.afterTurn(() => console.log('sent'));`;
-  const { stdout } = await promisify(execFile)(process.execPath, ['--no-warnings', '--input-type=module', '-e', program]);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    '--no-warnings',
+    '--input-type=module',
+    '-e',
+    program,
+  ]);
   expect(stdout).toBe('sent\n');
 });
 

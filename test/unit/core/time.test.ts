@@ -54,14 +54,20 @@ describe('timed', () => {
 
   test('answers come as they are', async () => {
     const { store: asked } = store();
-    expect([asked.kept, await asked.count(), Object.keys(asked.beside())]).toEqual(['value', 1, ['put']]);
+    expect([asked.kept, await asked.count(), Object.keys(asked.beside())]).toEqual([
+      'value',
+      1,
+      ['put'],
+    ]);
   });
 
   test('each item of a list has its own time', async () => {
     const { system, store: asked } = store();
     const items = asked.each()[Symbol.asyncIterator]();
     expect(await items.next()).toEqual({ done: false, value: 1 });
-    await expect(settled(system, items.next())).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(settled(system, items.next())).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+    });
   });
 
   test('get is left to whoever settles its outcome', async () => {
@@ -90,7 +96,9 @@ test('what fails while the next item is on its way is thrown in the end, and end
     begun.push(item);
     throw new Error(`no answer for ${item}`);
   };
-  await expect(forEachConcurrently(10, slowly(), failing, () => true)).rejects.toThrow('no answer for 1');
+  await expect(forEachConcurrently(10, slowly(), failing, () => true)).rejects.toThrow(
+    'no answer for 1',
+  );
   await new Promise((resolve) => setImmediate(resolve));
   process.off('unhandledRejection', note);
   expect([begun, unhandled]).toEqual([[1], []]);

@@ -16,7 +16,11 @@ test.each([600, 4_000, 9_900])(
   async (afterMs) => {
     const system = manualSystem();
     const store = memoryRecordStore<Held>(system.clock);
-    const timedOutClaims = createTimedOutClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free);
+    const timedOutClaims = createTimedOutClaims<Held>(
+      { store, system, storeTimeoutMs: 1_000 },
+      silentLog,
+      free,
+    );
     timedOutClaims.releaseIfApplied('k', { runId: 'given up', leaseMs: 10_000 }, 'absent');
     await system.time.advance(afterMs);
     await store.put('k', { rev: 1, runId: 'given up', leaseMs: 10_000 }, 'absent', 'forever');
@@ -29,9 +33,16 @@ test('a claim that landed in an outage longer than its lease is taken back once 
   const system = manualSystem();
   const records = memoryRecordStore<Held>(system.clock);
   let isDown = true;
-  const store = { put: records.put, get: (key: string) => (isDown ? new Promise<never>(() => {}) : records.get(key)) };
+  const store = {
+    put: records.put,
+    get: (key: string) => (isDown ? new Promise<never>(() => {}) : records.get(key)),
+  };
   const claim = { rev: 1, runId: 'given up', leaseMs: 10_000 };
-  createTimedOutClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free).releaseIfApplied('k', claim, 'absent');
+  createTimedOutClaims<Held>(
+    { store, system, storeTimeoutMs: 1_000 },
+    silentLog,
+    free,
+  ).releaseIfApplied('k', claim, 'absent');
   await records.put('k', claim, 'absent', 'forever');
   await system.time.advance(30_000);
   isDown = false;

@@ -1,20 +1,41 @@
 import { describe, expect, test } from 'vitest';
-import { ack, deadLetter, nack, verdictOf, verdictOfError } from '../../../src/shared/core/delivery.ts';
-import { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../../../src/shared/core/errors.ts';
+import {
+  ack,
+  deadLetter,
+  nack,
+  verdictOf,
+  verdictOfError,
+} from '../../../src/shared/core/delivery.ts';
+import {
+  type ErrorCode,
+  errorCodeOf,
+  errorCodes,
+  ToolkitError,
+} from '../../../src/shared/core/errors.ts';
 
 describe('verdictOf', () => {
-  test.each([ack('duplicate'), nack('early', 50), deadLetter('refused', 'why')])('passes on the verdict %o', (verdict) => {
-    expect(verdictOf(verdict)).toBe(verdict);
-  });
+  test.each([ack('duplicate'), nack('early', 50), deadLetter('refused', 'why')])(
+    'passes on the verdict %o',
+    (verdict) => {
+      expect(verdictOf(verdict)).toBe(verdict);
+    },
+  );
 
   test('knows a verdict that a second copy of the package made', () => {
-    const foreign = Object.defineProperty({ kind: 'nack', reason: 'failed' }, Symbol.for('pubsub-toolkit.verdict'), { value: true });
+    const foreign = Object.defineProperty(
+      { kind: 'nack', reason: 'failed' },
+      Symbol.for('pubsub-toolkit.verdict'),
+      { value: true },
+    );
     expect(verdictOf(foreign)).toBe(foreign);
   });
 
-  test.each([undefined, null, false, 0, 'nack', {}, { kind: 'nack', reason: 'failed' }, []])('takes %o as processed', (returned) => {
-    expect(verdictOf(returned)).toEqual({ kind: 'ack', reason: 'processed' });
-  });
+  test.each([undefined, null, false, 0, 'nack', {}, { kind: 'nack', reason: 'failed' }, []])(
+    'takes %o as processed',
+    (returned) => {
+      expect(verdictOf(returned)).toEqual({ kind: 'ack', reason: 'processed' });
+    },
+  );
 });
 
 test('a nack says when to come again only where it is known', () => {
@@ -41,16 +62,25 @@ describe('verdictOfError', () => {
 
   test('goes by the code, since the class of a second copy of the package is another one', () => {
     const foreign = Object.assign(new Error('why'), { code: 'REFUSED' });
-    expect(verdictOfError(foreign)).toEqual({ kind: 'deadLetter', reason: 'refused', detail: 'why' });
+    expect(verdictOfError(foreign)).toEqual({
+      kind: 'deadLetter',
+      reason: 'refused',
+      detail: 'why',
+    });
   });
 
-  test.each([new Error('boom'), { code: 3 }, { code: 'ENOENT' }, { code: 'toString' }, 'text', null, undefined])(
-    'an error that is not the toolkit’s is a failure: %o',
-    (error) => {
-      expect(verdictOfError(error)).toEqual({ kind: 'nack', reason: 'failed' });
-      expect(errorCodeOf(error)).toBeUndefined();
-    },
-  );
+  test.each([
+    new Error('boom'),
+    { code: 3 },
+    { code: 'ENOENT' },
+    { code: 'toString' },
+    'text',
+    null,
+    undefined,
+  ])('an error that is not the toolkit’s is a failure: %o', (error) => {
+    expect(verdictOfError(error)).toEqual({ kind: 'nack', reason: 'failed' });
+    expect(errorCodeOf(error)).toBeUndefined();
+  });
 });
 
 test('an error keeps its cause, and has none where none was given', () => {

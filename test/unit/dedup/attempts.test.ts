@@ -17,7 +17,8 @@ test('a message that takes its process down each time is a dead letter after `ma
   let runs = 0;
   for (let process = 1; process <= 3; process++) {
     let isDead = false;
-    const whileAlive = <T>(call: () => Promise<T>) => (isDead ? new Promise<never>(() => {}) : call());
+    const whileAlive = <T>(call: () => Promise<T>) =>
+      isDead ? new Promise<never>(() => {}) : call();
     const store: RecordStore<DedupRecord> = {
       get: (key) => whileAlive(() => records.get(key)),
       put: (...args) => whileAlive(() => records.put(...args)),
@@ -42,7 +43,9 @@ function memoryInbox(records: RecordStore<DedupRecord>): InboxStore<undefined> {
       const marker = await records.get(key);
       const write = await work(marker, undefined);
       if (!write) return 'nothing';
-      return 'version' in (await records.put(key, write, marker?.version ?? 'absent', keepMs)) ? 'committed' : 'contended';
+      return 'version' in (await records.put(key, write, marker?.version ?? 'absent', keepMs))
+        ? 'committed'
+        : 'contended';
     },
   };
 }
@@ -50,7 +53,16 @@ function memoryInbox(records: RecordStore<DedupRecord>): InboxStore<undefined> {
 const inboxes = () => {
   const system = manualSystem();
   const store = memoryInbox(memoryRecordStore<DedupRecord>(system.clock));
-  return { system, inbox: createInbox<undefined>({ consumer: 'c', store, system, log: silentLog, options: { maxAttempts: 2 } }) };
+  return {
+    system,
+    inbox: createInbox<undefined>({
+      consumer: 'c',
+      store,
+      system,
+      log: silentLog,
+      options: { maxAttempts: 2 },
+    }),
+  };
 };
 
 test('an inbox counts failed runs too, and what its handler gives back is none', async () => {
@@ -89,12 +101,17 @@ test('copies of an inbox message that come while it is handled are no attempts: 
   const copies = [1, 2, 3].map(() => inbox(counting())(testMessage(), context()));
   expect(await Promise.all(copies)).toEqual(Array(3).fill(nack('inProgress', 60_000)));
   hold.open();
-  expect([await first, await inbox(counting())(testMessage(), context())]).toEqual([ack('processed'), ack('duplicate')]);
+  expect([await first, await inbox(counting())(testMessage(), context())]).toEqual([
+    ack('processed'),
+    ack('duplicate'),
+  ]);
 });
 
 test('an inbox message that is done is a duplicate, whatever its attempts were', async () => {
   const { inbox } = inboxes();
-  expect(await inbox(counting(new Error('boom')))(testMessage(), context())).toEqual(nack('failed'));
+  expect(await inbox(counting(new Error('boom')))(testMessage(), context())).toEqual(
+    nack('failed'),
+  );
   expect(await inbox(counting())(testMessage(), context())).toEqual(ack('processed'));
   expect(await inbox(counting())(testMessage(), context())).toEqual(ack('duplicate'));
 });
@@ -108,13 +125,20 @@ test('an inbox whose store is away when the run is to begin, or to commit, uses 
     get: store.get,
     transact(...args) {
       const [, , , isOwn] = args;
-      return !isOwn && fails.has(++calls) ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'away')) : store.transact(...args);
+      return !isOwn && fails.has(++calls)
+        ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'away'))
+        : store.transact(...args);
     },
   };
-  const deliver = createInbox<undefined>({ consumer: 'c', store: flapping, system, log: silentLog, options: { maxAttempts: 2 } })(
-    counting(),
-  );
-  for (let outage = 0; outage < fails.size; outage++) expect(await deliver(testMessage(), context())).toEqual(nack('storeUnavailable'));
+  const deliver = createInbox<undefined>({
+    consumer: 'c',
+    store: flapping,
+    system,
+    log: silentLog,
+    options: { maxAttempts: 2 },
+  })(counting());
+  for (let outage = 0; outage < fails.size; outage++)
+    expect(await deliver(testMessage(), context())).toEqual(nack('storeUnavailable'));
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
 });
 
@@ -122,12 +146,26 @@ test('an inbox message that has never run is no dead letter, though its store co
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const back = gate();
-  const silent = { ...records, put: (...args: Parameters<typeof records.put>) => back.opened.then(() => records.put(...args)) };
+  const silent = {
+    ...records,
+    put: (...args: Parameters<typeof records.put>) => back.opened.then(() => records.put(...args)),
+  };
   system.clock.after(900, back.open);
   const handler = counting();
   const options = { maxAttempts: 1, storeTimeoutMs: 200 };
-  const deliver = createInbox<undefined>({ consumer: 'c', store: memoryInbox(silent), system, log: silentLog, options })(handler);
+  const deliver = createInbox<undefined>({
+    consumer: 'c',
+    store: memoryInbox(silent),
+    system,
+    log: silentLog,
+    options,
+  })(handler);
   const verdicts = [await settled(system, deliver(testMessage(), context()))];
-  while (verdicts.at(-1)?.kind === 'nack') verdicts.push(await settled(system, deliver(testMessage(), context())));
-  expect([verdicts[0], verdicts.at(-1), handler.runs]).toEqual([nack('storeUnavailable'), ack('processed'), 1]);
+  while (verdicts.at(-1)?.kind === 'nack')
+    verdicts.push(await settled(system, deliver(testMessage(), context())));
+  expect([verdicts[0], verdicts.at(-1), handler.runs]).toEqual([
+    nack('storeUnavailable'),
+    ack('processed'),
+    1,
+  ]);
 });

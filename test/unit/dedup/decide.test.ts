@@ -12,19 +12,54 @@ describe('decideClaim', () => {
 
   test.each([
     ['running, 499 ms old', {}, 499, { kind: 'busy', retryAfterMs: 1 }],
-    ['running, 500 ms old: the lease is over', {}, 500, { kind: 'run', write: { rev: 5, attempts: 3, runId: 'mine', firstSeenAtMs: 1 } }],
+    [
+      'running, 500 ms old: the lease is over',
+      {},
+      500,
+      { kind: 'run', write: { rev: 5, attempts: 3, runId: 'mine', firstSeenAtMs: 1 } },
+    ],
     ['running by this delivery', { runId: 'mine' }, 499, { kind: 'claimed', version: 'v4' }],
-    ['running by this delivery, lease over', { runId: 'mine' }, 500, { kind: 'run', write: { rev: 5, attempts: 3 } }],
+    [
+      'running by this delivery, lease over',
+      { runId: 'mine' },
+      500,
+      { kind: 'run', write: { rev: 5, attempts: 3 } },
+    ],
     ['running with another fingerprint', { fingerprint: 'g' }, 499, { kind: 'busy' }],
     ['done', { state: 'done' }, 59_999, { kind: 'duplicate' }],
-    ['done, at the end of its time', { state: 'done' }, 60_000, { kind: 'run', write: { rev: 5, attempts: 1 } }],
+    [
+      'done, at the end of its time',
+      { state: 'done' },
+      60_000,
+      { kind: 'run', write: { rev: 5, attempts: 1 } },
+    ],
     ['done with another fingerprint', { state: 'done', fingerprint: 'g' }, 0, { kind: 'conflict' }],
     ['done by this delivery', { state: 'done', runId: 'mine' }, 0, { kind: 'duplicate' }],
-    ['done under another number', { state: 'done', seqRef: { stream: 's', epoch: 1, sequence: 2 } }, 0, { kind: 'duplicate' }],
-    ['failed twice, with a live lease', { state: 'failed' }, 0, { kind: 'run', write: { rev: 5, attempts: 3 } }],
+    [
+      'done under another number',
+      { state: 'done', seqRef: { stream: 's', epoch: 1, sequence: 2 } },
+      0,
+      { kind: 'duplicate' },
+    ],
+    [
+      'failed twice, with a live lease',
+      { state: 'failed' },
+      0,
+      { kind: 'run', write: { rev: 5, attempts: 3 } },
+    ],
     ['failed three times', { state: 'failed', attempts: 3 }, 0, { kind: 'exhausted' }],
-    ['running for the third time, its lease over: the process died each time', { attempts: 3 }, 500, { kind: 'exhausted' }],
-    ['failed three times, long ago', { state: 'failed', attempts: 3 }, 60_000, { kind: 'run', write: { attempts: 1 } }],
+    [
+      'running for the third time, its lease over: the process died each time',
+      { attempts: 3 },
+      500,
+      { kind: 'exhausted' },
+    ],
+    [
+      'failed three times, long ago',
+      { state: 'failed', attempts: 3 },
+      60_000,
+      { kind: 'run', write: { attempts: 1 } },
+    ],
   ] as const)('%s', (_, changes, ageMs, expected) => {
     expect(decideClaim(stored(changes, ageMs), claim)).toMatchObject(expected);
   });
@@ -36,7 +71,9 @@ describe('decideClaim', () => {
     ['failed', { state: 'failed' }, 500, { kind: 'run' }],
     ['done', { state: 'done' }, 500, { kind: 'duplicate' }],
   ] as const)('with effects outside: %s', (_, changes, ageMs, expected) => {
-    expect(decideClaim(stored(changes, ageMs), { ...claim, effects: 'external' })).toMatchObject(expected);
+    expect(decideClaim(stored(changes, ageMs), { ...claim, effects: 'external' })).toMatchObject(
+      expected,
+    );
   });
 
   test.each([
@@ -61,28 +98,40 @@ describe('decideClaim', () => {
     ['running', { state: 'running' }, 499, 'duplicate'],
     ['running, its lease over', { state: 'running' }, 500, 'duplicate'],
     ['failed', { state: 'failed' }, 0, 'duplicate'],
-  ] as const)('a copy of what an operator replaced, where its successor is %s', (_, changes, ageMs, kind) => {
-    const current = stored({ ...changes, fingerprint: 'new', supersedes: 'f' }, ageMs);
-    expect(decideClaim(current, claim).kind).toBe(kind);
-  });
+  ] as const)(
+    'a copy of what an operator replaced, where its successor is %s',
+    (_, changes, ageMs, kind) => {
+      const current = stored({ ...changes, fingerprint: 'new', supersedes: 'f' }, ageMs);
+      expect(decideClaim(current, claim).kind).toBe(kind);
+    },
+  );
 
   test('a key whose time is over begins anew: only its revision goes on', () => {
     const over = stored({ state: 'done', fingerprint: 'new', supersedes: 'old' }, 60_000);
-    expect(decideClaim(over, claim)).toMatchObject({ kind: 'run', write: { rev: 5, attempts: 1, supersedes: null, firstSeenAtMs: 7 } });
+    expect(decideClaim(over, claim)).toMatchObject({
+      kind: 'run',
+      write: { rev: 5, attempts: 1, supersedes: null, firstSeenAtMs: 7 },
+    });
   });
 
   test('a claim that was given up and never run takes its key from nobody, and counts no attempt', () => {
     for (const effects of ['internal', 'external'] as const)
       for (const ageMs of [0, 500])
-        expect(decideClaim(stored({ runId: 'late' }, ageMs), { ...claim, effects, forsaken: 'late' })).toMatchObject({
+        expect(
+          decideClaim(stored({ runId: 'late' }, ageMs), { ...claim, effects, forsaken: 'late' }),
+        ).toMatchObject({
           kind: 'run',
           write: { runId: 'mine', attempts: 2, rev: 5 },
         });
-    expect(decideClaim(stored({ runId: 'other' }, 0), { ...claim, forsaken: 'late' })).toMatchObject({ kind: 'busy' });
+    expect(
+      decideClaim(stored({ runId: 'other' }, 0), { ...claim, forsaken: 'late' }),
+    ).toMatchObject({ kind: 'busy' });
   });
 
   test('without a limit a key may fail for ever', () => {
-    expect(decideClaim(stored({ state: 'failed', attempts: 999 }, 0), { ...claim, maxAttempts: 0 })).toMatchObject({
+    expect(
+      decideClaim(stored({ state: 'failed', attempts: 999 }, 0), { ...claim, maxAttempts: 0 }),
+    ).toMatchObject({
       kind: 'run',
       write: { attempts: 1_000 },
     });
@@ -91,6 +140,13 @@ describe('decideClaim', () => {
 
 test('a run that crashed while it was waiting becomes a suspect, and keeps its only attempt', () => {
   const crashed = stored({ attempts: 1, phase: { runId: 'other', name: 'waiting' } }, 500);
-  const decision = decideClaim(crashed, { ...claim, maxAttempts: 1, execution: { phase: 'waiting' } });
-  expect(decision).toMatchObject({ kind: 'run', write: { attempts: 1, phase: { name: 'suspect' } } });
+  const decision = decideClaim(crashed, {
+    ...claim,
+    maxAttempts: 1,
+    execution: { phase: 'waiting' },
+  });
+  expect(decision).toMatchObject({
+    kind: 'run',
+    write: { attempts: 1, phase: { name: 'suspect' } },
+  });
 });

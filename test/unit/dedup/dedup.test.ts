@@ -19,7 +19,13 @@ function setUp(faults: (StoreFault | 'none')[] = [], maxAttempts = 0) {
   const store = faultyStore(records, faults);
   /** Each has its own memory of what is running, as a process has. */
   const worker = (over: RecordStore<DedupRecord> = store) =>
-    createDedup({ consumer: 'c', store: over, system, log: silentLog, options: { ...options, maxAttempts } });
+    createDedup({
+      consumer: 'c',
+      store: over,
+      system,
+      log: silentLog,
+      options: { ...options, maxAttempts },
+    });
   return { system, records, store, worker };
 }
 
@@ -47,7 +53,10 @@ describe('dedup', () => {
     const { system, store, worker } = setUp();
     const hold = gate();
     const deliver = worker()(() => hold.opened);
-    const both = [deliver(testMessage(), context()), deliver(testMessage({ messageId: '1' }), context())];
+    const both = [
+      deliver(testMessage(), context()),
+      deliver(testMessage({ messageId: '1' }), context()),
+    ];
     await system.time.advance(0);
     expect(store.calls).toEqual(['put']);
     hold.open();
@@ -56,9 +65,16 @@ describe('dedup', () => {
 
   test('a failed handler frees the key at once', async () => {
     const { worker } = setUp();
-    expect(await worker()(counting(new Error('boom')))(testMessage({ attributes: { 'ptk-key': 'k' } }), context())).toEqual(nack('failed'));
+    expect(
+      await worker()(counting(new Error('boom')))(
+        testMessage({ attributes: { 'ptk-key': 'k' } }),
+        context(),
+      ),
+    ).toEqual(nack('failed'));
     const handler = counting();
-    expect(await worker()(handler)(testMessage({ attributes: { 'ptk-key': 'k' } }), context())).toEqual(ack('processed'));
+    expect(
+      await worker()(handler)(testMessage({ attributes: { 'ptk-key': 'k' } }), context()),
+    ).toEqual(ack('processed'));
     expect(handler.runs).toBe(1);
   });
 
@@ -68,7 +84,8 @@ describe('dedup', () => {
     const silent = silentStore<DedupRecord>();
     const dying = {
       get: silent.get,
-      put: (...args: Parameters<typeof records.put>) => (args[2] === 'absent' ? records.put(...args) : silent.put(...args)),
+      put: (...args: Parameters<typeof records.put>) =>
+        args[2] === 'absent' ? records.put(...args) : silent.put(...args),
     };
     void worker(dying)(() => new Promise(() => {}))(testMessage(), context());
     await system.time.advance(2_999);
@@ -90,7 +107,9 @@ describe('dedup', () => {
   ])('runs once and is acked though the store loses %s', async (_, faults) => {
     const { system, worker } = setUp(faults);
     const handler = counting();
-    expect(await settled(system, worker()(handler)(testMessage(), context()))).toEqual(ack('processed'));
+    expect(await settled(system, worker()(handler)(testMessage(), context()))).toEqual(
+      ack('processed'),
+    );
     expect(await worker()(handler)(testMessage(), context())).toEqual(ack('duplicate'));
     expect(handler.runs).toBe(1);
   });
@@ -98,14 +117,24 @@ describe('dedup', () => {
   test('a store that never answers gives the delivery back, unrun', async () => {
     const { system, worker } = setUp();
     const handler = counting();
-    expect(await settled(system, worker(silentStore())(handler)(testMessage(), context()))).toEqual(nack('storeUnavailable'));
+    expect(await settled(system, worker(silentStore())(handler)(testMessage(), context()))).toEqual(
+      nack('storeUnavailable'),
+    );
     expect(handler.runs).toBe(0);
   });
 
   test('another message under a finished key is a dead letter', async () => {
     const { worker } = setUp();
-    await worker()(counting())(testMessage({ attributes: { 'ptk-key': 'k' }, data: 'a' }), context());
-    expect(await worker()(counting())(testMessage({ attributes: { 'ptk-key': 'k' }, data: 'b' }), context())).toMatchObject({
+    await worker()(counting())(
+      testMessage({ attributes: { 'ptk-key': 'k' }, data: 'a' }),
+      context(),
+    );
+    expect(
+      await worker()(counting())(
+        testMessage({ attributes: { 'ptk-key': 'k' }, data: 'b' }),
+        context(),
+      ),
+    ).toMatchObject({
       kind: 'deadLetter',
       reason: 'conflict',
     });
@@ -116,41 +145,61 @@ describe('dedup', () => {
     const failing = counting(new Error('boom'));
     await worker()(failing)(testMessage(), context());
     await worker()(failing)(testMessage(), context());
-    expect(await worker()(failing)(testMessage(), context())).toMatchObject({ kind: 'deadLetter', reason: 'attempts' });
+    expect(await worker()(failing)(testMessage(), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'attempts',
+    });
     expect(failing.runs).toBe(2);
   });
 
   test('a verdict of the handler is passed on, and one that is not acked frees the key without counting', async () => {
     const { records, worker } = setUp();
-    expect(await worker()(counting(nack('early')))(testMessage({ messageId: '9' }), context())).toEqual(nack('early'));
-    expect(await worker()(counting(deadLetter('refused', 'no')))(testMessage({ messageId: '9' }), context())).toEqual(
-      deadLetter('refused', 'no', 'projects/test/subscriptions/test/9'),
-    );
-    expect((await records.get(`c~${hash('projects/test/subscriptions/test/9')}`))?.record).toMatchObject({ state: 'failed', attempts: 0 });
+    expect(
+      await worker()(counting(nack('early')))(testMessage({ messageId: '9' }), context()),
+    ).toEqual(nack('early'));
+    expect(
+      await worker()(counting(deadLetter('refused', 'no')))(
+        testMessage({ messageId: '9' }),
+        context(),
+      ),
+    ).toEqual(deadLetter('refused', 'no', 'projects/test/subscriptions/test/9'));
+    expect(
+      (await records.get(`c~${hash('projects/test/subscriptions/test/9')}`))?.record,
+    ).toMatchObject({ state: 'failed', attempts: 0 });
   });
 
   test.each([
     [deadLetter('refused', 'no'), 'leaseLost'],
     [new ToolkitError('REFUSED', 'no'), 'leaseLost'],
     [new Error('stopped'), 'failed'],
-  ] as const)('a run whose key another one took is given back, whatever it says: %o', async (answer, reason) => {
-    const { system, records, worker } = setUp();
-    const hold = gate();
-    const handler = counting(answer);
-    const outlived = worker()(() => hold.opened.then(handler))(testMessage(), context());
-    await system.time.advance(0);
-    const id = `c~${hash('projects/test/subscriptions/test/1')}`;
-    const claimed = await records.get(id);
-    if (!claimed) throw new Error('nothing is claimed');
-    await records.put(id, { ...claimed.record, rev: 2, runId: 'other' }, claimed.version, 'forever');
-    hold.open();
-    expect(await outlived).toEqual(nack(reason));
-    expect((await records.get(id))?.record).toMatchObject({ state: 'running', runId: 'other' });
-  });
+  ] as const)(
+    'a run whose key another one took is given back, whatever it says: %o',
+    async (answer, reason) => {
+      const { system, records, worker } = setUp();
+      const hold = gate();
+      const handler = counting(answer);
+      const outlived = worker()(() => hold.opened.then(handler))(testMessage(), context());
+      await system.time.advance(0);
+      const id = `c~${hash('projects/test/subscriptions/test/1')}`;
+      const claimed = await records.get(id);
+      if (!claimed) throw new Error('nothing is claimed');
+      await records.put(
+        id,
+        { ...claimed.record, rev: 2, runId: 'other' },
+        claimed.version,
+        'forever',
+      );
+      hold.open();
+      expect(await outlived).toEqual(nack(reason));
+      expect((await records.get(id))?.record).toMatchObject({ state: 'running', runId: 'other' });
+    },
+  );
 
   test('an empty key is a dead letter and nothing is claimed', async () => {
     const { store, worker } = setUp();
-    expect(await worker()(counting())(testMessage({ attributes: { 'ptk-key': '' } }), context())).toMatchObject({
+    expect(
+      await worker()(counting())(testMessage({ attributes: { 'ptk-key': '' } }), context()),
+    ).toMatchObject({
       kind: 'deadLetter',
       reason: 'malformed',
     });
@@ -167,10 +216,14 @@ describe('dedup', () => {
 
   test('a handler that changes its message still ends its own claim', async () => {
     const { worker } = setUp();
-    const deliver = worker()(async ({ attributes }) => void Object.assign(attributes, { 'ptk-key': 'other' }));
+    const deliver = worker()(
+      async ({ attributes }) => void Object.assign(attributes, { 'ptk-key': 'other' }),
+    );
     await deliver(testMessage({ attributes: { 'ptk-key': 'k' } }), context());
     const handler = counting();
-    expect(await worker()(handler)(testMessage({ attributes: { 'ptk-key': 'k' } }), context())).toEqual(ack('duplicate'));
+    expect(
+      await worker()(handler)(testMessage({ attributes: { 'ptk-key': 'k' } }), context()),
+    ).toEqual(ack('duplicate'));
     expect(handler.runs).toBe(0);
   });
 });

@@ -17,9 +17,13 @@ async function abandoned() {
   const silent = silentStore<DedupRecord>();
   const dying = {
     get: silent.get,
-    put: (...args: Parameters<typeof records.put>) => (args[2] === 'absent' ? records.put(...args) : new Promise<never>(() => {})),
+    put: (...args: Parameters<typeof records.put>) =>
+      args[2] === 'absent' ? records.put(...args) : new Promise<never>(() => {}),
   };
-  void worker({ store: dying, effects: 'external' })(() => new Promise(() => {}))(charge, context());
+  void worker({ store: dying, effects: 'external' })(() => new Promise(() => {}))(
+    charge,
+    context(),
+  );
   await system.time.advance(3_000);
   const external = (reconcile?: Reconcile, parts: Partial<DedupParts> = {}) =>
     worker({ ...parts, effects: 'external', ...(reconcile && { reconcile }) });
@@ -50,7 +54,9 @@ describe('dedup of effects outside', () => {
       return 'done';
     };
     expect(await external(done)(handler)(charge, context())).toEqual(ack('duplicate'));
-    expect(seen).toMatchObject([{ state: 'running', key: 'charge-7', attempts: 1, messageId: '7' }]);
+    expect(seen).toMatchObject([
+      { state: 'running', key: 'charge-7', attempts: 1, messageId: '7' },
+    ]);
     expect(await record('charge-7')).toMatchObject({ state: 'done', attempts: 1 });
     expect(await external()(handler)(charge, context())).toEqual(ack('duplicate'));
     expect([handler.runs, meter.counts.get('ptk.dedup.abandoned done')]).toEqual([0, 1]);
@@ -58,16 +64,28 @@ describe('dedup of effects outside', () => {
 
   test('`done` is about what died: other content under its key is a dead letter', async () => {
     const { external, record } = await abandoned();
-    const other = testMessage({ messageId: '8', attributes: { 'ptk-key': 'charge-7' }, data: 'other' });
-    expect(await external(async () => 'done')(counting())(other, context())).toMatchObject({ kind: 'deadLetter', reason: 'conflict' });
+    const other = testMessage({
+      messageId: '8',
+      attributes: { 'ptk-key': 'charge-7' },
+      data: 'other',
+    });
+    expect(await external(async () => 'done')(counting())(other, context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'conflict',
+    });
     expect(await record('charge-7')).toMatchObject({ state: 'done', messageId: '7' });
   });
 
   test('`runAgain` runs it as the next attempt', async () => {
     const { external, record } = await abandoned();
     const handler = counting();
-    expect(await external(async () => 'runAgain')(handler)(charge, context())).toEqual(ack('processed'));
-    expect([handler.runs, await record('charge-7')]).toMatchObject([1, { state: 'done', attempts: 2 }]);
+    expect(await external(async () => 'runAgain')(handler)(charge, context())).toEqual(
+      ack('processed'),
+    );
+    expect([handler.runs, await record('charge-7')]).toMatchObject([
+      1,
+      { state: 'done', attempts: 2 },
+    ]);
   });
 
   test('`escalate` leaves the record for an operator', async () => {
@@ -107,14 +125,20 @@ describe('dedup of effects outside', () => {
       asked += 1;
       return 'runAgain';
     };
-    expect(await worker({ effects: 'external', reconcile })(handler)(charge, context())).toEqual(nack('inProgress', 3_000));
+    expect(await worker({ effects: 'external', reconcile })(handler)(charge, context())).toEqual(
+      nack('inProgress', 3_000),
+    );
     expect([asked, handler.runs]).toEqual([0, 0]);
   });
 
   test('a handler that throws has said that it may run again', async () => {
     const { worker } = dedupWorkers();
-    expect(await worker({ effects: 'external' })(counting(new Error('refused')))(charge, context())).toEqual(nack('failed'));
-    expect(await worker({ effects: 'external' })(counting())(charge, context())).toEqual(ack('processed'));
+    expect(
+      await worker({ effects: 'external' })(counting(new Error('refused')))(charge, context()),
+    ).toEqual(nack('failed'));
+    expect(await worker({ effects: 'external' })(counting())(charge, context())).toEqual(
+      ack('processed'),
+    );
   });
 
   test('in shadow mode nobody is asked about a dead run, and the message runs', async () => {
@@ -125,8 +149,14 @@ describe('dedup of effects outside', () => {
       asked += 1;
       return 'escalate';
     };
-    expect(await external(reconcile, { shadow: true })(handler)(charge, context())).toEqual(ack('processed'));
-    expect([asked, handler.runs, meter.counts.get('ptk.dedup.shadowed escalated')]).toEqual([0, 1, undefined]);
+    expect(await external(reconcile, { shadow: true })(handler)(charge, context())).toEqual(
+      ack('processed'),
+    );
+    expect([asked, handler.runs, meter.counts.get('ptk.dedup.shadowed escalated')]).toEqual([
+      0,
+      1,
+      undefined,
+    ]);
   });
 
   test('the default, effects inside, takes a dead run over', async () => {

@@ -1,6 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { fingerprintOf } from '../../../src/shared/core/message.ts';
-import { anyContent, decideClaim, isReplaced, isSameContent, keptFingerprint } from '../../../src/shared/dedup/decide.ts';
+import {
+  anyContent,
+  decideClaim,
+  isReplaced,
+  isSameContent,
+  keptFingerprint,
+} from '../../../src/shared/dedup/decide.ts';
 import { claimedBy, type KeyRules } from '../../../src/shared/dedup/dedup.ts';
 import { createClaims } from '../../../src/shared/dedup/run.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
@@ -43,7 +49,10 @@ test('what replaced a message where the key alone decided runs: it is not taken 
 describe('a claim', () => {
   const message = testMessage({ data: 'x', attributes: { 'ptk-key': 'k', colour: 'red' } });
   const claimOf = (reading: KeyRules = {}) => {
-    const claims = createClaims({ consumer: 'c', system: manualSystem() }, { leaseMs: 500, ttlSeconds: 60, maxAttempts: 0 });
+    const claims = createClaims(
+      { consumer: 'c', system: manualSystem() },
+      { leaseMs: 500, ttlSeconds: 60, maxAttempts: 0 },
+    );
     return claims(claimedBy(message, reading)).claim;
   };
 
@@ -63,7 +72,13 @@ describe('a claim', () => {
     const done = storedRecord({ state: 'done', fingerprint: fingerprintOf(message) }, 5);
     expect(decideClaim(done, claimOf()).kind).toBe('duplicate');
     expect(
-      decideClaim(storedRecord({ state: 'done', fingerprint: fingerprintOf({ ...message, data: Buffer.of(1) }) }, 5), claimOf()).kind,
+      decideClaim(
+        storedRecord(
+          { state: 'done', fingerprint: fingerprintOf({ ...message, data: Buffer.of(1) }) },
+          5,
+        ),
+        claimOf(),
+      ).kind,
     ).toBe('conflict');
   });
 });

@@ -10,15 +10,25 @@ import { freezingClock } from '../../support/frozen-clock.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';
 import { context } from '../../support/memory-dedup-workers.ts';
 
-/** Two workers over one store; only the first one's process is ever frozen, for longer than its lease. */
+/**
+ * Two workers over one store; only the first one's process is ever frozen, for longer than its
+ * lease.
+ */
 function setUp() {
   const manual = manualSystem();
   const frozen = freezingClock(manual.time);
   const records = memoryRecordStore<DedupRecord>(frozen);
   const charges: string[] = [];
   const worker = (store: RecordStore<DedupRecord>, handle: Handler) =>
-    createDedup({ consumer: 'billing', store, system: { ...manual, clock: frozen }, log: silentLog, options: { leaseMs: 3_000 } })(handle);
-  const other = () => worker(records, async () => void charges.push('other'))(testMessage(), context());
+    createDedup({
+      consumer: 'billing',
+      store,
+      system: { ...manual, clock: frozen },
+      log: silentLog,
+      options: { leaseMs: 3_000 },
+    })(handle);
+  const other = () =>
+    worker(records, async () => void charges.push('other'))(testMessage(), context());
   return { frozen, records, charges, worker, other };
 }
 
@@ -38,7 +48,9 @@ test('a process that was frozen between its claim and the answer begins nothing 
       return answer;
     },
   };
-  verdicts.push(await worker(freezing, async () => void charges.push('thawed'))(testMessage(), context()));
+  verdicts.push(
+    await worker(freezing, async () => void charges.push('thawed'))(testMessage(), context()),
+  );
   expect([verdicts, charges]).toEqual([[ack('processed'), nack('leaseLost')], ['other']]);
 });
 
@@ -54,7 +66,10 @@ test('a process that is frozen again while it renews its lease begins nothing ei
       return answer;
     },
   };
-  const verdict = await worker(freezing, async () => void charges.push('thawed'))(testMessage(), context());
+  const verdict = await worker(freezing, async () => void charges.push('thawed'))(
+    testMessage(),
+    context(),
+  );
   expect([verdict.kind, charges]).toEqual(['nack', ['other']]);
 });
 

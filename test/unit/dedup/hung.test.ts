@@ -18,12 +18,21 @@ describe('a handler that hangs', () => {
     })(testMessage(), context());
     await system.time.advance(59_000);
     const other = worker({ options })(counting());
-    expect([await other(testMessage(), context()), signals[0]?.aborted]).toEqual([nack('inProgress', expect.any(Number)), false]);
+    expect([await other(testMessage(), context()), signals[0]?.aborted]).toEqual([
+      nack('inProgress', expect.any(Number)),
+      false,
+    ]);
     await system.time.advance(5_000);
-    expect(signals[0]?.reason).toMatchObject({ message: 'the handler exceeded maxRunMs (60000 ms)' });
+    expect(signals[0]?.reason).toMatchObject({
+      message: 'the handler exceeded maxRunMs (60000 ms)',
+    });
     expect(await other(testMessage(), context())).toEqual(ack('processed'));
     expect(logged).toMatchObject([
-      { level: 'error', text: expect.stringContaining('handler exceeded maxRunMs'), fields: { messageId: '1' } },
+      {
+        level: 'error',
+        text: expect.stringContaining('handler exceeded maxRunMs'),
+        fields: { messageId: '1' },
+      },
       { level: 'warn', text: 'handler failed' },
     ]);
     expect(meter.counts.get('ptk.dedup.given_up')).toBe(1);
@@ -32,10 +41,16 @@ describe('a handler that hangs', () => {
   test('but succeeds within one more lease completes its message', async () => {
     const { system, worker, record } = dedupWorkers();
     const hold = gate();
-    const first = worker({ options: { maxRunMs: 60_000 } })(() => hold.opened)(testMessage({ attributes: { 'ptk-key': 'k' } }), context());
+    const first = worker({ options: { maxRunMs: 60_000 } })(() => hold.opened)(
+      testMessage({ attributes: { 'ptk-key': 'k' } }),
+      context(),
+    );
     await system.time.advance(61_000);
     hold.open();
-    expect([await settled(system, first), (await record('k'))?.state]).toEqual([ack('processed'), 'done']);
+    expect([await settled(system, first), (await record('k'))?.state]).toEqual([
+      ack('processed'),
+      'done',
+    ]);
   });
 
   test('is not waited for by a copy whose own delivery is over, nor by one that comes after `maxRunMs`', async () => {
@@ -56,7 +71,8 @@ describe('a handler that hangs', () => {
   test('and ends, or is left by a closing pull, after its delivery was lost leaves no timer behind', async () => {
     const hold = gate();
     const { fake, system, pull, timers } = fakePull(
-      ({ messageId }) => (messageId === 'hangs' ? hang() : hold.opened.then(() => ack('processed'))),
+      ({ messageId }) =>
+        messageId === 'hangs' ? hang() : hold.opened.then(() => ack('processed')),
       { options: { maxExtensionMs: 5_000 } },
     );
     fake.deliver('slow');

@@ -3,14 +3,28 @@ import { describe, expect, test } from 'vitest';
 import { idempotentWorkers, working } from '../../support/memory-idempotent-workers.ts';
 
 describe('the result of the first run', () => {
-  const table = [{ a: [1, null, { b: 'x' }] }, [], 'text', '', 0, 1.5, true, false, null, undefined];
-  test.each(table.map((result) => [JSON.stringify(result) ?? 'undefined', result] as const))('%s is given again', async (_, result) => {
-    const { worker } = idempotentWorkers();
-    const work = working(result);
-    expect(await worker()('k', work)).toEqual(result);
-    expect(await worker()('k', work)).toEqual(result);
-    expect(work.runs).toBe(1);
-  });
+  const table = [
+    { a: [1, null, { b: 'x' }] },
+    [],
+    'text',
+    '',
+    0,
+    1.5,
+    true,
+    false,
+    null,
+    undefined,
+  ];
+  test.each(table.map((result) => [JSON.stringify(result) ?? 'undefined', result] as const))(
+    '%s is given again',
+    async (_, result) => {
+      const { worker } = idempotentWorkers();
+      const work = working(result);
+      expect(await worker()('k', work)).toEqual(result);
+      expect(await worker()('k', work)).toEqual(result);
+      expect(work.runs).toBe(1);
+    },
+  );
 
   test('what JSON changes comes as JSON has it', async () => {
     const { worker } = idempotentWorkers();
@@ -35,15 +49,18 @@ describe('the result of the first run', () => {
     ['an error of another realm', runInNewContext('new Error("declined")'), 'form'],
     ['a text of 1 byte over the limit', 'x'.repeat(97), 'size'],
     ['a text of two-byte letters over the limit', 'é'.repeat(49), 'size'],
-  ])('%s is given now, and not kept: with a warning, and undefined again', async (_, result, reason) => {
-    const { worker, warnings } = idempotentWorkers({ options: { maxResultBytes: 100 } });
-    const work = working(result);
-    expect(await worker()('k', work)).toBe(result);
-    expect(warnings).toEqual([[{ key: 'k', reason, limitBytes: 100 }, 'result not kept']]);
-    expect(await worker()('k', work)).toBeUndefined();
-    expect(warnings.at(-1)).toEqual([{ key: 'k' }, 'the first result was not kept']);
-    expect(work.runs).toBe(1);
-  });
+  ])(
+    '%s is given now, and not kept: with a warning, and undefined again',
+    async (_, result, reason) => {
+      const { worker, warnings } = idempotentWorkers({ options: { maxResultBytes: 100 } });
+      const work = working(result);
+      expect(await worker()('k', work)).toBe(result);
+      expect(warnings).toEqual([[{ key: 'k', reason, limitBytes: 100 }, 'result not kept']]);
+      expect(await worker()('k', work)).toBeUndefined();
+      expect(warnings.at(-1)).toEqual([{ key: 'k' }, 'the first result was not kept']);
+      expect(work.runs).toBe(1);
+    },
+  );
 
   test('an error that the work resolves with is no `{}` for whoever asks again', async () => {
     const { worker } = idempotentWorkers();
@@ -79,6 +96,9 @@ test('each outcome is counted', async () => {
 
 test('work may put a signal of its own into its context, as in 0.1.0', async () => {
   const own = new AbortController().signal;
-  const isOwn = await idempotentWorkers().worker()('k', async (context) => Object.assign(context, { signal: own }).signal === own);
+  const isOwn = await idempotentWorkers().worker()(
+    'k',
+    async (context) => Object.assign(context, { signal: own }).signal === own,
+  );
   expect(isOwn).toBe(true);
 });

@@ -9,7 +9,11 @@ import { idempotentWorkers, working } from '../../support/memory-idempotent-work
 const code = (text: string, more = {}) => expect.objectContaining({ code: text, ...more });
 
 /** A run that claims its key and then dies: nothing of it reaches the store any more. */
-async function diedAfterClaim({ system, records, worker }: ReturnType<typeof idempotentWorkers>): Promise<void> {
+async function diedAfterClaim({
+  system,
+  records,
+  worker,
+}: ReturnType<typeof idempotentWorkers>): Promise<void> {
   const silent = silentStore<DedupRecord>();
   const dying: RecordStore<DedupRecord> = {
     get: silent.get,
@@ -39,7 +43,9 @@ describe('who may run', () => {
     const boom = new Error('boom');
     await expect(worker()('k', working(boom))).rejects.toBe(boom);
     await expect(worker()('k', working(boom))).rejects.toBe(boom);
-    await expect(worker()('k', working())).rejects.toEqual(code('REFUSED', { message: '2 runs of this key failed' }));
+    await expect(worker()('k', working())).rejects.toEqual(
+      code('REFUSED', { message: '2 runs of this key failed' }),
+    );
     await system.time.advance(60_000);
     expect(await worker()('k', working('done'))).toBe('done');
   });
@@ -52,7 +58,9 @@ describe('who may run', () => {
       return 'first';
     });
     await system.time.advance(500);
-    await expect(worker()('k', working())).rejects.toEqual(code('IN_PROGRESS', { retryAfterMs: 2_500 }));
+    await expect(worker()('k', working())).rejects.toEqual(
+      code('IN_PROGRESS', { retryAfterMs: 2_500 }),
+    );
     hold.open();
     expect(await first).toBe('first');
     expect(await worker()('k', working())).toBe('first');
@@ -77,12 +85,15 @@ describe('who may run', () => {
     expect(await worker()('k', working(3), 'print a')).toBe(1);
   });
 
-  test.each(['', ' \n', '\ud800', undefined, 7])('the key %j is refused, and nothing is stored', async (key) => {
-    const { worker, store } = idempotentWorkers();
-    const work = working();
-    await expect(worker()(key as string, work)).rejects.toEqual(code('MALFORMED_MESSAGE'));
-    expect([work.runs, store.calls]).toEqual([0, []]);
-  });
+  test.each(['', ' \n', '\ud800', undefined, 7])(
+    'the key %j is refused, and nothing is stored',
+    async (key) => {
+      const { worker, store } = idempotentWorkers();
+      const work = working();
+      await expect(worker()(key as string, work)).rejects.toEqual(code('MALFORMED_MESSAGE'));
+      expect([work.runs, store.calls]).toEqual([0, []]);
+    },
+  );
 
   test('a key of 2,000 characters is one, and is told from another one', async () => {
     const { worker } = idempotentWorkers();
@@ -119,11 +130,14 @@ describe('leases', () => {
     };
     const hold = gate();
     let signal = new AbortController().signal;
-    const first = worker(cutOff, { options: { leaseMs: 3_000, storeTimeoutMs: 100 } })('k', async (context) => {
-      signal = context.signal;
-      await hold.opened;
-      return 'first';
-    });
+    const first = worker(cutOff, { options: { leaseMs: 3_000, storeTimeoutMs: 100 } })(
+      'k',
+      async (context) => {
+        signal = context.signal;
+        await hold.opened;
+        return 'first';
+      },
+    );
     await system.time.advance(0);
     cut = true;
     await system.time.advance(2_999);
@@ -163,13 +177,19 @@ describe('with effects outside', () => {
     expect([work.runs, asked]).toEqual([runs, ['k running']]);
   });
 
-  test.each([['escalate' as const], [undefined]])('where the answer is %s it is not run', async (answer) => {
-    const parts = idempotentWorkers({ effects, ...(answer && { reconcile: async () => answer }) });
-    await diedAfterClaim(parts);
-    const work = working();
-    await expect(parts.worker()('k', work)).rejects.toEqual(code('OUTCOME_UNKNOWN'));
-    expect(work.runs).toBe(0);
-  });
+  test.each([['escalate' as const], [undefined]])(
+    'where the answer is %s it is not run',
+    async (answer) => {
+      const parts = idempotentWorkers({
+        effects,
+        ...(answer && { reconcile: async () => answer }),
+      });
+      await diedAfterClaim(parts);
+      const work = working();
+      await expect(parts.worker()('k', work)).rejects.toEqual(code('OUTCOME_UNKNOWN'));
+      expect(work.runs).toBe(0);
+    },
+  );
 
   test('what reconcile throws is thrown on, and the run stays where it is', async () => {
     const boom = new Error('bank closed');
@@ -199,14 +219,21 @@ describe('the store', () => {
   test('nothing is run while it is down', async () => {
     const { system, worker } = idempotentWorkers({ options: { storeTimeoutMs: 1_000 } });
     const work = working();
-    await expect(settled(system, worker(silentStore())('k', work))).rejects.toEqual(code('STORE_UNAVAILABLE'));
+    await expect(settled(system, worker(silentStore())('k', work))).rejects.toEqual(
+      code('STORE_UNAVAILABLE'),
+    );
     expect(work.runs).toBe(0);
   });
 
   test('what it holds under the key and is no record is left alone', async () => {
     const { worker, records } = idempotentWorkers();
     const foreign: RecordStore<DedupRecord> = {
-      get: async () => ({ record: { v: 2 } as unknown as DedupRecord, version: '1', writtenAtMs: 0, nowMs: 0 }),
+      get: async () => ({
+        record: { v: 2 } as unknown as DedupRecord,
+        version: '1',
+        writtenAtMs: 0,
+        nowMs: 0,
+      }),
       put: async () => ({ conflict: await foreign.get('') }),
     };
     const work = working();

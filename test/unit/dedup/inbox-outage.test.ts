@@ -56,7 +56,10 @@ describe('an inbox whose store gives no answer', () => {
       await work(undefined, undefined);
       return silent();
     };
-    const { system, verdicts } = setUp({ get: async () => undefined, transact }, handler as unknown as ReturnType<typeof counting>);
+    const { system, verdicts } = setUp(
+      { get: async () => undefined, transact },
+      handler as unknown as ReturnType<typeof counting>,
+    );
     await system.time.advance(60_000);
     hold.open();
     await system.time.advance(999);
@@ -74,10 +77,14 @@ test('an inbox whose store refuses at once gives its deliveries back only when i
     throw new ToolkitError('STORE_UNAVAILABLE', 'quota');
   };
   const store: InboxStore<undefined> = { get: refuse, transact: refuse };
-  const deliver = createInbox<undefined>({ consumer: 'c', store, system, log: silentLog })(counting());
+  const deliver = createInbox<undefined>({ consumer: 'c', store, system, log: silentLog })(
+    counting(),
+  );
   const verdicts: unknown[] = [];
   for (let message = 0; message < 100; message++)
-    void deliver(testMessage({ messageId: `m${message}` }), context()).then((verdict) => verdicts.push(verdict));
+    void deliver(testMessage({ messageId: `m${message}` }), context()).then((verdict) =>
+      verdicts.push(verdict),
+    );
   await system.time.advance(1);
   const first = calls;
   await system.time.advance(2_000);
@@ -102,7 +109,12 @@ test('an inbox whose store answers leaves no timer behind', async () => {
     get: silent,
     transact: async (_key, work) => ((await work(undefined, undefined)) ? 'committed' : 'nothing'),
   };
-  const deliver = createInbox<undefined>({ consumer: 'c', store, system: { ...manual, clock }, log: silentLog })(counting());
+  const deliver = createInbox<undefined>({
+    consumer: 'c',
+    store,
+    system: { ...manual, clock },
+    log: silentLog,
+  })(counting());
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
   expect([count, timers.size]).toEqual([4, 0]);
 });

@@ -6,7 +6,8 @@ import { lateStore } from '../../support/late-store.ts';
 import { gate, settled } from '../../support/manual-system.ts';
 import { context, counting, dedupWorkers } from '../../support/memory-dedup-workers.ts';
 
-const order = (messageId: string) => testMessage({ messageId, attributes: { 'ptk-key': 'order-17' } });
+const order = (messageId: string) =>
+  testMessage({ messageId, attributes: { 'ptk-key': 'order-17' } });
 
 describe('where the store applies a write late', () => {
   test('a message is done once though a renewal lands as its handler ends', async () => {
@@ -43,8 +44,14 @@ describe('where the store applies a write late', () => {
       const late = gate();
       const handler = counting();
       const options = { leaseMs: 60_000 };
-      const claiming = worker({ store: lateStore(records, ({ nth }) => (nth === 1 ? late.opened : undefined)), effects, options })(handler);
-      expect(await settled(system, claiming(order('1'), context()))).toEqual(nack('storeUnavailable'));
+      const claiming = worker({
+        store: lateStore(records, ({ nth }) => (nth === 1 ? late.opened : undefined)),
+        effects,
+        options,
+      })(handler);
+      expect(await settled(system, claiming(order('1'), context()))).toEqual(
+        nack('storeUnavailable'),
+      );
       late.open();
       await system.time.settled();
       if (by === 'another process') await system.time.advance(10_000);

@@ -13,7 +13,9 @@ describe('dedup while its store is down', () => {
   test('closed, the default: nothing runs, and the delivery is given back', async () => {
     const { system, worker, meter } = dedupWorkers();
     const handler = counting();
-    expect(await settled(system, worker({ store: down })(handler)(message, context()))).toEqual(nack('storeUnavailable'));
+    expect(await settled(system, worker({ store: down })(handler)(message, context()))).toEqual(
+      nack('storeUnavailable'),
+    );
     expect([handler.runs, meter.counts.get('ptk.dedup.unguarded outage')]).toEqual([0, undefined]);
   });
 
@@ -23,19 +25,26 @@ describe('dedup while its store is down', () => {
     const deliver = worker({ store: down, onOutage: 'open' })(handler);
     expect(await settled(system, deliver(message, context()))).toEqual(ack('processed'));
     expect([handler.runs, meter.counts.get('ptk.dedup.unguarded outage')]).toEqual([1, 1]);
-    expect(logged).toMatchObject([{ level: 'warn', text: 'run without dedup', fields: { key: 'k' } }]);
+    expect(logged).toMatchObject([
+      { level: 'warn', text: 'run without dedup', fields: { key: 'k' } },
+    ]);
   });
 
   test.each([
     ['open', { onOutage: 'open' }],
     ['shadow', { shadow: true }],
-  ] as const)('%s: it runs while the shortest ack deadline leaves time, however long the store may take otherwise', async (_, parts) => {
-    const { system, worker } = dedupWorkers();
-    const handler = counting();
-    const delivered = worker({ store: down, ...parts, options: { storeTimeoutMs: 60_000 } })(handler)(message, context());
-    await system.time.advance(3_000);
-    expect([await delivered, handler.runs]).toEqual([ack('processed'), 1]);
-  });
+  ] as const)(
+    '%s: it runs while the shortest ack deadline leaves time, however long the store may take otherwise',
+    async (_, parts) => {
+      const { system, worker } = dedupWorkers();
+      const handler = counting();
+      const delivered = worker({ store: down, ...parts, options: { storeTimeoutMs: 60_000 } })(
+        handler,
+      )(message, context());
+      await system.time.advance(3_000);
+      expect([await delivered, handler.runs]).toEqual([ack('processed'), 1]);
+    },
+  );
 
   test('closed: what a claim waits for includes the look at what became of it', async () => {
     const { system, worker } = dedupWorkers();
@@ -47,35 +56,51 @@ describe('dedup while its store is down', () => {
   test.each([
     ['closed', nack('storeUnavailable')],
     ['open', ack('processed')],
-  ] as const)('%s: an end that cannot be written is %o, and the handler ran once', async (onOutage, verdict) => {
-    const { system, records, worker } = dedupWorkers();
-    const handler = counting();
-    const lost = {
-      get: down.get,
-      put: (...args: Parameters<typeof records.put>) => (args[1].state === 'done' ? down.put(...args) : records.put(...args)),
-    };
-    expect(await settled(system, worker({ store: lost, onOutage })(handler)(message, context()))).toEqual(verdict);
-    expect(handler.runs).toBe(1);
-  });
+  ] as const)(
+    '%s: an end that cannot be written is %o, and the handler ran once',
+    async (onOutage, verdict) => {
+      const { system, records, worker } = dedupWorkers();
+      const handler = counting();
+      const lost = {
+        get: down.get,
+        put: (...args: Parameters<typeof records.put>) =>
+          args[1].state === 'done' ? down.put(...args) : records.put(...args),
+      };
+      expect(
+        await settled(system, worker({ store: lost, onOutage })(handler)(message, context())),
+      ).toEqual(verdict);
+      expect(handler.runs).toBe(1);
+    },
+  );
 
   test.each([
     [1_500, 1],
     [2_900, 1],
     [6_000, 2],
-  ])('that is back %i ms after a handler ended is told of it then, within a lease: %i runs', async (awayMs, runs) => {
-    const { system, records, worker } = dedupWorkers();
-    let backAtMs = Number.POSITIVE_INFINITY;
-    const away: typeof records = {
-      get: (key) => (system.clock.nowMs() < backAtMs ? down.get(key) : records.get(key)),
-      put: (...args) => (system.clock.nowMs() < backAtMs && args[1].state === 'done' ? down.put(...args) : records.put(...args)),
-    };
-    const handler = counting();
-    backAtMs = system.clock.nowMs() + awayMs;
-    expect(await settled(system, worker({ store: away })(handler)(message, context()))).toEqual(nack('storeUnavailable'));
-    await system.time.advance(10_000);
-    expect(await worker()(handler)(message, context())).toEqual(ack(runs === 1 ? 'duplicate' : 'processed'));
-    expect(handler.runs).toBe(runs);
-  });
+  ])(
+    'that is back %i ms after a handler ended is told of it then, within a lease: %i runs',
+    async (awayMs, runs) => {
+      const { system, records, worker } = dedupWorkers();
+      let backAtMs = Number.POSITIVE_INFINITY;
+      const away: typeof records = {
+        get: (key) => (system.clock.nowMs() < backAtMs ? down.get(key) : records.get(key)),
+        put: (...args) =>
+          system.clock.nowMs() < backAtMs && args[1].state === 'done'
+            ? down.put(...args)
+            : records.put(...args),
+      };
+      const handler = counting();
+      backAtMs = system.clock.nowMs() + awayMs;
+      expect(await settled(system, worker({ store: away })(handler)(message, context()))).toEqual(
+        nack('storeUnavailable'),
+      );
+      await system.time.advance(10_000);
+      expect(await worker()(handler)(message, context())).toEqual(
+        ack(runs === 1 ? 'duplicate' : 'processed'),
+      );
+      expect(handler.runs).toBe(runs);
+    },
+  );
 
   test('open: what the handler throws is given back all the same', async () => {
     const { system, worker } = dedupWorkers();
@@ -88,9 +113,18 @@ describe('dedup while its store is down', () => {
     const handler = counting();
     const odd = {
       ...faultyStore(records, []),
-      put: async () => ({ conflict: { record: { v: 2 } as unknown as DedupRecord, version: 'x', writtenAtMs: 0, nowMs: 0 } }),
+      put: async () => ({
+        conflict: {
+          record: { v: 2 } as unknown as DedupRecord,
+          version: 'x',
+          writtenAtMs: 0,
+          nowMs: 0,
+        },
+      }),
     };
-    expect(await worker({ store: odd, onOutage: 'open' })(handler)(message, context())).toEqual(nack('storeUnavailable'));
+    expect(await worker({ store: odd, onOutage: 'open' })(handler)(message, context())).toEqual(
+      nack('storeUnavailable'),
+    );
     expect(handler.runs).toBe(0);
   });
 });
@@ -102,9 +136,14 @@ describe('dedup in shadow mode', () => {
     const { worker, meter, logged } = dedupWorkers();
     const handler = counting();
     const deliver = worker(shadow)(handler);
-    expect([await deliver(message, context()), await deliver(message, context())]).toEqual([ack('processed'), ack('processed')]);
+    expect([await deliver(message, context()), await deliver(message, context())]).toEqual([
+      ack('processed'),
+      ack('processed'),
+    ]);
     expect([handler.runs, meter.counts.get('ptk.dedup.shadowed duplicate')]).toEqual([2, 1]);
-    expect(logged).toMatchObject([{ level: 'info', text: 'would not have run', fields: { key: 'k', reason: 'duplicate' } }]);
+    expect(logged).toMatchObject([
+      { level: 'info', text: 'would not have run', fields: { key: 'k', reason: 'duplicate' } },
+    ]);
   });
 
   test('runs a copy of a running message, and other content under a finished key, each once', async () => {
@@ -117,15 +156,22 @@ describe('dedup in shadow mode', () => {
     expect(await deliver(message, context())).toEqual(ack('processed'));
     hold.open();
     await first;
-    expect(await deliver(testMessage({ attributes: { 'ptk-key': 'k' }, data: 'other' }), context())).toEqual(ack('processed'));
+    expect(
+      await deliver(testMessage({ attributes: { 'ptk-key': 'k' }, data: 'other' }), context()),
+    ).toEqual(ack('processed'));
     expect(handler.runs).toBe(2);
-    expect([meter.counts.get('ptk.dedup.shadowed busy'), meter.counts.get('ptk.dedup.shadowed conflict')]).toEqual([1, 1]);
+    expect([
+      meter.counts.get('ptk.dedup.shadowed busy'),
+      meter.counts.get('ptk.dedup.shadowed conflict'),
+    ]).toEqual([1, 1]);
   });
 
   test('passes on what the handler says, and runs it once though the store is down', async () => {
     const { system, worker } = dedupWorkers();
     const refused = counting(deadLetter('refused', 'no'));
-    expect(await settled(system, worker({ ...shadow, store: down })(refused)(message, context()))).toEqual(deadLetter('refused', 'no'));
+    expect(
+      await settled(system, worker({ ...shadow, store: down })(refused)(message, context())),
+    ).toEqual(deadLetter('refused', 'no'));
     expect(refused.runs).toBe(1);
   });
 

@@ -19,7 +19,9 @@ describe('a duplicate', () => {
     const deliver = worker()(counting());
     await deliver(keyed(), context());
     expect(await deliver(copy, context())).toEqual(ack('duplicate'));
-    expect([...meter.counts].filter(([name]) => name.startsWith('ptk.dedup.duplicates'))).toEqual([[`ptk.dedup.duplicates ${kind}`, 1]]);
+    expect([...meter.counts].filter(([name]) => name.startsWith('ptk.dedup.duplicates'))).toEqual([
+      [`ptk.dedup.duplicates ${kind}`, 1],
+    ]);
   });
 
   test('is counted where it joins the first run too', async () => {
@@ -35,19 +37,22 @@ describe('the result of the first run', () => {
     const workers = dedupWorkers();
     const seen: FirstResult[] = [];
     const deliver = (answer: unknown) =>
-      workers.worker({ replay: async (_, first) => void seen.push(first), options: { maxResultBytes } })(counting(answer))(
-        keyed(),
-        context(),
-      );
+      workers.worker({
+        replay: async (_, first) => void seen.push(first),
+        options: { maxResultBytes },
+      })(counting(answer))(keyed(), context());
     return { ...workers, seen, deliver };
   };
 
-  test.each([[{ id: 7, lines: ['a'] }], [null], [undefined], [0], [''], [false], [[]]])('%o is replayed to a duplicate', async (value) => {
-    const { deliver, seen } = replayed();
-    await deliver(value);
-    expect(await deliver('another run')).toEqual(ack('duplicate'));
-    expect(seen).toEqual([{ isKept: true, value, firstSeenAtMs: expect.any(Number) }]);
-  });
+  test.each([[{ id: 7, lines: ['a'] }], [null], [undefined], [0], [''], [false], [[]]])(
+    '%o is replayed to a duplicate',
+    async (value) => {
+      const { deliver, seen } = replayed();
+      await deliver(value);
+      expect(await deliver('another run')).toEqual(ack('duplicate'));
+      expect(seen).toEqual([{ isKept: true, value, firstSeenAtMs: expect.any(Number) }]);
+    },
+  );
 
   const circle: { self?: object } = {};
   circle.self = circle;
@@ -62,7 +67,9 @@ describe('the result of the first run', () => {
     expect(await deliver('another run')).toEqual(ack('duplicate'));
     expect(seen).toMatchObject([{ isKept: false, value: undefined }]);
     expect(meter.counts.get(`ptk.dedup.results_dropped ${reason}`)).toBe(1);
-    expect(logged).toMatchObject([{ level: 'warn', text: 'result not kept', fields: { key: 'k', reason, limitBytes: 900_000 } }]);
+    expect(logged).toMatchObject([
+      { level: 'warn', text: 'result not kept', fields: { key: 'k', reason, limitBytes: 900_000 } },
+    ]);
   });
 
   test('is kept up to the limit and not a byte over', async () => {
@@ -80,7 +87,9 @@ describe('the result of the first run', () => {
   test('that cannot be replayed now leaves the duplicate unacked', async () => {
     const { worker } = dedupWorkers();
     await worker({ replay: async () => {} })(counting('x'))(keyed(), context());
-    const failing = worker({ replay: () => Promise.reject(new Error('the other topic is away')) })(counting());
+    const failing = worker({ replay: () => Promise.reject(new Error('the other topic is away')) })(
+      counting(),
+    );
     expect(await failing(keyed(), context())).toEqual(nack('failed'));
   });
 
@@ -94,7 +103,9 @@ describe('the result of the first run', () => {
     const { worker } = dedupWorkers();
     const seen: FirstResult[] = [];
     const hold = gate();
-    const deliver = worker({ replay: async (_, first) => void seen.push(first) })(() => hold.opened.then(() => ack('skipped')));
+    const deliver = worker({ replay: async (_, first) => void seen.push(first) })(() =>
+      hold.opened.then(() => ack('skipped')),
+    );
     const both = [deliver(keyed(), context()), deliver(keyed(), context())];
     hold.open();
     expect(await Promise.all(both)).toEqual([ack('skipped'), ack('duplicate')]);
@@ -105,7 +116,8 @@ describe('the result of the first run', () => {
 test('a handler that cannot parse its message leaves nothing of it in the log', async () => {
   const { worker, logged } = dedupWorkers();
   const parse = worker()(async ({ data }) => JSON.parse(Buffer.from(data).toString()));
-  for (const data of ['card=4111', 'undefined', `{"card": ${'x'.repeat(50)}}`, '"card"\ncard']) await parse(keyed({ data }), context());
+  for (const data of ['card=4111', 'undefined', `{"card": ${'x'.repeat(50)}}`, '"card"\ncard'])
+    await parse(keyed({ data }), context());
   expect(logged.map(({ fields }) => (fields as { reason?: string }).reason)).toEqual([
     "Unexpected token 'c', … is not valid JSON",
     '… is not valid JSON',
@@ -144,12 +156,23 @@ describe('other content under a finished key', () => {
 
 describe('a number whose message ends here goes on as a tombstone', () => {
   const numbered = (sequence: string, given: Parameters<typeof testMessage>[0] = {}) =>
-    keyed({ ...given, attributes: { 'ptk-stream': 's', 'ptk-seq': sequence, 'ptk-epoch': '1', colour: 'red', ...given.attributes } });
+    keyed({
+      ...given,
+      attributes: {
+        'ptk-stream': 's',
+        'ptk-seq': sequence,
+        'ptk-epoch': '1',
+        colour: 'red',
+        ...given.attributes,
+      },
+    });
   const passing = () => {
     const workers = dedupWorkers();
     const passed: OutgoingMessage[] = [];
     const deliver = (message: ReturnType<typeof keyed>, answer?: unknown) =>
-      workers.worker({ tombstones: async (tombstone) => void passed.push(tombstone) })(counting(answer))(message, context());
+      workers.worker({ tombstones: async (tombstone) => void passed.push(tombstone) })(
+        counting(answer),
+      )(message, context());
     return { passed, deliver };
   };
 
@@ -169,7 +192,9 @@ describe('a number whose message ends here goes on as a tombstone', () => {
         }),
       },
     ]);
-    expect(Object.keys(passed[0]?.attributes ?? {}).filter((name) => !name.startsWith('ptk-'))).toEqual(['colour']);
+    expect(
+      Object.keys(passed[0]?.attributes ?? {}).filter((name) => !name.startsWith('ptk-')),
+    ).toEqual(['colour']);
   });
 
   test('but no duplicate with the same number, in whatever order the store gives the fields of an object back', async () => {
@@ -181,15 +206,20 @@ describe('a number whose message ends here goes on as a tombstone', () => {
         const found = 'conflict' in put ? put.conflict : undefined;
         if (!found?.record.seqRef) return put;
         const { stream, epoch, sequence } = found.record.seqRef;
-        return { conflict: { ...found, record: { ...found.record, seqRef: { epoch, sequence, stream } } } };
+        return {
+          conflict: { ...found, record: { ...found.record, seqRef: { epoch, sequence, stream } } },
+        };
       },
     };
     const passed: OutgoingMessage[] = [];
-    const deliver = worker({ store: reordered, tombstones: async (tombstone) => void passed.push(tombstone) })(counting());
-    expect([await deliver(numbered('1'), context()), await deliver(numbered('1'), context())]).toEqual([
-      ack('processed'),
-      ack('duplicate'),
-    ]);
+    const deliver = worker({
+      store: reordered,
+      tombstones: async (tombstone) => void passed.push(tombstone),
+    })(counting());
+    expect([
+      await deliver(numbered('1'), context()),
+      await deliver(numbered('1'), context()),
+    ]).toEqual([ack('processed'), ack('duplicate')]);
     expect(passed).toEqual([]);
   });
 

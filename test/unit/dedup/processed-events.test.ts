@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { EventDecision, ProcessedEvents } from '../../../src/documents/versioned.ts';
-import { decideEvent, eventHash, noEvents, processedEventsFault } from '../../../src/documents/versioned.ts';
+import {
+  decideEvent,
+  eventHash,
+  noEvents,
+  processedEventsFault,
+} from '../../../src/documents/versioned.ts';
 
 /** `a100` is the event `a` of the instant 100. */
 const listed = (text: string) =>
@@ -8,10 +13,20 @@ const listed = (text: string) =>
     .split(' ')
     .filter(Boolean)
     .map((name) => ({ hash: name.slice(0, 1), atMs: Number(name.slice(1)) }));
-const known = (text: string, watermarkMs = 0): ProcessedEvents => ({ events: listed(text), watermarkMs });
-const decided = (before: ProcessedEvents, hash: string, atMs: number | undefined, maxEvents = 3): EventDecision =>
-  decideEvent(before, { hash, atMs }, { maxEvents });
-const runs = (text: string, watermarkMs = 0): EventDecision => ({ kind: 'run', next: known(text, watermarkMs) });
+const known = (text: string, watermarkMs = 0): ProcessedEvents => ({
+  events: listed(text),
+  watermarkMs,
+});
+const decided = (
+  before: ProcessedEvents,
+  hash: string,
+  atMs: number | undefined,
+  maxEvents = 3,
+): EventDecision => decideEvent(before, { hash, atMs }, { maxEvents });
+const runs = (text: string, watermarkMs = 0): EventDecision => ({
+  kind: 'run',
+  next: known(text, watermarkMs),
+});
 
 describe('decideEvent', () => {
   test.each<[string, ProcessedEvents, string, number | undefined, EventDecision]>([
@@ -20,26 +35,104 @@ describe('decideEvent', () => {
     ['one that happened before those that are known', known('b200'), 'a', 100, runs('b200 a100')],
     ['another one of the same instant', known('a100'), 'b', 100, runs('a100 b100')],
     ['one that is in the list', known('a100 b200'), 'a', 100, { kind: 'duplicate' }],
-    ['one that is in the list, with another instant', known('a100 b200'), 'a', 999, { kind: 'duplicate' }],
-    ['one that is in the list, without an instant', known('a100 b200'), 'a', undefined, { kind: 'duplicate' }],
-    ['one that is in the list and below the watermark', known('a100 b400', 300), 'a', 100, { kind: 'duplicate' }],
-    ['one that is in the list and at the watermark', known('a300 b400', 300), 'a', 300, { kind: 'duplicate' }],
+    [
+      'one that is in the list, with another instant',
+      known('a100 b200'),
+      'a',
+      999,
+      { kind: 'duplicate' },
+    ],
+    [
+      'one that is in the list, without an instant',
+      known('a100 b200'),
+      'a',
+      undefined,
+      { kind: 'duplicate' },
+    ],
+    [
+      'one that is in the list and below the watermark',
+      known('a100 b400', 300),
+      'a',
+      100,
+      { kind: 'duplicate' },
+    ],
+    [
+      'one that is in the list and at the watermark',
+      known('a300 b400', 300),
+      'a',
+      300,
+      { kind: 'duplicate' },
+    ],
     ['another one just above the watermark', known('b400', 300), 'c', 301, runs('b400 c301', 300)],
-    ['another one at the watermark', known('b400', 300), 'c', 300, { kind: 'tooOld', watermarkMs: 300 }],
-    ['another one just below the watermark', known('b400', 300), 'c', 299, { kind: 'tooOld', watermarkMs: 300 }],
-    ['the earliest instant there is, while nothing has been dropped', known('b400'), 'c', 1, runs('b400 c1')],
+    [
+      'another one at the watermark',
+      known('b400', 300),
+      'c',
+      300,
+      { kind: 'tooOld', watermarkMs: 300 },
+    ],
+    [
+      'another one just below the watermark',
+      known('b400', 300),
+      'c',
+      299,
+      { kind: 'tooOld', watermarkMs: 300 },
+    ],
+    [
+      'the earliest instant there is, while nothing has been dropped',
+      known('b400'),
+      'c',
+      1,
+      runs('b400 c1'),
+    ],
   ])('%s', (_, before, hash, atMs, decision) => {
     expect(decided(before, hash, atMs)).toEqual(decision);
   });
 
   test.each<[string, ProcessedEvents, string, number | undefined, EventDecision]>([
     ['the last that fits drops none', known('a100 b200'), 'c', 300, runs('a100 b200 c300')],
-    ['one more drops the earliest, which the watermark takes', known('a100 b200 c300'), 'd', 400, runs('b200 c300 d400', 100)],
-    ['the earliest is dropped, wherever it stands', known('c300 a100 b200'), 'd', 400, runs('c300 b200 d400', 100)],
-    ['of two of one instant, the one applied first is dropped', known('a100 b100 c300'), 'd', 400, runs('b100 c300 d400', 100)],
-    ['the event itself stays, though it is the earliest', known('b200 c300 d400', 100), 'e', 150, runs('c300 d400 e150', 200)],
-    ['one below the watermark that goes does not lower it', known('c300 d400 e150', 200), 'f', 500, runs('c300 d400 f500', 200)],
-    ['a limit that was lowered drops as many as are too many', known('a100 b200 c300 d400'), 'e', 500, runs('c300 d400 e500', 200)],
+    [
+      'one more drops the earliest, which the watermark takes',
+      known('a100 b200 c300'),
+      'd',
+      400,
+      runs('b200 c300 d400', 100),
+    ],
+    [
+      'the earliest is dropped, wherever it stands',
+      known('c300 a100 b200'),
+      'd',
+      400,
+      runs('c300 b200 d400', 100),
+    ],
+    [
+      'of two of one instant, the one applied first is dropped',
+      known('a100 b100 c300'),
+      'd',
+      400,
+      runs('b100 c300 d400', 100),
+    ],
+    [
+      'the event itself stays, though it is the earliest',
+      known('b200 c300 d400', 100),
+      'e',
+      150,
+      runs('c300 d400 e150', 200),
+    ],
+    [
+      'one below the watermark that goes does not lower it',
+      known('c300 d400 e150', 200),
+      'f',
+      500,
+      runs('c300 d400 f500', 200),
+    ],
+    [
+      'a limit that was lowered drops as many as are too many',
+      known('a100 b200 c300 d400'),
+      'e',
+      500,
+      runs('c300 d400 e500', 200),
+    ],
   ])('of three places: %s', (_, before, hash, atMs, decision) => {
     expect(decided(before, hash, atMs)).toEqual(decision);
   });
@@ -66,7 +159,11 @@ describe('decideEvent', () => {
     for (const step of [1, 5, 7]) {
       for (let turn = 0; turn < 12; turn++) {
         const event = (turn * step) % 12;
-        const decision = decideEvent(before, { hash: `${event}`, atMs: instants[event] }, { maxEvents: 4 });
+        const decision = decideEvent(
+          before,
+          { hash: `${event}`, atMs: instants[event] },
+          { maxEvents: 4 },
+        );
         if (decision.kind === 'run') before = decision.next;
         outcomes.set(event, [...(outcomes.get(event) ?? []), decision.kind]);
         expect(before.events.length).toBeLessThanOrEqual(4);

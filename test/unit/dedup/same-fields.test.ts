@@ -23,7 +23,10 @@ class OtherPoint {
 }
 const otherReference = { path: 'c/d', isEqual: () => false };
 const otherVector = { toArray: () => [1, 2], isEqual: () => false };
-const int = (value: number) => ({ value, isEqual: (than: { value?: number }) => than.value === value });
+const int = (value: number) => ({
+  value,
+  isEqual: (than: { value?: number }) => than.value === value,
+});
 
 test.each<[string, unknown, unknown, boolean]>([
   ['texts', 'a', 'a', true],
@@ -48,20 +51,40 @@ test.each<[string, unknown, unknown, boolean]>([
   ['a map and one with a key less', { a: 1, b: 2 }, { a: 1 }, false],
   ['a map and one with a key more', { a: 1 }, { a: 1, b: 2 }, false],
   ['a map and one with a key more that is not written', { a: 1 }, { a: 1, b: undefined }, true],
-  ['a map and one with a key left to the server', { a: 1, b: 2 }, { a: 1, b: FieldValue.serverTimestamp() }, true],
+  [
+    'a map and one with a key left to the server',
+    { a: 1, b: 2 },
+    { a: 1, b: FieldValue.serverTimestamp() },
+    true,
+  ],
   ['a map and a Map', { a: 1 }, new Map([['a', 1]]), true],
   ['a map and another Map', { a: 1 }, new Map([['a', 2]]), false],
   ['bytes', Buffer.from([0, 255]), new Uint8Array([0, 255]), true],
   ['other bytes', Buffer.from([0, 255]), new Uint8Array([0, 254]), false],
   ['bytes and a list', Buffer.from([1]), [1], false],
   ['instants', new Timestamp(5, 1_000), new Timestamp(5, 1_000), true],
-  ['instants that differ below what is stored', new Timestamp(5, 1_000), new Timestamp(5, 1_999), true],
+  [
+    'instants that differ below what is stored',
+    new Timestamp(5, 1_000),
+    new Timestamp(5, 1_999),
+    true,
+  ],
   ['instants a microsecond apart', new Timestamp(5, 1_000), new Timestamp(5, 2_000), false],
   ['an instant and a Date', new Timestamp(5, 7_000_000), new Date(5_007), true],
   ['an instant and a Date before 1970', new Timestamp(-6, 993_000_000), new Date(-5_007), true],
   ['an instant and a Date a millisecond off', new Timestamp(5, 7_000_000), new Date(5_008), false],
-  ['an instant and one of a second copy', new OtherTimestamp(5, 1_000), new Timestamp(5, 1_000), true],
-  ['an instant and another one of a second copy', new OtherTimestamp(6, 1_000), new Timestamp(5, 1_000), false],
+  [
+    'an instant and one of a second copy',
+    new OtherTimestamp(5, 1_000),
+    new Timestamp(5, 1_000),
+    true,
+  ],
+  [
+    'an instant and another one of a second copy',
+    new OtherTimestamp(6, 1_000),
+    new Timestamp(5, 1_000),
+    false,
+  ],
   ['an instant and its parts', { seconds: 5, nanoseconds: 0 }, new Timestamp(5, 0), false],
   ['points', new GeoPoint(1, 2), new GeoPoint(1, 2), true],
   ['other points', new GeoPoint(1, 2), new GeoPoint(1, 3), false],
@@ -83,5 +106,8 @@ test.each<[string, unknown, unknown, boolean]>([
 });
 
 test('only what is written and differs is named', () => {
-  expect(differingFields({ a: 1, b: 2, c: 3 }, { a: 1, b: 3, d: 4, e: undefined })).toEqual(['b', 'd']);
+  expect(differingFields({ a: 1, b: 2, c: 3 }, { a: 1, b: 3, d: 4, e: undefined })).toEqual([
+    'b',
+    'd',
+  ]);
 });

@@ -6,7 +6,8 @@ import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';
 import { context, dedupWorkers } from '../../support/memory-dedup-workers.ts';
 
-const sentBy = (sender: string, key = 'k>0') => testMessage({ attributes: { 'ptk-key': key, ...(sender && { 'ptk-sender': sender }) } });
+const sentBy = (sender: string, key = 'k>0') =>
+  testMessage({ attributes: { 'ptk-key': key, ...(sender && { 'ptk-sender': sender }) } });
 
 function setUp(layer: string) {
   const { system, worker } = dedupWorkers();
@@ -19,8 +20,15 @@ function setUp(layer: string) {
     system,
     log: silentLog,
   });
-  const handle = layer === 'createDedup' ? worker()((_, given) => note(given)) : versioned((_, __, given) => note(given));
-  return { system, keys, deliver: (sender: string, key?: string) => handle(sentBy(sender, key), context()) };
+  const handle =
+    layer === 'createDedup'
+      ? worker()((_, given) => note(given))
+      : versioned((_, __, given) => note(given));
+  return {
+    system,
+    keys,
+    deliver: (sender: string, key?: string) => handle(sentBy(sender, key), context()),
+  };
 }
 
 describe.each(['createDedup', 'createVersioned'])('%s', (layer) => {
@@ -45,11 +53,14 @@ describe.each(['createDedup', 'createVersioned'])('%s', (layer) => {
 
 test('the second sender keeps its key after the dedup record of the first has expired', async () => {
   const { deliver, keys, system } = setUp('createDedup');
-  for (const sender of ['billing', 'stock', 'stock']) await deliver(sender).then(() => system.time.advance(50_000));
+  for (const sender of ['billing', 'stock', 'stock'])
+    await deliver(sender).then(() => system.time.advance(50_000));
   expect(keys).toEqual(['k>0', 'stock/k>0']);
 });
 
 test('subscriptions with one name in two projects are different senders', () => {
-  const names = ['billing', 'stock'].map((project) => senderNameOf('orders', { subscription: `projects/${project}/subscriptions/orders` }));
+  const names = ['billing', 'stock'].map((project) =>
+    senderNameOf('orders', { subscription: `projects/${project}/subscriptions/orders` }),
+  );
   expect(names).toEqual(['orders@billing', 'orders@stock']);
 });

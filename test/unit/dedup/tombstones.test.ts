@@ -13,24 +13,54 @@ import { manualSystem, settled } from '../../support/manual-system.ts';
 import { context, counting, dedupWorkers } from '../../support/memory-dedup-workers.ts';
 
 const numbered = (attributes: Record<string, string> = {}) =>
-  testMessage({ attributes: { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': '7', 'ptk-epoch': '1', ...attributes } });
+  testMessage({
+    attributes: {
+      'ptk-key': 'k',
+      'ptk-stream': 's',
+      'ptk-seq': '7',
+      'ptk-epoch': '1',
+      ...attributes,
+    },
+  });
 const tombstone = numbered({ 'ptk-tombstone': 'refused' });
 const refusing = counting(deadLetter('refused', 'no'));
 
 describe('the number of a dead letter goes on to the fifo layer behind', () => {
   test.each<[string, Partial<DedupParts>, string]>([
     ['that the handler refused', {}, 'refused'],
-    ['that the handler refused while the store was down', { store: silentStore<DedupRecord>(), onOutage: 'open' }, 'refused'],
+    [
+      'that the handler refused while the store was down',
+      { store: silentStore<DedupRecord>(), onOutage: 'open' },
+      'refused',
+    ],
     ['that the handler refused in shadow mode', { shadow: true }, 'refused'],
     ['without its key', { keyOf: attributeKey('order') }, 'malformed'],
-    ['without its key that ran all the same', { keyOf: attributeKey('order'), onMissingKey: 'run' }, 'refused'],
+    [
+      'without its key that ran all the same',
+      { keyOf: attributeKey('order'), onMissingKey: 'run' },
+      'refused',
+    ],
     ['whose key is empty', { keyOf: () => '' }, 'malformed'],
   ])('%s', async (_, parts, reason) => {
     const { system, worker } = dedupWorkers();
     const passed: object[] = [];
-    const deliver = worker({ ...parts, tombstones: async ({ attributes }) => void passed.push(attributes) })(refusing);
-    expect(await settled(system, deliver(numbered(), context()))).toMatchObject({ kind: 'deadLetter', reason });
-    expect(passed).toMatchObject([{ 'ptk-tombstone': reason, 'ptk-stream': 's', 'ptk-seq': '7', 'ptk-epoch': '1', 'ptk-key': 'k' }]);
+    const deliver = worker({
+      ...parts,
+      tombstones: async ({ attributes }) => void passed.push(attributes),
+    })(refusing);
+    expect(await settled(system, deliver(numbered(), context()))).toMatchObject({
+      kind: 'deadLetter',
+      reason,
+    });
+    expect(passed).toMatchObject([
+      {
+        'ptk-tombstone': reason,
+        'ptk-stream': 's',
+        'ptk-seq': '7',
+        'ptk-epoch': '1',
+        'ptk-key': 'k',
+      },
+    ]);
   });
 
   test('unless it has none that can be read', async () => {
@@ -45,7 +75,9 @@ describe('the number of a dead letter goes on to the fifo layer behind', () => {
   test('before the letter: where it cannot, the delivery is given back', async () => {
     const { worker } = dedupWorkers();
     const down = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'the topic is away'));
-    expect(await worker({ tombstones: down })(refusing)(numbered(), context())).toEqual(nack('failed'));
+    expect(await worker({ tombstones: down })(refusing)(numbered(), context())).toEqual(
+      nack('failed'),
+    );
   });
 });
 
@@ -54,7 +86,9 @@ describe('a tombstone', () => {
     const { worker, record } = dedupWorkers();
     const handler = counting();
     const passed: object[] = [];
-    const deliver = worker({ tombstones: async ({ attributes }) => void passed.push(attributes) })(handler);
+    const deliver = worker({ tombstones: async ({ attributes }) => void passed.push(attributes) })(
+      handler,
+    );
     expect(await deliver(tombstone, context())).toEqual(ack('tombstone'));
     expect([handler.runs, await record('k')]).toEqual([0, undefined]);
     expect(passed).toMatchObject([tombstone.attributes]);
@@ -65,13 +99,18 @@ describe('a tombstone', () => {
   const unasked = () => Promise.reject(new Error('nothing is to be read'));
   test.each<[string, (handler: ReturnType<typeof counting>) => VerdictHandler]>([
     ['dedup', (handler) => dedupWorkers().worker()(handler)],
-    ['an inbox', (handler) => createInbox({ ...parts, store: { get: unasked, transact: unasked } })(handler)],
+    [
+      'an inbox',
+      (handler) => createInbox({ ...parts, store: { get: unasked, transact: unasked } })(handler),
+    ],
     [
       'a versioned document',
       (handler) =>
-        createVersioned<object>({ ...parts, documents: memoryVersionedDocuments(), documentOf: () => 'a' })(
-          () => handler() as Promise<object>,
-        ),
+        createVersioned<object>({
+          ...parts,
+          documents: memoryVersionedDocuments(),
+          documentOf: () => 'a',
+        })(() => handler() as Promise<object>),
     ],
   ])('is acked by %s where no layer follows', async (_, handle) => {
     const handler = counting({});

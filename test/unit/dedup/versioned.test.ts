@@ -1,5 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { Apply, Marked, VersionedDocuments, VersionedParts } from '../../../src/documents/versioned.ts';
+import type {
+  Apply,
+  Marked,
+  VersionedDocuments,
+  VersionedParts,
+} from '../../../src/documents/versioned.ts';
 import { createVersioned } from '../../../src/documents/versioned.ts';
 import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
@@ -18,13 +23,21 @@ const adding: Apply<Account> = (_, account) => ({ balance: (account?.balance ?? 
 function setUp(parts: Partial<VersionedParts<Account>> = {}) {
   const system = manualSystem();
   const documents: Documents = parts.documents ?? memoryVersionedDocuments();
-  const versioned = createVersioned<Account>({ consumer: 'c', documents, documentOf: () => 'a', system, log: silentLog, ...parts });
+  const versioned = createVersioned<Account>({
+    consumer: 'c',
+    documents,
+    documentOf: () => 'a',
+    system,
+    log: silentLog,
+    ...parts,
+  });
   return {
     system,
     documents,
     versioned,
     /** Applied to the end of all pauses. */
-    deliver: (message = payment('k', 1_000), apply = adding) => settled(system, versioned(apply)(message, context())),
+    deliver: (message = payment('k', 1_000), apply = adding) =>
+      settled(system, versioned(apply)(message, context())),
     balance: async () => (await documents.load('a'))?.data.balance,
     events: async () => (await documents.load('a'))?.data.processedEvents,
   };
@@ -58,7 +71,9 @@ describe('which event is applied', () => {
     await deliver(payment('b', Date.UTC(2026, 0, 2)));
     const detail =
       'published at 2026-01-01T00:00:00.000Z; of the events up to 2026-01-01T00:00:00.000Z the document no longer knows which were applied';
-    expect(await deliver(payment('c', Date.UTC(2026, 0, 1)))).toEqual(deadLetter('tooOld', detail, 'c'));
+    expect(await deliver(payment('c', Date.UTC(2026, 0, 1)))).toEqual(
+      deadLetter('tooOld', detail, 'c'),
+    );
     expect(await balance()).toBe(20);
   });
 
@@ -69,14 +84,19 @@ describe('which event is applied', () => {
     await deliver(payment('c', 7_000, { 'ptk-origin-time': 'yesterday' }));
     await deliver(payment('d', 8_000, { 'ptk-origin-time': '2999-01-01T00:00:00.000Z' }));
     await deliver(payment('e', undefined));
-    expect((await events())?.events.map(({ atMs }) => atMs)).toEqual([5_000, 6_000, 7_000, 8_000, 8_000]);
+    expect((await events())?.events.map(({ atMs }) => atMs)).toEqual([
+      5_000, 6_000, 7_000, 8_000, 8_000,
+    ]);
   });
 
-  test.each([Number.NaN, Number.POSITIVE_INFINITY, 0, -1, undefined])('an order of %s is none', async (order) => {
-    const { deliver, events } = setUp({ orderOf: () => order });
-    await deliver();
-    expect((await events())?.events.map(({ atMs }) => atMs)).toEqual([0]);
-  });
+  test.each([Number.NaN, Number.POSITIVE_INFINITY, 0, -1, undefined])(
+    'an order of %s is none',
+    async (order) => {
+      const { deliver, events } = setUp({ orderOf: () => order });
+      await deliver();
+      expect((await events())?.events.map(({ atMs }) => atMs)).toEqual([0]);
+    },
+  );
 
   test('an order of the user’s own is taken', async () => {
     const { deliver, events } = setUp({ orderOf: () => 7 });
@@ -166,25 +186,34 @@ describe('a store that loses and contends', () => {
   });
 
   test('given back when the store never answers', async () => {
-    const silent = { load: () => new Promise<never>(() => {}), save: () => new Promise<never>(() => {}) };
+    const silent = {
+      load: () => new Promise<never>(() => {}),
+      save: () => new Promise<never>(() => {}),
+    };
     const { deliver } = setUp({ documents: silent, options: { storeTimeoutMs: 1_000 } });
     expect(await deliver()).toEqual(nack('storeUnavailable'));
   });
 
   test('what the store refuses for good is a dead letter', async () => {
-    const refusing: Documents = { load: async () => undefined, save: () => Promise.reject(new ToolkitError('REFUSED', 'too large')) };
-    expect(await setUp({ documents: refusing }).deliver()).toEqual(deadLetter('refused', 'too large'));
+    const refusing: Documents = {
+      load: async () => undefined,
+      save: () => Promise.reject(new ToolkitError('REFUSED', 'too large')),
+    };
+    expect(await setUp({ documents: refusing }).deliver()).toEqual(
+      deadLetter('refused', 'too large'),
+    );
   });
 
-  test.each([{ processedEvents: 'x' }, { processedEvents: null }, { processedEvents: { events: [{}], watermarkMs: 0 } }])(
-    'a list that this version does not read is left alone: %j',
-    async (fields) => {
-      const { documents, deliver, balance } = setUp();
-      await documents.save('a', { balance: 5, ...fields } as never, 'absent');
-      expect(await deliver()).toEqual(nack('storeUnavailable'));
-      expect(await balance()).toBe(5);
-    },
-  );
+  test.each([
+    { processedEvents: 'x' },
+    { processedEvents: null },
+    { processedEvents: { events: [{}], watermarkMs: 0 } },
+  ])('a list that this version does not read is left alone: %j', async (fields) => {
+    const { documents, deliver, balance } = setUp();
+    await documents.save('a', { balance: 5, ...fields } as never, 'absent');
+    expect(await deliver()).toEqual(nack('storeUnavailable'));
+    expect(await balance()).toBe(5);
+  });
 });
 
 describe('deliveries of one process', () => {
@@ -214,28 +243,45 @@ describe('deliveries of one process', () => {
 });
 
 test.each(['', '\ud800', undefined, 7])('a document id of %j is a dead letter', async (id) => {
-  expect(await setUp({ documentOf: () => id as string }).deliver()).toMatchObject({ kind: 'deadLetter', reason: 'malformed' });
+  expect(await setUp({ documentOf: () => id as string }).deliver()).toMatchObject({
+    kind: 'deadLetter',
+    reason: 'malformed',
+  });
 });
 
-test.each(['documentOf', 'orderOf'])('what %s throws is told by its name alone, for it may quote the payload', async (name) => {
-  const reasons: unknown[] = [];
-  const log = { ...silentLog, warn: (fields: object) => void reasons.push(fields) };
-  const parse = ({ data }: { readonly data: Uint8Array }) => JSON.parse(`secret ${data}`);
-  expect(await setUp({ [name]: parse, log }).deliver()).toEqual(nack('failed'));
-  expect(reasons).toMatchObject([{ reason: `${name} threw SyntaxError` }]);
-});
+test.each(['documentOf', 'orderOf'])(
+  'what %s throws is told by its name alone, for it may quote the payload',
+  async (name) => {
+    const reasons: unknown[] = [];
+    const log = { ...silentLog, warn: (fields: object) => void reasons.push(fields) };
+    const parse = ({ data }: { readonly data: Uint8Array }) => JSON.parse(`secret ${data}`);
+    expect(await setUp({ [name]: parse, log }).deliver()).toEqual(nack('failed'));
+    expect(reasons).toMatchObject([{ reason: `${name} threw SyntaxError` }]);
+  },
+);
 
 test.each([0, 10_001])('room for %d events is refused at start', (maxEvents) => {
   const message = `maxEvents is ${maxEvents}; it must be a whole number from 1 to 10000`;
-  expect(() => setUp({ options: { maxEvents } })).toThrow(expect.objectContaining({ code: 'INVALID_SETTINGS', message }));
+  expect(() => setUp({ options: { maxEvents } })).toThrow(
+    expect.objectContaining({ code: 'INVALID_SETTINGS', message }),
+  );
 });
 
 test('an event whose handler hangs holds the next one of its document up for no longer than a store may take', async () => {
   const system = manualSystem();
   const documents = memoryVersionedDocuments<{ readonly last: string }>();
-  const versioned = createVersioned<{ readonly last: string }>({ consumer: 'c', documents, documentOf: () => 'a', system, log: silentLog });
-  const handle = versioned(({ messageId }) => (messageId === 'hangs' ? new Promise(() => {}) : { last: messageId }));
-  const deliver = (messageId: string) => handle(testMessage({ messageId }), { signal: new AbortController().signal });
+  const versioned = createVersioned<{ readonly last: string }>({
+    consumer: 'c',
+    documents,
+    documentOf: () => 'a',
+    system,
+    log: silentLog,
+  });
+  const handle = versioned(({ messageId }) =>
+    messageId === 'hangs' ? new Promise(() => {}) : { last: messageId },
+  );
+  const deliver = (messageId: string) =>
+    handle(testMessage({ messageId }), { signal: new AbortController().signal });
   void deliver('hangs');
   const next = deliver('next');
   await system.time.advance(10_000);

@@ -12,7 +12,9 @@ const later = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
 const minute = 60_000;
 const day = 1_440 * minute;
 
-/** An entry whose first task is due now, at a release for which the third attempt is the last one. */
+/**
+ * An entry whose first task is due now, at a release for which the third attempt is the last one.
+ */
 async function setUp(inMs: number, release: Partial<ReleaseParts> = {}) {
   const system = manualSystem();
   const ledger = memoryDelayLedger(system.clock);
@@ -21,7 +23,11 @@ async function setUp(inMs: number, release: Partial<ReleaseParts> = {}) {
     if (failure.get) throw failure.get;
     return ledger.get(key);
   };
-  const world = setUpDelay({}, { system, ledger: { ...ledger, get }, options: { maxAttempts: 3 }, ...release }, { system, ledger });
+  const world = setUpDelay(
+    {},
+    { system, ledger: { ...ledger, get }, options: { maxAttempts: 3 }, ...release },
+    { system, ledger },
+  );
   await world.delays.schedule({ data: Buffer.from('x'), key: 'k' }, { id: 'order 7', inMs });
   const waitMs = ({ scheduledForMs }: Task) => scheduledForMs - system.clock.nowMs();
   const only = world.task(0) ?? expect.fail();
@@ -33,7 +39,8 @@ async function setUp(inMs: number, release: Partial<ReleaseParts> = {}) {
 
 describe('the last attempt at an entry of the ledger', () => {
   test('leaves another task, which waits a minute and publishes once', async () => {
-    const { topics, failure, deadLetters, release, only, task, waits, dispatched } = await setUp(5_000);
+    const { topics, failure, deadLetters, release, only, task, waits, dispatched } =
+      await setUp(5_000);
     failure.publish = later;
     await expect(dispatched(only, 2)).rejects.toThrow(later);
     for (const hop of [2, 3]) {
@@ -88,22 +95,27 @@ describe('the last attempt at an entry of the ledger', () => {
 });
 
 test('the last attempt at a message without an id leaves a dead letter, and its entry says so; a newer one under its key comes', async () => {
-  const { delay, failure, release, dispatched, task, tasks, deadLetters, topics, system, delays } = setUpDelay(
-    {},
-    { options: { maxAttempts: 3 } },
-  );
+  const { delay, failure, release, dispatched, task, tasks, deadLetters, topics, system, delays } =
+    setUpDelay({}, { options: { maxAttempts: 3 } });
   const publish = (messageId: string) =>
-    delay(testMessage({ messageId, publishTimeMs: system.clock.nowMs(), attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
+    delay(
+      testMessage({
+        messageId,
+        publishTimeMs: system.clock.nowMs(),
+        attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' },
+      }),
+      context,
+    );
   await publish('1');
   const [only] = tasks.values();
   failure.publish = later;
   await expect(dispatched(only ?? expect.fail(), 2)).rejects.toThrow(later);
   expect(await release(only, 3)).toEqual({ kind: 'deadLettered', reason: 'attempts' });
-  expect([deadLetters.kept.map(({ reason }) => reason), tasks.size, (await delays.get(only?.id ?? ''))?.state]).toEqual([
-    ['attempts'],
-    0,
-    'fired',
-  ]);
+  expect([
+    deadLetters.kept.map(({ reason }) => reason),
+    tasks.size,
+    (await delays.get(only?.id ?? ''))?.state,
+  ]).toEqual([['attempts'], 0, 'fired']);
   expect(await dispatched(only ?? expect.fail(), 4)).toEqual({ kind: 'ended' });
   failure.publish = undefined;
   await publish('2');
@@ -121,7 +133,10 @@ test('the last attempt at a message whose entry is gone leaves another task wher
     },
   };
   const ledger = memoryDelayLedger(manualSystem().clock);
-  const { delay, release, task } = setUpDelay({}, { deadLetters, ledger, options: { maxAttempts: 3 } });
+  const { delay, release, task } = setUpDelay(
+    {},
+    { deadLetters, ledger, options: { maxAttempts: 3 } },
+  );
   await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
   expect(await release(task(0), 3)).toEqual({ kind: 'hop', hop: 2 });
   state.down = undefined;
@@ -138,7 +153,10 @@ test('the last attempt at a message without an entry leaves another task where i
       kept.push(reason);
     },
   };
-  const { delay, failure, release, task, tasks } = setUpDelay(unentered, { deadLetters, options: { maxAttempts: 3 } });
+  const { delay, failure, release, task, tasks } = setUpDelay(unentered, {
+    deadLetters,
+    options: { maxAttempts: 3 },
+  });
   await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
   failure.publish = later;
   expect(await release(task(0), 3)).toEqual({ kind: 'hop', hop: 2 });

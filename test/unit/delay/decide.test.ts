@@ -1,7 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import { queuesFor } from '../../../src/cli/delay/plan.ts';
-import { type DelayPlan, instructionKey, type PlanRules, planDelay } from '../../../src/shared/delay/decide.ts';
-import { hopsOf, ledgerTaskId, nextHop, taskId, taskQueueOf } from '../../../src/shared/delay/tasks.ts';
+import {
+  type DelayPlan,
+  instructionKey,
+  type PlanRules,
+  planDelay,
+} from '../../../src/shared/delay/decide.ts';
+import {
+  hopsOf,
+  ledgerTaskId,
+  nextHop,
+  taskId,
+  taskQueueOf,
+} from '../../../src/shared/delay/tasks.ts';
 
 /** The first of January 2026. */
 const publishTimeMs = 1_767_225_600_000;
@@ -9,7 +20,11 @@ const day = 86_400_000;
 const rules: PlanRules = { defaultMs: 0, holdMs: 250, isLedgered: false };
 const delayed = (delayMs: number) => ({ 'ptk-delay-ms': String(delayMs) });
 /** A plan for a task, so many ms after the publish time. */
-const task = (dueMs: number, scheduledForMs = dueMs, instruction = `after ${dueMs}`): DelayPlan => ({
+const task = (
+  dueMs: number,
+  scheduledForMs = dueMs,
+  instruction = `after ${dueMs}`,
+): DelayPlan => ({
   kind: 'task',
   dueAtMs: publishTimeMs + dueMs,
   scheduledForMs: publishTimeMs + scheduledForMs,
@@ -26,7 +41,12 @@ describe('planDelay', () => {
     ['250 ms, as long as it may hold', delayed(250), {}, { kind: 'hold', forMs: 250 }],
     ['251 ms', delayed(251), {}, task(251)],
     ['1 ms and no hold', delayed(1), { holdMs: 0 }, task(1)],
-    ['5,000 ms and a hold of them', delayed(5_000), { holdMs: 5_000 }, { kind: 'hold', forMs: 5_000 }],
+    [
+      '5,000 ms and a hold of them',
+      delayed(5_000),
+      { holdMs: 5_000 },
+      { kind: 'hold', forMs: 5_000 },
+    ],
     ['5,001 ms and a hold of 5,000', delayed(5_001), { holdMs: 5_000 }, task(5_001)],
     ['18 days', delayed(18 * day), {}, task(18 * day)],
     ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
@@ -46,22 +66,38 @@ describe('planDelay', () => {
     ['250 ms', delayed(250), {}, task(250)],
     ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
     ['a default', {}, { defaultMs: 5_000 }, task(5_000)],
-    ['a due time in the past', { 'ptk-deliver-at': '2025-12-31T23:59:59Z' }, {}, task(-1_000, -1_000, 'at 2025-12-31T23:59:59Z')],
+    [
+      'a due time in the past',
+      { 'ptk-deliver-at': '2025-12-31T23:59:59Z' },
+      {},
+      task(-1_000, -1_000, 'at 2025-12-31T23:59:59Z'),
+    ],
   ])('with the ledger there is a task, with %s too', (_, attributes, given, plan) => {
-    expect(planDelay({ attributes, publishTimeMs }, 0, { ...rules, ...given, isLedgered: true })).toEqual(plan);
+    expect(
+      planDelay({ attributes, publishTimeMs }, 0, { ...rules, ...given, isLedgered: true }),
+    ).toEqual(plan);
   });
 
   test('without a publish time nothing is due now or held, and the first hop begins at receipt', () => {
     const plan = (text: string, isLedgered = false) =>
-      planDelay({ attributes: { 'ptk-deliver-at': text }, publishTimeMs: undefined }, publishTimeMs, { ...rules, isLedgered });
+      planDelay(
+        { attributes: { 'ptk-deliver-at': text }, publishTimeMs: undefined },
+        publishTimeMs,
+        { ...rules, isLedgered },
+      );
     expect(plan('2026-01-01T00:00:00Z')).toEqual(task(0, 0, 'at 2026-01-01T00:00:00Z'));
     expect(plan('2026-01-01T00:00:00.100Z')).toEqual(task(100, 100, 'at 2026-01-01T00:00:00.100Z'));
-    expect(plan('2027-01-01T00:00:00Z')).toEqual(task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'));
-    expect(plan('2027-01-01T00:00:00Z', true)).toEqual(task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'));
+    expect(plan('2027-01-01T00:00:00Z')).toEqual(
+      task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'),
+    );
+    expect(plan('2027-01-01T00:00:00Z', true)).toEqual(
+      task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'),
+    );
   });
 
   test('the clock of the function changes nothing where there is a publish time', () => {
-    const plan = (aheadMs: number) => planDelay({ attributes: delayed(60_000), publishTimeMs }, publishTimeMs + aheadMs, rules);
+    const plan = (aheadMs: number) =>
+      planDelay({ attributes: delayed(60_000), publishTimeMs }, publishTimeMs + aheadMs, rules);
     expect([plan(-60_000), plan(60_000)]).toEqual([task(60_000), task(60_000)]);
   });
 });
@@ -75,7 +111,9 @@ describe('hops', () => {
     [60, 60, 60],
     [0, -1, -1],
   ])('after one at day %i of %i comes one at day %i', (hopDay, dueDay, nextDay) => {
-    expect(nextHop(publishTimeMs + hopDay * day, publishTimeMs + dueDay * day)).toBe(publishTimeMs + nextDay * day);
+    expect(nextHop(publishTimeMs + hopDay * day, publishTimeMs + dueDay * day)).toBe(
+      publishTimeMs + nextDay * day,
+    );
   });
 
   test.each([
@@ -96,9 +134,15 @@ describe('names', () => {
   const identity = { source: 's', key: 'k', instruction: 'after 5', delayCount: '0', hop: 1 };
 
   test('are 64 hex digits, the same for the same thing', () => {
-    expect(taskId(identity)).toBe('0936d0da1b95bf12c570914b40cb4f3ce44c381bd568eea438061e67c32de82c');
-    expect(ledgerTaskId({ incarnation: 'i', generation: 1 }, 1)).toBe('d7e96b10555615b316825576809451ab896d8aecd1c4b8f4c9750ae269253500');
-    expect(instructionKey('k', 'after 5', '0')).toBe('7687f5f7b53940f435158b8e947129ba0b83c5d246f75b7e06a68ee63da41111');
+    expect(taskId(identity)).toBe(
+      '0936d0da1b95bf12c570914b40cb4f3ce44c381bd568eea438061e67c32de82c',
+    );
+    expect(ledgerTaskId({ incarnation: 'i', generation: 1 }, 1)).toBe(
+      'd7e96b10555615b316825576809451ab896d8aecd1c4b8f4c9750ae269253500',
+    );
+    expect(instructionKey('k', 'after 5', '0')).toBe(
+      '7687f5f7b53940f435158b8e947129ba0b83c5d246f75b7e06a68ee63da41111',
+    );
   });
 
   test.each([
@@ -115,14 +159,18 @@ describe('names', () => {
 
   test('of an entry’s tasks differ by incarnation, generation and hop', () => {
     const names = ['i', 'j'].flatMap((incarnation) =>
-      [1, 2, 11].flatMap((generation) => [1, 2, 11].map((hop) => ledgerTaskId({ incarnation, generation }, hop))),
+      [1, 2, 11].flatMap((generation) =>
+        [1, 2, 11].map((hop) => ledgerTaskId({ incarnation, generation }, hop)),
+      ),
     );
     expect(new Set(names).size).toBe(18);
   });
 
   test('of instructions differ by key, words and how often the message was delayed', () => {
     const names = ['k', 'l'].flatMap((key) =>
-      ['after 5', 'after 6'].flatMap((words) => ['0', '1'].map((n) => instructionKey(key, words, n))),
+      ['after 5', 'after 6'].flatMap((words) =>
+        ['0', '1'].map((n) => instructionKey(key, words, n)),
+      ),
     );
     expect(new Set(names).size).toBe(8);
   });
@@ -132,11 +180,15 @@ describe('queueOf', () => {
   const ids = Array.from({ length: 10_000 }, (_, index) =>
     taskId({ source: 's', key: String(index), instruction: 'now', delayCount: '0', hop: 1 }),
   );
-  const queues = Array.from({ length: 11 }, (_, index) => `projects/p/locations/l/queues/q${index + 1}`);
+  const queues = Array.from(
+    { length: 11 },
+    (_, index) => `projects/p/locations/l/queues/q${index + 1}`,
+  );
   const ten = queues.slice(0, 10);
 
   test('is the same for the same id, in whatever order the queues are named', () => {
-    for (const id of ids.slice(0, 200)) expect(taskQueueOf(id, ten.toReversed())).toBe(taskQueueOf(id, ten));
+    for (const id of ids.slice(0, 200))
+      expect(taskQueueOf(id, ten.toReversed())).toBe(taskQueueOf(id, ten));
   });
 
   test('is the only one there is', () => {
@@ -158,7 +210,10 @@ describe('queueOf', () => {
       const queue = taskQueueOf(id, ten);
       counts.set(queue, (counts.get(queue) ?? 0) + 1);
     }
-    const chiSquare = ten.reduce((sum, queue) => sum + ((counts.get(queue) ?? 0) - 1_000) ** 2 / 1_000, 0);
+    const chiSquare = ten.reduce(
+      (sum, queue) => sum + ((counts.get(queue) ?? 0) - 1_000) ** 2 / 1_000,
+      0,
+    );
     // Nine degrees of freedom: chance alone is above 27.9 once in a thousand times.
     expect(chiSquare).toBeLessThan(27.9);
   });

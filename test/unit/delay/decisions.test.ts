@@ -1,5 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { Dispatched, ReleaseDecision, ScheduleDecision } from '../../../src/shared/delay/decide.ts';
+import type {
+  Dispatched,
+  ReleaseDecision,
+  ScheduleDecision,
+} from '../../../src/shared/delay/decide.ts';
 import {
   awaitsTask,
   cancelled,
@@ -17,33 +21,79 @@ import type { DelayRecord, Instruction } from '../../../src/shared/delay/ledger.
 import { entry, instruction, storedEntry, wanted } from '../../support/delay-entries.ts';
 
 const newer = (changes: Partial<Instruction> = {}) =>
-  wanted({ instr: instruction({ publishTimeMs: 2_000, messageId: '60', key: 'instruction 2', ...changes }) });
+  wanted({
+    instr: instruction({ publishTimeMs: 2_000, messageId: '60', key: 'instruction 2', ...changes }),
+  });
 const unreadable = expect.objectContaining({ code: 'RECORD_UNREADABLE' });
 
 describe('decideSchedule, by a message', () => {
   test('where nothing is stored it creates the entry', () => {
-    expect(decideSchedule(undefined, wanted())).toEqual({ kind: 'write', record: created(wanted()) });
+    expect(decideSchedule(undefined, wanted())).toEqual({
+      kind: 'write',
+      record: created(wanted()),
+    });
   });
 
   const states: DelayRecord['state'][] = ['pending', 'releasing', 'fired', 'cancelled'];
   test.each<[string, Partial<Instruction>, Partial<DelayRecord>, ScheduleDecision['kind']]>([
     ['1 ms older', { publishTimeMs: 999 }, {}, 'superseded'],
     ['1 ms newer', { publishTimeMs: 1_001 }, {}, 'write'],
-    ['of the same ms, with a lower id', { publishTimeMs: 1_000, messageId: '49' }, {}, 'superseded'],
-    ['of the same ms, with the same id', { publishTimeMs: 1_000, messageId: '50' }, {}, 'superseded'],
+    [
+      'of the same ms, with a lower id',
+      { publishTimeMs: 1_000, messageId: '49' },
+      {},
+      'superseded',
+    ],
+    [
+      'of the same ms, with the same id',
+      { publishTimeMs: 1_000, messageId: '50' },
+      {},
+      'superseded',
+    ],
     ['of the same ms, with a higher id', { publishTimeMs: 1_000, messageId: '51' }, {}, 'write'],
-    ['of the same ms, with a longer and so higher id', { publishTimeMs: 1_000, messageId: '100' }, {}, 'write'],
-    ['of the same ms, with a shorter and so lower id', { publishTimeMs: 1_000, messageId: '9' }, {}, 'superseded'],
+    [
+      'of the same ms, with a longer and so higher id',
+      { publishTimeMs: 1_000, messageId: '100' },
+      {},
+      'write',
+    ],
+    [
+      'of the same ms, with a shorter and so lower id',
+      { publishTimeMs: 1_000, messageId: '9' },
+      {},
+      'superseded',
+    ],
     ['1 ms older, with a higher id', { publishTimeMs: 999, messageId: '51' }, {}, 'superseded'],
     ['1 ms newer, with a lower id', { publishTimeMs: 1_001, messageId: '49' }, {}, 'write'],
-    ['the same, delivered again', { publishTimeMs: 1_000, messageId: '50', key: 'instruction 1' }, {}, 'same'],
-    ['the same, published before it', { publishTimeMs: 999, messageId: '49', key: 'instruction 1' }, {}, 'same'],
-    ['older, with another content', { publishTimeMs: 999, messageId: '49', key: 'instruction 1', content: 'b' }, {}, 'superseded'],
-    ['seen before what replaced it, and published again', { publishTimeMs: 5_000 }, { seen: ['instruction 2', 'instruction 0'] }, 'write'],
+    [
+      'the same, delivered again',
+      { publishTimeMs: 1_000, messageId: '50', key: 'instruction 1' },
+      {},
+      'same',
+    ],
+    [
+      'the same, published before it',
+      { publishTimeMs: 999, messageId: '49', key: 'instruction 1' },
+      {},
+      'same',
+    ],
+    [
+      'older, with another content',
+      { publishTimeMs: 999, messageId: '49', key: 'instruction 1', content: 'b' },
+      {},
+      'superseded',
+    ],
+    [
+      'seen before what replaced it, and published again',
+      { publishTimeMs: 5_000 },
+      { seen: ['instruction 2', 'instruction 0'] },
+      'write',
+    ],
   ])('an instruction that is %s', (_, instr, stored, kind) => {
     for (const state of states) {
       const { record } = storedEntry({ instr: instruction({ content: 'a' }), ...stored, state });
-      const expected = kind === 'write' ? { kind, record: replaced(record, newer(instr)) } : { kind, record };
+      const expected =
+        kind === 'write' ? { kind, record: replaced(record, newer(instr)) } : { kind, record };
       expect(decideSchedule({ ...storedEntry(), record }, newer(instr))).toEqual(expected);
     }
   });
@@ -62,13 +112,20 @@ describe('decideSchedule, by a message', () => {
       decideSchedule(storedEntry({ instr: instruction({ content: 'a' }), ...changes }), again).kind;
     expect([decided({ state: 'releasing' }), decided({ state: 'fired' })]).toEqual([kind, kind]);
     // What did not go out gives way to the newest.
-    expect([decided({ state: 'pending' }), decided({ state: 'cancelled' })]).toEqual(['write', 'write']);
+    expect([decided({ state: 'pending' }), decided({ state: 'cancelled' })]).toEqual([
+      'write',
+      'write',
+    ]);
   });
 
   test('what became a dead letter comes when it is published again', () => {
     const again = newer({ publishTimeMs: 100_000, key: 'instruction 1' });
-    expect(decideSchedule(storedEntry({ state: 'fired', messageId: 'out' }), again).kind).toBe('same');
-    expect(decideSchedule(storedEntry({ state: 'fired', messageId: '' }), again).kind).toBe('write');
+    expect(decideSchedule(storedEntry({ state: 'fired', messageId: 'out' }), again).kind).toBe(
+      'same',
+    );
+    expect(decideSchedule(storedEntry({ state: 'fired', messageId: '' }), again).kind).toBe(
+      'write',
+    );
   });
 
   test('what version 0.1.0 entered, and published, is the same message whatever it said', () => {
@@ -81,8 +138,15 @@ describe('decideSchedule, by a message', () => {
     [6_999, 'superseded'],
     [7_001, 'write'],
   ])('after a cancel at 7,000 a message that was published at %i', (publishTimeMs, kind) => {
-    const after = [neverScheduled('order 7', 7_000, 'op', 'i'), cancelled(entry(), 7_000, 'op'), rescheduled(entry(), 99_000, 7_000, 'op')];
-    for (const record of after) expect(decideSchedule({ ...storedEntry(), record }, newer({ publishTimeMs })).kind).toBe(kind);
+    const after = [
+      neverScheduled('order 7', 7_000, 'op', 'i'),
+      cancelled(entry(), 7_000, 'op'),
+      rescheduled(entry(), 99_000, 7_000, 'op'),
+    ];
+    for (const record of after)
+      expect(decideSchedule({ ...storedEntry(), record }, newer({ publishTimeMs })).kind).toBe(
+        kind,
+      );
   });
 
   test.each<[number, ScheduleDecision['kind']]>([
@@ -122,7 +186,12 @@ describe('decideSchedule, by a call', () => {
 
   test.each<[string, number, object, 'same' | 'write']>([
     ['a minute later', 60_000, {}, 'same'],
-    ['a minute later with another body', 60_000, { instr: { publishTimeMs: 60_000, messageId: '', key: 'call 2', content: 'b' } }, 'write'],
+    [
+      'a minute later with another body',
+      60_000,
+      { instr: { publishTimeMs: 60_000, messageId: '', key: 'call 2', content: 'b' } },
+      'write',
+    ],
     ['a minute later with another key', 60_000, { key: 'order 18' }, 'write'],
     ['a minute later to another topic', 60_000, { target: 'projects/p/topics/other' }, 'write'],
     ['an hour later, for a time to come', 3_600_000, { dueAtMs: 3_700_000 }, 'write'],
@@ -135,7 +204,11 @@ describe('decideSchedule, by a call', () => {
       key: 'k',
       ...changes,
     };
-    const stored = storedEntry({ state: 'fired', messageId: '17', instr: instruction({ messageId: '', key: 'call 1', content: 'a' }) });
+    const stored = storedEntry({
+      state: 'fired',
+      messageId: '17',
+      instr: instruction({ messageId: '', key: 'call 1', content: 'a' }),
+    });
     expect(decideSchedule(stored, again).kind).toBe(kind);
   });
 
@@ -146,7 +219,10 @@ describe('decideSchedule, by a call', () => {
 
   test('that finds what replaced its own write leaves it', () => {
     const stored = storedEntry({ seen: ['call 2'] });
-    expect(decideSchedule(stored, call(1_001))).toEqual({ kind: 'superseded', record: stored.record });
+    expect(decideSchedule(stored, call(1_001))).toEqual({
+      kind: 'superseded',
+      record: stored.record,
+    });
   });
 });
 
@@ -175,10 +251,21 @@ describe('a call on what is stored', () => {
 
   test('that cancels a recurrence while it is released ends it after this occurrence, and leaves it to its run', () => {
     const recurrence = { everyMs: 60_000 };
-    expect(decideCancel(storedEntry({ state: 'releasing', runId: 'run', leaseMs: 500, recurrence }), 'op')).toEqual({
+    expect(
+      decideCancel(
+        storedEntry({ state: 'releasing', runId: 'run', leaseMs: 500, recurrence }),
+        'op',
+      ),
+    ).toEqual({
       kind: 'write',
       record: entry({
-        ...{ state: 'releasing', runId: 'run', leaseMs: 500, recurrence: null, rev: 10, opId: 'op', key: 'k@1970-01-01T00:01:30.000Z' },
+        state: 'releasing',
+        runId: 'run',
+        leaseMs: 500,
+        recurrence: null,
+        rev: 10,
+        opId: 'op',
+        key: 'k@1970-01-01T00:01:30.000Z',
       }),
     });
   });
@@ -198,30 +285,85 @@ describe('a call on what is stored', () => {
 });
 
 describe('decideRelease', () => {
-  const task: Dispatched = { id: 'order 7', incarnation: 'first', generation: 4, hasMoreHops: false, runId: 'mine', leaseMs: 700 };
+  const task: Dispatched = {
+    id: 'order 7',
+    incarnation: 'first',
+    generation: 4,
+    hasMoreHops: false,
+    runId: 'mine',
+    leaseMs: 700,
+  };
   const running = { state: 'releasing', runId: 'other', leaseMs: 500 } as const;
-  const record = (kind: 'ended' | 'rearm' | 'hop', changes: Partial<DelayRecord> = {}): ReleaseDecision => ({
+  const record = (
+    kind: 'ended' | 'rearm' | 'hop',
+    changes: Partial<DelayRecord> = {},
+  ): ReleaseDecision => ({
     kind,
     record: entry(changes),
   });
-  const claim = (changes: Partial<DelayRecord> = {}): ReleaseDecision => ({ kind: 'claim', record: claimed(entry(changes), 'mine', 700) });
+  const claim = (changes: Partial<DelayRecord> = {}): ReleaseDecision => ({
+    kind: 'claim',
+    record: claimed(entry(changes), 'mine', 700),
+  });
 
   test.each<[string, Partial<DelayRecord>, number, Partial<Dispatched>, ReleaseDecision]>([
-    ['an entry that was deleted and made anew', { incarnation: 'second' }, 0, {}, { kind: 'missing' }],
+    [
+      'an entry that was deleted and made anew',
+      { incarnation: 'second' },
+      0,
+      {},
+      { kind: 'missing' },
+    ],
     ['fired', { state: 'fired' }, 0, {}, record('ended', { state: 'fired' })],
     ['cancelled', { state: 'cancelled' }, 0, {}, record('ended', { state: 'cancelled' })],
-    ['fired in a newer generation', { state: 'fired', generation: 5 }, 0, {}, record('ended', { state: 'fired', generation: 5 })],
-    ['cancelled, at a hop', { state: 'cancelled' }, 0, { hasMoreHops: true }, record('ended', { state: 'cancelled' })],
+    [
+      'fired in a newer generation',
+      { state: 'fired', generation: 5 },
+      0,
+      {},
+      record('ended', { state: 'fired', generation: 5 }),
+    ],
+    [
+      'cancelled, at a hop',
+      { state: 'cancelled' },
+      0,
+      { hasMoreHops: true },
+      record('ended', { state: 'cancelled' }),
+    ],
     ['a newer generation', { generation: 5 }, 0, {}, record('rearm', { generation: 5 })],
-    ['a newer generation, at a hop', { generation: 5 }, 0, { hasMoreHops: true }, record('rearm', { generation: 5 })],
-    ['a newer generation that is published', { ...running, generation: 5 }, 0, {}, record('rearm', { ...running, generation: 5 })],
+    [
+      'a newer generation, at a hop',
+      { generation: 5 },
+      0,
+      { hasMoreHops: true },
+      record('rearm', { generation: 5 }),
+    ],
+    [
+      'a newer generation that is published',
+      { ...running, generation: 5 },
+      0,
+      {},
+      record('rearm', { ...running, generation: 5 }),
+    ],
     ['an older generation', { generation: 3 }, 0, {}, record('ended', { generation: 3 })],
-    ['an older generation that is published', { ...running, generation: 3 }, 0, {}, record('ended', { ...running, generation: 3 })],
+    [
+      'an older generation that is published',
+      { ...running, generation: 3 },
+      0,
+      {},
+      record('ended', { ...running, generation: 3 }),
+    ],
     ['its own, at a hop', {}, 0, { hasMoreHops: true }, record('hop')],
     ['its own, pending', {}, 0, {}, claim()],
     ['its own, pending for long', {}, 86_400_000, {}, claim()],
     ['another run, just begun', running, 0, {}, { kind: 'busy', retryAfterMs: 500 }],
-    ['another run, 1 ms before its lease is over', running, 499, {}, { kind: 'busy', retryAfterMs: 1 }],
+    [
+      'another run, 1 ms before its lease is over',
+      running,
+      499,
+      {},
+      { kind: 'busy', retryAfterMs: 1 },
+    ],
     ['another run, as its lease is over', running, 500, {}, claim(running)],
     [
       'another run that gave up',
@@ -231,7 +373,9 @@ describe('decideRelease', () => {
       claim({ state: 'releasing', runId: '', leaseMs: 0 }),
     ],
   ])('finds %s', (_, changes, ageMs, dispatched, decision) => {
-    expect(decideRelease(storedEntry(changes, ageMs), { ...task, ...dispatched })).toEqual(decision);
+    expect(decideRelease(storedEntry(changes, ageMs), { ...task, ...dispatched })).toEqual(
+      decision,
+    );
   });
 
   test('finds nothing', () => {

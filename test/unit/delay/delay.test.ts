@@ -14,12 +14,20 @@ const setUp = () => setUpDelay({ options: { holdMs: 0 } });
 describe('delay', () => {
   test('a message that is due goes to the final topic at once, with key and origin', async () => {
     const { topics, tasks, delay } = setUp();
-    expect(await delay(testMessage({ messageId: '5', data: 'x', attributes: { a: '1' } }), context)).toEqual({
+    expect(
+      await delay(testMessage({ messageId: '5', data: 'x', attributes: { a: '1' } }), context),
+    ).toEqual({
       kind: 'ack',
       reason: 'processed',
     });
-    const stamps = { 'ptk-key': 'projects/test/subscriptions/test/5', 'ptk-origin-id': '5', 'ptk-origin-time': '2026-01-01T00:00:00.000Z' };
-    expect(topics).toEqual([['final', { data: Buffer.from('x'), attributes: { a: '1', ...stamps } }]]);
+    const stamps = {
+      'ptk-key': 'projects/test/subscriptions/test/5',
+      'ptk-origin-id': '5',
+      'ptk-origin-time': '2026-01-01T00:00:00.000Z',
+    };
+    expect(topics).toEqual([
+      ['final', { data: Buffer.from('x'), attributes: { a: '1', ...stamps } }],
+    ]);
     expect(tasks.size).toBe(0);
   });
 
@@ -27,7 +35,9 @@ describe('delay', () => {
     const { topics, tasks, delay } = setUp();
     const message = testMessage({ attributes: { 'ptk-delay-ms': '60500' } });
     expect(await delay(message, context)).toEqual({ kind: 'ack', reason: 'scheduled' });
-    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([published + 60_500]);
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([
+      published + 60_500,
+    ]);
     expect(topics).toEqual([]);
   });
 
@@ -35,8 +45,13 @@ describe('delay', () => {
     const { tasks, delay } = setUp();
     const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
     await delay(testMessage({ messageId: '1', attributes }), context);
-    expect(await delay(testMessage({ messageId: '1', attributes, deliveryAttempt: 2 }), context)).toMatchObject({ reason: 'scheduled' });
-    await delay(testMessage({ messageId: '2', attributes, publishTimeMs: published + 300 }), context);
+    expect(
+      await delay(testMessage({ messageId: '1', attributes, deliveryAttempt: 2 }), context),
+    ).toMatchObject({ reason: 'scheduled' });
+    await delay(
+      testMessage({ messageId: '2', attributes, publishTimeMs: published + 300 }),
+      context,
+    );
     expect(tasks.size).toBe(1);
   });
 
@@ -46,18 +61,35 @@ describe('delay', () => {
     await delay(testMessage({ attributes }), context);
     await delay(testMessage({ attributes: { ...attributes, 'ptk-key': 'l' } }), context);
     await delay(testMessage({ attributes: { ...attributes, 'ptk-delay-ms': '6000' } }), context);
-    await delay(testMessage({ attributes, subscription: 'projects/test/subscriptions/other' }), context);
+    await delay(
+      testMessage({ attributes, subscription: 'projects/test/subscriptions/other' }),
+      context,
+    );
     expect(tasks.size).toBe(4);
   });
 
   test.each<[string, Error, object]>([
-    ['a task that is too large', new ToolkitError('MESSAGE_TOO_LARGE', 'big'), { kind: 'deadLetter', reason: 'tooLarge', detail: 'big' }],
-    ['a task that is refused', new ToolkitError('REFUSED', 'no'), { kind: 'deadLetter', reason: 'refused', detail: 'no' }],
-    ['a queue that does not answer', new ToolkitError('SERVICE_UNAVAILABLE', 'later'), { kind: 'nack', reason: 'failed' }],
+    [
+      'a task that is too large',
+      new ToolkitError('MESSAGE_TOO_LARGE', 'big'),
+      { kind: 'deadLetter', reason: 'tooLarge', detail: 'big' },
+    ],
+    [
+      'a task that is refused',
+      new ToolkitError('REFUSED', 'no'),
+      { kind: 'deadLetter', reason: 'refused', detail: 'no' },
+    ],
+    [
+      'a queue that does not answer',
+      new ToolkitError('SERVICE_UNAVAILABLE', 'later'),
+      { kind: 'nack', reason: 'failed' },
+    ],
   ])('%s', async (_, schedule, verdict) => {
     const { delay, failure } = setUp();
     failure.schedule = schedule;
-    expect(await delay(testMessage({ attributes: { 'ptk-delay-ms': '1' } }), context)).toEqual(verdict);
+    expect(await delay(testMessage({ attributes: { 'ptk-delay-ms': '1' } }), context)).toEqual(
+      verdict,
+    );
   });
 
   test('a message that cannot be published is not acked', async () => {
@@ -66,14 +98,18 @@ describe('delay', () => {
     expect(await delay(testMessage(), context)).toEqual({ kind: 'nack', reason: 'failed' });
   });
 
-  test.each([{ 'ptk-delay-ms': '-5' }, { 'ptk-key': '' }, { 'ptk-delay-ms': '5', 'ptk-delay-count': 'x' }])(
-    'a message with %o is dead-lettered',
-    async (attributes) => {
-      const { topics, tasks, delay } = setUp();
-      expect(await delay(testMessage({ attributes }), context)).toMatchObject({ kind: 'deadLetter', reason: 'malformed' });
-      expect([topics.length, tasks.size]).toEqual([0, 0]);
-    },
-  );
+  test.each([
+    { 'ptk-delay-ms': '-5' },
+    { 'ptk-key': '' },
+    { 'ptk-delay-ms': '5', 'ptk-delay-count': 'x' },
+  ])('a message with %o is dead-lettered', async (attributes) => {
+    const { topics, tasks, delay } = setUp();
+    expect(await delay(testMessage({ attributes }), context)).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'malformed',
+    });
+    expect([topics.length, tasks.size]).toEqual([0, 0]);
+  });
 });
 
 describe('a message that is due soon', () => {
@@ -83,16 +119,24 @@ describe('a message that is due soon', () => {
   test.each([
     [1, [0, 1]],
     [250, [249, 250]],
-  ])('of %i ms waits in the function, and is never early', async (delayMs, [before = 0, after = 0]) => {
-    const { topics, tasks, delay, system } = setUpDelay();
-    const verdict = delay(delayed(delayMs), context);
-    await system.time.advance(before);
-    expect(topics).toEqual([]);
-    await system.time.advance(after - before);
-    expect(topics).toEqual([['final', { data: Buffer.of(), attributes: { 'ptk-key': 'k', 'ptk-delay-count': '1', ...origin } }]]);
-    expect(await verdict).toEqual({ kind: 'ack', reason: 'processed' });
-    expect(tasks.size).toBe(0);
-  });
+  ])(
+    'of %i ms waits in the function, and is never early',
+    async (delayMs, [before = 0, after = 0]) => {
+      const { topics, tasks, delay, system } = setUpDelay();
+      const verdict = delay(delayed(delayMs), context);
+      await system.time.advance(before);
+      expect(topics).toEqual([]);
+      await system.time.advance(after - before);
+      expect(topics).toEqual([
+        [
+          'final',
+          { data: Buffer.of(), attributes: { 'ptk-key': 'k', 'ptk-delay-count': '1', ...origin } },
+        ],
+      ]);
+      expect(await verdict).toEqual({ kind: 'ack', reason: 'processed' });
+      expect(tasks.size).toBe(0);
+    },
+  );
 
   test('of 251 ms gets a task', async () => {
     const { topics, tasks, delay } = setUpDelay();
@@ -136,7 +180,11 @@ describe('a message that is due soon', () => {
     const both = Promise.all([first(delayed(250), context), second(delayed(250), context)]);
     await system.time.advance(250);
     expect((await both).map(({ kind }) => kind).toSorted()).toEqual(['ack', 'nack']);
-    for (const [delay, messageId] of [[second, '1'] as const, [first, '1'] as const, [first, '2'] as const]) {
+    for (const [delay, messageId] of [
+      [second, '1'] as const,
+      [first, '1'] as const,
+      [first, '2'] as const,
+    ]) {
       const verdict = delay(delayed(250, messageId), context);
       await system.time.advance(250);
       expect(await verdict).toEqual({ kind: 'ack', reason: 'processed' });
@@ -157,14 +205,19 @@ describe('a message that is due soon', () => {
     expect(topics).toHaveLength(1);
   });
 
-  test.each(['x', '-1', ''])('and says that it was delayed %j times is dead-lettered', async (count) => {
-    const { topics, delay } = setUpDelay();
-    const attributes = { 'ptk-delay-ms': '5', 'ptk-delay-count': count };
-    expect(await delay(testMessage({ attributes }), context)).toEqual({
-      ...{ kind: 'deadLetter', reason: 'malformed', detail: 'ptk-delay-count must be an integer from 0 to 999999999' },
-    });
-    expect(topics).toEqual([]);
-  });
+  test.each(['x', '-1', ''])(
+    'and says that it was delayed %j times is dead-lettered',
+    async (count) => {
+      const { topics, delay } = setUpDelay();
+      const attributes = { 'ptk-delay-ms': '5', 'ptk-delay-count': count };
+      expect(await delay(testMessage({ attributes }), context)).toEqual({
+        kind: 'deadLetter',
+        reason: 'malformed',
+        detail: 'ptk-delay-count must be an integer from 0 to 999999999',
+      });
+      expect(topics).toEqual([]);
+    },
+  );
 });
 
 describe('a default delay', () => {
@@ -173,18 +226,26 @@ describe('a default delay', () => {
   test('is that of a message without a due time', async () => {
     const { tasks, delay } = setUp();
     expect(await delay(testMessage(), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
-    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - published)).toEqual([5_000]);
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - published)).toEqual([
+      5_000,
+    ]);
   });
 
   test('is not that of a message that is to go at once', async () => {
     const { topics, tasks, delay } = setUp();
-    expect(await delay(testMessage({ attributes: { 'ptk-delay-ms': '0' } }), context)).toEqual({ kind: 'ack', reason: 'processed' });
+    expect(await delay(testMessage({ attributes: { 'ptk-delay-ms': '0' } }), context)).toEqual({
+      kind: 'ack',
+      reason: 'processed',
+    });
     expect([topics.length, tasks.size]).toEqual([1, 0]);
   });
 
   test('is not that of a message without a publish time, which is dead-lettered', async () => {
     const { delay } = setUp();
-    expect(await delay(testMessage({ publishTimeMs: undefined }), context)).toMatchObject({ kind: 'deadLetter', reason: 'malformed' });
+    expect(await delay(testMessage({ publishTimeMs: undefined }), context)).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'malformed',
+    });
   });
 });
 
@@ -201,24 +262,48 @@ describe('with every delayed message in the ledger', () => {
     const { topics, bodies, task, delay, delays, release } = world;
     await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
     const { id } = bodies()[0].ledger;
-    expect(await delays.get(id)).toMatchObject({ state: 'pending', generation: 1, dueAtMs: published + 5_000, target: 'final', key: 'k' });
+    expect(await delays.get(id)).toMatchObject({
+      state: 'pending',
+      generation: 1,
+      dueAtMs: published + 5_000,
+      target: 'final',
+      key: 'k',
+    });
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(await delays.get(id)).toMatchObject({ state: 'fired', messageId: 'out-0' });
-    expect(topics[0]?.[1].attributes).toEqual({ 'ptk-key': 'k', 'ptk-delay-count': '1', ...origin });
+    expect(topics[0]?.[1].attributes).toEqual({
+      'ptk-key': 'k',
+      'ptk-delay-count': '1',
+      ...origin,
+    });
   });
 
   test('one that is due as soon as a task could be made has one too, and one that is due now has none', async () => {
     const world = setUp();
-    await world.delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '251' } }), context);
-    await world.delay(testMessage({ messageId: '2', attributes: { 'ptk-key': 'l', 'ptk-delay-ms': '0' } }), context);
+    await world.delay(
+      testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '251' } }),
+      context,
+    );
+    await world.delay(
+      testMessage({ messageId: '2', attributes: { 'ptk-key': 'l', 'ptk-delay-ms': '0' } }),
+      context,
+    );
     expect(await entries(world)).toEqual([['k', published + 251]]);
     expect(world.topics.map(([, { attributes }]) => attributes['ptk-key'])).toEqual(['l']);
   });
 
   test('an id of its own names its entry', async () => {
     const world = setUp();
-    await world.delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '5000' } }), context);
-    expect([(await world.delays.get('order 7'))?.key, await entries(world)]).toEqual(['k', [['k', published + 5_000]]]);
+    await world.delay(
+      testMessage({
+        attributes: { 'ptk-key': 'k', 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '5000' },
+      }),
+      context,
+    );
+    expect([(await world.delays.get('order 7'))?.key, await entries(world)]).toEqual([
+      'k',
+      [['k', published + 5_000]],
+    ]);
   });
 
   test('one key on two subscriptions, or with two due times, is as many messages, and each delivered twice is one', async () => {
@@ -226,7 +311,10 @@ describe('with every delayed message in the ledger', () => {
     for (const delayMs of ['5000', '5000', '7000'])
       for (const name of ['emails', 'invoices']) {
         const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': delayMs };
-        await world.delay(testMessage({ subscription: `projects/test/subscriptions/${name}`, attributes }), context);
+        await world.delay(
+          testMessage({ subscription: `projects/test/subscriptions/${name}`, attributes }),
+          context,
+        );
       }
     while (world.task(0)) await world.release(world.task(0));
     expect([world.topics.length, (await entries(world, 'fired')).length]).toEqual([4, 4]);

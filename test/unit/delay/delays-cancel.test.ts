@@ -12,14 +12,28 @@ const draft = { data: Buffer.from('x'), key: 'k' };
 const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
 const inFive = { id: 'order 7', inMs: 5_000 };
 const sent = ({ topics }: ReturnType<typeof setUpDelay>) =>
-  topics.map(([topic, { attributes }]) => [topic, attributes['ptk-key'], attributes['ptk-tombstone']]);
+  topics.map(([topic, { attributes }]) => [
+    topic,
+    attributes['ptk-key'],
+    attributes['ptk-tombstone'],
+  ]);
 /** A message that is delayed for 5 s under the id, published so many ms after the beginning. */
-const ordered = (key: string, publishedMs: number, attributes: Record<string, string> = {}, messageId = key) =>
+const ordered = (
+  key: string,
+  publishedMs: number,
+  attributes: Record<string, string> = {},
+  messageId = key,
+) =>
   testMessage({
     messageId,
     data: 'x',
     publishTimeMs: nowMs + publishedMs,
-    attributes: { 'ptk-key': key, 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '5000', ...attributes },
+    attributes: {
+      'ptk-key': key,
+      'ptk-delay-id': 'order 7',
+      'ptk-delay-ms': '5000',
+      ...attributes,
+    },
   });
 
 describe('cancel', () => {
@@ -28,7 +42,10 @@ describe('cancel', () => {
     await world.delays.schedule(draft, inFive);
     const only = world.task(0) ?? expect.fail();
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    expect([world.tasks.size, (await world.delays.get('order 7'))?.state]).toEqual([0, 'cancelled']);
+    expect([world.tasks.size, (await world.delays.get('order 7'))?.state]).toEqual([
+      0,
+      'cancelled',
+    ]);
     expect(await world.dispatched(only)).toEqual({ kind: 'ended' });
     expect(world.topics).toEqual([]);
   });
@@ -50,8 +67,14 @@ describe('cancel', () => {
     await world.delays.cancel('order 7');
     await world.system.time.advance(2_000);
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    expect(await world.delay(ordered('b', 2_000), context)).toEqual({ kind: 'ack', reason: 'superseded' });
-    expect(await world.delay(ordered('c', 3_001), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+    expect(await world.delay(ordered('b', 2_000), context)).toEqual({
+      kind: 'ack',
+      reason: 'superseded',
+    });
+    expect(await world.delay(ordered('c', 3_001), context)).toEqual({
+      kind: 'ack',
+      reason: 'scheduled',
+    });
     expect(world.tasks.size).toBe(1);
   });
 
@@ -101,14 +124,19 @@ describe('cancel', () => {
   });
 
   test('of an id of 1,025 bytes is refused', async () => {
-    await expect(setUpDelay().delays.cancel('a'.repeat(1_025))).rejects.toThrow('the delay id takes 1025 bytes');
+    await expect(setUpDelay().delays.cancel('a'.repeat(1_025))).rejects.toThrow(
+      'the delay id takes 1025 bytes',
+    );
   });
 });
 
 describe('cancel of a recurrence that is being released', () => {
   const setUp = async (release: Partial<ReleaseParts> = {}) => {
     const world = setUpDelay({}, release);
-    await world.delays.schedule({ ...draft, data: Buffer.alloc(100_000) }, { id: 'order 7', everyMs: 60_000 });
+    await world.delays.schedule(
+      { ...draft, data: Buffer.alloc(100_000) },
+      { id: 'order 7', everyMs: 60_000 },
+    );
     await world.system.time.advance(60_000);
     return { ...world, first: world.task(0) ?? expect.fail() };
   };
@@ -157,7 +185,10 @@ describe('cancel of what nobody knows yet', () => {
     const world = setUpDelay();
     await world.system.time.advance(1_000);
     await world.delays.cancel('order 7');
-    expect(await world.delay(ordered('a', 0, number), context)).toEqual({ kind: 'ack', reason: 'superseded' });
+    expect(await world.delay(ordered('a', 0, number), context)).toEqual({
+      kind: 'ack',
+      reason: 'superseded',
+    });
     expect(sent(world)).toEqual([['final', 'a', 'superseded']]);
     expect(world.tasks.size).toBe(0);
   });
@@ -172,8 +203,13 @@ describe('messages under one id', () => {
       ['c', 3_000, 'scheduled'],
       ['b', 2_000, 'superseded'],
     ] as const)
-      expect(await world.delay(ordered(key, publishedMs), context)).toEqual({ kind: 'ack', reason });
-    expect([...world.tasks.values()].map(({ scheduledForMs }) => scheduledForMs - nowMs)).toEqual([8_000]);
+      expect(await world.delay(ordered(key, publishedMs), context)).toEqual({
+        kind: 'ack',
+        reason,
+      });
+    expect([...world.tasks.values()].map(({ scheduledForMs }) => scheduledForMs - nowMs)).toEqual([
+      8_000,
+    ]);
     await world.release(world.task(0));
     expect(sent(world)).toEqual([['final', 'c', undefined]]);
   });
@@ -192,14 +228,20 @@ describe('messages under one id', () => {
       ['1', 0],
       ['2', 300],
     ] as const)
-      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({
+        kind: 'ack',
+        reason: 'scheduled',
+      });
     expect(world.tasks.size).toBe(1);
     await world.release(world.task(0));
     for (const [messageId, publishedMs] of [
       ['1', 0],
       ['3', 6_000],
     ] as const)
-      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({ kind: 'ack', reason: 'superseded' });
+      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({
+        kind: 'ack',
+        reason: 'superseded',
+      });
     expect([world.topics.length, world.tasks.size]).toEqual([1, 0]);
   });
 
@@ -209,7 +251,10 @@ describe('messages under one id', () => {
     expect(await world.delay(ordered('a', 0), context)).toEqual({ kind: 'nack', reason: 'failed' });
     world.failure.schedule = undefined;
     expect([world.tasks.size, (await world.delays.get('order 7'))?.state]).toEqual([0, 'pending']);
-    expect(await world.delay(ordered('a', 0), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+    expect(await world.delay(ordered('a', 0), context)).toEqual({
+      kind: 'ack',
+      reason: 'scheduled',
+    });
     expect([world.tasks.size, (await world.delays.get('order 7'))?.generation]).toEqual([1, 1]);
   });
 
@@ -219,10 +264,17 @@ describe('messages under one id', () => {
     await world.delay(ordered('b', 2_000, { ...number, 'ptk-seq': '6' }), context);
     await world.delay(ordered('z', 0, { ...number, 'ptk-seq': '4' }), context);
     await world.release(world.task(0));
-    expect(world.topics.map(([, { attributes }]) => [attributes['ptk-key'], attributes['ptk-seq'], attributes['ptk-tombstone']])).toEqual([
+    expect(
+      world.topics.map(([, { attributes }]) => [
+        attributes['ptk-key'],
+        attributes['ptk-seq'],
+        attributes['ptk-tombstone'],
+      ]),
+    ).toEqual([
       ['a', '5', 'replaced'],
       ['z', '4', 'superseded'],
-      // Once more before the message: whoever replaced it may have died before its number was given back.
+      // Once more before the message: whoever replaced it may have died before its number was given
+      // back.
       ['a', '5', 'replaced'],
       ['b', '6', undefined],
     ]);
@@ -246,13 +298,22 @@ describe('messages under one id', () => {
       const attributes = { ...number, 'ptk-seq': String(seq) };
       await world.delays.schedule({ ...draft, key: `k${seq}`, attributes }, inFive);
     }
-    expect(world.topics.map(([, { attributes }]) => attributes['ptk-seq'])).toEqual(['1', '1', '2', '2', '3']);
+    expect(world.topics.map(([, { attributes }]) => attributes['ptk-seq'])).toEqual([
+      '1',
+      '1',
+      '2',
+      '2',
+      '3',
+    ]);
   });
 
   test('that are due now have an entry and a task too', async () => {
     const world = setUpDelay();
     const { 'ptk-delay-ms': _, ...attributes } = ordered('a', 0).attributes;
-    expect(await world.delay({ ...ordered('a', 0), attributes }, context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+    expect(await world.delay({ ...ordered('a', 0), attributes }, context)).toEqual({
+      kind: 'ack',
+      reason: 'scheduled',
+    });
     expect(await world.delays.get('order 7')).toMatchObject({ state: 'pending', dueAtMs: nowMs });
     await world.release(world.task(0));
     expect(sent(world)).toEqual([['final', 'a', undefined]]);
@@ -260,7 +321,10 @@ describe('messages under one id', () => {
 
   test('with an id that cannot be one are dead-lettered', async () => {
     const world = setUpDelay();
-    expect(await world.delay(ordered('a', 0, { 'ptk-delay-id': '' }), context)).toMatchObject({ kind: 'deadLetter', reason: 'malformed' });
+    expect(await world.delay(ordered('a', 0, { 'ptk-delay-id': '' }), context)).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'malformed',
+    });
     expect(world.tasks.size).toBe(0);
   });
 });

@@ -23,47 +23,77 @@ async function run(schedule: Schedule, latenessMs: readonly number[]) {
   await world.delays.schedule(draft, { id: 'order 7', ...schedule });
   for (const late of latenessMs) {
     const next = world.task(0) ?? expect.fail();
-    await world.system.time.advance(Math.max(next.scheduledForMs - world.system.clock.nowMs(), 0) + late);
+    await world.system.time.advance(
+      Math.max(next.scheduledForMs - world.system.clock.nowMs(), 0) + late,
+    );
     expect(await world.release(next)).toMatchObject({ kind: 'published' });
     expect(world.tasks.size).toBe(1);
   }
   const next = world.task(0)?.scheduledForMs ?? Number.NaN;
-  return { ...world, keys: world.topics.map(([, { attributes }]) => attributes['ptk-key']), next: new Date(next).toISOString() };
+  return {
+    ...world,
+    keys: world.topics.map(([, { attributes }]) => attributes['ptk-key']),
+    next: new Date(next).toISOString(),
+  };
 }
 
 describe('a recurrence', () => {
   test.each<[string, Schedule, string, string, string]>([
-    ['of a minute', { everyMs: 60_000 }, '2026-01-01T00:01:00.000Z', '2026-01-01T00:02:00.000Z', '2026-01-01T00:03:00.000Z'],
+    [
+      'of a minute',
+      { everyMs: 60_000 },
+      '2026-01-01T00:01:00.000Z',
+      '2026-01-01T00:02:00.000Z',
+      '2026-01-01T00:03:00.000Z',
+    ],
     [
       'of a minute, from an instant on',
       { everyMs: 60_000, at: '2026-01-01T00:00:30Z' },
-      ...(['2026-01-01T00:00:30.000Z', '2026-01-01T00:01:30.000Z', '2026-01-01T00:02:30.000Z'] as const),
+      ...([
+        '2026-01-01T00:00:30.000Z',
+        '2026-01-01T00:01:30.000Z',
+        '2026-01-01T00:02:30.000Z',
+      ] as const),
     ],
     [
       'of a cron pattern, in UTC where nothing is said',
       { cron: '30 2 * * *' },
-      ...(['2026-01-01T02:30:00.000Z', '2026-01-02T02:30:00.000Z', '2026-01-03T02:30:00.000Z'] as const),
+      ...([
+        '2026-01-01T02:30:00.000Z',
+        '2026-01-02T02:30:00.000Z',
+        '2026-01-03T02:30:00.000Z',
+      ] as const),
     ],
     [
       'of a cron pattern in a time zone',
       { cron: '30 2 * * *', timeZone: 'Europe/Berlin' },
-      ...(['2026-01-01T01:30:00.000Z', '2026-01-02T01:30:00.000Z', '2026-01-03T01:30:00.000Z'] as const),
+      ...([
+        '2026-01-01T01:30:00.000Z',
+        '2026-01-02T01:30:00.000Z',
+        '2026-01-03T01:30:00.000Z',
+      ] as const),
     ],
-  ])('%s comes again, each time under a key of its own', async (_, schedule, first, again, third) => {
-    const { keys, next } = await run(schedule, [0, 0]);
-    expect(keys).toEqual([`k@${first}`, `k@${again}`]);
-    expect(next).toBe(third);
-  });
+  ])(
+    '%s comes again, each time under a key of its own',
+    async (_, schedule, first, again, third) => {
+      const { keys, next } = await run(schedule, [0, 0]);
+      expect(keys).toEqual([`k@${first}`, `k@${again}`]);
+      expect(next).toBe(third);
+    },
+  );
 
   test.each([
     [0, '2026-01-01T00:02:00.000Z'],
     [59_999, '2026-01-01T00:02:00.000Z'],
     [60_000, '2026-01-01T00:03:00.000Z'],
     [600_000, '2026-01-01T00:12:00.000Z'],
-  ])('that is %i ms late leaves out what it missed, and keeps its pace', async (late, following) => {
-    const { keys, next } = await run({ everyMs: 60_000 }, [late]);
-    expect([keys, next]).toEqual([['k@2026-01-01T00:01:00.000Z'], following]);
-  });
+  ])(
+    'that is %i ms late leaves out what it missed, and keeps its pace',
+    async (late, following) => {
+      const { keys, next } = await run({ everyMs: 60_000 }, [late]);
+      expect([keys, next]).toEqual([['k@2026-01-01T00:01:00.000Z'], following]);
+    },
+  );
 
   test('of a cron pattern that is late leaves out what it missed', async () => {
     const { keys, next } = await run({ cron: '0 * * * *' }, [150 * 60 * second]);
@@ -74,28 +104,35 @@ describe('a recurrence', () => {
     ['each 24 h', { everyMs: 24 * hour }],
     ['each 24 h, from an instant on', { everyMs: 24 * hour, at: midnight + 24 * hour }],
     ['at 0:00', { cron: '0 0 * * *' }],
-  ])('%s that a service schedules at each of its starts, every 20 h, comes each day', async (_, schedule) => {
-    const { delays, system, task, tasks, release, topics } = setUp();
-    for (let start = 0; start <= 6; start++) {
-      // Every other one is another version of the service, whose message has changed.
-      await delays.schedule({ data: Buffer.from(`version ${start >> 1}`) }, { id: 'order 7', ...schedule });
-      const nextMs = midnight + 20 * hour * (start + 1);
-      const due = task(0) ?? expect.fail();
-      if (due.scheduledForMs < nextMs) {
-        await system.time.advance(due.scheduledForMs - system.clock.nowMs());
-        await release(due);
+  ])(
+    '%s that a service schedules at each of its starts, every 20 h, comes each day',
+    async (_, schedule) => {
+      const { delays, system, task, tasks, release, topics } = setUp();
+      for (let start = 0; start <= 6; start++) {
+        // Every other one is another version of the service, whose message has changed.
+        await delays.schedule(
+          { data: Buffer.from(`version ${start >> 1}`) },
+          { id: 'order 7', ...schedule },
+        );
+        const nextMs = midnight + 20 * hour * (start + 1);
+        const due = task(0) ?? expect.fail();
+        if (due.scheduledForMs < nextMs) {
+          await system.time.advance(due.scheduledForMs - system.clock.nowMs());
+          await release(due);
+        }
+        await system.time.advance(nextMs - system.clock.nowMs());
       }
-      await system.time.advance(nextMs - system.clock.nowMs());
-    }
-    expect(topics.map(([, { attributes }]) => attributes['ptk-key']?.slice(-24))).toEqual(
-      [1, 2, 3, 4, 5].map((day) => new Date(midnight + day * 24 * hour).toISOString()),
-    );
-    expect(tasks.size).toBe(1);
-  });
+      expect(topics.map(([, { attributes }]) => attributes['ptk-key']?.slice(-24))).toEqual(
+        [1, 2, 3, 4, 5].map((day) => new Date(midnight + day * 24 * hour).toISOString()),
+      );
+      expect(tasks.size).toBe(1);
+    },
+  );
 
   test('that is scheduled again while an occurrence cannot be published goes on with that one', async () => {
     const { delays, system, task, dispatched, topics, failure } = setUp();
-    const schedule = () => delays.schedule({ data: Buffer.from('x') }, { id: 'order 7', everyMs: hour });
+    const schedule = () =>
+      delays.schedule({ data: Buffer.from('x') }, { id: 'order 7', everyMs: hour });
     await schedule();
     await system.time.advance(hour);
     failure.publish = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
@@ -104,7 +141,10 @@ describe('a recurrence', () => {
     expect(await schedule()).toMatchObject({ state: 'releasing', dueAtMs: midnight + hour });
     failure.publish = undefined;
     expect(await dispatched(due)).toMatchObject({ kind: 'published' });
-    expect([topics.length, (await delays.get('order 7'))?.dueAtMs]).toEqual([1, midnight + 2 * hour]);
+    expect([topics.length, (await delays.get('order 7'))?.dueAtMs]).toEqual([
+      1,
+      midnight + 2 * hour,
+    ]);
   });
 
   test('has a task again once it is scheduled again, where its queue was purged', async () => {
@@ -113,12 +153,15 @@ describe('a recurrence', () => {
       tasks.clear();
       await delays.schedule(draft, { id: 'order 7', everyMs: hour });
     }
-    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([midnight + hour]);
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([
+      midnight + hour,
+    ]);
   });
 
   test('that is scheduled with other times takes them', async () => {
     const { delays, system } = setUp();
-    const dueAfter = async (schedule: Schedule) => (await delays.schedule(draft, { id: 'order 7', ...schedule })).dueAtMs - midnight;
+    const dueAfter = async (schedule: Schedule) =>
+      (await delays.schedule(draft, { id: 'order 7', ...schedule })).dueAtMs - midnight;
     expect(await dueAfter({ everyMs: 2 * hour })).toBe(2 * hour);
     await system.time.advance(hour / 2);
     expect(await dueAfter({ everyMs: hour })).toBe(1.5 * hour);
@@ -131,13 +174,21 @@ describe('a recurrence', () => {
   test('tells what was published last, and what comes next', async () => {
     const { delays } = await run({ everyMs: 60_000 }, [0]);
     expect(await delays.get('order 7')).toMatchObject({
-      ...{ state: 'pending', generation: 2, dueAtMs: midnight + 120_000, messageId: 'out-0', key: 'k', recurrence: { everyMs: 60_000 } },
+      state: 'pending',
+      generation: 2,
+      dueAtMs: midnight + 120_000,
+      messageId: 'out-0',
+      key: 'k',
+      recurrence: { everyMs: 60_000 },
     });
   });
 
   test('keeps its payload for all of them', async () => {
     const world = setUp();
-    await world.delays.schedule({ ...draft, data: Buffer.alloc(100_000, 7) }, { id: 'order 7', everyMs: 60_000 });
+    await world.delays.schedule(
+      { ...draft, data: Buffer.alloc(100_000, 7) },
+      { id: 'order 7', everyMs: 60_000 },
+    );
     for (const _ of [1, 2]) await world.release(world.task(0));
     expect(world.topics.map(([, { data }]) => data.length)).toEqual([100_000, 100_000]);
   });
@@ -150,15 +201,24 @@ describe('a recurrence', () => {
     await expect(dispatched(first)).rejects.toThrow('later');
     failure.schedule = undefined;
     expect(await release(first)).toEqual({ kind: 'ended' });
-    expect([topics.length, [...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - midnight)]).toEqual([1, [120_000]]);
+    expect([
+      topics.length,
+      [...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - midnight),
+    ]).toEqual([1, [120_000]]);
   });
 
   test('whose payload goes while an occurrence is being published ends there', async () => {
     const payloads = memoryPayloadStore();
     let reads = 0;
-    const going: PayloadStore = { ...payloads, get: async (ref) => (++reads > 1 ? undefined : payloads.get(ref)) };
+    const going: PayloadStore = {
+      ...payloads,
+      get: async (ref) => (++reads > 1 ? undefined : payloads.get(ref)),
+    };
     const { delays, task, release } = setUpDelay({}, { payloads: going }, { payloads: going });
-    await delays.schedule({ ...draft, data: Buffer.alloc(100_000) }, { id: 'order 7', everyMs: 60_000 });
+    await delays.schedule(
+      { ...draft, data: Buffer.alloc(100_000) },
+      { id: 'order 7', everyMs: 60_000 },
+    );
     expect(await release(task(0))).toEqual({ kind: 'deadLettered', reason: 'payloadMissing' });
     expect(await delays.get('order 7')).toMatchObject({ state: 'fired' });
   });
@@ -167,7 +227,8 @@ describe('a recurrence', () => {
     const { delays, failure, task, release, deadLetters } = setUp();
     await delays.schedule(draft, { id: 'order 7', everyMs: 60_000 });
     failure.publish = new ToolkitError('REFUSED', 'no');
-    for (const _ of [1, 2]) expect(await release(task(0))).toEqual({ kind: 'deadLettered', reason: 'refused' });
+    for (const _ of [1, 2])
+      expect(await release(task(0))).toEqual({ kind: 'deadLettered', reason: 'refused' });
     const keys = deadLetters.kept.map(({ message }) => message.attributes['ptk-key']);
     expect(keys).toEqual(['k@2026-01-01T00:01:00.000Z', 'k@2026-01-01T00:02:00.000Z']);
   });
@@ -176,7 +237,10 @@ describe('a recurrence', () => {
     const { delays, tasks } = setUp();
     const attributes = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
     const scheduled = delays.schedule({ ...draft, attributes }, { id: 'order 7', everyMs: 60_000 });
-    await expect(scheduled).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining('ptk-stream') });
+    await expect(scheduled).rejects.toMatchObject({
+      code: 'MALFORMED_MESSAGE',
+      message: expect.stringContaining('ptk-stream'),
+    });
     expect([tasks.size, await delays.get('order 7')]).toEqual([0, undefined]);
   });
 
@@ -192,7 +256,9 @@ describe('a recurrence', () => {
     await delays.reschedule('order 7', '2026-01-01T00:05:10Z');
     await release(task(0));
     expect(topics[1]?.[1].attributes['ptk-key']).toBe('k@2026-01-01T00:05:10.000Z');
-    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - midnight)).toEqual([370_000]);
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs - midnight)).toEqual([
+      370_000,
+    ]);
   });
 
   test('goes on after an occurrence that can never be published', async () => {
@@ -210,10 +276,18 @@ describe('a recurrence', () => {
     ['where there is no further occurrence', { next: () => undefined }],
     ['where it can be read no more', unreadable],
   ])('ends %s', async (_, later) => {
-    const { delays, topics, tasks, task, release } = setUpDelay({}, { calendar: later }, { calendar });
+    const { delays, topics, tasks, task, release } = setUpDelay(
+      {},
+      { calendar: later },
+      { calendar },
+    );
     await delays.schedule(draft, { id: 'order 7', everyMs: 60_000 });
     expect(await release(task(0))).toMatchObject({ kind: 'published' });
-    expect([topics.length, tasks.size, (await delays.get('order 7'))?.state]).toEqual([1, 0, 'fired']);
+    expect([topics.length, tasks.size, (await delays.get('order 7'))?.state]).toEqual([
+      1,
+      0,
+      'fired',
+    ]);
   });
 
   test.each<[string, object, RegExp]>([
@@ -224,7 +298,9 @@ describe('a recurrence', () => {
     ['30 February', { cron: '0 0 30 2 *' }, /has no future occurrence/],
   ])('of %s is refused, and leaves nothing', async (_, schedule, reason) => {
     const { delays, tasks } = setUp();
-    await expect(delays.schedule(draft, { id: 'order 7', ...(schedule as Schedule) })).rejects.toThrow(reason);
+    await expect(
+      delays.schedule(draft, { id: 'order 7', ...(schedule as Schedule) }),
+    ).rejects.toThrow(reason);
     expect([tasks.size, await delays.get('order 7')]).toEqual([0, undefined]);
   });
 });

@@ -14,11 +14,18 @@ const day = 86_400_000;
 const draft = { data: Buffer.from('x'), key: 'k' };
 const large = { ...draft, data: Buffer.alloc(100_000, 1) };
 const inFive = { id: 'order 7', inMs: 5_000 };
-const numbered = (sequence: number) => ({ 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': String(sequence) });
+const numbered = (sequence: number) => ({
+  'ptk-stream': 's',
+  'ptk-epoch': '100',
+  'ptk-seq': String(sequence),
+});
 type World = ReturnType<typeof setUpDelay>;
-const numbers = ({ topics }: World) => topics.map(([, { attributes }]) => [Number(attributes['ptk-seq']), attributes['ptk-tombstone']]);
+const numbers = ({ topics }: World) =>
+  topics.map(([, { attributes }]) => [Number(attributes['ptk-seq']), attributes['ptk-tombstone']]);
 
-/** Another client of the same ledger, in front of whose first write something happens, or behind it. */
+/**
+ * Another client of the same ledger, in front of whose first write something happens, or behind it.
+ */
 function interrupted(
   world: World,
   when: 'before' | 'answerLost',
@@ -45,8 +52,13 @@ describe('numbers of messages that were replaced', () => {
   test('take little room in the entry, however many they are, and each goes back to its stream', async () => {
     const world = setUpDelay();
     for (let sequence = 1; sequence <= 300; sequence++)
-      await world.delays.schedule({ ...draft, key: `k${sequence}`, attributes: numbered(sequence) }, inFive);
-    expect((await world.ledger.get(ledgerKeyOf('order 7')))?.record.owed.length).toBeLessThanOrEqual(16);
+      await world.delays.schedule(
+        { ...draft, key: `k${sequence}`, attributes: numbered(sequence) },
+        inFive,
+      );
+    expect(
+      (await world.ledger.get(ledgerKeyOf('order 7')))?.record.owed.length,
+    ).toBeLessThanOrEqual(16);
     const before = world.topics.length;
     await world.release(world.task(0));
     expect(world.topics.length - before).toBeLessThanOrEqual(17);
@@ -58,13 +70,22 @@ describe('numbers of messages that were replaced', () => {
     const world = setUpDelay();
     const ordered = (key: string, publishedMs: number, sequence: number) =>
       testMessage({
-        ...{ messageId: key, publishTimeMs: nowMs + publishedMs },
-        attributes: { ...numbered(sequence), 'ptk-key': key, 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '1000' },
+        messageId: key,
+        publishTimeMs: nowMs + publishedMs,
+        attributes: {
+          ...numbered(sequence),
+          'ptk-key': key,
+          'ptk-delay-id': 'order 7',
+          'ptk-delay-ms': '1000',
+        },
       });
     await world.delay(ordered('a', 0, 5), context);
     await world.release(world.task(0));
     await world.delay(ordered('b', 5_000, 6), context);
-    expect(await world.delay(ordered('a', 0, 5), context)).toEqual({ kind: 'ack', reason: 'superseded' });
+    expect(await world.delay(ordered('a', 0, 5), context)).toEqual({
+      kind: 'ack',
+      reason: 'superseded',
+    });
     expect(numbers(world)).toEqual([[5, undefined]]);
   });
 });
@@ -75,7 +96,11 @@ describe('the number of a message that is replaced while Pub/Sub is down is give
   test('where the call is repeated', async () => {
     const world = setUpDelay();
     await world.delays.schedule({ ...draft, attributes: numbered(5) }, inFive);
-    const again = () => world.delays.schedule({ ...draft, attributes: numbered(6) }, { id: 'order 7', inMs: 100 * day });
+    const again = () =>
+      world.delays.schedule(
+        { ...draft, attributes: numbered(6) },
+        { id: 'order 7', inMs: 100 * day },
+      );
     world.failure.publish = later;
     await expect(again()).rejects.toThrow(later);
     world.failure.publish = undefined;
@@ -87,50 +112,73 @@ describe('the number of a message that is replaced while Pub/Sub is down is give
     const world = setUpDelay();
     const ordered = (sequence: number, delayMs: number) =>
       testMessage({
-        ...{ messageId: `${sequence}`, publishTimeMs: nowMs + sequence },
-        attributes: { ...numbered(sequence), 'ptk-key': `k${sequence}`, 'ptk-delay-id': 'order 7', 'ptk-delay-ms': `${delayMs}` },
+        messageId: `${sequence}`,
+        publishTimeMs: nowMs + sequence,
+        attributes: {
+          ...numbered(sequence),
+          'ptk-key': `k${sequence}`,
+          'ptk-delay-id': 'order 7',
+          'ptk-delay-ms': `${delayMs}`,
+        },
       });
     await world.delay(ordered(5, 5_000), context);
     world.failure.publish = later;
     expect(await world.delay(ordered(6, 100 * day), context)).toMatchObject({ kind: 'nack' });
     world.failure.publish = undefined;
-    expect(await world.delay(ordered(6, 100 * day), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+    expect(await world.delay(ordered(6, 100 * day), context)).toEqual({
+      kind: 'ack',
+      reason: 'scheduled',
+    });
     expect(numbers(world)).toEqual([[5, 'replaced']]);
   });
 });
 
 describe('a number that comes again', () => {
-  test.each([inFive, { inMs: 5_000 }])('with the same message, after an error of %j, is not given back', async (when) => {
-    const world = setUpDelay();
-    const five = { ...draft, attributes: numbered(5) };
-    world.failure.schedule = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
-    await expect(world.delays.schedule(five, when)).rejects.toThrow('later');
-    world.failure.schedule = undefined;
-    await world.delays.schedule(five, when);
-    await world.release(world.task(0));
-    expect(numbers(world)).toEqual([[5, undefined]]);
-  });
+  test.each([inFive, { inMs: 5_000 }])(
+    'with the same message, after an error of %j, is not given back',
+    async (when) => {
+      const world = setUpDelay();
+      const five = { ...draft, attributes: numbered(5) };
+      world.failure.schedule = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
+      await expect(world.delays.schedule(five, when)).rejects.toThrow('later');
+      world.failure.schedule = undefined;
+      await world.delays.schedule(five, when);
+      await world.release(world.task(0));
+      expect(numbers(world)).toEqual([[5, undefined]]);
+    },
+  );
 
   test.each([
     [0, 100],
     [100, 0],
-  ])('with another due time, published after %i and %i ms, is not given back', async (...publishedMs) => {
-    const world = setUpDelay();
-    const deliverAt = (ms: number) => ({ 'ptk-deliver-at': new Date(nowMs + 5_000 + ms).toISOString(), 'ptk-delay-id': 'order 7' });
-    for (const ms of publishedMs)
-      await world.delay(
-        testMessage({ publishTimeMs: nowMs + ms, attributes: { ...numbered(5), ...deliverAt(ms), 'ptk-key': 'k' } }),
-        context,
-      );
-    await world.release(world.task(0));
-    expect(numbers(world)).toEqual([[5, undefined]]);
-  });
+  ])(
+    'with another due time, published after %i and %i ms, is not given back',
+    async (...publishedMs) => {
+      const world = setUpDelay();
+      const deliverAt = (ms: number) => ({
+        'ptk-deliver-at': new Date(nowMs + 5_000 + ms).toISOString(),
+        'ptk-delay-id': 'order 7',
+      });
+      for (const ms of publishedMs)
+        await world.delay(
+          testMessage({
+            publishTimeMs: nowMs + ms,
+            attributes: { ...numbered(5), ...deliverAt(ms), 'ptk-key': 'k' },
+          }),
+          context,
+        );
+      await world.release(world.task(0));
+      expect(numbers(world)).toEqual([[5, undefined]]);
+    },
+  );
 
   test('to another topic is given back to the first one', async () => {
     const world = setUpDelay({}, {}, { targets: ['other'] });
     await world.delays.schedule({ ...draft, attributes: numbered(5) }, inFive);
     await world.delays.schedule({ ...draft, attributes: numbered(5), target: 'other' }, inFive);
-    expect(world.topics.map(([topic, { attributes }]) => [topic, attributes['ptk-tombstone']])).toEqual([['final', 'replaced']]);
+    expect(
+      world.topics.map(([topic, { attributes }]) => [topic, attributes['ptk-tombstone']]),
+    ).toEqual([['final', 'replaced']]);
   });
 });
 
@@ -138,7 +186,10 @@ describe('the same id again', () => {
   test('leaves a message that is being published its body', async () => {
     const opened = gate();
     const payloads = memoryPayloadStore();
-    const slow: PayloadStore = { ...payloads, get: (ref) => opened.opened.then(() => payloads.get(ref)) };
+    const slow: PayloadStore = {
+      ...payloads,
+      get: (ref) => opened.opened.then(() => payloads.get(ref)),
+    };
     const world = setUpDelay({}, { payloads: slow }, { payloads });
     await world.delays.schedule(large, { id: 'order 7', inMs: 0 });
     const released = world.dispatched(world.task(0) ?? expect.fail());
@@ -146,7 +197,10 @@ describe('the same id again', () => {
     await world.delays.schedule({ ...draft, key: 'l' }, inFive);
     opened.open();
     await released;
-    expect([world.topics.map(([, { data }]) => data.length), world.deadLetters.kept]).toEqual([[100_000], []]);
+    expect([world.topics.map(([, { data }]) => data.length), world.deadLetters.kept]).toEqual([
+      [100_000],
+      [],
+    ]);
   });
 
   test('by another subscription to one large message leaves the body that the first one stored', async () => {
@@ -155,7 +209,12 @@ describe('the same id again', () => {
     const attributes = { 'ptk-delay-id': 'order 7', 'ptk-delay-ms': '5000' };
     const reasons = [];
     for (const subscription of ['projects/p/subscriptions/a', 'projects/p/subscriptions/b'])
-      reasons.push(await world.delay(testMessage({ data, subscription, publishTimeMs: nowMs, attributes }), context));
+      reasons.push(
+        await world.delay(
+          testMessage({ data, subscription, publishTimeMs: nowMs, attributes }),
+          context,
+        ),
+      );
     expect(reasons).toMatchObject([{ reason: 'scheduled' }, { reason: 'superseded' }]);
     expect(await world.release(world.task(0))).toMatchObject({ kind: 'published' });
   });
@@ -172,7 +231,9 @@ describe('the same id again', () => {
 
 test('a message whose answer is lost, and which is replaced meanwhile, does not come instead of the newer one', async () => {
   const world = setUpDelay();
-  const delays = interrupted(world, 'answerLost', () => world.delays.schedule({ ...draft, key: 'l', attributes: numbered(6) }, inFive));
+  const delays = interrupted(world, 'answerLost', () =>
+    world.delays.schedule({ ...draft, key: 'l', attributes: numbered(6) }, inFive),
+  );
   const scheduled = delays.schedule({ ...draft, attributes: numbered(5) }, inFive);
   await world.system.time.advance(1_000);
   expect(await scheduled).toMatchObject({ key: 'l', generation: 2 });
@@ -192,8 +253,15 @@ test('a new time keeps the body that it is for, also of one that came in its pla
   };
   const world = setUpDelay({}, {}, { payloads });
   await world.delays.schedule(large, inFive);
-  const delays = interrupted(world, 'before', () => world.delays.schedule({ ...large, key: 'l' }, inFive), { payloads });
-  expect(await delays.reschedule('order 7', nowMs + 400 * day)).toMatchObject({ outcome: 'rescheduled' });
+  const delays = interrupted(
+    world,
+    'before',
+    () => world.delays.schedule({ ...large, key: 'l' }, inFive),
+    { payloads },
+  );
+  expect(await delays.reschedule('order 7', nowMs + 400 * day)).toMatchObject({
+    outcome: 'rescheduled',
+  });
   const payload = (await world.ledger.get(ledgerKeyOf('order 7')))?.record.payload;
   expect(keptUntil.get(payload?.id ?? '')).toBe(nowMs + 445 * day);
 });
@@ -201,8 +269,13 @@ test('a new time keeps the body that it is for, also of one that came in its pla
 test('a new time for a large message that is published at that moment comes too late', async () => {
   const world = setUpDelay();
   await world.delays.schedule(large, { id: 'order 7', inMs: 0 });
-  const payloads: PayloadStore = { ...world.payloads, get: (ref) => world.release(world.task(0)).then(() => world.payloads.get(ref)) };
-  expect(await createDelays({ ...world.parts, payloads }).reschedule('order 7', nowMs + day)).toEqual({ outcome: 'tooLate' });
+  const payloads: PayloadStore = {
+    ...world.payloads,
+    get: (ref) => world.release(world.task(0)).then(() => world.payloads.get(ref)),
+  };
+  expect(
+    await createDelays({ ...world.parts, payloads }).reschedule('order 7', nowMs + day),
+  ).toEqual({ outcome: 'tooLate' });
 });
 
 test('a message without an id whose entry was written without an answer is cancelled once the store answers again', async () => {

@@ -12,7 +12,12 @@ const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
 const inFive = { id: 'order 7', inMs: 5_000 };
 const setUp = () => setUpDelay({}, {}, { targets: ['audit'] });
 type World = ReturnType<typeof setUp>;
-const sent = ({ topics }: World) => topics.map(([topic, { attributes }]) => [topic, attributes['ptk-key'], attributes['ptk-tombstone']]);
+const sent = ({ topics }: World) =>
+  topics.map(([topic, { attributes }]) => [
+    topic,
+    attributes['ptk-key'],
+    attributes['ptk-tombstone'],
+  ]);
 const listed = async ({ list }: World['delays'], state?: DelayState) => {
   const found: Delayed[] = [];
   for await (const delayed of list(state)) found.push(delayed);
@@ -34,13 +39,25 @@ describe('schedule', () => {
     const { delays, tasks, bodies } = setUp();
     const delayed = await delays.schedule({ ...draft, attributes: { a: 'b' } }, inFive);
     expect(delayed).toEqual({
-      ...{ id: 'order 7', state: 'pending', generation: 1, dueAtMs: nowMs + 5_000, target: 'final', key: 'k' },
-      ...{ recurrence: null, messageId: null },
+      id: 'order 7',
+      state: 'pending',
+      generation: 1,
+      dueAtMs: nowMs + 5_000,
+      target: 'final',
+      key: 'k',
+      recurrence: null,
+      messageId: null,
     });
     expect(await delays.get('order 7')).toEqual(delayed);
-    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([nowMs + 5_000]);
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([
+      nowMs + 5_000,
+    ]);
     expect(bodies()).toMatchObject([
-      { message: { data: 'eA==', attributes: { a: 'b', 'ptk-key': 'k' } }, target: 'final', ledger: { id: 'order 7' } },
+      {
+        message: { data: 'eA==', attributes: { a: 'b', 'ptk-key': 'k' } },
+        target: 'final',
+        ledger: { id: 'order 7' },
+      },
     ]);
   });
 
@@ -62,26 +79,45 @@ describe('schedule', () => {
     ['an id of 1,025 bytes', draft, { id: 'a'.repeat(1_025), inMs: 1 }],
     ['a target that is not allowed', { ...draft, target: 'other' }, { inMs: 1 }],
     ['an empty key', { ...draft, key: '' }, { inMs: 1 }],
-    ['a number that cannot be read', { ...draft, attributes: { ...number, 'ptk-seq': '0' } }, { inMs: 1 }],
+    [
+      'a number that cannot be read',
+      { ...draft, attributes: { ...number, 'ptk-seq': '0' } },
+      { inMs: 1 },
+    ],
     ['a recurrence that never comes', draft, { cron: '* * * * *' }],
   ])('refuses %s, and leaves nothing', async (_, given, schedule) => {
     const { delays, tasks } = setUp();
-    await expect(delays.schedule(given as typeof draft, schedule as Schedule)).rejects.toThrow(malformed);
+    await expect(delays.schedule(given as typeof draft, schedule as Schedule)).rejects.toThrow(
+      malformed,
+    );
     expect([tasks.size, (await listed(delays)).length]).toEqual([0, 0]);
   });
 
   test('makes an id where none is given, and each another one', async () => {
     const { delays, tasks } = setUp();
-    const [one, two] = [await delays.schedule(draft, { inMs: 1 }), await delays.schedule(draft, { inMs: 1 })];
+    const [one, two] = [
+      await delays.schedule(draft, { inMs: 1 }),
+      await delays.schedule(draft, { inMs: 1 }),
+    ];
     expect([one.id === two.id, tasks.size]).toEqual([false, 2]);
   });
 
   test('goes to the target that is given, and its own attributes delay it no more', async () => {
     const world = setUp();
-    const attributes = { 'ptk-deliver-at': '2027-01-01T00:00:00Z', 'ptk-target': 'final', 'ptk-delay-id': 'x', a: 'b' };
+    const attributes = {
+      'ptk-deliver-at': '2027-01-01T00:00:00Z',
+      'ptk-target': 'final',
+      'ptk-delay-id': 'x',
+      a: 'b',
+    };
     await world.delays.schedule({ ...draft, attributes, target: 'audit' }, inFive);
     await world.release(world.task(0));
-    expect(world.topics).toEqual([['audit', { data: Buffer.from('x'), attributes: { a: 'b', 'ptk-key': 'k', 'ptk-delay-count': '1' } }]]);
+    expect(world.topics).toEqual([
+      [
+        'audit',
+        { data: Buffer.from('x'), attributes: { a: 'b', 'ptk-key': 'k', 'ptk-delay-count': '1' } },
+      ],
+    ]);
   });
 
   test('after an error may be called again, and then there is one task', async () => {
@@ -103,7 +139,9 @@ describe('the same id again', () => {
         generation: index + 1,
         dueAtMs: nowMs + 6_000 + index * 1_000,
       });
-      expect([...world.tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([nowMs + 6_000 + index * 1_000]);
+      expect([...world.tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([
+        nowMs + 6_000 + index * 1_000,
+      ]);
     }
     await world.release(world.task(0));
     expect(sent(world)).toEqual([['final', 'c', undefined]]);
@@ -130,9 +168,16 @@ describe('the same id again', () => {
   test('gives back the number of what it replaces, before its own is published', async () => {
     const world = setUp();
     await world.delays.schedule({ ...draft, attributes: number }, inFive);
-    await world.delays.schedule({ ...draft, key: 'l', attributes: { ...number, 'ptk-seq': '6' } }, inFive);
+    await world.delays.schedule(
+      { ...draft, key: 'l', attributes: { ...number, 'ptk-seq': '6' } },
+      inFive,
+    );
     expect(sent(world)).toEqual([['final', 'k', 'replaced']]);
-    expect(world.topics[0]?.[1].attributes).toEqual({ 'ptk-key': 'k', ...number, 'ptk-tombstone': 'replaced' });
+    expect(world.topics[0]?.[1].attributes).toEqual({
+      'ptk-key': 'k',
+      ...number,
+      'ptk-tombstone': 'replaced',
+    });
   });
 
   test('leaves a number that could not be given back to the release, where nobody calls again', async () => {
@@ -159,7 +204,10 @@ describe('the same id again', () => {
       messageId: 'out-0',
     });
     await world.delays.cancel('order 7');
-    expect(await world.delays.schedule({ ...draft, key: 'c' }, inFive)).toMatchObject({ state: 'pending', generation: 3 });
+    expect(await world.delays.schedule({ ...draft, key: 'c' }, inFive)).toMatchObject({
+      state: 'pending',
+      generation: 3,
+    });
     await world.release(world.task(0));
     expect(sent(world)).toEqual([
       ['final', 'a', undefined],
@@ -174,9 +222,13 @@ describe('reschedule', () => {
     await world.delays.schedule(draft, inFive);
     const older = world.task(0) ?? expect.fail();
     expect(await world.delays.reschedule('order 7', '2026-01-02T00:00:00Z')).toEqual({
-      ...{ outcome: 'rescheduled', dueAtMs: 1_767_312_000_000, generation: 2 },
+      outcome: 'rescheduled',
+      dueAtMs: 1_767_312_000_000,
+      generation: 2,
     });
-    expect([...world.tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([1_767_312_000_000]);
+    expect([...world.tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([
+      1_767_312_000_000,
+    ]);
     expect(await world.dispatched(older)).toEqual({ kind: 'ended' });
     expect(await world.release(world.task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(sent(world)).toEqual([['final', 'k', undefined]]);
@@ -185,11 +237,15 @@ describe('reschedule', () => {
   test('keeps a payload, and needs it', async () => {
     const { delays, payloads, bodies } = setUp();
     await delays.schedule({ ...draft, data: Buffer.alloc(100_000) }, inFive);
-    expect(await delays.reschedule('order 7', nowMs + 9_000)).toMatchObject({ outcome: 'rescheduled' });
+    expect(await delays.reschedule('order 7', nowMs + 9_000)).toMatchObject({
+      outcome: 'rescheduled',
+    });
     const { payload } = bodies()[0];
     expect(await payloads.get(payload)).toBeDefined();
     await payloads.remove(payload);
-    await expect(delays.reschedule('order 7', nowMs + 9_999)).rejects.toThrow(expect.objectContaining({ code: 'PAYLOAD_MISSING' }));
+    await expect(delays.reschedule('order 7', nowMs + 9_999)).rejects.toThrow(
+      expect.objectContaining({ code: 'PAYLOAD_MISSING' }),
+    );
     expect(await delays.get('order 7')).toMatchObject({ dueAtMs: nowMs + 9_000 });
   });
 
@@ -200,7 +256,9 @@ describe('reschedule', () => {
     await world.release(world.task(0));
     expect(await world.delays.reschedule('order 7', nowMs + 9_000)).toEqual({ outcome: 'tooLate' });
     await world.delays.cancel('order 9');
-    expect(await world.delays.reschedule('order 9', nowMs + 9_000)).toEqual({ outcome: 'cancelled' });
+    expect(await world.delays.reschedule('order 9', nowMs + 9_000)).toEqual({
+      outcome: 'cancelled',
+    });
     expect(world.tasks.size).toBe(0);
   });
 
@@ -216,7 +274,8 @@ describe('list', () => {
   test('has every entry once over three pages, the earliest due first', async () => {
     const { delays } = setUp();
     // 251 entries due in another order than they were made, and of which 20 share each instant.
-    for (let index = 0; index < 251; index++) await delays.schedule(draft, { id: `order ${index}`, inMs: ((index * 37) % 13) * 1_000 });
+    for (let index = 0; index < 251; index++)
+      await delays.schedule(draft, { id: `order ${index}`, inMs: ((index * 37) % 13) * 1_000 });
     const found = await listed(delays);
     expect(new Set(found.map(({ id }) => id)).size).toBe(251);
     expect(found).toHaveLength(251);
@@ -227,7 +286,8 @@ describe('list', () => {
 
   test.each([100, 200])('ends where %i entries fill its pages', async (count) => {
     const { delays } = setUp();
-    for (let index = 0; index < count; index++) await delays.schedule(draft, { id: `order ${index}`, inMs: 1 });
+    for (let index = 0; index < count; index++)
+      await delays.schedule(draft, { id: `order ${index}`, inMs: 1 });
     expect(await listed(delays)).toHaveLength(count);
   });
 
@@ -237,7 +297,9 @@ describe('list', () => {
     await release(task(0));
     await delays.cancel('b');
     const idsOf = async (state?: DelayState) => (await listed(delays, state)).map(({ id }) => id);
-    expect(await Promise.all([idsOf(), idsOf('fired'), idsOf('cancelled'), idsOf('releasing')])).toEqual([['c'], ['a'], ['b'], []]);
+    expect(
+      await Promise.all([idsOf(), idsOf('fired'), idsOf('cancelled'), idsOf('releasing')]),
+    ).toEqual([['c'], ['a'], ['b'], []]);
   });
 });
 

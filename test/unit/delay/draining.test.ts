@@ -14,8 +14,17 @@ const draft = { data: Buffer.from('x'), key: 'k' };
 function setUp() {
   const world = setUpDelay({}, { queues: [fresh], calendar: plainCalendar }, { queues: [old] });
   const since = setUpDelay({}, {}, { ...world.parts, queues: [fresh] });
-  const waiting = () => [...world.tasks.values()].map(({ queue, scheduledForMs }: Task) => [queue, scheduledForMs - Date.UTC(2026, 0, 1)]);
-  return { ...world, delaysSince: since.delays, repair: createRepair({ ...world.parts, queues: [fresh] }), waiting };
+  const waiting = () =>
+    [...world.tasks.values()].map(({ queue, scheduledForMs }: Task) => [
+      queue,
+      scheduledForMs - Date.UTC(2026, 0, 1),
+    ]);
+  return {
+    ...world,
+    delaysSince: since.delays,
+    repair: createRepair({ ...world.parts, queues: [fresh] }),
+    waiting,
+  };
 }
 
 describe('of a queue that takes no new tasks', () => {
@@ -50,9 +59,14 @@ describe('of a queue that takes no new tasks', () => {
     const message = testMessage({ publishTimeMs: Date.UTC(2026, 0, 1), attributes });
     const context = { signal: new AbortController().signal };
     failure.schedule = new ToolkitError('SERVICE_UNAVAILABLE', 'there is no such queue');
-    expect(await createDelay({ ...parts, queues: [old] })(message, context)).toMatchObject({ kind: 'nack' });
+    expect(await createDelay({ ...parts, queues: [old] })(message, context)).toMatchObject({
+      kind: 'nack',
+    });
     failure.schedule = undefined;
-    expect(await createDelay({ ...parts, queues: [fresh] })(message, context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+    expect(await createDelay({ ...parts, queues: [fresh] })(message, context)).toEqual({
+      kind: 'ack',
+      reason: 'scheduled',
+    });
     expect(waiting()).toEqual([[fresh, 5_000]]);
   });
 

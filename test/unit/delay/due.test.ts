@@ -4,7 +4,10 @@ import { dueOf, dueTimestampOf, type When } from '../../../src/shared/core/due.t
 const publishTimeMs = Date.UTC(2026, 0, 1);
 const message = (attributes: Record<string, string>) => ({ attributes, publishTimeMs });
 const malformed = (reason: string | RegExp = /./) =>
-  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: typeof reason === 'string' ? reason : expect.stringMatching(reason) });
+  expect.objectContaining({
+    code: 'MALFORMED_MESSAGE',
+    message: typeof reason === 'string' ? reason : expect.stringMatching(reason),
+  });
 
 /** Instants of RFC 3339, and the ms that they are. */
 const instants: [text: string, atMs: number][] = [
@@ -45,7 +48,12 @@ const durations: [text: string, ms: number][] = [
   ['PT1,0001S', 1_001],
 ];
 
-const before1970 = ['1969-12-31T23:59:59.999Z', '0001-01-01T00:00:00Z', '0001-01-01T00:00:00+01:00', '0000-01-01T00:00:00+01:00'];
+const before1970 = [
+  '1969-12-31T23:59:59.999Z',
+  '0001-01-01T00:00:00Z',
+  '0001-01-01T00:00:00+01:00',
+  '0000-01-01T00:00:00+01:00',
+];
 
 const noInstants: string[] = [
   '',
@@ -83,24 +91,47 @@ const noInstants: string[] = [
 ];
 
 describe('dueOf', () => {
-  test.each(instants)('ptk-deliver-at %s is that instant, and never an earlier ms', (text, dueAtMs) => {
-    expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({ dueAtMs, instruction: `at ${text}` });
-  });
+  test.each(instants)(
+    'ptk-deliver-at %s is that instant, and never an earlier ms',
+    (text, dueAtMs) => {
+      expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({
+        dueAtMs,
+        instruction: `at ${text}`,
+      });
+    },
+  );
 
-  test.each(durations)('ptk-deliver-at and ptk-delay-ms %s count from the publish time', (text, ms) => {
-    expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({ dueAtMs: publishTimeMs + ms, instruction: `at ${text}` });
-    expect(dueOf(message({ 'ptk-delay-ms': text }))).toEqual({ dueAtMs: publishTimeMs + ms, instruction: `after ${text}` });
-  });
+  test.each(durations)(
+    'ptk-deliver-at and ptk-delay-ms %s count from the publish time',
+    (text, ms) => {
+      expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({
+        dueAtMs: publishTimeMs + ms,
+        instruction: `at ${text}`,
+      });
+      expect(dueOf(message({ 'ptk-delay-ms': text }))).toEqual({
+        dueAtMs: publishTimeMs + ms,
+        instruction: `after ${text}`,
+      });
+    },
+  );
 
   test('an instant without a time zone has several meanings, and the error says what is missing', () => {
     expect(() => dueOf(message({ 'ptk-deliver-at': '2026-01-31T09:30' }))).toThrow(
-      malformed('ptk-deliver-at is "2026-01-31T09:30", which has no time zone; it must end in Z or an offset such as +01:00'),
+      malformed(
+        'ptk-deliver-at is "2026-01-31T09:30", which has no time zone; it must end in Z or an offset such as +01:00',
+      ),
     );
   });
 
-  test.each(before1970)('ptk-deliver-at %s is the first instant of 1970, which every service holds', (text) => {
-    expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({ dueAtMs: 0, instruction: `at ${text}` });
-  });
+  test.each(before1970)(
+    'ptk-deliver-at %s is the first instant of 1970, which every service holds',
+    (text) => {
+      expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({
+        dueAtMs: 0,
+        instruction: `at ${text}`,
+      });
+    },
+  );
 
   test.each(noInstants)('ptk-deliver-at %j is no due time', (text) => {
     expect(() => dueOf(message({ 'ptk-deliver-at': text }))).toThrow(malformed());
@@ -113,27 +144,42 @@ describe('dueOf', () => {
     ['007', 7],
     ['251635075199999', 251_635_075_199_999],
   ])('ptk-delay-ms %s counts from the publish time', (text, delayMs) => {
-    expect(dueOf(message({ 'ptk-delay-ms': text }))).toEqual({ dueAtMs: 1_767_225_600_000 + delayMs, instruction: `after ${text}` });
+    expect(dueOf(message({ 'ptk-delay-ms': text }))).toEqual({
+      dueAtMs: 1_767_225_600_000 + delayMs,
+      instruction: `after ${text}`,
+    });
   });
 
-  test.each(['-5', '', '60.5', '1h', 'NaN', '1e3', ' 5', '5 ', '+5', '0x10', '251635075200000', '9999999999999999'])(
-    'ptk-delay-ms %j is no delay',
-    (text) => {
-      expect(() => dueOf(message({ 'ptk-delay-ms': text }))).toThrow(malformed());
-    },
-  );
+  test.each([
+    '-5',
+    '',
+    '60.5',
+    '1h',
+    'NaN',
+    '1e3',
+    ' 5',
+    '5 ',
+    '+5',
+    '0x10',
+    '251635075200000',
+    '9999999999999999',
+  ])('ptk-delay-ms %j is no delay', (text) => {
+    expect(() => dueOf(message({ 'ptk-delay-ms': text }))).toThrow(malformed());
+  });
 
   test('both at once contradict each other', () => {
-    expect(() => dueOf(message({ 'ptk-delay-ms': '1', 'ptk-deliver-at': '2026-01-01T00:00:00Z' }))).toThrow(
-      malformed('ptk-deliver-at and ptk-delay-ms are both set'),
-    );
+    expect(() =>
+      dueOf(message({ 'ptk-delay-ms': '1', 'ptk-deliver-at': '2026-01-01T00:00:00Z' })),
+    ).toThrow(malformed('ptk-deliver-at and ptk-delay-ms are both set'));
   });
 
   test('a delay counts from the publish time and needs one', () => {
     expect(() => dueOf({ attributes: { 'ptk-delay-ms': '1' }, publishTimeMs: undefined })).toThrow(
       malformed(/publish time, which is missing/),
     );
-    expect(() => dueOf({ attributes: {}, publishTimeMs: undefined }, 1)).toThrow(malformed(/a delay of 1 ms counts from the publish time/));
+    expect(() => dueOf({ attributes: {}, publishTimeMs: undefined }, 1)).toThrow(
+      malformed(/a delay of 1 ms counts from the publish time/),
+    );
   });
 
   test('a message without a due time has none', () => {
@@ -145,22 +191,39 @@ describe('a default delay', () => {
   test.each<[string, Record<string, string>, number, ReturnType<typeof dueOf>]>([
     ['of 0 ms is none', {}, 0, undefined],
     ['of 1 ms is one', {}, 1, { dueAtMs: 1_767_225_600_001, instruction: 'after 1' }],
-    ['of a year is one', {}, 31_536_000_000, { dueAtMs: 1_798_761_600_000, instruction: 'after 31536000000' }],
+    [
+      'of a year is one',
+      {},
+      31_536_000_000,
+      { dueAtMs: 1_798_761_600_000, instruction: 'after 31536000000' },
+    ],
     [
       'gives way to an instant',
       { 'ptk-deliver-at': '2020-10-08T15:01:23Z' },
       5,
       { dueAtMs: 1_602_169_283_000, instruction: 'at 2020-10-08T15:01:23Z' },
     ],
-    ['gives way to a delay', { 'ptk-delay-ms': '7' }, 5, { dueAtMs: 1_767_225_600_007, instruction: 'after 7' }],
-    ['gives way to a delay of 0 ms', { 'ptk-delay-ms': '0' }, 5, { dueAtMs: 1_767_225_600_000, instruction: 'after 0' }],
+    [
+      'gives way to a delay',
+      { 'ptk-delay-ms': '7' },
+      5,
+      { dueAtMs: 1_767_225_600_007, instruction: 'after 7' },
+    ],
+    [
+      'gives way to a delay of 0 ms',
+      { 'ptk-delay-ms': '0' },
+      5,
+      { dueAtMs: 1_767_225_600_000, instruction: 'after 0' },
+    ],
   ])('%s', (_, attributes, defaultMs, due) => {
     expect(dueOf(message(attributes), defaultMs)).toEqual(due);
   });
 
   test('takes the place of no delay that cannot be read', () => {
     expect(() => dueOf(message({ 'ptk-delay-ms': '1h' }), 5)).toThrow(
-      malformed('ptk-delay-ms is "1h"; it must be a whole number of ms from 0, or a duration such as PT15M'),
+      malformed(
+        'ptk-delay-ms is "1h"; it must be a whole number of ms from 0, or a duration such as PT15M',
+      ),
     );
   });
 });
@@ -173,7 +236,11 @@ describe('instantOf', () => {
   });
 
   test.each<[string, When, number]>([
-    ['ms of the year 2001, the oldest that cannot be seconds by far', { at: 1e12 }, 1_000_000_000_000],
+    [
+      'ms of the year 2001, the oldest that cannot be seconds by far',
+      { at: 1e12 },
+      1_000_000_000_000,
+    ],
     ['ms of March 1973', { at: 100_000_000_000 }, 100_000_000_000],
     ['a fraction of a ms, rounded up', { at: 1_767_225_600_000.001 }, 1_767_225_600_001],
     ['the last ms of the year 9999', { at: 253_402_300_799_999 }, 253_402_300_799_999],
@@ -205,13 +272,21 @@ describe('instantOf', () => {
     ['0', at(0), /^at is 0; .* most likely in seconds$/],
     ['60.5', at(60.5), /^at is 60.5; .* most likely in seconds$/],
     ['-5', at(-5), /most likely in seconds/],
-    ['seconds of 2026 as if they were ms', at(1_767_225_600), /^at is 1767225600; .* most likely in seconds$/],
+    [
+      'seconds of 2026 as if they were ms',
+      at(1_767_225_600),
+      /^at is 1767225600; .* most likely in seconds$/,
+    ],
     ['the last ms before March 1973', at(99_999_999_999), /most likely in seconds/],
     ['NaN', at(Number.NaN), /^at is "NaN", which is not a valid time$/],
     ['what is endless', at(Number.POSITIVE_INFINITY), /after the year 9999/],
     ['what has no beginning', at(Number.NEGATIVE_INFINITY), /most likely in seconds/],
     ['an invalid date', at(new Date('nonsense')), /not a valid time/],
-    ['a date of the year 10000', at(new Date(253_402_300_800_000)), /^the due time "253402300800000" is after the year 9999$/],
+    [
+      'a date of the year 10000',
+      at(new Date(253_402_300_800_000)),
+      /^the due time "253402300800000" is after the year 9999$/,
+    ],
     ['the first ms of the year 10000', at(253_402_300_800_000), /after the year 9999/],
     ['a fraction of a ms after the year 9999', at(253_402_300_799_999.5), /after the year 9999/],
     ['nothing', at(undefined), /not a valid time/],

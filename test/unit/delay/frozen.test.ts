@@ -24,9 +24,15 @@ test('a release that was frozen between its claim and its publish publishes noth
     },
   };
   const world = setUpDelay({ system, ledger }, { system, ledger: freezing }, { system, ledger });
-  await world.delays.schedule({ data: Buffer.from('x'), key: 'k' }, { id: 'order 7', at: clock.nowMs() + 20_000 });
+  await world.delays.schedule(
+    { data: Buffer.from('x'), key: 'k' },
+    { id: 'order 7', at: clock.nowMs() + 20_000 },
+  );
   const task = world.task(0);
   await manual.time.advance(20_000);
   if (task) await world.dispatched(task);
-  expect([isFirst, world.topics.map(([, { attributes }]) => attributes['ptk-key'])]).toEqual([false, ['k']]);
+  expect([isFirst, world.topics.map(([, { attributes }]) => attributes['ptk-key'])]).toEqual([
+    false,
+    ['k'],
+  ]);
 });

@@ -11,13 +11,18 @@ const day = 86_400_000;
 const draft = { data: Buffer.from('x'), key: 'k' };
 const never = { id: 'order 7', at: '9999-12-31T00:00:00Z' };
 
-/** An entry for a usual "never", whose tasks have fired so often, each so many days late; and what the queue is asked from then on. */
+/**
+ * An entry for a usual "never", whose tasks have fired so often, each so many days late; and what
+ * the queue is asked from then on.
+ */
 async function setUp(firedHops: number, lateDays = 0) {
   const world = setUpDelay();
   await world.delays.schedule(draft, never);
   for (let hop = 1; hop <= firedHops; hop++) {
     const task = world.task(0) ?? expect.fail();
-    await world.system.time.advance(task.scheduledForMs + lateDays * day - world.system.clock.nowMs());
+    await world.system.time.advance(
+      task.scheduledForMs + lateDays * day - world.system.clock.nowMs(),
+    );
     expect(await world.release(task)).toEqual({ kind: 'hop', hop: 1 });
   }
   const asked: TaskName[] = [];
@@ -33,15 +38,27 @@ async function setUp(firedHops: number, lateDays = 0) {
   return { ...world, asked, delays: createDelays(parts), repair: createRepair(parts) };
 }
 
-/** The same as version 0.1.0 left it: its hops were of 25 days, and all of one generation. The last of them is due in a day. */
+/**
+ * The same as version 0.1.0 left it: its hops were of 25 days, and all of one generation. The last
+ * of them is due in a day.
+ */
 async function setUpOld(hops: number) {
   const world = await setUp(0);
   const first = world.task(0) ?? expect.fail();
-  const body: TaskBody = { ...world.bodies()[0], hop: hops, scheduledForMs: world.system.clock.nowMs() + hops * 25 * day };
+  const body: TaskBody = {
+    ...world.bodies()[0],
+    hop: hops,
+    scheduledForMs: world.system.clock.nowMs() + hops * 25 * day,
+  };
   const { ledger = expect.fail(), scheduledForMs } = body;
   world.tasks.clear();
   world.names.clear();
-  await world.scheduler.schedule({ ...first, id: ledgerTaskId(ledger, hops), scheduledForMs, body: Buffer.from(JSON.stringify(body)) });
+  await world.scheduler.schedule({
+    ...first,
+    id: ledgerTaskId(ledger, hops),
+    scheduledForMs,
+    body: Buffer.from(JSON.stringify(body)),
+  });
   await world.system.time.advance((hops * 25 - 1) * day);
   return world;
 }
@@ -51,11 +68,14 @@ test.each([
   ['after a hop', 1, 0],
   ['after 40 hops', 40, 0],
   ['after 40 hops, each 12 days late', 40, 12],
-])('what is due in the year 9999 and cancelled %s leaves no task, and costs two calls', async (_, hops, late) => {
-  const { delays, tasks, asked } = await setUp(hops, late);
-  expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-  expect([tasks.size, asked.length]).toEqual([0, 2]);
-});
+])(
+  'what is due in the year 9999 and cancelled %s leaves no task, and costs two calls',
+  async (_, hops, late) => {
+    const { delays, tasks, asked } = await setUp(hops, late);
+    expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
+    expect([tasks.size, asked.length]).toEqual([0, 2]);
+  },
+);
 
 test.each([0, 40])('replaced or moved after %i hops it has one task, the new one', async (hops) => {
   const { delays, tasks, asked, system } = await setUp(hops);
@@ -99,7 +119,12 @@ test('a hop that comes again while version 0.1.0 releases the one behind it wait
   const hop = task(0) ?? expect.fail();
   const key = ledgerKeyOf('order 7');
   const stored = (await ledger.get(key)) ?? expect.fail();
-  await ledger.put(key, claimed(stored.record, 'run of the next hop', 60_000), stored.version, 'forever');
+  await ledger.put(
+    key,
+    claimed(stored.record, 'run of the next hop', 60_000),
+    stored.version,
+    'forever',
+  );
   expect(await dispatched(hop)).toEqual({ kind: 'busy' });
   expect((await ledger.get(key))?.record.runId).toBe('run of the next hop');
   await system.time.advance(60_000);

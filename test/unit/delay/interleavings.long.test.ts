@@ -52,7 +52,12 @@ function gates(world: World, choose: Choose, faults: number) {
   const { ledger, publisher } = world.parts;
   const parts = {
     ...world.parts,
-    ledger: { ...ledger, get: gated(ledger.get), look: gated(ledger.look), put: gated(unsure(ledger.put)) },
+    ledger: {
+      ...ledger,
+      get: gated(ledger.get),
+      look: gated(ledger.look),
+      put: gated(unsure(ledger.put)),
+    },
     publisher: { publish: gated(publisher.publish) },
     store: memoryRecordStore<never>(world.system.clock),
     deadLetters: world.deadLetters,
@@ -75,7 +80,11 @@ function gates(world: World, choose: Choose, faults: number) {
   return { parts, ended };
 }
 
-const draft = { data: Buffer.from('x'), key: 'k', attributes: { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' } };
+const draft = {
+  data: Buffer.from('x'),
+  key: 'k',
+  attributes: { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' },
+};
 
 /** A message that is due, whose task is dispatched as often as told while somebody calls. */
 async function raced<T>(
@@ -91,16 +100,31 @@ async function raced<T>(
   const task: Task = world.task(0) ?? expect.fail();
   const { parts, ended } = gates(world, choose, faults);
   const releasing = createRelease(parts);
-  const dispatch = (attempt: number) => releasing({ id: task.id, queue: 'q', body: Buffer.from(task.body).toString(), attempt });
+  const dispatch = (attempt: number) =>
+    releasing({ id: task.id, queue: 'q', body: Buffer.from(task.body).toString(), attempt });
   const calling = call(createDelays(parts));
-  const dispatching = Promise.all(Array.from({ length: dispatches }, (_, index) => dispatch(index + 1)));
+  const dispatching = Promise.all(
+    Array.from({ length: dispatches }, (_, index) => dispatch(index + 1)),
+  );
   const [answer, outcomes] = await ended(Promise.all([calling, dispatching]));
   // A queue dispatches until a dispatch ends.
-  for (let late = await ended(dispatch(9)); late.kind === 'busy'; late = await ended(dispatch(9))) await world.system.time.advance(60_000);
-  const published = world.topics.filter(([, { attributes }]) => attributes['ptk-tombstone'] === undefined).length;
-  const tombstones = new Set(world.topics.flatMap(([, { attributes }]) => attributes['ptk-tombstone'] ?? []));
+  for (let late = await ended(dispatch(9)); late.kind === 'busy'; late = await ended(dispatch(9)))
+    await world.system.time.advance(60_000);
+  const published = world.topics.filter(
+    ([, { attributes }]) => attributes['ptk-tombstone'] === undefined,
+  ).length;
+  const tombstones = new Set(
+    world.topics.flatMap(([, { attributes }]) => attributes['ptk-tombstone'] ?? []),
+  );
   const kinds = outcomes.map(({ kind }: Released) => kind);
-  return { ...world, answer, kinds, published, tombstones: [...tombstones], entryState: (await world.delays.get('order 7'))?.state };
+  return {
+    ...world,
+    answer,
+    kinds,
+    published,
+    tombstones: [...tombstones],
+    entryState: (await world.delays.get('order 7'))?.state,
+  };
 }
 
 const seen = (found: Set<string>) => [...found].toSorted();
@@ -114,8 +138,11 @@ test.each([
   async ({ dispatches, faults, least }) => {
     const answers = new Set<string>();
     const ways = await everyWay(async (choose) => {
-      const { answer, published, tombstones, entryState, kinds } = await raced(choose, dispatches, faults, ({ cancel }) =>
-        cancel('order 7'),
+      const { answer, published, tombstones, entryState, kinds } = await raced(
+        choose,
+        dispatches,
+        faults,
+        ({ cancel }) => cancel('order 7'),
       );
       answers.add(answer.outcome);
       if (answer.outcome === 'cancelled') {
@@ -139,7 +166,9 @@ test('a new time against a dispatch, however their calls interleave, has one out
     answers.add(answer.outcome);
     if (answer.outcome === 'rescheduled') {
       expect([published, entryState]).toEqual([0, 'pending']);
-      expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([1_767_229_200_000]);
+      expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([
+        1_767_229_200_000,
+      ]);
     } else {
       expect([answer.outcome, published, entryState]).toEqual(['tooLate', 1, 'fired']);
     }
@@ -151,16 +180,28 @@ test('a cancel of a recurrence against a dispatch, however their calls interleav
   const found = new Set<string>();
   const everyMinute = { everyMs: 60_000, at: 1_767_225_600_000 };
   await everyWay(async (choose) => {
-    const { answer, published, entryState } = await raced(choose, 1, 1, ({ cancel }) => cancel('order 7'), everyMinute);
+    const { answer, published, entryState } = await raced(
+      choose,
+      1,
+      1,
+      ({ cancel }) => cancel('order 7'),
+      everyMinute,
+    );
     found.add(`${answer.outcome}, ${published} published, ${entryState}`);
   });
-  expect(seen(found)).toEqual(['cancelled, 0 published, cancelled', 'cancelled, 1 published, cancelled', 'tooLate, 1 published, fired']);
+  expect(seen(found)).toEqual([
+    'cancelled, 0 published, cancelled',
+    'cancelled, 1 published, cancelled',
+    'tooLate, 1 published, fired',
+  ]);
 });
 
 test('two cancels and a dispatch, however their calls interleave, agree', async () => {
   const answers = new Set<string>();
   await everyWay(async (choose) => {
-    const { answer, published } = await raced(choose, 1, 0, ({ cancel }) => Promise.all([cancel('order 7'), cancel('order 7')]));
+    const { answer, published } = await raced(choose, 1, 0, ({ cancel }) =>
+      Promise.all([cancel('order 7'), cancel('order 7')]),
+    );
     const outcomes = answer.map(({ outcome }) => outcome);
     answers.add(outcomes.join());
     expect([outcomes[0], published]).toEqual([outcomes[1], outcomes[0] === 'cancelled' ? 0 : 1]);
@@ -172,13 +213,18 @@ test('the same id again against a dispatch, however their calls interleave, is p
   const before = new Set<number>();
   await everyWay(async (choose) => {
     const again = { ...draft, key: 'l', attributes: {} };
-    const { published, entryState, tasks, topics, release } = await raced(choose, 1, 1, ({ schedule }) =>
-      schedule(again, { id: 'order 7', inMs: 0 }),
+    const { published, entryState, tasks, topics, release } = await raced(
+      choose,
+      1,
+      1,
+      ({ schedule }) => schedule(again, { id: 'order 7', inMs: 0 }),
     );
     before.add(published);
     expect(entryState).toBe('pending');
     for (const task of tasks.values()) await release(task);
-    const keys = topics.filter(([, { attributes }]) => !attributes['ptk-tombstone']).map(([, { attributes }]) => attributes['ptk-key']);
+    const keys = topics
+      .filter(([, { attributes }]) => !attributes['ptk-tombstone'])
+      .map(([, { attributes }]) => attributes['ptk-key']);
     expect(keys).toEqual(published === 0 ? ['l'] : ['k', 'l']);
   });
   expect([...before].toSorted()).toEqual([0, 1]);

@@ -34,12 +34,17 @@ test.each<[string, number, Record<string, string>, number]>([
   ['in 10 days, by its id', 10 * day, byId, 55 * day],
   ['now, by its id', 0, byId, 45 * day],
   ['a year ago, by its id', -365 * day, byId, 45 * day],
-])('the payload of a message that is due %s is kept until its task has ended', async (_, delayMs, id, keptMs) => {
-  const world = setUp();
-  const attributes = { ...id, 'ptk-deliver-at': new Date(nowMs + delayMs).toISOString() };
-  expect(await world.delay(testMessage({ data, publishTimeMs: nowMs, attributes }), context)).toMatchObject({ reason: 'scheduled' });
-  expect(world.keptMs).toEqual([keptMs]);
-});
+])(
+  'the payload of a message that is due %s is kept until its task has ended',
+  async (_, delayMs, id, keptMs) => {
+    const world = setUp();
+    const attributes = { ...id, 'ptk-deliver-at': new Date(nowMs + delayMs).toISOString() };
+    expect(
+      await world.delay(testMessage({ data, publishTimeMs: nowMs, attributes }), context),
+    ).toMatchObject({ reason: 'scheduled' });
+    expect(world.keptMs).toEqual([keptMs]);
+  },
+);
 
 test.each([
   ['in 10 days', 10 * day, 55 * day],
@@ -70,6 +75,8 @@ test('the entry of a recurrence that is cancelled while it is released is kept u
     written.push([record.state, keepMs]);
     return parts.ledger.put(key, record, version, keepMs);
   };
-  expect(await createDelays({ ...parts, ledger: { ...parts.ledger, put } }).cancel('order 7')).toEqual({ outcome: 'tooLate' });
+  expect(
+    await createDelays({ ...parts, ledger: { ...parts.ledger, put } }).cancel('order 7'),
+  ).toEqual({ outcome: 'tooLate' });
   expect(written).toEqual([['releasing', 'forever']]);
 });

@@ -5,17 +5,25 @@ import type { Delays } from '../../../src/shared/delay/client.ts';
 import { lateStore } from '../../support/late-store.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
-const draft = { data: Buffer.from('x'), key: 'k', attributes: { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' } };
+const draft = {
+  data: Buffer.from('x'),
+  key: 'k',
+  attributes: { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' },
+};
 const dueInMs = 20_000;
 
 /**
- * A message is scheduled, somebody calls around its due time, and its tasks are dispatched until they end. One write of the ledger comes 11 s
- * late: given up after ten, and applied while a release may still hold the entry.
+ * A message is scheduled, somebody calls around its due time, and its tasks are dispatched until
+ * they end. One write of the ledger comes 11 s late: given up after ten, and applied while a
+ * release may still hold the entry.
  */
 async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) => Promise<T>) {
   const kept = setUpDelay();
   const { clock, time } = kept.system;
-  const shared = { system: kept.system, ledger: lateStore(kept.ledger, ({ nth }) => (nth === late ? pause(clock, 11_000) : undefined)) };
+  const shared = {
+    system: kept.system,
+    ledger: lateStore(kept.ledger, ({ nth }) => (nth === late ? pause(clock, 11_000) : undefined)),
+  };
   const world = setUpDelay(shared, shared, shared);
   const startMs = clock.nowMs();
   /** As callers and queues do. */
@@ -30,7 +38,9 @@ async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) =
     }
   };
   const calling = async () => {
-    await untilAnswered(() => world.delays.schedule(draft, { id: 'order 7', at: startMs + dueInMs }));
+    await untilAnswered(() =>
+      world.delays.schedule(draft, { id: 'order 7', at: startMs + dueInMs }),
+    );
     await pause(clock, Math.max(startMs + callAtMs - clock.nowMs(), 0));
     return untilAnswered(() => call(world.delays));
   };
@@ -46,7 +56,8 @@ async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) =
     await pause(clock, 3_000);
     return dispatch(task);
   };
-  const isTombstone = ([, { attributes }]: (typeof world.topics)[number]) => attributes['ptk-tombstone'] !== undefined;
+  const isTombstone = ([, { attributes }]: (typeof world.topics)[number]) =>
+    attributes['ptk-tombstone'] !== undefined;
   const publishedAfterMs: number[] = [];
   const dispatches: Promise<void>[] = [];
   for (let turn = 0; turn < 300; turn++) {
@@ -54,7 +65,8 @@ async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) =
     const published = world.topics.filter((one) => !isTombstone(one)).length;
     if (published > publishedAfterMs.length) publishedAfterMs.push(clock.nowMs() - startMs);
     for (const task of world.tasks.values())
-      if (task.scheduledForMs <= clock.nowMs() && !dispatching.has(task.id)) dispatches.push(dispatch(task));
+      if (task.scheduledForMs <= clock.nowMs() && !dispatching.has(task.id))
+        dispatches.push(dispatch(task));
   }
   await Promise.all([called, ...dispatches]);
   return { answer, publishedAfterMs, isGivenBack: world.topics.some(isTombstone) };
@@ -66,19 +78,38 @@ const around = [12_000, 20_600, 32_000];
 const laterOn = '2026-01-01T00:02:30Z';
 
 describe('a ledger that applies writes late, whichever it is', () => {
-  test.each(around)('has a message published once or cancelled, as the answer to a cancel after %i ms says', async (callAtMs) => {
-    for (const late of anyWrite) {
-      const { answer, publishedAfterMs, isGivenBack } = await raced(late, callAtMs, (delays) => delays.cancel('order 7'));
-      const isCancelled = answer?.outcome === 'cancelled';
-      expect([late, publishedAfterMs.length, isGivenBack]).toEqual([late, isCancelled ? 0 : 1, isCancelled]);
-    }
-  });
+  test.each(around)(
+    'has a message published once or cancelled, as the answer to a cancel after %i ms says',
+    async (callAtMs) => {
+      for (const late of anyWrite) {
+        const { answer, publishedAfterMs, isGivenBack } = await raced(late, callAtMs, (delays) =>
+          delays.cancel('order 7'),
+        );
+        const isCancelled = answer?.outcome === 'cancelled';
+        expect([late, publishedAfterMs.length, isGivenBack]).toEqual([
+          late,
+          isCancelled ? 0 : 1,
+          isCancelled,
+        ]);
+      }
+    },
+  );
 
-  test.each(around)('has a message published once, and at the new time where the answer to one after %i ms says so', async (callAtMs) => {
-    for (const late of anyWrite) {
-      const { answer, publishedAfterMs, isGivenBack } = await raced(late, callAtMs, (delays) => delays.reschedule('order 7', laterOn));
-      const isAtNewTime = (publishedAfterMs[0] ?? 0) >= 150_000;
-      expect([late, publishedAfterMs.length, isGivenBack, isAtNewTime]).toEqual([late, 1, false, answer?.outcome === 'rescheduled']);
-    }
-  });
+  test.each(around)(
+    'has a message published once, and at the new time where the answer to one after %i ms says so',
+    async (callAtMs) => {
+      for (const late of anyWrite) {
+        const { answer, publishedAfterMs, isGivenBack } = await raced(late, callAtMs, (delays) =>
+          delays.reschedule('order 7', laterOn),
+        );
+        const isAtNewTime = (publishedAfterMs[0] ?? 0) >= 150_000;
+        expect([late, publishedAfterMs.length, isGivenBack, isAtNewTime]).toEqual([
+          late,
+          1,
+          false,
+          answer?.outcome === 'rescheduled',
+        ]);
+      }
+    },
+  );
 });

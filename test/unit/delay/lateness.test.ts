@@ -41,7 +41,9 @@ describe('a histogram of lateness', () => {
   });
 
   test('has 25 bounds from 1 ms to a day, none more than three times the one before', () => {
-    expect([latenessBoundsMs.length, latenessBoundsMs[0], latenessBoundsMs.at(-1)]).toEqual([25, 1, 86_400_000]);
+    expect([latenessBoundsMs.length, latenessBoundsMs[0], latenessBoundsMs.at(-1)]).toEqual([
+      25, 1, 86_400_000,
+    ]);
     for (const [index, boundMs] of latenessBoundsMs.entries()) {
       const ratio = boundMs / (latenessBoundsMs[index - 1] ?? boundMs / 2);
       expect([boundMs, ratio > 1 && ratio <= 3]).toEqual([boundMs, true]);
@@ -51,7 +53,12 @@ describe('a histogram of lateness', () => {
   test('adds up with others, and changes none', () => {
     const [a, b] = [of(1, 7), of(8, 200_000_000)];
     expect(mergeHistograms([a, b, {}])).toEqual({ 1: 1, 10: 2, Infinity: 1 });
-    expect([a, b, mergeHistograms([]), histogramTotal(mergeHistograms([a, b]))]).toEqual([{ 1: 1, 10: 1 }, { 10: 1, Infinity: 1 }, {}, 4]);
+    expect([a, b, mergeHistograms([]), histogramTotal(mergeHistograms([a, b]))]).toEqual([
+      { 1: 1, 10: 1 },
+      { 10: 1, Infinity: 1 },
+      {},
+      4,
+    ]);
   });
 
   test.each<[Histogram, number, number | undefined]>([
@@ -100,7 +107,14 @@ describe('createLateness', () => {
         await put(hour);
       },
     };
-    return { system, written, warned, lateness: createLateness({ store, system, log }), store, log };
+    return {
+      system,
+      written,
+      warned,
+      lateness: createLateness({ store, system, log }),
+      store,
+      log,
+    };
   }
   const hourAtMs = Date.parse(`${hour}:00:00Z`);
 
@@ -122,7 +136,11 @@ describe('createLateness', () => {
   test('says of each message how late it was, for metrics that are made of the log', async () => {
     const { store, system } = await setUp();
     const lines: string[] = [];
-    const lateness = createLateness({ store, system, log: lineLog((line) => void lines.push(line)) });
+    const lateness = createLateness({
+      store,
+      system,
+      log: lineLog((line) => void lines.push(line)),
+    });
     for (const latenessMs of [0, 70_000]) lateness.add(latenessMs);
     expect(lines).toEqual([
       '{"severity":"INFO","message":"delayed message published","latenessMs":0}\n',
@@ -175,7 +193,10 @@ describe('createLateness', () => {
     await system.time.advance(10_000);
     await system.time.advance(60_000);
     expect(written.map(({ counts }) => counts)).toEqual([{ 1: 1 }, { 1: 2 }, { 1: 2 }]);
-    expect(warned).toEqual(['lateness not written; it will be retried', 'lateness not written; it will be retried']);
+    expect(warned).toEqual([
+      'lateness not written; it will be retried',
+      'lateness not written; it will be retried',
+    ]);
   });
 
   test('a slow write is not overtaken by the next one', async () => {

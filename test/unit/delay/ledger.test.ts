@@ -12,12 +12,22 @@ import {
   replaced,
   rescheduled,
 } from '../../../src/shared/delay/decide.ts';
-import { type DelayRecord, ledgerKeyOf, packedOf, readable } from '../../../src/shared/delay/ledger.ts';
+import {
+  type DelayRecord,
+  ledgerKeyOf,
+  packedOf,
+  readable,
+} from '../../../src/shared/delay/ledger.ts';
 import { entry, instruction, storedEntry, wanted } from '../../support/delay-entries.ts';
 
 const payload = { id: 'p', bytes: 5, sha256: 'ab' };
 const seqRef = { stream: 's', epoch: 100, sequence: 5 };
-const older = { target: 'final', key: 'j', seqRef: { stream: 's', epoch: 100, sequence: 4 }, reason: 'replaced' };
+const older = {
+  target: 'final',
+  key: 'j',
+  seqRef: { stream: 's', epoch: 100, sequence: 4 },
+  reason: 'replaced',
+};
 
 describe('an entry', () => {
   test('begins pending, with generation 1, and counts its hops from the instruction', () => {
@@ -48,9 +58,29 @@ describe('an entry', () => {
 
   test('that is cancelled before it is scheduled ends what was published until then', () => {
     expect(neverScheduled('order 7', 5_000, 'op', 'i')).toEqual({
-      ...{ v: 1, id: 'order 7', state: 'cancelled', rev: 1, generation: 1, incarnation: 'i', dueAtMs: 5_000, armedAtMs: 5_000 },
-      ...{ target: '', key: '', message: null, payload: null, seqRef: null, seen: [], runId: '', opId: 'op', leaseMs: 0, queue: '' },
-      ...{ instr: { publishTimeMs: 5_000, messageId: '', key: 'op' }, shard: 15, recurrence: null, owed: [], messageId: null },
+      v: 1,
+      id: 'order 7',
+      state: 'cancelled',
+      rev: 1,
+      generation: 1,
+      incarnation: 'i',
+      dueAtMs: 5_000,
+      armedAtMs: 5_000,
+      target: '',
+      key: '',
+      message: null,
+      payload: null,
+      seqRef: null,
+      seen: [],
+      runId: '',
+      opId: 'op',
+      leaseMs: 0,
+      queue: '',
+      instr: { publishTimeMs: 5_000, messageId: '', key: 'op' },
+      shard: 15,
+      recurrence: null,
+      owed: [],
+      messageId: null,
     });
   });
 });
@@ -58,7 +88,9 @@ describe('an entry', () => {
 describe('each transition changes this, raises `rev` by one, and leaves all else', () => {
   const running = { state: 'releasing', runId: 'run', opId: '', leaseMs: 500 } as const;
   const { incarnation: _, packed: __, ...fresh } = wanted();
-  test.each<[string, Partial<DelayRecord>, (record: DelayRecord) => DelayRecord, Partial<DelayRecord>]>([
+  test.each<
+    [string, Partial<DelayRecord>, (record: DelayRecord) => DelayRecord, Partial<DelayRecord>]
+  >([
     [
       'replaced',
       { messageId: 'm1' },
@@ -75,14 +107,27 @@ describe('each transition changes this, raises `rev` by one, and leaves all else
       'replaced by something larger',
       {},
       (record) => replaced(record, wanted({ packed: { payload } })),
-      { ...fresh, generation: 5, armedAtMs: 2_000, seen: ['instruction 1'], message: null, payload },
+      {
+        ...fresh,
+        generation: 5,
+        armedAtMs: 2_000,
+        seen: ['instruction 1'],
+        message: null,
+        payload,
+      },
     ],
     [
       'replaced while it is published',
       running,
       (record) => replaced(record, wanted()),
       {
-        ...{ ...fresh, state: 'pending', generation: 5, armedAtMs: 2_000, seen: ['instruction 1'], runId: '', leaseMs: 0 },
+        ...fresh,
+        state: 'pending',
+        generation: 5,
+        armedAtMs: 2_000,
+        seen: ['instruction 1'],
+        runId: '',
+        leaseMs: 0,
         message: { data: Buffer.from('b'), attributes: { 'ptk-key': 'l' } },
       },
     ],
@@ -91,7 +136,11 @@ describe('each transition changes this, raises `rev` by one, and leaves all else
       {},
       (record) => rescheduled(record, 99_000, 7_000, 'op 3'),
       {
-        ...{ generation: 5, dueAtMs: 99_000, armedAtMs: 7_000, opId: 'op 3', seen: ['instruction 1'] },
+        generation: 5,
+        dueAtMs: 99_000,
+        armedAtMs: 7_000,
+        opId: 'op 3',
+        seen: ['instruction 1'],
         instr: instruction({ publishTimeMs: 7_000 }),
       },
     ],
@@ -100,7 +149,11 @@ describe('each transition changes this, raises `rev` by one, and leaves all else
       { payload },
       (record) => cancelled(record, 7_000, 'op 3'),
       {
-        ...{ state: 'cancelled', message: null, payload: null, opId: 'op 3', seen: ['instruction 1'] },
+        state: 'cancelled',
+        message: null,
+        payload: null,
+        opId: 'op 3',
+        seen: ['instruction 1'],
         instr: instruction({ publishTimeMs: 7_000 }),
       },
     ],
@@ -110,15 +163,31 @@ describe('each transition changes this, raises `rev` by one, and leaves all else
       'fired',
       { ...running, payload, owed: [older] },
       (record) => fired(record, 'm2'),
-      { state: 'fired', runId: '', opId: 'run', leaseMs: 0, message: null, payload: null, owed: [], messageId: 'm2' },
+      {
+        state: 'fired',
+        runId: '',
+        opId: 'run',
+        leaseMs: 0,
+        message: null,
+        payload: null,
+        owed: [],
+        messageId: 'm2',
+      },
     ],
     [
       'recurring',
       { ...running, owed: [older] },
       (record) => recurring(record, 'm2', 120_000),
       {
-        ...{ state: 'pending', generation: 5, dueAtMs: 120_000, armedAtMs: 90_000, runId: '', opId: 'run', leaseMs: 0 },
-        ...{ owed: [], messageId: 'm2' },
+        state: 'pending',
+        generation: 5,
+        dueAtMs: 120_000,
+        armedAtMs: 90_000,
+        runId: '',
+        opId: 'run',
+        leaseMs: 0,
+        owed: [],
+        messageId: 'm2',
       },
     ],
     [
@@ -140,7 +209,8 @@ describe('each transition changes this, raises `rev` by one, and leaves all else
 });
 
 describe('earlier instructions', () => {
-  const keys = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => `key ${from + index}`);
+  const keys = (from: number, to: number) =>
+    Array.from({ length: to - from + 1 }, (_, index) => `key ${from + index}`);
   test.each([
     ['none', [], ['instruction 1']],
     ['fifteen', keys(1, 15), [...keys(1, 15), 'instruction 1']],
@@ -171,7 +241,10 @@ describe('a number that its stream waits for', () => {
   });
 
   test('is owed for a cancel as well', () => {
-    expect(cancelled(entry({ seqRef, owed: [older] }), 7_000, 'op').owed).toEqual([older, { ...own, reason: 'cancelled' }]);
+    expect(cancelled(entry({ seqRef, owed: [older] }), 7_000, 'op').owed).toEqual([
+      older,
+      { ...own, reason: 'cancelled' },
+    ]);
     expect(cancelled(entry(), 7_000, 'op').owed).toEqual([]);
   });
 
@@ -187,7 +260,13 @@ describe('a number that its stream waits for', () => {
   test('is passed on as a tombstone', () => {
     expect(tombstoneFor(own.key, own.seqRef, 'cancelled')).toEqual({
       data: new Uint8Array(),
-      attributes: { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5', 'ptk-tombstone': 'cancelled' },
+      attributes: {
+        'ptk-key': 'k',
+        'ptk-stream': 's',
+        'ptk-epoch': '100',
+        'ptk-seq': '5',
+        'ptk-tombstone': 'cancelled',
+      },
     });
   });
 });
@@ -204,28 +283,38 @@ describe('what is stored', () => {
     ['a generation in text', { generation: '1' }],
     ['no state', { state: undefined }],
   ])('is not read with %s', (_, changes) => {
-    expect(() => readable(storedEntry(changes as Partial<DelayRecord>))).toThrow(expect.objectContaining({ code: 'RECORD_UNREADABLE' }));
+    expect(() => readable(storedEntry(changes as Partial<DelayRecord>))).toThrow(
+      expect.objectContaining({ code: 'RECORD_UNREADABLE' }),
+    );
   });
 
   test('holds a message or refers to one', () => {
     const { message } = entry();
     expect(packedOf(entry())).toEqual({ message });
     expect(packedOf(entry({ message: null, payload }))).toEqual({ payload });
-    expect(() => packedOf(entry({ message: null }))).toThrow(expect.objectContaining({ code: 'RECORD_UNREADABLE' }));
+    expect(() => packedOf(entry({ message: null }))).toThrow(
+      expect.objectContaining({ code: 'RECORD_UNREADABLE' }),
+    );
   });
 });
 
 describe('a delay id', () => {
   test('is stored under its digest', () => {
-    expect(ledgerKeyOf('order 7')).toBe('0fc89f8ae19394b48debd6353bb9ad3393f3bc791931519f19d176a7e5513ebc');
+    expect(ledgerKeyOf('order 7')).toBe(
+      '0fc89f8ae19394b48debd6353bb9ad3393f3bc791931519f19d176a7e5513ebc',
+    );
   });
 
   test('has up to 1,024 bytes', () => {
     expect(ledgerKeyOf('é'.repeat(512))).toMatch(/^[0-9a-f]{64}$/);
-    expect(() => ledgerKeyOf(`${'é'.repeat(512)}a`)).toThrow('the delay id takes 1025 bytes; at most 1024 are allowed');
+    expect(() => ledgerKeyOf(`${'é'.repeat(512)}a`)).toThrow(
+      'the delay id takes 1025 bytes; at most 1024 are allowed',
+    );
   });
 
   test.each(['', ' \n', '\ud800', 7, undefined])('%j is none', (id) => {
-    expect(() => ledgerKeyOf(id as string)).toThrow(expect.objectContaining({ code: 'MALFORMED_MESSAGE' }));
+    expect(() => ledgerKeyOf(id as string)).toThrow(
+      expect.objectContaining({ code: 'MALFORMED_MESSAGE' }),
+    );
   });
 });

@@ -24,32 +24,53 @@ function failingStore(answers: number) {
 }
 
 type World = ReturnType<typeof setUpDelay>;
-const byMessage = ({ delay }: World) => delay(testMessage({ data, attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
-const underId = ({ delays }: World) => delays.schedule({ data, key: 'k' }, { id: 'order 7', inMs: 5_000 });
+const byMessage = ({ delay }: World) =>
+  delay(testMessage({ data, attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
+const underId = ({ delays }: World) =>
+  delays.schedule({ data, key: 'k' }, { id: 'order 7', inMs: 5_000 });
 
 /** How many bytes each holds, under which key. */
-const lettersOf = ({ kept }: World['deadLetters']) => kept.map(({ message }) => [message.data.length, message.attributes['ptk-key']]);
+const lettersOf = ({ kept }: World['deadLetters']) =>
+  kept.map(({ message }) => [message.data.length, message.attributes['ptk-key']]);
 
-async function setUp(schedule: (world: World) => Promise<unknown>, answers: number, maxAttempts = 0) {
+async function setUp(
+  schedule: (world: World) => Promise<unknown>,
+  answers: number,
+  maxAttempts = 0,
+) {
   const { stored, left, payloads } = failingStore(answers);
-  const world = setUpDelay({ ...unentered, payloads }, { payloads, options: { maxAttempts } }, { payloads });
+  const world = setUpDelay(
+    { ...unentered, payloads },
+    { payloads, options: { maxAttempts } },
+    { payloads },
+  );
   await schedule(world);
   const only = world.task(0) ?? expect.fail();
   const { payload } = world.bodies()[0];
   const letters = () => lettersOf(world.deadLetters);
-  return { ...world, left, failing: payloads, only, letters, storedBytes: async () => (await stored.get(payload))?.length };
+  return {
+    ...world,
+    left,
+    failing: payloads,
+    only,
+    letters,
+    storedBytes: async () => (await stored.get(payload))?.length,
+  };
 }
 
 describe('the dead letter of a message that no task holds', () => {
   test.each([
     ['a task alone', byMessage],
     ['the ledger', underId],
-  ])('known to %s is what was read to be published, though its store is down since', async (_, schedule) => {
-    const { failure, dispatched, only, letters } = await setUp(schedule, 1);
-    failure.publish = refused;
-    expect(await dispatched(only)).toEqual({ kind: 'deadLettered', reason: 'refused' });
-    expect(letters()).toEqual([[200_000, 'k']]);
-  });
+  ])(
+    'known to %s is what was read to be published, though its store is down since',
+    async (_, schedule) => {
+      const { failure, dispatched, only, letters } = await setUp(schedule, 1);
+      failure.publish = refused;
+      expect(await dispatched(only)).toEqual({ kind: 'deadLettered', reason: 'refused' });
+      expect(letters()).toEqual([[200_000, 'k']]);
+    },
+  );
 
   test('whose entry was deleted waits for its store', async () => {
     const { left, only, failing: payloads } = await setUp(underId, 0);
@@ -74,8 +95,18 @@ describe('the dead letter of a message that no task holds', () => {
     const payload = payloadRef('p', bytes);
     await payloads.put(payload, bytes, 1_000);
     const times = { hop: 1, dueAtMs: 2_000, scheduledForMs: 2_000 };
-    const body = JSON.stringify({ v: 1, source: 's', key: 'k', instruction: 'after 5', ...times, payload });
-    expect(await releasing({ id: 't', queue: 'q', body, attempt: 1 })).toEqual({ kind: 'deadLettered', reason: 'malformed' });
+    const body = JSON.stringify({
+      v: 1,
+      source: 's',
+      key: 'k',
+      instruction: 'after 5',
+      ...times,
+      payload,
+    });
+    expect(await releasing({ id: 't', queue: 'q', body, attempt: 1 })).toEqual({
+      kind: 'deadLettered',
+      reason: 'malformed',
+    });
     expect(deadLetters.kept).toMatchObject([{ message: { data: Buffer.from(body) } }]);
     expect(await payloads.get(payload)).toHaveLength(15);
   });

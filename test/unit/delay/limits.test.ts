@@ -6,10 +6,17 @@ import { setUpDelay } from '../../support/memory-delay-layer.ts';
 const context = { signal: new AbortController().signal };
 const data = Buffer.from('x');
 const inAYear = { id: 'order 7', inMs: 31_536_000_000 };
-const many = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
+const many = (count: number) =>
+  Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
 
 /** What Pub/Sub takes just so, and what it refuses; `é` has two bytes. */
-const limits: [string, allowed: Partial<Draft>, refused: Partial<Draft>, code: string, message: string][] = [
+const limits: [
+  string,
+  allowed: Partial<Draft>,
+  refused: Partial<Draft>,
+  code: string,
+  message: string,
+][] = [
   [
     'an attribute value',
     { attributes: { a: 'é'.repeat(512) } },
@@ -52,7 +59,10 @@ describe('schedule', () => {
     'takes what Pub/Sub takes and refuses at once what it will refuse when it is due: %s',
     async (_, allowed, refused, code, message) => {
       const world = setUpDelay();
-      await expect(world.delays.schedule({ data, ...refused }, inAYear)).rejects.toMatchObject({ code, message });
+      await expect(world.delays.schedule({ data, ...refused }, inAYear)).rejects.toMatchObject({
+        code,
+        message,
+      });
       expect([world.tasks.size, await world.delays.get('order 7')]).toEqual([0, undefined]);
       await world.delays.schedule({ data, ...allowed }, inAYear);
       expect(world.tasks.size).toBe(1);
@@ -68,16 +78,22 @@ describe('a delayed message', () => {
     ['without the ledger', {}, {}],
     ['with the ledger', { 'ptk-delay-id': 'order 7' }, {}],
     ['whose task publishes by itself', {}, { handlerless: true }],
-  ])('%s may have 96 attributes of its own, as four are added; with 97 it is a dead letter at once', async (_, id, parts) => {
-    const { delay, tasks } = setUpDelay(parts);
-    expect(await delay(delayed(many(97), id), context)).toMatchObject({
-      kind: 'deadLetter',
-      reason: 'tooLarge',
-      detail: 'the message has 101 attributes; at most 100 are allowed',
-    });
-    expect(tasks.size).toBe(0);
-    expect(await delay(delayed(many(96), id), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
-  });
+  ])(
+    '%s may have 96 attributes of its own, as four are added; with 97 it is a dead letter at once',
+    async (_, id, parts) => {
+      const { delay, tasks } = setUpDelay(parts);
+      expect(await delay(delayed(many(97), id), context)).toMatchObject({
+        kind: 'deadLetter',
+        reason: 'tooLarge',
+        detail: 'the message has 101 attributes; at most 100 are allowed',
+      });
+      expect(tasks.size).toBe(0);
+      expect(await delay(delayed(many(96), id), context)).toEqual({
+        kind: 'ack',
+        reason: 'scheduled',
+      });
+    },
+  );
 
   test('has 100 attributes at most when it is released', async () => {
     const { delay, release, task, topics } = setUpDelay();

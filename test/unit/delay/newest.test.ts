@@ -20,15 +20,26 @@ function setUp(attributes: Record<string, string>, parts: Parameters<typeof setU
     /** @param due an hour of the day, or a delay */
     publish(data: string, due: { at: number } | { ms: number }) {
       published += 1;
-      const when = 'at' in due ? { 'ptk-deliver-at': new Date(startMs + due.at * hour).toISOString() } : { 'ptk-delay-ms': String(due.ms) };
+      const when =
+        'at' in due
+          ? { 'ptk-deliver-at': new Date(startMs + due.at * hour).toISOString() }
+          : { 'ptk-delay-ms': String(due.ms) };
       const message = { data, messageId: String(published), publishTimeMs: clock.nowMs() };
-      return world.delay(testMessage({ ...message, attributes: { 'ptk-key': 'invoice 17', ...attributes, ...when } }), context);
+      return world.delay(
+        testMessage({
+          ...message,
+          attributes: { 'ptk-key': 'invoice 17', ...attributes, ...when },
+        }),
+        context,
+      );
     },
     /** Time passes, and each task is dispatched when it is due. */
     async pass(hours: number) {
       const untilMs = clock.nowMs() + hours * hour;
       for (;;) {
-        const next = [...world.tasks.values()].sort((a, b) => a.scheduledForMs - b.scheduledForMs)[0];
+        const next = [...world.tasks.values()].sort(
+          (a, b) => a.scheduledForMs - b.scheduledForMs,
+        )[0];
         if (!next || next.scheduledForMs > untilMs) break;
         await time.advance(Math.max(0, next.scheduledForMs - clock.nowMs()));
         await world.release(next);
@@ -78,7 +89,8 @@ describe.each<[string, Record<string, string>, object]>([
 test('what got its task before every message had an entry comes once, also where it is delivered again or corrected since', async () => {
   for (const data of ['pay 1000', 'pay 100']) {
     const { delay, parts, tasks, task, release, topics, system } = setUpDelay();
-    const message = (text: string) => testMessage({ data: text, attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
+    const message = (text: string) =>
+      testMessage({ data: text, attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
     await createDelay({ ...parts, ...unentered })(message('pay 1000'), context);
     expect(await delay(message(data), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
     await system.time.advance(60_000);
@@ -102,23 +114,40 @@ test('a message that had an entry comes once, where it is delivered again when m
   const { delay, parts, tasks, task, release, topics } = setUpDelay();
   const message = testMessage({ attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
   await delay(message, context);
-  expect(await createDelay({ ...parts, ...unentered })(message, context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+  expect(await createDelay({ ...parts, ...unentered })(message, context)).toEqual({
+    kind: 'ack',
+    reason: 'scheduled',
+  });
   while (tasks.size > 0) await release(task(0));
   expect(topics).toHaveLength(1);
 });
 
 test('a message that was scheduled without an entry is scheduled also by an account that may delete no tasks', async () => {
   const { parts, tasks } = setUpDelay();
-  const scheduler = { ...parts.scheduler, remove: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')) };
+  const scheduler = {
+    ...parts.scheduler,
+    remove: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')),
+  };
   const message = testMessage({ attributes: { 'ptk-delay-ms': '60000' } });
   await createDelay({ ...parts, ...unentered })(message, context);
-  expect(await createDelay({ ...parts, scheduler })(message, context)).toEqual({ kind: 'ack', reason: 'scheduled' });
+  expect(await createDelay({ ...parts, scheduler })(message, context)).toEqual({
+    kind: 'ack',
+    reason: 'scheduled',
+  });
   expect(tasks.size).toBe(2);
 });
 
 describe('a dead letter that is published again by hand', () => {
-  const own = { 'ptk-key': 'invoice 17', 'ptk-delay-id': 'invoice 17', 'ptk-deliver-at': '2026-01-05T00:00:00Z' };
-  const old = testMessage({ messageId: '7', data: 'pay 1000', attributes: { ...own, 'ptk-target': 'elsewhere' } });
+  const own = {
+    'ptk-key': 'invoice 17',
+    'ptk-delay-id': 'invoice 17',
+    'ptk-deliver-at': '2026-01-05T00:00:00Z',
+  };
+  const old = testMessage({
+    messageId: '7',
+    data: 'pay 1000',
+    attributes: { ...own, 'ptk-target': 'elsewhere' },
+  });
 
   /** The letter, as Pub/Sub makes it after the last attempt, or the delay function. */
   async function letterBy(who: string): Promise<Record<string, string>> {
@@ -130,26 +159,36 @@ describe('a dead letter that is published again by hand', () => {
     return { ...topics[0]?.[1].attributes, 'ptk-target': 'final' };
   }
 
-  test.each(['Pub/Sub', 'the delay function'])('by %s brings nothing where its id was cancelled or scheduled meanwhile', async (who) => {
-    const attributes = await letterBy(who);
-    for (const meanwhile of ['nothing', 'cancel', 'schedule'] as const) {
-      const { delay, delays, system, tasks, task, release, topics } = setUpDelay();
-      await system.time.advance(hour);
-      if (meanwhile === 'cancel') await delays.cancel('invoice 17');
-      if (meanwhile === 'schedule') await delays.schedule({ data: Buffer.from('pay 100') }, { id: 'invoice 17', inMs: hour });
-      await system.time.advance(hour / 2);
-      const again = { ...old, messageId: '900', attributes, publishTimeMs: system.clock.nowMs() };
-      expect(await delay(again, context)).toEqual({ kind: 'ack', reason: meanwhile === 'nothing' ? 'scheduled' : 'superseded' });
-      while (tasks.size > 0) await release(task(0));
-      const came = { nothing: ['pay 1000'], cancel: [], schedule: ['pay 100'] };
-      expect(topics.map(([, { data }]) => Buffer.from(data).toString())).toEqual(came[meanwhile]);
-    }
-  });
+  test.each(['Pub/Sub', 'the delay function'])(
+    'by %s brings nothing where its id was cancelled or scheduled meanwhile',
+    async (who) => {
+      const attributes = await letterBy(who);
+      for (const meanwhile of ['nothing', 'cancel', 'schedule'] as const) {
+        const { delay, delays, system, tasks, task, release, topics } = setUpDelay();
+        await system.time.advance(hour);
+        if (meanwhile === 'cancel') await delays.cancel('invoice 17');
+        if (meanwhile === 'schedule')
+          await delays.schedule({ data: Buffer.from('pay 100') }, { id: 'invoice 17', inMs: hour });
+        await system.time.advance(hour / 2);
+        const again = { ...old, messageId: '900', attributes, publishTimeMs: system.clock.nowMs() };
+        expect(await delay(again, context)).toEqual({
+          kind: 'ack',
+          reason: meanwhile === 'nothing' ? 'scheduled' : 'superseded',
+        });
+        while (tasks.size > 0) await release(task(0));
+        const came = { nothing: ['pay 1000'], cancel: [], schedule: ['pay 100'] };
+        expect(topics.map(([, { data }]) => Buffer.from(data).toString())).toEqual(came[meanwhile]);
+      }
+    },
+  );
 });
 
 test('a message that is due in a moment goes out once, however often it is delivered, also by a function without a store', async () => {
   const { parts, topics, release, tasks, task, system } = setUpDelay();
-  const message = testMessage({ publishTimeMs: system.clock.nowMs(), attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '1' } });
+  const message = testMessage({
+    publishTimeMs: system.clock.nowMs(),
+    attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '1' },
+  });
   for (let delivery = 0; delivery < 3; delivery++) await createDelay(parts)(message, context);
   while (tasks.size > 0) await release(task(0));
   expect(topics).toHaveLength(1);
@@ -169,7 +208,10 @@ describe('under one id', () => {
   test('a message that is moved and moved back comes when it was to come first', async () => {
     const { publish, pass, came, delays } = setUpId();
     for (const at of [10, 11, 10]) await publish('pay', { at });
-    expect(await delays.get('invoice 17')).toMatchObject({ state: 'pending', dueAtMs: Date.UTC(2026, 0, 1, 10) });
+    expect(await delays.get('invoice 17')).toMatchObject({
+      state: 'pending',
+      dueAtMs: Date.UTC(2026, 0, 1, 10),
+    });
     await pass(24);
     expect(came()).toEqual(['pay']);
   });

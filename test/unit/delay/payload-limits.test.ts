@@ -22,8 +22,10 @@ function setUp(...calls: (keyof PayloadStore)[]) {
 }
 type World = ReturnType<typeof setUp>;
 
-const deliver = ({ delay }: World, data: Buffer) => delay(testMessage({ data, attributes }), context);
-const call = ({ delays }: World, data: Buffer) => delays.schedule({ data, key: 'k' }, { id: 'order 7', inMs: 5_000 });
+const deliver = ({ delay }: World, data: Buffer) =>
+  delay(testMessage({ data, attributes }), context);
+const call = ({ delays }: World, data: Buffer) =>
+  delays.schedule({ data, key: 'k' }, { id: 'order 7', inMs: 5_000 });
 const dispatch = ({ dispatched, task }: World) => dispatched(task(0) ?? expect.fail());
 
 /** What the work ends with, after so many ms and not before. */
@@ -45,7 +47,8 @@ async function endAfter({ system }: World, ms: number, work: Promise<unknown>) {
 
 describe('a payload store that gives no answer', () => {
   const unavailable = (what: string, ms: number) => ({
-    ...{ code: 'STORE_UNAVAILABLE', message: `the ${what} of a payload gave no answer within ${ms} ms` },
+    code: 'STORE_UNAVAILABLE',
+    message: `the ${what} of a payload gave no answer within ${ms} ms`,
   });
 
   // A payload takes 96 bytes beside the data here, and a store is asked for 4 MB at a time.
@@ -56,12 +59,17 @@ describe('a payload store that gives no answer', () => {
     [9_999_000, 30_000],
   ])('has a delivery of %i bytes given back after %i ms', async (bytes, ms) => {
     const world = setUp('put');
-    expect(await endAfter(world, ms, deliver(world, Buffer.alloc(bytes)))).toEqual({ kind: 'nack', reason: 'storeUnavailable' });
+    expect(await endAfter(world, ms, deliver(world, Buffer.alloc(bytes)))).toEqual({
+      kind: 'nack',
+      reason: 'storeUnavailable',
+    });
   });
 
   test('ends a call after 10 s', async () => {
     const world = setUp('put');
-    expect(await endAfter(world, 10_000, call(world, Buffer.alloc(100_000)))).toMatchObject(unavailable('put', 10_000));
+    expect(await endAfter(world, 10_000, call(world, Buffer.alloc(100_000)))).toMatchObject(
+      unavailable('put', 10_000),
+    );
   });
 
   test.each([
@@ -70,7 +78,9 @@ describe('a payload store that gives no answer', () => {
   ])('has a dispatch of what is known to %s given back after 10 s', async (_, schedule) => {
     const world = setUp('get');
     await schedule(world, Buffer.alloc(100_000));
-    expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject(unavailable('get', 10_000));
+    expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject(
+      unavailable('get', 10_000),
+    );
     world.silent.clear();
     expect(await dispatch(world)).toMatchObject({ kind: 'published' });
   });
@@ -78,9 +88,12 @@ describe('a payload store that gives no answer', () => {
   test.each([
     ['a task alone', deliver],
     ['the ledger', call],
-  ])('has a dispatch of what is known to %s published, and ended after 10 s though its payload is not removed', async (_, schedule) => {
-    const world = setUp('remove');
-    await schedule(world, Buffer.alloc(100_000));
-    expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject({ kind: 'published' });
-  });
+  ])(
+    'has a dispatch of what is known to %s published, and ended after 10 s though its payload is not removed',
+    async (_, schedule) => {
+      const world = setUp('remove');
+      await schedule(world, Buffer.alloc(100_000));
+      expect(await endAfter(world, 10_000, dispatch(world))).toMatchObject({ kind: 'published' });
+    },
+  );
 });

@@ -13,7 +13,10 @@ const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
 const day = 86_400_000;
 
 /** Delayed for 5 s under the id `order 7`. */
-async function setUp(given: { attributes?: Record<string, string>; data?: Buffer } = {}, release: Parameters<typeof setUpDelay>[1] = {}) {
+async function setUp(
+  given: { attributes?: Record<string, string>; data?: Buffer } = {},
+  release: Parameters<typeof setUpDelay>[1] = {},
+) {
   const world = setUpDelay({}, release);
   await world.delays.schedule({ ...draft, ...given }, { id: 'order 7', inMs: 5_000 });
   const only = world.task(0) ?? expect.fail();
@@ -23,14 +26,20 @@ async function setUp(given: { attributes?: Record<string, string>; data?: Buffer
 
 /** What was published where, and in place of which number. */
 const sent = (topics: [string, OutgoingMessage][]) =>
-  topics.map(([topic, { attributes }]) => [topic, attributes['ptk-key'], attributes['ptk-tombstone']]);
+  topics.map(([topic, { attributes }]) => [
+    topic,
+    attributes['ptk-key'],
+    attributes['ptk-tombstone'],
+  ]);
 
 describe('a task of the ledger', () => {
   test('publishes what is under its id, and a second dispatch of it nothing', async () => {
     const { topics, dispatched, only, delays } = await setUp();
     expect(await dispatched(only)).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(await dispatched(only, 2)).toEqual({ kind: 'ended' });
-    expect(topics).toEqual([['final', { data: Buffer.from('x'), attributes: { 'ptk-key': 'k', 'ptk-delay-count': '1' } }]]);
+    expect(topics).toEqual([
+      ['final', { data: Buffer.from('x'), attributes: { 'ptk-key': 'k', 'ptk-delay-count': '1' } }],
+    ]);
     expect(await delays.get('order 7')).toMatchObject({ state: 'fired', messageId: 'out-0' });
   });
 
@@ -95,8 +104,17 @@ describe('a task of the ledger', () => {
   ])('publishes once where %s', async (_, faults) => {
     const { topics, parts, system, deadLetters, only, stateOf } = await setUp();
     const ledger = { ...parts.ledger, ...faultyStore(parts.ledger, [...faults]) };
-    const releasing = createRelease({ ...parts, ledger, deadLetters, store: memoryRecordStore<never>(system.clock) });
-    const dispatch = () => settled(system, releasing({ id: only.id, queue: 'q', body: Buffer.from(only.body).toString(), attempt: 1 }));
+    const releasing = createRelease({
+      ...parts,
+      ledger,
+      deadLetters,
+      store: memoryRecordStore<never>(system.clock),
+    });
+    const dispatch = () =>
+      settled(
+        system,
+        releasing({ id: only.id, queue: 'q', body: Buffer.from(only.body).toString(), attempt: 1 }),
+      );
     expect(await dispatch()).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(await dispatch()).toEqual({ kind: 'ended' });
     expect([topics.length, await stateOf()]).toEqual([1, 'fired']);
@@ -110,26 +128,40 @@ describe('a task that finds another entry', () => {
     return { found, sent: sent(other.topics), letters: other.deadLetters.kept };
   };
 
-  test.each(['none', 'one that was made anew'])('namely %s ends as a dead letter, and its number goes to its stream', async (which) => {
-    const { only } = await setUp({ attributes: number });
-    const other = setUpDelay();
-    // Ids count in each world alone, and an incarnation is one of them.
-    if (which !== 'none') for (const id of ['order 6', 'order 7']) await other.delays.schedule({ ...draft, key: 'l' }, { id, inMs: 5_000 });
-    const { found, sent, letters } = await dispatchedElsewhere(only, other);
-    expect(found).toEqual({ kind: 'deadLettered', reason: 'ledgerMissing' });
-    expect(sent).toEqual([['final', 'k', 'ledgerMissing']]);
-    expect(letters).toMatchObject([
-      { message: { data: Buffer.from('x'), attributes: { 'ptk-key': 'k', ...number } }, reason: 'ledgerMissing' },
-    ]);
-    if (which !== 'none') expect(await other.delays.get('order 7')).toMatchObject({ state: 'pending', key: 'l' });
-  });
+  test.each(['none', 'one that was made anew'])(
+    'namely %s ends as a dead letter, and its number goes to its stream',
+    async (which) => {
+      const { only } = await setUp({ attributes: number });
+      const other = setUpDelay();
+      // Ids count in each world alone, and an incarnation is one of them.
+      if (which !== 'none')
+        for (const id of ['order 6', 'order 7'])
+          await other.delays.schedule({ ...draft, key: 'l' }, { id, inMs: 5_000 });
+      const { found, sent, letters } = await dispatchedElsewhere(only, other);
+      expect(found).toEqual({ kind: 'deadLettered', reason: 'ledgerMissing' });
+      expect(sent).toEqual([['final', 'k', 'ledgerMissing']]);
+      expect(letters).toMatchObject([
+        {
+          message: { data: Buffer.from('x'), attributes: { 'ptk-key': 'k', ...number } },
+          reason: 'ledgerMissing',
+        },
+      ]);
+      if (which !== 'none')
+        expect(await other.delays.get('order 7')).toMatchObject({ state: 'pending', key: 'l' });
+    },
+  );
 
   test('of a newer generation makes the task that this one lacks', async () => {
     const { topics, tasks, failure, delays, release, only, dispatched, task } = await setUp();
     failure.schedule = later;
-    await expect(delays.schedule({ ...draft, key: 'l' }, { id: 'order 7', inMs: 9_000 })).rejects.toThrow(later);
+    await expect(
+      delays.schedule({ ...draft, key: 'l' }, { id: 'order 7', inMs: 9_000 }),
+    ).rejects.toThrow(later);
     failure.schedule = undefined;
-    expect([tasks.size, await delays.get('order 7')]).toMatchObject([1, { generation: 2, key: 'l' }]);
+    expect([tasks.size, await delays.get('order 7')]).toMatchObject([
+      1,
+      { generation: 2, key: 'l' },
+    ]);
     expect(await release(only)).toEqual({ kind: 'ended' });
     expect(await dispatched(only)).toEqual({ kind: 'ended' });
     expect([tasks.size, topics.length]).toEqual([1, 0]);
@@ -156,7 +188,12 @@ describe('what is under an id and can never be published', () => {
     expect(await dispatched(only)).toEqual({ kind: 'deadLettered', reason: 'refused' });
     failure.publish = undefined;
     expect(await dispatched(only, 2)).toEqual({ kind: 'ended' });
-    expect([topics.length, deadLetters.kept.length, await stateOf(), tasks.size]).toEqual([0, 1, 'fired', 1]);
+    expect([topics.length, deadLetters.kept.length, await stateOf(), tasks.size]).toEqual([
+      0,
+      1,
+      'fired',
+      1,
+    ]);
   });
 
   test('is one dead letter also where its topic refuses the tombstone of its number', async () => {
@@ -174,7 +211,11 @@ describe('what is under an id and can never be published', () => {
     await payloads.remove(bodies()[0].payload);
     expect(await dispatched(only)).toEqual({ kind: 'deadLettered', reason: 'payloadMissing' });
     expect(await dispatched(only, 2)).toEqual({ kind: 'ended' });
-    expect([sent(topics), deadLetters.kept.length, await stateOf()]).toEqual([[['final', 'k', 'deadLetter']], 1, 'fired']);
+    expect([sent(topics), deadLetters.kept.length, await stateOf()]).toEqual([
+      [['final', 'k', 'deadLetter']],
+      1,
+      'fired',
+    ]);
   });
 });
 

@@ -8,7 +8,11 @@ const minute = 60_000;
 const later = new ToolkitError('SERVICE_UNAVAILABLE', 'the queue is missing');
 const draft = { data: Buffer.from('x'), key: 'k' };
 const nothing = { checked: 0, rearmed: 0, overdue: 0, tooNew: 0, failed: 0 };
-const found = (counts: Partial<Repaired>, state = 'running') => ({ queues: [{ queue: queues[0], state }], ...nothing, ...counts });
+const found = (counts: Partial<Repaired>, state = 'running') => ({
+  queues: [{ queue: queues[0], state }],
+  ...nothing,
+  ...counts,
+});
 
 /** Delayed for an hour, a minute ago. */
 async function setUp(inMs = 60 * minute) {
@@ -20,7 +24,8 @@ async function setUp(inMs = 60 * minute) {
 
 describe('a repair', () => {
   test('gives an entry whose task is gone another one, under a name that was never used, which fires once', async () => {
-    const { topics, tasks, names, repair, task, release, dispatched, only, delays, system } = await setUp();
+    const { topics, tasks, names, repair, task, release, dispatched, only, delays, system } =
+      await setUp();
     tasks.clear();
     expect(await repair()).toEqual(found({ checked: 1, rearmed: 1 }));
     expect([tasks.size, names.size]).toEqual([1, 2]);
@@ -29,7 +34,10 @@ describe('a repair', () => {
     // The older task was there all the same.
     expect(await dispatched(only)).toEqual({ kind: 'ended' });
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
-    expect([topics.length, await delays.get('order 7')]).toMatchObject([1, { state: 'fired', generation: 2 }]);
+    expect([topics.length, await delays.get('order 7')]).toMatchObject([
+      1,
+      { state: 'fired', generation: 2 },
+    ]);
   });
 
   test('keeps a stored payload for as long as the new task may be tried', async () => {
@@ -96,13 +104,18 @@ describe('a repair', () => {
   test.each([
     [minute, 0],
     [minute + 1, 1],
-  ])('counts what is %i ms overdue though its task is there, and leaves it: %i', async (overdueMs, overdue) => {
-    const { tasks, names, repair, system, delays, state } = await setUp(minute);
-    state.of = 'paused';
-    await system.time.advance(overdueMs);
-    expect(await repair()).toEqual(found({ checked: 1, overdue }, 'paused'));
-    expect([tasks.size, names.size, (await delays.get('order 7'))?.generation]).toEqual([1, 1, 1]);
-  });
+  ])(
+    'counts what is %i ms overdue though its task is there, and leaves it: %i',
+    async (overdueMs, overdue) => {
+      const { tasks, names, repair, system, delays, state } = await setUp(minute);
+      state.of = 'paused';
+      await system.time.advance(overdueMs);
+      expect(await repair()).toEqual(found({ checked: 1, overdue }, 'paused'));
+      expect([tasks.size, names.size, (await delays.get('order 7'))?.generation]).toEqual([
+        1, 1, 1,
+      ]);
+    },
+  );
 
   test('counts an entry once whose new task is dispatched at once, and is being released while the repair goes on', async () => {
     const { tasks, scheduler, repair, system, delays, ledger, dispatched } = setUpDelay(
@@ -146,7 +159,8 @@ describe('a repair', () => {
     [59_999, 0],
     [60_000, 1],
   ])('of a run that died %i ms ago makes %i tasks, which publish', async (agoMs, rearmed) => {
-    const { topics, tasks, ledger, payloads, repair, system, task, release, only, delays } = await setUp();
+    const { topics, tasks, ledger, payloads, repair, system, task, release, only, delays } =
+      await setUp();
     const publisher = { publish: () => new Promise<string[]>(() => {}) };
     const dying = setUpDelay({}, { publisher, ledger, system, payloads });
     void dying.dispatched(only);
@@ -168,7 +182,12 @@ describe('a repair', () => {
     state.of = 'missing';
     expect(await repair()).toEqual(
       found(
-        { checked: 1, failed: 1, failure: 'the queue is missing', failures: [{ id: 'order 7', reason: 'the queue is missing' }] },
+        {
+          checked: 1,
+          failed: 1,
+          failure: 'the queue is missing',
+          failures: [{ id: 'order 7', reason: 'the queue is missing' }],
+        },
         'missing',
       ),
     );
@@ -183,7 +202,8 @@ describe('a repair', () => {
 
   test('counts an entry whose task could not be looked up, and helps the others', async () => {
     const { tasks, parts, scheduler, system, delays } = setUpDelay();
-    for (let index = 0; index < 250; index++) await delays.schedule(draft, { id: `order ${index}`, inMs: 60 * minute });
+    for (let index = 0; index < 250; index++)
+      await delays.schedule(draft, { id: `order ${index}`, inMs: 60 * minute });
     tasks.clear();
     await system.time.advance(minute);
     let asked = 0;
@@ -194,7 +214,13 @@ describe('a repair', () => {
     };
     const repair = createRepair({ ...parts, scheduler: { ...scheduler, exists } });
     expect(await repair()).toEqual(
-      found({ checked: 250, rearmed: 249, failed: 1, failure: 'the queue is missing', failures: [expect.anything()] }),
+      found({
+        checked: 250,
+        rearmed: 249,
+        failed: 1,
+        failure: 'the queue is missing',
+        failures: [expect.anything()],
+      }),
     );
     expect(await repair()).toEqual(found({ checked: 250, rearmed: 1 }));
     expect(tasks.size).toBe(250);
@@ -207,16 +233,25 @@ describe('a repair', () => {
       await release(task(0));
       return scheduler.exists(name);
     };
-    expect(await createRepair({ ...parts, scheduler: { ...scheduler, exists } })()).toEqual(found({ checked: 1 }));
+    expect(await createRepair({ ...parts, scheduler: { ...scheduler, exists } })()).toEqual(
+      found({ checked: 1 }),
+    );
   });
 
   test('goes over all pages, and to the queues that there are now', async () => {
     const { tasks, parts, system, delays } = setUpDelay();
-    for (let index = 0; index < 250; index++) await delays.schedule(draft, { id: `order ${index}`, inMs: index * minute });
+    for (let index = 0; index < 250; index++)
+      await delays.schedule(draft, { id: `order ${index}`, inMs: index * minute });
     tasks.clear();
     await system.time.advance(minute);
     const now = ['projects/p/locations/l/queues/a', 'projects/p/locations/l/queues/b'];
-    expect(await createRepair({ ...parts, queues: now })()).toMatchObject({ checked: 250, rearmed: 250 });
-    expect([tasks.size, new Set([...tasks.values()].map(({ queue }) => queue))]).toEqual([250, new Set(now)]);
+    expect(await createRepair({ ...parts, queues: now })()).toMatchObject({
+      checked: 250,
+      rearmed: 250,
+    });
+    expect([tasks.size, new Set([...tasks.values()].map(({ queue }) => queue))]).toEqual([
+      250,
+      new Set(now),
+    ]);
   });
 });

@@ -3,13 +3,21 @@ import { createDelaysWithin } from '../../../src/shared/delay/transactional.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 import { sqlDatabase, sqlDelayTransactions } from '../../support/sql-like.ts';
 
-const request = { id: 'order-7', dueAtMs: 60_000, target: 'final', key: 'k', message: { data: Buffer.from('x'), attributes: {} } };
+const request = {
+  id: 'order-7',
+  dueAtMs: 60_000,
+  target: 'final',
+  key: 'k',
+  message: { data: Buffer.from('x'), attributes: {} },
+};
 
 function setUp() {
   const db = sqlDatabase();
   const { parts } = setUpDelay();
   const delays = createDelaysWithin({
-    ...{ ...parts, storeTimeoutMs: 1_000, transactions: sqlDelayTransactions },
+    ...parts,
+    storeTimeoutMs: 1_000,
+    transactions: sqlDelayTransactions,
     release: { service: 'release' },
   });
   const write = () =>
@@ -28,7 +36,8 @@ test('write resolves once the entry and its mark are in the transaction', async 
 
 test('an asynchronous write that fails rolls the transaction back', async () => {
   const { db, write } = setUp();
-  db.hooks.before = (statement) => statement.startsWith('mark/') && Promise.reject(new Error('refused'));
+  db.hooks.before = (statement) =>
+    statement.startsWith('mark/') && Promise.reject(new Error('refused'));
   await expect(write()).rejects.toThrow('refused');
   expect(db.rows('')).toEqual([]);
 });

@@ -15,7 +15,8 @@ function setUp() {
   const lateness = memoryLatenessStore();
   const status = createDelayStatus({ ...delaying, lateness, queues });
   const { delays } = delaying;
-  const schedule = (id: string, inMs: number) => delays.schedule({ key: id, data: Buffer.from('x') }, { id, inMs });
+  const schedule = (id: string, inMs: number) =>
+    delays.schedule({ key: id, data: Buffer.from('x') }, { id, inMs });
   return { ...delaying, lateness, status, schedule };
 }
 
@@ -29,7 +30,13 @@ describe('the status of the delay layer', () => {
     for (const _ of 'cde') await release(task(0));
     failure.publish = new Error('down');
     await expect(release(task(0))).rejects.toThrow('down');
-    expect((await status(24)).ledger).toEqual({ pending: 4, releasing: 1, fired: 3, cancelled: 2, overdue: 0 });
+    expect((await status(24)).ledger).toEqual({
+      pending: 4,
+      releasing: 1,
+      fired: 3,
+      cancelled: 2,
+      overdue: 0,
+    });
   });
 
   test.each([
@@ -57,7 +64,13 @@ describe('the status of the delay layer', () => {
     const { schedule, ledger, lateness, scheduler, system } = setUp();
     await schedule('a', 1_000);
     const clock = { ...system.clock, nowMs: () => system.clock.nowMs() + 10 * minute };
-    const status = createDelayStatus({ ledger, lateness, scheduler, queues, system: { ...system, clock } });
+    const status = createDelayStatus({
+      ledger,
+      lateness,
+      scheduler,
+      queues,
+      system: { ...system, clock },
+    });
     expect((await status(24)).ledger).toMatchObject({ pending: 1, overdue: 0 });
   });
 
@@ -65,7 +78,10 @@ describe('the status of the delay layer', () => {
     const { status, schedule, tasks, system, repair } = setUp();
     for (let days = 1; days <= 100; days++) await schedule(`day ${days}`, days * 24 * hour);
     await system.time.advance(minute);
-    expect(await status(24)).toMatchObject({ ledger: { pending: 100, overdue: 0 }, tasks: { lookedFor: 27, missing: 0 } });
+    expect(await status(24)).toMatchObject({
+      ledger: { pending: 100, overdue: 0 },
+      tasks: { lookedFor: 27, missing: 0 },
+    });
     tasks.clear();
     await schedule('since', hour);
     const purged = await status(24);
@@ -81,11 +97,22 @@ describe('the status of the delay layer', () => {
 
   test.each([
     ['has no way to', {}],
-    ['may not', { exists: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')) }],
+    [
+      'may not',
+      {
+        exists: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')),
+      },
+    ],
   ])('tells all but the tasks where it %s look for them', async (_, able) => {
     const { ledger, lateness, system, schedule } = setUp();
     await schedule('a', hour);
-    const status = createDelayStatus({ ledger, lateness, scheduler: { stateOf: async () => 'running', ...able }, queues, system });
+    const status = createDelayStatus({
+      ledger,
+      lateness,
+      scheduler: { stateOf: async () => 'running', ...able },
+      queues,
+      system,
+    });
     const told = await status(24);
     expect([told.tasks, told.ledger.pending, isOnTime(told)]).toEqual([undefined, 1, true]);
   });
@@ -97,17 +124,44 @@ describe('the status of the delay layer', () => {
     for (const [index, counter] of ['a', 'b'].entries()) {
       await lateness.put({ counter, hourAtMs: startMs + 6 * hour, counts: { 5: 98 } });
       await lateness.put({ counter, hourAtMs: startMs + 5 * hour, counts: { 60000: 1 } });
-      await lateness.put({ counter, hourAtMs: startMs + 30 * hour, counts: { [index === 0 ? 100 : 1_000]: 2 } });
+      await lateness.put({
+        counter,
+        hourAtMs: startMs + 30 * hour,
+        counts: { [index === 0 ? 100 : 1_000]: 2 },
+      });
     }
-    const sinceSix = { fromMs: startMs + 6 * hour, count: 200, p50Ms: 5, p99Ms: 100, highestMs: 1_000 };
+    const sinceSix = {
+      fromMs: startMs + 6 * hour,
+      count: 200,
+      p50Ms: 5,
+      p99Ms: 100,
+      highestMs: 1_000,
+    };
     expect((await status(24)).lateness).toEqual(sinceSix);
-    expect((await status(25)).lateness).toEqual({ fromMs: startMs + 5 * hour, count: 202, p50Ms: 5, p99Ms: 1_000, highestMs: 60_000 });
-    expect((await status(1)).lateness).toEqual({ fromMs: startMs + 29 * hour, count: 4, p50Ms: 100, p99Ms: 1_000, highestMs: 1_000 });
+    expect((await status(25)).lateness).toEqual({
+      fromMs: startMs + 5 * hour,
+      count: 202,
+      p50Ms: 5,
+      p99Ms: 1_000,
+      highestMs: 60_000,
+    });
+    expect((await status(1)).lateness).toEqual({
+      fromMs: startMs + 29 * hour,
+      count: 4,
+      p50Ms: 100,
+      p99Ms: 1_000,
+      highestMs: 1_000,
+    });
   });
 
   test('without a message has no lateness', async () => {
     const { status } = setUp();
-    expect((await status(24)).lateness).toMatchObject({ count: 0, p50Ms: null, p99Ms: null, highestMs: null });
+    expect((await status(24)).lateness).toMatchObject({
+      count: 0,
+      p50Ms: null,
+      p99Ms: null,
+      highestMs: null,
+    });
   });
 
   test.each<[QueueState, boolean]>([
@@ -128,7 +182,14 @@ describe('the status of the delay layer', () => {
   test('a store that says nothing is STORE_UNAVAILABLE after its time', async () => {
     const { ledger, lateness, scheduler, system } = setUp();
     const silent = { ...lateness, since: () => new Promise<never>(() => {}) };
-    const status = createDelayStatus({ ledger, lateness: silent, scheduler, queues, system, options: { storeTimeoutMs: 100 } });
+    const status = createDelayStatus({
+      ledger,
+      lateness: silent,
+      scheduler,
+      queues,
+      system,
+      options: { storeTimeoutMs: 100 },
+    });
     await expect(settled(system, status(24))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
   });
 });
@@ -143,10 +204,19 @@ describe('planQueues', () => {
     [2_000, 5, 5, 5, true, 400, 1 / 6],
     [2_000, 10, 5, 10, true, 200, 1 / 11],
     [1_000_000, undefined, 2_500, 2_500, true, 400, 1 / 2_501],
-  ])('%i a second, %s queues given: %i needed', (perSecond, given, needed, queues, isEnough, perQueuePerSecond, shareOfAnother) => {
-    expect(planQueues(perSecond, given)).toEqual({
-      ...{ perSecond, needed, queues, isEnough, perQueuePerSecond, shareOfAnother },
-      ...{ mostPerQueuePerSecond: 500, requestsPerDay: perSecond * 86_400 },
-    });
-  });
+  ])(
+    '%i a second, %s queues given: %i needed',
+    (perSecond, given, needed, queues, isEnough, perQueuePerSecond, shareOfAnother) => {
+      expect(planQueues(perSecond, given)).toEqual({
+        perSecond,
+        needed,
+        queues,
+        isEnough,
+        perQueuePerSecond,
+        shareOfAnother,
+        mostPerQueuePerSecond: 500,
+        requestsPerDay: perSecond * 86_400,
+      });
+    },
+  );
 });

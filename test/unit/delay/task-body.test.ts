@@ -9,10 +9,15 @@ const task = {
   hop: 1,
   dueAtMs: 2_000,
   scheduledForMs: 1_000,
-  message: { data: Buffer.from([0x00, 0xff]), attributes: { a: 'é', 'ptk-key': 'k' }, orderingKey: 'o' },
+  message: {
+    data: Buffer.from([0x00, 0xff]),
+    attributes: { a: 'é', 'ptk-key': 'k' },
+    orderingKey: 'o',
+  },
 };
 const wire = () => JSON.parse(Buffer.from(encodeTask(task)).toString());
-const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
+const malformed = (reason: RegExp) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
 test('a task is JSON with format 1 and the data in base64', () => {
   expect(wire()).toEqual({ ...task, message: { ...task.message, data: 'AP8=' } });
@@ -24,7 +29,9 @@ test('binary data, attributes and ordering key come back as they went', () => {
 
 test('an empty body and no ordering key come back as they went', () => {
   const message = { data: Buffer.of(), attributes: {} };
-  expect(decodeTask(JSON.parse(Buffer.from(encodeTask({ ...task, message })).toString()))).toMatchObject({ message });
+  expect(
+    decodeTask(JSON.parse(Buffer.from(encodeTask({ ...task, message })).toString())),
+  ).toMatchObject({ message });
 });
 
 describe('decodeTask refuses', () => {
@@ -36,9 +43,14 @@ describe('decodeTask refuses', () => {
     expect(() => decodeTask(body)).toThrow(malformed(/lacks a field of format 1/));
   });
 
-  test.each(['v', 'source', 'key', 'instruction', 'hop', 'dueAtMs', 'scheduledForMs'])('a task without %s', (field) => {
-    expect(() => decodeTask({ ...wire(), [field]: undefined })).toThrow(malformed(/lacks a field of format 1/));
-  });
+  test.each(['v', 'source', 'key', 'instruction', 'hop', 'dueAtMs', 'scheduledForMs'])(
+    'a task without %s',
+    (field) => {
+      expect(() => decodeTask({ ...wire(), [field]: undefined })).toThrow(
+        malformed(/lacks a field of format 1/),
+      );
+    },
+  );
 
   test.each<[string, object]>([
     ['format 0', { v: 0 }],
@@ -47,7 +59,9 @@ describe('decodeTask refuses', () => {
     ['a due time that is no whole number', { dueAtMs: 1.5 }],
     ['a due time that is no number', { scheduledForMs: null }],
   ])('%s', (_, change) => {
-    expect(() => decodeTask({ ...wire(), ...change })).toThrow(malformed(/lacks a field of format 1/));
+    expect(() => decodeTask({ ...wire(), ...change })).toThrow(
+      malformed(/lacks a field of format 1/),
+    );
   });
 
   test.each<[string, object, RegExp]>([
@@ -60,16 +74,23 @@ describe('decodeTask refuses', () => {
     ['an attribute that is no text', { attributes: { a: 1 } }, /attributes/],
     ['an ordering key that is no text', { orderingKey: 1 }, /ordering key/],
   ])('%s', (_, change, reason) => {
-    expect(() => decodeTask({ ...wire(), message: { ...wire().message, ...change } })).toThrow(malformed(reason));
+    expect(() => decodeTask({ ...wire(), message: { ...wire().message, ...change } })).toThrow(
+      malformed(reason),
+    );
   });
 });
 
 test('a task without a message is refused', () => {
-  expect(() => decodeTask({ ...wire(), message: undefined })).toThrow(malformed(/data of the task body is missing/));
+  expect(() => decodeTask({ ...wire(), message: undefined })).toThrow(
+    malformed(/data of the task body is missing/),
+  );
 });
 
 test('a format newer than this code is left to a later deployment and not dead-lettered', () => {
   expect(() => decodeTask({ v: 2 })).toThrow(
-    expect.objectContaining({ code: 'SERVICE_UNAVAILABLE', message: expect.stringMatching(/format 2/) }),
+    expect.objectContaining({
+      code: 'SERVICE_UNAVAILABLE',
+      message: expect.stringMatching(/format 2/),
+    }),
   );
 });

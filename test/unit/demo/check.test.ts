@@ -2,23 +2,38 @@ import { describe, expect, test } from 'vitest';
 import { checkEffects, type Effect } from '../../../demo/check.ts';
 
 /** An effect of stream `s`, committed at the given ms. */
-const effect = (key: string, seq: number, committedMs: number, change: Partial<Effect> = {}): Effect => ({
+const effect = (
+  key: string,
+  seq: number,
+  committedMs: number,
+  change: Partial<Effect> = {},
+): Effect => ({
   key,
   stream: 's',
   seq,
   dueMs: 0,
-  committedAt: { seconds: Math.floor(committedMs / 1_000), nanoseconds: (committedMs % 1_000) * 1_000_000 },
+  committedAt: {
+    seconds: Math.floor(committedMs / 1_000),
+    nanoseconds: (committedMs % 1_000) * 1_000_000,
+  },
   ...change,
 });
 const clean = { lost: 0, doubled: 0, outOfOrder: 0, early: 0 };
 
 describe('checkEffects', () => {
   test('finds nothing where every message had its effect once, in order and in time', () => {
-    expect(checkEffects(['a', 'b'], [effect('a', 1, 1_000), effect('b', 2, 1_001)])).toEqual({ effects: 2, ...clean });
+    expect(checkEffects(['a', 'b'], [effect('a', 1, 1_000), effect('b', 2, 1_001)])).toEqual({
+      effects: 2,
+      ...clean,
+    });
   });
 
   test('finds a lost message', () => {
-    expect(checkEffects(['a', 'b', 'c'], [effect('b', 1, 1_000)])).toEqual({ effects: 1, ...clean, lost: 2 });
+    expect(checkEffects(['a', 'b', 'c'], [effect('b', 1, 1_000)])).toEqual({
+      effects: 1,
+      ...clean,
+      lost: 2,
+    });
   });
 
   test('finds each effect too many', () => {
@@ -33,8 +48,13 @@ describe('checkEffects', () => {
 
   test('goes by the time of commit, to the nanosecond, and not by the order of the list', () => {
     const at = (nanoseconds: number) => ({ committedAt: { seconds: 1, nanoseconds } });
-    expect(checkEffects(['a', 'b'], [effect('b', 2, 0, at(2)), effect('a', 1, 0, at(1))])).toEqual({ effects: 2, ...clean });
-    expect(checkEffects(['a', 'b'], [effect('b', 2, 0, at(1)), effect('a', 1, 0, at(2))]).outOfOrder).toBe(1);
+    expect(checkEffects(['a', 'b'], [effect('b', 2, 0, at(2)), effect('a', 1, 0, at(1))])).toEqual({
+      effects: 2,
+      ...clean,
+    });
+    expect(
+      checkEffects(['a', 'b'], [effect('b', 2, 0, at(1)), effect('a', 1, 0, at(2))]).outOfOrder,
+    ).toBe(1);
   });
 
   test('compares numbers within a stream only, and none where there is no stream', () => {
@@ -52,6 +72,10 @@ describe('checkEffects', () => {
     [5_000, 5_000, 0],
     [0, 1, 0],
   ])('due at %d ms and committed at %d ms: %d early', (dueMs, committedMs, early) => {
-    expect(checkEffects(['a'], [effect('a', 1, committedMs, { dueMs })])).toEqual({ effects: 1, ...clean, early });
+    expect(checkEffects(['a'], [effect('a', 1, committedMs, { dueMs })])).toEqual({
+      effects: 1,
+      ...clean,
+      early,
+    });
   });
 });

@@ -3,14 +3,18 @@ import { unrulyPublisher } from '../../../demo/unruly-publisher.ts';
 import { seededRandom } from '../../../src/emulator/core/faults.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
-const messages = ['1', '2', '3', '4', '5'].map((text) => ({ data: Buffer.from(text), attributes: { 'ptk-seq': text } }));
+const messages = ['1', '2', '3', '4', '5'].map((text) => ({
+  data: Buffer.from(text),
+  attributes: { 'ptk-seq': text },
+}));
 
 /** Publishes the five messages as often as asked. */
 async function published(chaos: number, requests: number) {
   const recording = recordingPublisher();
   const unruly = unrulyPublisher(recording, chaos, seededRandom(1));
   const ids: (readonly string[])[] = [];
-  for (let request = 0; request < requests; request++) ids.push(await unruly.publish('t', messages));
+  for (let request = 0; request < requests; request++)
+    ids.push(await unruly.publish('t', messages));
   return { recording, unruly, ids };
 }
 
@@ -32,7 +36,9 @@ describe('unruly publisher', () => {
 
   test('resolves to the id of each message, whatever place it was sent in', async () => {
     const { recording, ids } = await published(1, 1);
-    const texts = ids[0]?.map((id) => recording.published.find(({ messageId }) => messageId === id)?.message.data);
+    const texts = ids[0]?.map(
+      (id) => recording.published.find(({ messageId }) => messageId === id)?.message.data,
+    );
     expect(texts).toEqual(messages.map(({ data }) => data));
   });
 

@@ -11,36 +11,82 @@ const ago = (minutes: number) => nowMs - minutes * minute;
 /** A consumer that finished sequence numbers 1 to 3 of epoch 100, so many minutes ago. */
 const at3 = (changes: Partial<Cursor> = {}, minutes = 20): Stored<Cursor> => ({
   record: { ...freshCursor(100, 1), last: 3, started: 3, ...changes },
-  ...{ version: 'v', writtenAtMs: ago(minutes), nowMs },
+  version: 'v',
+  writtenAtMs: ago(minutes),
+  nowMs,
 });
-const parked = (seq: number, changes: Partial<StreamFacts['lowest']> = {}): StreamFacts['lowest'] => ({
-  ...{ epoch: 100, seq, reason: 'early', parkedAtMs: ago(20), dueAtMs: nowMs + 1 },
+const parked = (
+  seq: number,
+  changes: Partial<StreamFacts['lowest']> = {},
+): StreamFacts['lowest'] => ({
+  epoch: 100,
+  seq,
+  reason: 'early',
+  parkedAtMs: ago(20),
+  dueAtMs: nowMs + 1,
   ...changes,
 });
-const entry = (changes: Partial<EntryFacts> = {}): EntryFacts => ({ state: 'published', attempts: 0, writtenAtMs: ago(20), ...changes });
+const entry = (changes: Partial<EntryFacts> = {}): EntryFacts => ({
+  state: 'published',
+  attempts: 0,
+  writtenAtMs: ago(20),
+  ...changes,
+});
 const delay = (changes: Partial<DelayFacts> = {}): DelayFacts => ({
-  ...{ id: 'call-17', generation: 2, state: 'pending', dueAtMs: nowMs + minute, queue: 'q', messageId: null, writtenAtMs: ago(20) },
+  id: 'call-17',
+  generation: 2,
+  state: 'pending',
+  dueAtMs: nowMs + minute,
+  queue: 'q',
+  messageId: null,
+  writtenAtMs: ago(20),
   ...changes,
 });
 /** Sequence numbers up to 9 are assigned, and 5 has been parked for 20 minutes. */
 const diagnosisOf = (changes: Partial<StreamFacts>) =>
   diagnose({
-    ...{ of: 'stream', limits: { gapTimeoutMs: 5 * minute, startAt: 1 }, nowMs },
-    ...{ cursor: at3(), counter: { next: 10, epoch: 100 }, lowest: parked(5), ...changes },
+    of: 'stream',
+    limits: { gapTimeoutMs: 5 * minute, startAt: 1 },
+    nowMs,
+    cursor: at3(),
+    counter: { next: 10, epoch: 100 },
+    lowest: parked(5),
+    ...changes,
   });
 
 const failure = { name: 'TypeError', code: '', place: 'src/billing.ts:17' };
 const held = { runId: 'r', leaseMs: minute, started: 4 };
-const letter = { id: 'l', state: 'dead', reason: 'attempts', attempts: 5, failure: null, deadAtMs: ago(3) } as const;
+const letter = {
+  id: 'l',
+  state: 'dead',
+  reason: 'attempts',
+  attempts: 5,
+  failure: null,
+  deadAtMs: ago(3),
+} as const;
 const newEpoch = { seq: 1, reason: 'epoch', sinceMs: ago(2), epoch: 200 } as const;
 
 // Each case: what is stored; "cause level actions"; more of the diagnosis.
 const cases: [string, Partial<StreamFacts>, string, object?][] = [
-  ['is running', { cursor: at3({ ...held, tried: { seq: 4, sinceMs: ago(4) } }, 0) }, 'running ok', { sinceMs: ago(4), attempts: 1 }],
-  ['has run for the gap timeout', { cursor: at3({ ...held, tried: { seq: 4, sinceMs: ago(5) } }, 0) }, 'handler-hung problem restart'],
+  [
+    'is running',
+    { cursor: at3({ ...held, tried: { seq: 4, sinceMs: ago(4) } }, 0) },
+    'running ok',
+    { sinceMs: ago(4), attempts: 1 },
+  ],
+  [
+    'has run for the gap timeout',
+    { cursor: at3({ ...held, tried: { seq: 4, sinceMs: ago(5) } }, 0) },
+    'handler-hung problem restart',
+  ],
   [
     'has failed for an hour, and has just begun to run again',
-    { cursor: at3({ ...held, attempts: 9, tried: { seq: 4, sinceMs: ago(60), attemptAtMs: ago(1), failure } }, 0) },
+    {
+      cursor: at3(
+        { ...held, attempts: 9, tried: { seq: 4, sinceMs: ago(60), attemptAtMs: ago(1), failure } },
+        0,
+      ),
+    },
     'running problem',
     { attempts: 10, failure },
   ],
@@ -60,23 +106,40 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'process-died waiting',
   ],
   ['has just lost its process', { cursor: at3(held, 1.5) }, 'process-died waiting'],
-  ['lost its process, and is parked', { cursor: at3(held, 3), lowest: parked(4) }, 'process-died problem retry'],
+  [
+    'lost its process, and is parked',
+    { cursor: at3(held, 3), lowest: parked(4) },
+    'process-died problem retry',
+  ],
   [
     'failed, and is back in Pub/Sub',
-    { cursor: at3({ attempts: 9, tried: { seq: 4, sinceMs: ago(20), failure } }, 6), entry: entry() },
+    {
+      cursor: at3({ attempts: 9, tried: { seq: 4, sinceMs: ago(20), failure } }, 6),
+      entry: entry(),
+    },
     'handler-failed problem',
     { attempts: 9, failure, summary: 'Sequence number 4 failed 9 times and is being retried.' },
   ],
   [
     'failed, and is parked for a retry tomorrow',
-    { cursor: at3({ attempts: 1, wait: { seq: 4, forMs: 0, untilMs: nowMs + 1_440 * minute } }, 90), lowest: parked(4) },
+    {
+      cursor: at3({ attempts: 1, wait: { seq: 4, forMs: 0, untilMs: nowMs + 1_440 * minute } }, 90),
+      lowest: parked(4),
+    },
     'handler-failed problem retry',
     { dueAtMs: nowMs + 1_440 * minute },
   ],
   [
     'failed its only attempt, and its dead letter could not be published',
     {
-      cursor: at3({ started: 4, tried: { seq: 4, sinceMs: nowMs, failure }, wait: { seq: 4, forMs: minute, untilMs: 0 } }, 0),
+      cursor: at3(
+        {
+          started: 4,
+          tried: { seq: 4, sinceMs: nowMs, failure },
+          wait: { seq: 4, forMs: minute, untilMs: 0 },
+        },
+        0,
+      ),
       lowest: parked(4),
     },
     'handler-failed problem retry',
@@ -84,21 +147,41 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ],
   [
     'waits for hours at its handler’s request, and is too large to be parked',
-    { cursor: at3({ started: 4, wait: { seq: 4, forMs: 300 * minute, untilMs: 0 } }, 90), entry: entry() },
+    {
+      cursor: at3({ started: 4, wait: { seq: 4, forMs: 300 * minute, untilMs: 0 } }, 90),
+      entry: entry(),
+    },
     'retry-requested waiting',
   ],
-  ['failed half an hour ago, and has not come again', { cursor: at3({ attempts: 1 }, 30) }, 'not-delivered problem skip'],
+  [
+    'failed half an hour ago, and has not come again',
+    { cursor: at3({ attempts: 1 }, 30) },
+    'not-delivered problem skip',
+  ],
   [
     'used up its attempts',
-    { cursor: at3({ attempts: 3, blocked: { seq: 4, reason: 'attempts', sinceMs: ago(2), failure } }), lowest: parked(4) },
+    {
+      cursor: at3({
+        attempts: 3,
+        blocked: { seq: 4, reason: 'attempts', sinceMs: ago(2), failure },
+      }),
+      lowest: parked(4),
+    },
     'attempts-exhausted problem retry skip',
     { attempts: 3, sinceMs: ago(2), failure },
   ],
   [
     'goes to another topic, whose name has a line feed',
-    { cursor: at3({ blocked: { seq: 2, reason: 'attempts', sinceMs: ago(2), lane: 'topics/la\nne' } }) },
+    {
+      cursor: at3({
+        blocked: { seq: 2, reason: 'attempts', sinceMs: ago(2), lane: 'topics/la\nne' },
+      }),
+    },
     'diverted problem retry',
-    { sequence: 2, summary: 'The stream is diverted to topic la\ufffdne from sequence number 2 on.' },
+    {
+      sequence: 2,
+      summary: 'The stream is diverted to topic la\ufffdne from sequence number 2 on.',
+    },
   ],
   [
     'is of a new counter',
@@ -106,23 +189,79 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'new-epoch problem reset',
     { sequence: 1, epoch: 200 },
   ],
-  ['is parked, and a new counter waits', { cursor: at3({ blocked: newEpoch }), lowest: parked(4) }, 'parked waiting retry'],
-  ['is retried, and a new counter waits', { cursor: at3({ blocked: newEpoch, attempts: 1 }, 1) }, 'handler-failed problem'],
-  ['is parked, and no sweep runs', { lowest: parked(4, { dueAtMs: ago(2) }) }, 'not-swept problem retry'],
-  ['is with its publisher', { entry: entry({ state: 'pending', nextAttemptAtMs: nowMs + 1 }) }, 'unpublished waiting'],
-  ['was left in the outbox', { entry: entry({ state: 'pending', nextAttemptAtMs: ago(1) }) }, 'unpublished problem relay'],
-  ['fails to publish', { entry: entry({ state: 'pending', attempts: 2, nextAttemptAtMs: nowMs + 1 }) }, 'unpublished problem'],
-  ['was refused by its topic', { entry: entry({ state: 'dead' }) }, 'refused-by-topic problem skip'],
-  ['is delayed', { entry: entry(), delay: delay() }, 'not-due waiting release', { delay: { id: 'call-17', generation: 2 } }],
-  ['is delayed in another ledger', { entry: entry({ dueAtMs: nowMs + minute }) }, 'not-due waiting'],
-  ['has just become due', { entry: entry(), delay: delay({ dueAtMs: nowMs }) }, 'releasing waiting'],
-  ['is being released', { entry: entry(), delay: delay({ state: 'releasing', dueAtMs: nowMs - 50 }) }, 'releasing waiting'],
-  ['is being released early', { entry: entry(), delay: delay({ state: 'releasing' }) }, 'releasing waiting'],
-  ['failed to be released early', { entry: entry(), delay: delay({ state: 'releasing', failure }) }, 'not-due waiting'],
+  [
+    'is parked, and a new counter waits',
+    { cursor: at3({ blocked: newEpoch }), lowest: parked(4) },
+    'parked waiting retry',
+  ],
+  [
+    'is retried, and a new counter waits',
+    { cursor: at3({ blocked: newEpoch, attempts: 1 }, 1) },
+    'handler-failed problem',
+  ],
+  [
+    'is parked, and no sweep runs',
+    { lowest: parked(4, { dueAtMs: ago(2) }) },
+    'not-swept problem retry',
+  ],
+  [
+    'is with its publisher',
+    { entry: entry({ state: 'pending', nextAttemptAtMs: nowMs + 1 }) },
+    'unpublished waiting',
+  ],
+  [
+    'was left in the outbox',
+    { entry: entry({ state: 'pending', nextAttemptAtMs: ago(1) }) },
+    'unpublished problem relay',
+  ],
+  [
+    'fails to publish',
+    { entry: entry({ state: 'pending', attempts: 2, nextAttemptAtMs: nowMs + 1 }) },
+    'unpublished problem',
+  ],
+  [
+    'was refused by its topic',
+    { entry: entry({ state: 'dead' }) },
+    'refused-by-topic problem skip',
+  ],
+  [
+    'is delayed',
+    { entry: entry(), delay: delay() },
+    'not-due waiting release',
+    { delay: { id: 'call-17', generation: 2 } },
+  ],
+  [
+    'is delayed in another ledger',
+    { entry: entry({ dueAtMs: nowMs + minute }) },
+    'not-due waiting',
+  ],
+  [
+    'has just become due',
+    { entry: entry(), delay: delay({ dueAtMs: nowMs }) },
+    'releasing waiting',
+  ],
+  [
+    'is being released',
+    { entry: entry(), delay: delay({ state: 'releasing', dueAtMs: nowMs - 50 }) },
+    'releasing waiting',
+  ],
+  [
+    'is being released early',
+    { entry: entry(), delay: delay({ state: 'releasing' }) },
+    'releasing waiting',
+  ],
+  [
+    'failed to be released early',
+    { entry: entry(), delay: delay({ state: 'releasing', failure }) },
+    'not-due waiting',
+  ],
   ['is overdue', { entry: entry(), delay: delay({ dueAtMs: ago(600) }) }, 'overdue problem'],
   [
     'is overdue in the database',
-    { entry: entry(), delay: delay({ dueAtMs: ago(1), queue: 'projects/p/locations/database/queues/ptk-tick' }) },
+    {
+      entry: entry(),
+      delay: delay({ dueAtMs: ago(1), queue: 'projects/p/locations/database/queues/ptk-tick' }),
+    },
     'overdue problem relay',
   ],
   [
@@ -131,25 +270,75 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'release-failed problem',
     { failure },
   ],
-  ['is in a paused queue', { entry: entry(), delay: delay({ queueState: 'paused' }) }, 'queue-stopped problem resume-queue'],
-  ['has lost its task', { entry: entry(), delay: delay({ isTaskMissing: true }) }, 'queue-purged problem repair'],
+  [
+    'is in a paused queue',
+    { entry: entry(), delay: delay({ queueState: 'paused' }) },
+    'queue-stopped problem resume-queue',
+  ],
+  [
+    'has lost its task',
+    { entry: entry(), delay: delay({ isTaskMissing: true }) },
+    'queue-purged problem repair',
+  ],
   [
     'has just been released after a long delay',
     { entry: entry(), delay: delay({ state: 'fired', messageId: 'm', writtenAtMs: ago(1) }) },
     'undelivered waiting',
   ],
-  ['was due a minute ago in another ledger', { entry: entry({ dueAtMs: ago(1) }) }, 'undelivered waiting'],
-  ['was cancelled, without a tombstone', { entry: entry(), delay: delay({ state: 'cancelled' }) }, 'cancelled problem skip'],
+  [
+    'was due a minute ago in another ledger',
+    { entry: entry({ dueAtMs: ago(1) }) },
+    'undelivered waiting',
+  ],
+  [
+    'was cancelled, without a tombstone',
+    { entry: entry(), delay: delay({ state: 'cancelled' }) },
+    'cancelled problem skip',
+  ],
   ['has just been published', { entry: entry({ writtenAtMs: ago(1) }) }, 'undelivered waiting'],
   ['has just become the next one', { entry: entry(), cursor: at3({}, 1) }, 'undelivered waiting'],
-  ['may still be in Pub/Sub’s back-off', { entry: entry({ writtenAtMs: ago(14) }) }, 'not-delivered problem'],
-  ['has been overtaken for 20 minutes', { entry: entry() }, 'not-delivered problem skip', { sinceMs: ago(20) }],
-  ['is published again by the sweep', { entry: entry({ keepBody: true }) }, 'not-delivered problem'],
-  ['is in a backlog with all later messages', { entry: entry(), lowest: undefined }, 'undelivered waiting'],
-  ['waits for a service that is down', { entry: entry(), lowest: parked(5, { dueAtMs: ago(2) }) }, 'not-swept problem'],
-  ['was taken by a dead-letter policy', { entry: entry(), letter }, 'dead-letter problem retry', { deadLetter: { id: 'l' } }],
-  ['was a dead letter, and has just been sent again', { entry: entry(), resentAtMs: ago(1) }, 'undelivered waiting'],
-  ['may have been rescheduled', { entry: entry({ dueAtMs: ago(20) }), isDelayUnknown: true }, 'not-delivered problem'],
+  [
+    'may still be in Pub/Sub’s back-off',
+    { entry: entry({ writtenAtMs: ago(14) }) },
+    'not-delivered problem',
+  ],
+  [
+    'has been overtaken for 20 minutes',
+    { entry: entry() },
+    'not-delivered problem skip',
+    { sinceMs: ago(20) },
+  ],
+  [
+    'is published again by the sweep',
+    { entry: entry({ keepBody: true }) },
+    'not-delivered problem',
+  ],
+  [
+    'is in a backlog with all later messages',
+    { entry: entry(), lowest: undefined },
+    'undelivered waiting',
+  ],
+  [
+    'waits for a service that is down',
+    { entry: entry(), lowest: parked(5, { dueAtMs: ago(2) }) },
+    'not-swept problem',
+  ],
+  [
+    'was taken by a dead-letter policy',
+    { entry: entry(), letter },
+    'dead-letter problem retry',
+    { deadLetter: { id: 'l' } },
+  ],
+  [
+    'was a dead letter, and has just been sent again',
+    { entry: entry(), resentAtMs: ago(1) },
+    'undelivered waiting',
+  ],
+  [
+    'may have been rescheduled',
+    { entry: entry({ dueAtMs: ago(20) }), isDelayUnknown: true },
+    'not-delivered problem',
+  ],
   [
     'was published to the topic of a delay function',
     { entry: entry({ topic: 'later' }), consumerTopics: ['projects/p/topics/orders'] },
@@ -158,12 +347,18 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ],
   [
     'has no outbox entry, and its stream goes to the topic of a delay function',
-    { counter: { next: 10, epoch: 100, topic: 'later' }, consumerTopics: ['projects/p/topics/orders'] },
+    {
+      counter: { next: 10, epoch: 100, topic: 'later' },
+      consumerTopics: ['projects/p/topics/orders'],
+    },
     'never-published problem',
   ],
   [
     'was published to one of its consumer’s topics',
-    { entry: entry({ topic: 'orders' }), consumerTopics: ['projects/p/topics/refunds', 'projects/p/topics/orders'] },
+    {
+      entry: entry({ topic: 'orders' }),
+      consumerTopics: ['projects/p/topics/refunds', 'projects/p/topics/orders'],
+    },
     'not-delivered problem skip',
   ],
   [
@@ -178,8 +373,17 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'never-published problem',
     { advice: expect.stringContaining('back-off') },
   ],
-  ['has no outbox entry, and may be late', { lowest: parked(5, { parkedAtMs: ago(4) }) }, 'undelivered waiting'],
-  ['is the first, and has no outbox entry', { cursor: undefined }, 'never-published problem skip', { sequence: 1 }],
+  [
+    'has no outbox entry, and may be late',
+    { lowest: parked(5, { parkedAtMs: ago(4) }) },
+    'undelivered waiting',
+  ],
+  [
+    'is the first, and has no outbox entry',
+    { cursor: undefined },
+    'never-published problem skip',
+    { sequence: 1 },
+  ],
   [
     'is the first of a consumer that starts at 3',
     { cursor: undefined, limits: { gapTimeoutMs: minute, startAt: 3 } },

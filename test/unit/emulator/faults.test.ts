@@ -3,7 +3,10 @@ import { createFaults, type FaultRule } from '../../../src/emulator/core/faults.
 
 const rolls = (seed: number, rules: FaultRule[]) => {
   const faults = createFaults({ seed, rules });
-  return Array.from({ length: 200 }, () => faults.roll('duplicate', { resource: 's' }) !== undefined);
+  return Array.from(
+    { length: 200 },
+    () => faults.roll('duplicate', { resource: 's' }) !== undefined,
+  );
 };
 
 describe('faults', () => {
@@ -17,11 +20,19 @@ describe('faults', () => {
   });
 
   test('a rule fires as often as it says, at the calls and resources it names', () => {
-    const faults = createFaults({ seed: 1, rules: [{ kind: 'answer-lost', rpc: 'Firestore.Commit', resource: 'projects/p/', times: 2 }] });
-    const at = (rpc: string, resource: string) => faults.roll('answer-lost', { rpc, resource }) !== undefined;
+    const faults = createFaults({
+      seed: 1,
+      rules: [{ kind: 'answer-lost', rpc: 'Firestore.Commit', resource: 'projects/p/', times: 2 }],
+    });
+    const at = (rpc: string, resource: string) =>
+      faults.roll('answer-lost', { rpc, resource }) !== undefined;
     expect(at('Firestore.RunQuery', 'projects/p/databases/d')).toBe(false);
     expect(at('Firestore.Commit', 'projects/q/databases/d')).toBe(false);
-    expect([1, 2, 3].map(() => at('Firestore.Commit', 'projects/p/databases/d'))).toEqual([true, true, false]);
+    expect([1, 2, 3].map(() => at('Firestore.Commit', 'projects/p/databases/d'))).toEqual([
+      true,
+      true,
+      false,
+    ]);
     expect(faults.counts()).toMatchObject({ 'answer-lost': 2, duplicate: 0 });
   });
 
@@ -34,8 +45,11 @@ describe('faults', () => {
     const falls = (elsewhere: number) => {
       const faults = createFaults({ seed: 7, rules: [{ kind: 'fail-before', probability: 0.5 }] });
       return Array.from({ length: 50 }, () => {
-        for (let call = 0; call < elsewhere; call++) faults.roll('fail-before', { rpc: 'Publisher.Publish', resource: 'other' });
-        return faults.roll('fail-before', { rpc: 'Publisher.Publish', resource: 'topic' }) !== undefined;
+        for (let call = 0; call < elsewhere; call++)
+          faults.roll('fail-before', { rpc: 'Publisher.Publish', resource: 'other' });
+        return (
+          faults.roll('fail-before', { rpc: 'Publisher.Publish', resource: 'topic' }) !== undefined
+        );
       });
     };
     expect(falls(3)).toEqual(falls(0));
@@ -44,8 +58,12 @@ describe('faults', () => {
   });
 
   test('reset brings the same faults once more', () => {
-    const faults = createFaults({ seed: 9, rules: [{ kind: 'reorder', probability: 0.5, delayMs: 1_000 }] });
-    const run = () => Array.from({ length: 50 }, () => faults.roll('reorder', { resource: 's' })?.delayMs);
+    const faults = createFaults({
+      seed: 9,
+      rules: [{ kind: 'reorder', probability: 0.5, delayMs: 1_000 }],
+    });
+    const run = () =>
+      Array.from({ length: 50 }, () => faults.roll('reorder', { resource: 's' })?.delayMs);
     const first = run();
     faults.add({ kind: 'duplicate' });
     faults.reset();
@@ -62,7 +80,10 @@ describe('faults', () => {
         { kind: 'delay', delayMs: 1_000 },
       ],
     });
-    const waits = Array.from({ length: 200 }, () => faults.roll('reorder', { resource: 's' })?.delayMs ?? 0);
+    const waits = Array.from(
+      { length: 200 },
+      () => faults.roll('reorder', { resource: 's' })?.delayMs ?? 0,
+    );
     expect(Math.min(...waits)).toBeGreaterThanOrEqual(100);
     expect(Math.min(...waits)).toBeLessThan(200);
     expect(Math.max(...waits)).toBeGreaterThan(900);
@@ -77,14 +98,38 @@ describe('faults', () => {
     [{ kind: 'duplicate', propability: 1 }, 'unknown field "propability"'],
     [{ kind: 'duplicate', probability: 1.1 }, 'probability is 1.1; it must be from 0 to 1'],
     [{ kind: 'duplicate', times: 0 }, 'times is 0; it must be a whole number above 0'],
-    [{ kind: 'duplicate', rpc: 'Publisher.Publish' }, '"duplicate" happens to messages, not to calls'],
-    [{ kind: 'fail-before', rpc: 'Publish' }, 'rpc is "Publish"; it must be of the form Publisher.Publish'],
-    [{ kind: 'fail-before', rpc: 'Firestore.commit' }, 'rpc is "Firestore.commit", so "fail-before" would never fire; it must be one of'],
-    [{ kind: 'answer-lost', rpc: 'Publisher.Pubish' }, 'rpc is "Publisher.Pubish", so "answer-lost" would never fire'],
-    [{ kind: 'close-stream', rpc: 'Subscriber.Pull' }, 'rpc is "Subscriber.Pull", so "close-stream" would never fire'],
-    [{ kind: 'abort-transaction', rpc: 'Firestore.Write' }, 'rpc is "Firestore.Write", so "abort-transaction" would never fire'],
-    [{ kind: 'duplicate', probability: '0.25' }, 'probability is the string "0.25"; it must be a number, without quotes'],
-    [{ kind: 'delay', delayMs: '5' }, 'delayMs is the string "5"; it must be a number, without quotes'],
+    [
+      { kind: 'duplicate', rpc: 'Publisher.Publish' },
+      '"duplicate" happens to messages, not to calls',
+    ],
+    [
+      { kind: 'fail-before', rpc: 'Publish' },
+      'rpc is "Publish"; it must be of the form Publisher.Publish',
+    ],
+    [
+      { kind: 'fail-before', rpc: 'Firestore.commit' },
+      'rpc is "Firestore.commit", so "fail-before" would never fire; it must be one of',
+    ],
+    [
+      { kind: 'answer-lost', rpc: 'Publisher.Pubish' },
+      'rpc is "Publisher.Pubish", so "answer-lost" would never fire',
+    ],
+    [
+      { kind: 'close-stream', rpc: 'Subscriber.Pull' },
+      'rpc is "Subscriber.Pull", so "close-stream" would never fire',
+    ],
+    [
+      { kind: 'abort-transaction', rpc: 'Firestore.Write' },
+      'rpc is "Firestore.Write", so "abort-transaction" would never fire',
+    ],
+    [
+      { kind: 'duplicate', probability: '0.25' },
+      'probability is the string "0.25"; it must be a number, without quotes',
+    ],
+    [
+      { kind: 'delay', delayMs: '5' },
+      'delayMs is the string "5"; it must be a number, without quotes',
+    ],
     [{ kind: 'fail-before', resource: 7 }, 'resource must be a string'],
     [{ kind: 'reorder' }, '"reorder" needs delayMs above 0'],
     [{ kind: 'delay', delayMs: 0 }, '"delay" needs delayMs above 0'],
@@ -93,7 +138,9 @@ describe('faults', () => {
   ])('the rule %j is refused, wherever it comes from', (given, reason) => {
     const rule = given as FaultRule;
     const faults = createFaults();
-    expect(() => createFaults({ seed: 1, rules: [{ kind: 'duplicate' }, rule] })).toThrow(`fault rule 2: ${reason}`);
+    expect(() => createFaults({ seed: 1, rules: [{ kind: 'duplicate' }, rule] })).toThrow(
+      `fault rule 2: ${reason}`,
+    );
     expect(() => faults.add(rule)).toThrow(reason);
     expect(() => faults.replace([rule])).toThrow(reason);
   });

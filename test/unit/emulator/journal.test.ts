@@ -51,7 +51,8 @@ describe('the journal of a data folder', () => {
       journal.delete('topic', `t${round - 1}`);
       await journal.saved();
       rmSync(copy, { recursive: true, force: true });
-      for (const file of ['emulator.sqlite', 'emulator.sqlite-wal']) cpSync(join(folder, file), join(copy, file));
+      for (const file of ['emulator.sqlite', 'emulator.sqlite-wal'])
+        cpSync(join(folder, file), join(copy, file));
       const killed = journalIn(copy);
       expect([...killed.load('topic')]).toEqual([[`t${round}`, round]]);
       close(killed);
@@ -96,7 +97,9 @@ describe('the journal of a data folder', () => {
 
   test('a folder in use, one that cannot be written and one of another format are refused in a sentence', () => {
     const journal = journalIn();
-    expect(() => sqliteJournal(folder)).toThrow(`the data folder ${folder} is in use by another emulator`);
+    expect(() => sqliteJournal(folder)).toThrow(
+      `the data folder ${folder} is in use by another emulator`,
+    );
     close(journal);
     const file = join(folder, 'file');
     writeFileSync(file, '');
@@ -104,6 +107,8 @@ describe('the journal of a data folder', () => {
     const database = new DatabaseSync(join(folder, 'emulator.sqlite'));
     database.exec('PRAGMA user_version = 7');
     database.close();
-    expect(() => sqliteJournal(folder)).toThrow(`the data folder ${folder} holds format 7; this version reads 2`);
+    expect(() => sqliteJournal(folder)).toThrow(
+      `the data folder ${folder} holds format 7; this version reads 2`,
+    );
   });
 });

@@ -15,8 +15,14 @@ describe('a file of JSON is read', () => {
     ['in UTF-16 of the other byte order', utf16(`\ufeff${text}`).swap16()],
     ['in UTF-16 without a byte order mark', utf16(text)],
     ['in UTF-16 of the other byte order without a mark', utf16(text).swap16()],
-    ['with the line ends of Windows and an empty line at its end', Buffer.from(`${text.replaceAll('\n', '\r\n')}\r\n\r\n`)],
-    ['with comments', Buffer.from(`// for staging\n${text.replace('"kind"', '/* which */ "kind"')} // the end`)],
+    [
+      'with the line ends of Windows and an empty line at its end',
+      Buffer.from(`${text.replaceAll('\n', '\r\n')}\r\n\r\n`),
+    ],
+    [
+      'with comments',
+      Buffer.from(`// for staging\n${text.replace('"kind"', '/* which */ "kind"')} // the end`),
+    ],
     ['with trailing commas', Buffer.from(text.replace('2\n', '2,\n').replace(/\]$/, ',\n]'))],
   ])('%s', (_, bytes) => {
     expect(checkRules(savedJson(bytes))).toEqual(rules);
@@ -25,8 +31,16 @@ describe('a file of JSON is read', () => {
 
 describe('a file that is no JSON is refused with what is wrong', () => {
   test.each([
-    ['a code page', Buffer.from(text, 'latin1'), 'it is neither UTF-8 nor UTF-16; save it as UTF-8'],
-    ['a word that is no value, in one line', Buffer.from('{\n  "times": NaN,\n  "kind": "delay"\n}'), /^Unexpected token 'N'.*NaN, "ki/],
+    [
+      'a code page',
+      Buffer.from(text, 'latin1'),
+      'it is neither UTF-8 nor UTF-16; save it as UTF-8',
+    ],
+    [
+      'a word that is no value, in one line',
+      Buffer.from('{\n  "times": NaN,\n  "kind": "delay"\n}'),
+      /^Unexpected token 'N'.*NaN, "ki/,
+    ],
     ['two commas', Buffer.from('[1,,]'), "Unexpected token ','"],
     ['a missing comma', Buffer.from('[1 /* one */\n 2]'), 'line 2 column 2'],
     ['a comment without an end', Buffer.from('[1] /* and'), 'Unexpected'],
@@ -79,9 +93,17 @@ describe('index definitions', () => {
   test.each([
     [{ fields: [{ fieldPath: 'foo', order: 'ASCENDING' }] }],
     [{ collectionGroup: 'widgets', fields: [{ fieldPath: 'foo', mode: 'UPWARDS' }] }],
-    [{ collectionGroup: 'widgets', queryScope: 'ALL', fields: [{ fieldPath: 'foo', order: 'ASCENDING' }] }],
+    [
+      {
+        collectionGroup: 'widgets',
+        queryScope: 'ALL',
+        fields: [{ fieldPath: 'foo', order: 'ASCENDING' }],
+      },
+    ],
     ['widgets'],
   ])('%j is refused with its place', (entry) => {
-    expect(() => checkIndexes({ indexes: [entry] })).toThrow(/^indexes\[0\] needs collectionGroup, queryScope and fields/);
+    expect(() => checkIndexes({ indexes: [entry] })).toThrow(
+      /^indexes\[0\] needs collectionGroup, queryScope and fields/,
+    );
   });
 });

@@ -99,7 +99,9 @@ test('a hundred thousand timers run in order of their instants, those of one ins
     else expected.push([dueAtMs, made]);
   }
   for (let due = heap.take(2_000); due; due = heap.take(2_000)) ran.push([due.dueAtMs, due.value]);
-  expect(ran).toEqual(expected.sort(([left, first], [right, second]) => left - right || first - second));
+  expect(ran).toEqual(
+    expected.sort(([left, first], [right, second]) => left - right || first - second),
+  );
 });
 
 test('real time holds a timer of thirty days, which Node itself would fire at once', async () => {

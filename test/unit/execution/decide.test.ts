@@ -1,7 +1,12 @@
 import { expect, test } from 'vitest';
 import { ack, deadLetter, nack, waitOf } from '../../../src/shared/core/delivery.ts';
 import { defaultBackOff } from '../../../src/shared/core/retry-policy.ts';
-import { crashCounts, decideNext, outcomeOf, phaseOfRun } from '../../../src/shared/execution/decide.ts';
+import {
+  crashCounts,
+  decideNext,
+  outcomeOf,
+  phaseOfRun,
+} from '../../../src/shared/execution/decide.ts';
 
 const failed = nack('failed');
 
@@ -11,9 +16,23 @@ test.each([
   ['a failure without a limit', failed, 99, { attempts: 0 }, 'retry', 'nack'],
   ['the last failure', failed, 3, {}, 'deadLetter', 'deadLetter'],
   ['the last failure in a stream', failed, 3, { onExhausted: 'block' }, 'block', 'nack'],
-  ['the last failure under a dead-letter policy', failed, 3, { onExhausted: 'leaveToBroker' }, 'deadLetter', 'nack'],
+  [
+    'the last failure under a dead-letter policy',
+    failed,
+    3,
+    { onExhausted: 'leaveToBroker' },
+    'deadLetter',
+    'nack',
+  ],
   ['a last attempt that did not start', nack('inProgress'), 3, {}, 'retry', 'nack'],
-  ['a rejection', deadLetter('refused', ''), 1, { onExhausted: 'block' }, 'deadLetter', 'deadLetter'],
+  [
+    'a rejection',
+    deadLetter('refused', ''),
+    1,
+    { onExhausted: 'block' },
+    'deadLetter',
+    'deadLetter',
+  ],
   [
     'a rejection without a destination',
     deadLetter('refused', ''),
@@ -23,15 +42,22 @@ test.each([
     'deadLetter',
   ],
 ] as const)('decides what follows %s', (_, verdict, attempt, policy, kind, verdictKind) => {
-  const next = decideNext(outcomeOf(verdict), attempt, { attempts: 3, onExhausted: 'deadLetter', ...policy }, 0);
+  const next = decideNext(
+    outcomeOf(verdict),
+    attempt,
+    { attempts: 3, onExhausted: 'deadLetter', ...policy },
+    0,
+  );
   expect([next.kind, next.verdict.kind]).toEqual([kind, verdictKind]);
 });
 
 test('the back-off grows with each failure', () => {
   const policy = { attempts: 0, onExhausted: 'deadLetter', backOff: defaultBackOff } as const;
-  expect([1, 2, 3].map((attempt) => waitOf(decideNext(outcomeOf(failed), attempt, policy, 0).verdict)?.forMs)).toEqual([
-    1_000, 2_000, 4_000,
-  ]);
+  expect(
+    [1, 2, 3].map(
+      (attempt) => waitOf(decideNext(outcomeOf(failed), attempt, policy, 0).verdict)?.forMs,
+    ),
+  ).toEqual([1_000, 2_000, 4_000]);
 });
 
 test.each([
@@ -43,11 +69,17 @@ test.each([
   [undefined, 1, 1, true],
   ['queued', 1, 1, true],
   ['waiting', 1, 1, false],
-] as const)('a crash in phase %s during attempt %i of %i counts: %s', (phase, attempt, limit, counts) => {
-  expect(crashCounts(phase, attempt, limit)).toBe(counts);
-});
+] as const)(
+  'a crash in phase %s during attempt %i of %i counts: %s',
+  (phase, attempt, limit, counts) => {
+    expect(crashCounts(phase, attempt, limit)).toBe(counts);
+  },
+);
 
 test('ignores the phase of an earlier run, which an older version has kept', () => {
   const phase = { runId: 'a', name: 'suspect' } as const;
-  expect([phaseOfRun({ phase, runId: 'a' }), phaseOfRun({ phase, runId: 'b' })]).toEqual(['suspect', undefined]);
+  expect([phaseOfRun({ phase, runId: 'a' }), phaseOfRun({ phase, runId: 'b' })]).toEqual([
+    'suspect',
+    undefined,
+  ]);
 });

@@ -8,26 +8,39 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { testContext, testMessage } from '../../../src/testing/index.ts';
 
 async function execute(handler: () => unknown, options: ExecutorOptions = {}, log = silentLog) {
-  const executor = createExecutor({ consumer: 'c', system, log }, handler, { trustsErrorCodes: false, ...options });
-  return (await executor.execute([{ message: testMessage(), context: testContext(), holds: [] }]))[0];
+  const executor = createExecutor({ consumer: 'c', system, log }, handler, {
+    trustsErrorCodes: false,
+    ...options,
+  });
+  return (
+    await executor.execute([{ message: testMessage(), context: testContext(), holds: [] }])
+  )[0];
 }
 
 test.each([
   [longestWaitMs, 0],
   [longestWaitMs + 1, 1],
-])('a requested delay of %i ms is limited to 366 days, with %i warnings', async (askedMs, warnings) => {
-  const warn = vi.fn();
-  const outcome = await execute(() => nack('inProgress', askedMs), {}, { ...silentLog, warn });
-  expect(outcome?.verdict).toMatchObject({ wait: { forMs: longestWaitMs } });
-  expect(warn).toHaveBeenCalledTimes(warnings);
-});
+])(
+  'a requested delay of %i ms is limited to 366 days, with %i warnings',
+  async (askedMs, warnings) => {
+    const warn = vi.fn();
+    const outcome = await execute(() => nack('inProgress', askedMs), {}, { ...silentLog, warn });
+    expect(outcome?.verdict).toMatchObject({ wait: { forMs: longestWaitMs } });
+    expect(warn).toHaveBeenCalledTimes(warnings);
+  },
+);
 
 test.each<[string, Middleware, string, number]>([
   ['does not await next', (_, next) => void next(), 'failed', 1],
   ['swallows the error', (_, next) => next().catch(() => {}), 'failed', 1],
   ['calls next again', (_, next) => next().catch(next), 'failed', 1],
   ['does not call next', () => {}, 'failed', 0],
-  ['replaces the error with a verdict', (_, next) => next().catch(() => ack('processed')), 'done', 1],
+  [
+    'replaces the error with a verdict',
+    (_, next) => next().catch(() => ack('processed')),
+    'done',
+    1,
+  ],
   ['returns a verdict without calling next', () => ack('processed'), 'done', 0],
 ])('a failing handler under a middleware that %s', async (_, middleware, kind, calls) => {
   const handler = vi.fn(() => Promise.reject(new Error('boom')));
@@ -37,7 +50,9 @@ test.each<[string, Middleware, string, number]>([
 
 test('a middleware of a batch can return one verdict for each message', async () => {
   const middleware: Middleware = (_, next) => next().then(() => [nack('failed')]);
-  expect((await execute(() => {}, { isBatched: true, middleware: [middleware] }))?.kind).toBe('failed');
+  expect((await execute(() => {}, { isBatched: true, middleware: [middleware] }))?.kind).toBe(
+    'failed',
+  );
 });
 
 test('a handler that blocks the event loop beyond its timeout fails', async () => {

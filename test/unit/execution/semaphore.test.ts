@@ -5,7 +5,8 @@ test('owners take turns, and a waiter that leaves uses no permit', () => {
   const semaphore = createSemaphore(1);
   const [a, b] = [{}, {}];
   const granted: string[] = [];
-  const ask = (name: string) => semaphore.acquire(name.startsWith('a') ? a : b, () => granted.push(name));
+  const ask = (name: string) =>
+    semaphore.acquire(name.startsWith('a') ? a : b, () => granted.push(name));
   for (const name of ['a1', 'a2', 'a3', 'a4']) ask(name);
   ask('b0')();
   for (const name of ['b1', 'b2']) ask(name);

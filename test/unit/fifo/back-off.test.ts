@@ -1,7 +1,12 @@
 import { describe, expect, test, vi } from 'vitest';
 import { retryBackOffMs } from '../../../src/shared/fifo/decide.ts';
 import type { GapEntry } from '../../../src/shared/fifo/options.ts';
-import { context, fifoProcesses, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const minute = 60_000;
@@ -31,7 +36,10 @@ describe('the attempts of a message in a stream', () => {
     const { system, handle, worker, parked } = setUp(1);
     await worker(numbered(1), context());
     // Under a dead-letter policy it is parked at once, and uses up no delivery attempts.
-    expect(await worker({ ...numbered(1), deliveryAttempt: 2 }, context())).toMatchObject({ kind: 'ack', reason: 'parked' });
+    expect(await worker({ ...numbered(1), deliveryAttempt: 2 }, context())).toMatchObject({
+      kind: 'ack',
+      reason: 'parked',
+    });
     for (const sequence of [2, 3]) await worker(numbered(sequence), context());
     await worker.sweep('s');
     expect([handle.runs, parked()]).toEqual([[1], [1, 2, 3]]);
@@ -92,7 +100,11 @@ describe('a stream that waits for a sequence number', () => {
 test('a sweep neither runs nor postpones what another subscription of its consumer parked', async () => {
   const { system, process } = fifoProcesses('park');
   const [orders, refunds] = [recording(), recording(new Error('down'))];
-  const layerOf = (name: string) => process({ backOffMs: retryBackOffMs, owns: async (_, { subscription }) => subscription === name });
+  const layerOf = (name: string) =>
+    process({
+      backOffMs: retryBackOffMs,
+      owns: async (_, { subscription }) => subscription === name,
+    });
   const [ofOrders, ofRefunds] = [layerOf('orders')(orders), layerOf('refunds')(refunds)];
   const refund = { ...numbered(1), subscription: 'refunds', deliveryAttempt: 1 };
   await ofRefunds(refund, context());

@@ -7,16 +7,26 @@ import { memoryFifoStore } from '../../../src/testing/memory.ts';
 import { fakePull } from '../../support/fake-subscription.ts';
 import { numbered } from '../../support/memory-fifo-processes.ts';
 
-const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, index) => from + index);
+const range = (from: number, to: number) =>
+  Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
 /** Three places, and handlers of 100 ms. */
 function pulling(flowControl = { maxMessages: 1_000, maxBytes: 1e8 }) {
-  const { fake, system, pull } = fakePull((message, context) => handle(message, context), { options: { concurrency: 3 } }, flowControl);
+  const { fake, system, pull } = fakePull(
+    (message, context) => handle(message, context),
+    { options: { concurrency: 3 } },
+    flowControl,
+  );
   const park = new Map<string, Parked>();
   const seen = { runs: [] as string[], running: 0, most: 0, mostParked: 0 };
   const handle = createFifo({
-    ...{ consumer: 'c', system, log: silentLog, deadLetters: keptDeadLetters(), bursts: 'wait' },
-    ...{ store: memoryFifoStore(system.clock, undefined, park), options: { holdMs: 1_000, holdMessages: 1 } },
+    consumer: 'c',
+    system,
+    log: silentLog,
+    deadLetters: keptDeadLetters(),
+    bursts: 'wait',
+    store: memoryFifoStore(system.clock, undefined, park),
+    options: { holdMs: 1_000, holdMessages: 1 },
   })(async ({ messageId }) => {
     seen.runs.push(messageId);
     seen.most = Math.max(seen.most, ++seen.running);
@@ -25,7 +35,11 @@ function pulling(flowControl = { maxMessages: 1_000, maxBytes: 1e8 }) {
     seen.running -= 1;
   });
   const deliver = (stream: string, numbers: number[], data = Buffer.from('x')) => {
-    for (const seq of numbers) fake.deliver(`${stream}${seq}`, { data, attributes: numbered(seq, { 'ptk-stream': stream }).attributes });
+    for (const seq of numbers)
+      fake.deliver(`${stream}${seq}`, {
+        data,
+        attributes: numbered(seq, { 'ptk-stream': stream }).attributes,
+      });
   };
   const count = (how: string) => fake.done.filter((line) => line.startsWith(`${how} `)).length;
   return { deliver, advance: system.time.advance, pull, park, seen, count };

@@ -8,7 +8,13 @@ import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { gate, settled } from '../../support/manual-system.ts';
-import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 
 const poison = () => recording(new Error('poison'));
 
@@ -17,7 +23,8 @@ async function blockedStream() {
   const world = fifoProcesses('park');
   const handle = poison();
   const worker = world.process({ options: { leaseMs, maxAttempts: 1 } })(handle);
-  for (const number of [1, 2, 3]) expect(await worker(numbered(number), context())).toEqual(ack('parked'));
+  for (const number of [1, 2, 3])
+    expect(await worker(numbered(number), context())).toEqual(ack('parked'));
   return { ...world, handle, worker };
 }
 
@@ -25,20 +32,18 @@ describe('status', () => {
   test('of a stream that nobody has seen', async () => {
     const { commands } = fifoProcesses();
     expect(await commands().status('s')).toEqual({
-      ...{
-        consumer: 'c',
-        stream: 's',
-        state: 'unknown',
-        last: 0,
-        epoch: 0,
-        round: 0,
-        attempts: 0,
-        heldMs: 0,
-        triedMs: 0,
-        blocked: null,
-        skipped: 0,
-        parked: 0,
-      },
+      consumer: 'c',
+      stream: 's',
+      state: 'unknown',
+      last: 0,
+      epoch: 0,
+      round: 0,
+      attempts: 0,
+      heldMs: 0,
+      triedMs: 0,
+      blocked: null,
+      skipped: 0,
+      parked: 0,
       lowestParked: null,
     });
   });
@@ -51,7 +56,14 @@ describe('status', () => {
     const first = worker(numbered(1), context());
     await system.time.advance(500);
     const lowestParked = { epoch: 100, seq: 3, parkedAtMs: expect.any(Number) };
-    expect(await commands().status('s')).toMatchObject({ state: 'held', heldMs: 2_500, last: 0, epoch: 100, parked: 1, lowestParked });
+    expect(await commands().status('s')).toMatchObject({
+      state: 'held',
+      heldMs: 2_500,
+      last: 0,
+      epoch: 100,
+      parked: 1,
+      lowestParked,
+    });
     hold.open();
     await first;
     expect(await commands().status('s')).toMatchObject({ state: 'waiting', heldMs: 0, last: 1 });
@@ -63,7 +75,15 @@ describe('status', () => {
     const { worker, commands } = await blockedStream();
     await worker(numbered(2, { 'ptk-stream': 't' }), context());
     const found = await commands().blocked();
-    expect(found).toMatchObject([{ stream: 's', state: 'blocked', attempts: 1, parked: 3, blocked: { seq: 1, reason: 'attempts' } }]);
+    expect(found).toMatchObject([
+      {
+        stream: 's',
+        state: 'blocked',
+        attempts: 1,
+        parked: 3,
+        blocked: { seq: 1, reason: 'attempts' },
+      },
+    ]);
   });
 });
 
@@ -82,8 +102,12 @@ test('blocked asks for few streams at a time: where a sink was down for an hour 
     asked -= 1;
     return 1;
   };
-  const listed = commands({ store: { ...store, waiting, blockedStreams: async () => found } }).blocked();
-  expect((await settled(system, listed)).map(({ stream }) => stream)).toEqual(found.map(({ stream }) => stream));
+  const listed = commands({
+    store: { ...store, waiting, blockedStreams: async () => found },
+  }).blocked();
+  expect((await settled(system, listed)).map(({ stream }) => stream)).toEqual(
+    found.map(({ stream }) => stream),
+  );
   expect(most).toBe(50);
 });
 
@@ -91,30 +115,45 @@ describe('resume', () => {
   test('goes on with the number at which the stream stopped, in this process', async () => {
     const { worker, commands, handle, parked } = await blockedStream();
     const done = await commands({ sweep: worker.sweep }).resume('s');
-    expect(done).toMatchObject({ kind: 'done', status: { state: 'idle', last: 3, attempts: 0, blocked: null } });
+    expect(done).toMatchObject({
+      kind: 'done',
+      status: { state: 'idle', last: 3, attempts: 0, blocked: null },
+    });
     expect([handle.runs, parked()]).toEqual([[1, 1, 2, 3], []]);
   });
 
   test('or in whichever sweeps next, for which it is due at once', async () => {
     const { worker, commands, handle } = await blockedStream();
-    expect(await commands().resume('s')).toMatchObject({ kind: 'done', status: { state: 'idle', last: 0, parked: 3 } });
+    expect(await commands().resume('s')).toMatchObject({
+      kind: 'done',
+      status: { state: 'idle', last: 0, parked: 3 },
+    });
     expect(await worker.sweep()).toMatchObject({ run: 3 });
     expect(handle.runs).toEqual([1, 1, 2, 3]);
   });
 
   test('is refused without a cursor', async () => {
-    expect(await fifoProcesses().commands().resume('s')).toEqual({ kind: 'refused', reason: 'stream s has no cursor for consumer c' });
+    expect(await fifoProcesses().commands().resume('s')).toEqual({
+      kind: 'refused',
+      reason: 'stream s has no cursor for consumer c',
+    });
   });
 });
 
 describe('skip', () => {
   test('makes a dead letter of the parked message, and the stream goes on behind it', async () => {
     const { worker, commands, handle, deadLetters, cursor, parked } = await blockedStream();
-    expect(await commands({ sweep: worker.sweep }).skip('s', 1)).toMatchObject({ kind: 'done', status: { last: 3, skipped: 1 } });
+    expect(await commands({ sweep: worker.sweep }).skip('s', 1)).toMatchObject({
+      kind: 'done',
+      status: { last: 3, skipped: 1 },
+    });
     expect([handle.runs, parked()]).toEqual([[1, 2, 3], []]);
     expect(deadLetters.kept).toMatchObject([{ reason: 'skipped', message: { messageId: 'm1' } }]);
     expect(await cursor()).toMatchObject({ skipped: [1], blocked: null });
-    expect(await worker(numbered(1), context())).toMatchObject({ kind: 'deadLetter', reason: 'skipped' });
+    expect(await worker(numbered(1), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'skipped',
+    });
   });
 
   test('of a number that never came', async () => {
@@ -122,24 +161,35 @@ describe('skip', () => {
     const handle = recording();
     const worker = process()(handle);
     for (const number of [1, 3]) await worker(numbered(number), context());
-    expect(await commands({ sweep: worker.sweep }).skip('s', 2)).toMatchObject({ kind: 'done', status: { last: 3 } });
+    expect(await commands({ sweep: worker.sweep }).skip('s', 2)).toMatchObject({
+      kind: 'done',
+      status: { last: 3 },
+    });
     expect(handle.runs).toEqual([1, 3]);
   });
 
   test('loses no message that is parked while it goes on', async () => {
     const { system, process, commands, store, deadLetters, parked } = fifoProcesses('park');
-    const worker = process({ options: { leaseMs, maxAttempts: 1 } })(recording(new Error('poison')));
+    const worker = process({ options: { leaseMs, maxAttempts: 1 } })(
+      recording(new Error('poison')),
+    );
     await worker(numbered(1), context());
     await store.unpark({ consumer: 'c', stream: 's', epoch: 100, seq: 1 });
     const look: typeof store.look = async (...args) => {
       const seen = await store.look(...args);
-      if (parked().length === 0) expect(await worker(numbered(1), context())).toEqual(ack('parked'));
+      if (parked().length === 0)
+        expect(await worker(numbered(1), context())).toEqual(ack('parked'));
       return seen;
     };
-    expect(await commands({ store: { ...store, look } }).skip('s', 1)).toMatchObject({ kind: 'done' });
+    expect(await commands({ store: { ...store, look } }).skip('s', 1)).toMatchObject({
+      kind: 'done',
+    });
     await system.time.advance(60_000);
     await worker.sweep();
-    expect([parked(), deadLetters.kept]).toMatchObject([[], [{ reason: 'skipped', message: { messageId: 'm1' } }]]);
+    expect([parked(), deadLetters.kept]).toMatchObject([
+      [],
+      [{ reason: 'skipped', message: { messageId: 'm1' } }],
+    ]);
   });
 
   test('is refused for any other number than the next', async () => {
@@ -157,7 +207,10 @@ describe('skip', () => {
       return store.put(...args);
     };
     const reason = 'stream s was changed by another process; try again';
-    expect(await commands({ store: { ...store, put } }).skip('s', 1)).toEqual({ kind: 'refused', reason });
+    expect(await commands({ store: { ...store, put } }).skip('s', 1)).toEqual({
+      kind: 'refused',
+      reason,
+    });
     expect(deadLetters.kept).toEqual([]);
   });
 
@@ -173,7 +226,10 @@ describe('skip', () => {
       },
     });
     const outcome = await commands({ store: { ...store, beside } }).skip('s', 1);
-    expect(outcome).toEqual({ kind: 'refused', reason: expect.stringContaining('may have taken effect') });
+    expect(outcome).toEqual({
+      kind: 'refused',
+      reason: expect.stringContaining('may have taken effect'),
+    });
     expect(await cursor()).toMatchObject({ last: 1 });
   });
 
@@ -181,7 +237,10 @@ describe('skip', () => {
     const { commands, cursor, parked } = await blockedStream();
     const deadLetters = { publish: () => Promise.reject(new Error('topic down')) };
     await expect(commands({ deadLetters }).skip('s', 1)).rejects.toThrow('topic down');
-    expect([await cursor(), parked()]).toMatchObject([{ last: 0, runId: '', blocked: { seq: 1 } }, [1, 2, 3]]);
+    expect([await cursor(), parked()]).toMatchObject([
+      { last: 0, runId: '', blocked: { seq: 1 } },
+      [1, 2, 3],
+    ]);
   });
 });
 
@@ -193,7 +252,10 @@ describe('a stream that is held', () => {
     await system.time.advance(0);
     const reason = 'stream s is held for up to 3000 ms more; wait, or use force to take it over';
     expect(await commands().skip('s', 1)).toEqual({ kind: 'refused', reason });
-    expect(await commands().skip('s', 1, { force: true })).toMatchObject({ kind: 'done', status: { last: 1 } });
+    expect(await commands().skip('s', 1, { force: true })).toMatchObject({
+      kind: 'done',
+      status: { last: 1 },
+    });
     hold.open();
     expect(await first).toMatchObject({ kind: 'nack', reason: 'leaseLost' });
     expect(await cursor()).toMatchObject({ last: 1, skipped: [1], runId: '' });
@@ -201,7 +263,12 @@ describe('a stream that is held', () => {
 
   test('by a command that died is free ten seconds later', async () => {
     const { system, records, commands } = fifoProcesses();
-    await records.put('c~s', { ...freshCursor(100, 1), rev: 3, runId: 'command', leaseMs: 10_000 }, 'absent', 'forever');
+    await records.put(
+      'c~s',
+      { ...freshCursor(100, 1), rev: 3, runId: 'command', leaseMs: 10_000 },
+      'absent',
+      'forever',
+    );
     await system.time.advance(9_999);
     expect(await commands().resume('s')).toMatchObject({ kind: 'refused' });
     await system.time.advance(1);
@@ -213,10 +280,16 @@ describe('replay', () => {
   test('has numbers handled again, in a round of their own', async () => {
     const { process, commands, cursor } = fifoProcesses('park');
     const rounds: unknown[] = [];
-    const worker = process()(async ({ attributes }, { round }) => void rounds.push([attributes['ptk-seq'], round]));
+    const worker = process()(
+      async ({ attributes }, { round }) => void rounds.push([attributes['ptk-seq'], round]),
+    );
     for (const number of [1, 2, 3]) await worker(numbered(number), context());
-    expect(await commands().replay('s', 2)).toMatchObject({ kind: 'done', status: { last: 1, round: 1 } });
-    for (const number of [1, 2, 3]) expect((await worker(numbered(number), context())).kind).toBe('ack');
+    expect(await commands().replay('s', 2)).toMatchObject({
+      kind: 'done',
+      status: { last: 1, round: 1 },
+    });
+    for (const number of [1, 2, 3])
+      expect((await worker(numbered(number), context())).kind).toBe('ack');
     expect(rounds).toEqual([
       ['1', undefined],
       ['2', undefined],
@@ -229,7 +302,12 @@ describe('replay', () => {
 
   test('has them handled again though dedup has seen them, once', async () => {
     const { system, process, commands } = fifoProcesses('park');
-    const dedup = createDedup({ consumer: 'c', store: memoryRecordStore<DedupRecord>(system.clock), system, log: silentLog });
+    const dedup = createDedup({
+      consumer: 'c',
+      store: memoryRecordStore<DedupRecord>(system.clock),
+      system,
+      log: silentLog,
+    });
     const handle = recording();
     const worker = process()(dedup(handle));
     for (const number of [1, 2]) await worker(numbered(number), context());

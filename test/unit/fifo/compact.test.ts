@@ -10,17 +10,27 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { silentStore } from '../../support/faulty-store.ts';
 import { gate } from '../../support/manual-system.ts';
-import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 
-const once = (seq: number, more: Record<string, string> = {}) => numbered(seq, { 'ptk-numbered-once': 'true', ...more });
+const once = (seq: number, more: Record<string, string> = {}) =>
+  numbered(seq, { 'ptk-numbered-once': 'true', ...more });
 
 function consumers() {
   const world = fifoProcesses('park');
   const { system } = world;
   const store = memoryRecordStore<DedupRecord>(system.clock);
   const dedup = (handle: Handler, parts: Partial<DedupParts> = {}) =>
-    createDedup({ consumer: 'c', store, system, log: silentLog, options: { leaseMs }, ...parts })(handle);
-  const recordOf = async (key: string, consumer = 'c') => (await store.get(`${consumer}~${hash(key)}`))?.record;
+    createDedup({ consumer: 'c', store, system, log: silentLog, options: { leaseMs }, ...parts })(
+      handle,
+    );
+  const recordOf = async (key: string, consumer = 'c') =>
+    (await store.get(`${consumer}~${hash(key)}`))?.record;
   return { ...world, dedup, recordOf, puts: vi.spyOn(store, 'put') };
 }
 
@@ -29,8 +39,13 @@ describe('a message that is numbered once', () => {
     const { process, dedup, puts, cursor } = consumers();
     const handle = recording();
     const verdicts = [];
-    for (const seq of [2, 1, 1, 2]) verdicts.push((await process()(dedup(handle))(once(seq), context())).reason);
-    expect([verdicts, handle.runs, puts.mock.calls]).toEqual([['parked', 'processed', 'old', 'old'], [1, 2], []]);
+    for (const seq of [2, 1, 1, 2])
+      verdicts.push((await process()(dedup(handle))(once(seq), context())).reason);
+    expect([verdicts, handle.runs, puts.mock.calls]).toEqual([
+      ['parked', 'processed', 'old', 'old'],
+      [1, 2],
+      [],
+    ]);
     expect(await cursor()).toMatchObject({ last: 2, unrecorded: 2 });
   });
 
@@ -38,7 +53,11 @@ describe('a message that is numbered once', () => {
     const { process, dedup, recordOf, cursor } = consumers();
     const deliver = process()(dedup(recording(new RangeError('no'))));
     await deliver(once(1), context());
-    expect(await recordOf('k1')).toMatchObject({ state: 'failed', attempts: 1, failure: { name: 'RangeError' } });
+    expect(await recordOf('k1')).toMatchObject({
+      state: 'failed',
+      attempts: 1,
+      failure: { name: 'RangeError' },
+    });
     await deliver(once(1), context());
     expect(await recordOf('k1')).toMatchObject({ state: 'done', attempts: 2 });
     expect(await cursor()).not.toHaveProperty('unrecorded');
@@ -63,7 +82,10 @@ describe('a message that is numbered once', () => {
     const first = process({ store: { ...records, put } })(dedup(handle))(once(1), context());
     await system.time.advance(2_000);
     expect(await first).toEqual(nack('storeUnavailable'));
-    expect([await process()(dedup(handle))(once(1), context()), handle.runs]).toEqual([ack('duplicate'), [1]]);
+    expect([await process()(dedup(handle))(once(1), context()), handle.runs]).toEqual([
+      ack('duplicate'),
+      [1],
+    ]);
   });
 
   test('does not run again where the store took neither its renewal nor its record', async () => {
@@ -84,34 +106,45 @@ describe('a message that is numbered once', () => {
 
   test('has a record where an operator took the stream from its run, so that a redrive is a duplicate', async () => {
     const { process, dedup, commands, recordOf } = consumers();
-    const deliver = process()(dedup(async () => void (await commands().skip('s', 1, { force: true }))));
+    const deliver = process()(
+      dedup(async () => void (await commands().skip('s', 1, { force: true }))),
+    );
     expect(await deliver(once(1), context())).toEqual(nack('leaseLost'));
     expect(await recordOf('k1')).toMatchObject({ state: 'done' });
   });
 
-  test.each([1, 2])('does not run beside the run of number %i from which an operator took the stream', async (seq) => {
-    const { system, process, dedup, commands } = consumers();
-    const hold = gate();
-    const slow = process()(dedup(async ({ messageId }) => messageId === `m${seq}` && hold.opened));
-    if (seq === 2) await slow(once(2), context());
-    void slow(once(1), context());
-    await system.time.advance(10);
-    await commands().resume('s', { force: true });
-    const handle = recording();
-    const again = () => process()(dedup(handle))(once(seq), context());
-    expect(await again()).toEqual(nack('inProgress', leaseMs - 10));
-    hold.open();
-    await system.time.advance(leaseMs);
-    expect([await again(), handle.runs]).toEqual([ack('duplicate'), []]);
-  });
+  test.each([1, 2])(
+    'does not run beside the run of number %i from which an operator took the stream',
+    async (seq) => {
+      const { system, process, dedup, commands } = consumers();
+      const hold = gate();
+      const slow = process()(
+        dedup(async ({ messageId }) => messageId === `m${seq}` && hold.opened),
+      );
+      if (seq === 2) await slow(once(2), context());
+      void slow(once(1), context());
+      await system.time.advance(10);
+      await commands().resume('s', { force: true });
+      const handle = recording();
+      const again = () => process()(dedup(handle))(once(seq), context());
+      expect(await again()).toEqual(nack('inProgress', leaseMs - 10));
+      hold.open();
+      await system.time.advance(leaseMs);
+      expect([await again(), handle.runs]).toEqual([ack('duplicate'), []]);
+    },
+  );
 
   test('has a higher fence after a death, also by a clock that is a minute behind', async () => {
     const { system, process, dedup } = consumers();
     const fences: number[] = [];
-    const handle: Handler = (_, { fence = 0 }) => (fences.push(fence) === 1 ? new Promise(() => {}) : Promise.resolve());
+    const handle: Handler = (_, { fence = 0 }) =>
+      fences.push(fence) === 1 ? new Promise(() => {}) : Promise.resolve();
     void process({ dies: true })(dedup(handle, { store: silentStore() }))(once(1), context());
     await system.time.advance(leaseMs + 1);
-    const behind = { ...system, clock: { ...system.clock, nowMs: () => system.clock.nowMs() - 60_000 } };
+    const behind = {
+      ...system,
+      clock: { ...system.clock, nowMs: () => system.clock.nowMs() - 60_000 },
+    };
     await process({ system: behind })(dedup(handle, { system: behind }))(once(1), context());
     expect(fences[1]).toBeGreaterThan(fences[0] ?? Number.NaN);
   });
@@ -137,14 +170,18 @@ describe('a message that is numbered once', () => {
     await process()(handle)(once(3, { 'ptk-origin-id': 'm0' }), context());
     await commands().resume('s');
     for (const seq of [4, 5]) await process()(handle)(once(seq), context());
-    const states = await Promise.all([1, 2, 3, 4, 5].map(async (seq) => (await recordOf(`k${seq}`))?.state));
+    const states = await Promise.all(
+      [1, 2, 3, 4, 5].map(async (seq) => (await recordOf(`k${seq}`))?.state),
+    );
     expect(states).toEqual(['done', 'done', 'done', 'done', undefined]);
   });
 
   test('does not say so once it is published again', () => {
     const { attributes } = once(1);
     expect(forwarded(once(1), 'k1').attributes).not.toHaveProperty('ptk-numbered-once');
-    expect(stamped({ data: 'x', attributes }, consumers().system).attributes).not.toHaveProperty('ptk-numbered-once');
+    expect(stamped({ data: 'x', attributes }, consumers().system).attributes).not.toHaveProperty(
+      'ptk-numbered-once',
+    );
   });
 
   test('runs again by a replay, and not by a reset, which is refused', async () => {
@@ -152,9 +189,15 @@ describe('a message that is numbered once', () => {
     const handle = recording();
     const deliver = process()(dedup(handle));
     for (const seq of [1, 2]) await deliver(once(seq), context());
-    expect(await commands().reset('s', { to: 1 })).toEqual({ kind: 'refused', reason: expect.stringContaining('number 2 of stream s') });
+    expect(await commands().reset('s', { to: 1 })).toEqual({
+      kind: 'refused',
+      reason: expect.stringContaining('number 2 of stream s'),
+    });
     await commands().replay('s', 2);
     for (const seq of [1, 2, 2]) await deliver(once(seq), context());
-    expect([handle.runs, (await commands().reset('s', { to: 1 })).kind]).toEqual([[1, 2, 2], 'done']);
+    expect([handle.runs, (await commands().reset('s', { to: 1 })).kind]).toEqual([
+      [1, 2, 2],
+      'done',
+    ]);
   });
 });

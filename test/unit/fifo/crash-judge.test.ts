@@ -3,13 +3,35 @@ import { judgeOperated } from '../../crash/fifo/operated-judge.ts';
 
 const unknown = 'this command may have taken effect before';
 
-/** Number 1 runs, a skip of number 2 is refused after it wrote revisions 3 and 4, and then the given numbers run. */
+/**
+ * Number 1 runs, a skip of number 2 is refused after it wrote revisions 3 and 4, and then the given
+ * numbers run.
+ */
 function findingsAfter(reason: string, later: readonly number[], fence = 5): string[] {
-  const begins = [1, ...later].map((seq, at) => ({ worker: 'w', seq, key: '', fence: at === 0 ? 1 : fence, at, beside: [] }));
-  const skip = { cell: 's', verb: 'skip', seq: 2, force: false, kind: 'refused', reason, revs: [3, 4] } as const;
-  return judgeOperated({ last: 3, begins, commands: [skip], letters: [{ seq: 2, reason: 'skipped' }], excuses: [] }).map(
-    ({ text }) => text,
-  );
+  const begins = [1, ...later].map((seq, at) => ({
+    worker: 'w',
+    seq,
+    key: '',
+    fence: at === 0 ? 1 : fence,
+    at,
+    beside: [],
+  }));
+  const skip = {
+    cell: 's',
+    verb: 'skip',
+    seq: 2,
+    force: false,
+    kind: 'refused',
+    reason,
+    revs: [3, 4],
+  } as const;
+  return judgeOperated({
+    last: 3,
+    begins,
+    commands: [skip],
+    letters: [{ seq: 2, reason: 'skipped' }],
+    excuses: [],
+  }).map(({ text }) => text);
 }
 
 test('the fifo crash test accepts either outcome of a command whose outcome is reported as unknown', () => {

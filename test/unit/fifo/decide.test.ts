@@ -38,7 +38,11 @@ const stored = (changes: Partial<Cursor> = {}, ageMs = 0) => ({
   nowMs: 1_000 + ageMs,
 });
 const at = (sequence: number, changes: Partial<Arrival> = {}): Arrival => ({
-  ...{ epoch: 100, sequence, key: 'k', originMs: 50, isTombstone: false },
+  epoch: 100,
+  sequence,
+  key: 'k',
+  originMs: 50,
+  isTombstone: false,
   ...changes,
 });
 const run = (by: number) => ({ runId: 'mine', leaseMs: 700, by });
@@ -52,10 +56,21 @@ const reused = { kind: 'lost', reason: 'sequenceReused' };
 describe('decideSequence', () => {
   test('an old message under a new number does not make reused numbers of the copies before it', () => {
     const sentAgain = { seq: 6, key: 'again', originMs: 1 };
-    const after = Array.from({ length: 19 }, (_, at) => ({ seq: at + 7, key: `k${at}`, originMs: 70 + at }));
+    const after = Array.from({ length: 19 }, (_, at) => ({
+      seq: at + 7,
+      key: `k${at}`,
+      originMs: 70 + at,
+    }));
     const cursor = advancedTo({ ...freshCursor(100, 1), recent }, 25, [sentAgain, ...after]);
     expect(cursor.recent[0]).toEqual({ ...sentAgain, originMs: 60 });
-    expect(decideSequence(stored({ last: 25, recent: cursor.recent }), at(5, { key: 'other', originMs: 60 }), run(1), 1)).toEqual({
+    expect(
+      decideSequence(
+        stored({ last: 25, recent: cursor.recent }),
+        at(5, { key: 'other', originMs: 60 }),
+        run(1),
+        1,
+      ),
+    ).toEqual({
       kind: 'old',
     });
   });
@@ -68,36 +83,116 @@ describe('decideSequence', () => {
   });
 
   test.each([
-    ['delta 1', stored(), at(6), { kind: 'process', write: { rev: 10, last: 5, by: 6, started: 6, runId: 'mine' } }],
+    [
+      'delta 1',
+      stored(),
+      at(6),
+      { kind: 'process', write: { rev: 10, last: 5, by: 6, started: 6, runId: 'mine' } },
+    ],
     ['delta 2', stored(), at(7), { kind: 'early', delta: 2 }],
     ['delta 0', stored(), at(5), { kind: 'old' }],
     ['delta -4', stored(), at(1), { kind: 'old' }],
     ['number 2 without a cursor', undefined, at(2), { kind: 'early', delta: 2 }],
-    ['head, held for another 1 ms', stored({ runId: 'other', started: 6, by: 5 }, 499), at(6), { kind: 'busy', retryAfterMs: 1 }],
-    ['head, held on its own behalf', stored({ runId: 'other', started: 6, by: 6 }, 499), at(6), { kind: 'own', retryAfterMs: 1 }],
+    [
+      'head, held for another 1 ms',
+      stored({ runId: 'other', started: 6, by: 5 }, 499),
+      at(6),
+      { kind: 'busy', retryAfterMs: 1 },
+    ],
+    [
+      'head, held on its own behalf',
+      stored({ runId: 'other', started: 6, by: 6 }, 499),
+      at(6),
+      { kind: 'own', retryAfterMs: 1 },
+    ],
     ['head of a blocked stream', stored({ blocked }), at(6), { kind: 'blocked' }],
     ['behind the head of a blocked stream', stored({ blocked }), at(9), { kind: 'blocked' }],
-    ['head of a stream that goes to a lane', stored({ blocked: { ...blocked, lane: 'l' } }), at(6), { kind: 'process' }],
-    ['behind the head of a stream that goes to a lane', stored({ blocked: { ...blocked, lane: 'l' } }), at(7), { kind: 'early', delta: 2 }],
+    [
+      'head of a stream that goes to a lane',
+      stored({ blocked: { ...blocked, lane: 'l' } }),
+      at(6),
+      { kind: 'process' },
+    ],
+    [
+      'behind the head of a stream that goes to a lane',
+      stored({ blocked: { ...blocked, lane: 'l' } }),
+      at(7),
+      { kind: 'early', delta: 2 },
+    ],
     ['old in a blocked stream', stored({ blocked }), at(5), { kind: 'old' }],
-    ['head, lease over while it ran', stored({ runId: 'other', started: 6 }, 500), at(6), { kind: 'process', write: { attempts: 1 } }],
-    ['head, lease over before it began', stored({ runId: 'other', started: 5 }, 500), at(6), { kind: 'process', write: { attempts: 0 } }],
-    ['early is early though the lease is held', stored({ runId: 'other' }, 0), at(7), { kind: 'early', delta: 2 }],
+    [
+      'head, lease over while it ran',
+      stored({ runId: 'other', started: 6 }, 500),
+      at(6),
+      { kind: 'process', write: { attempts: 1 } },
+    ],
+    [
+      'head, lease over before it began',
+      stored({ runId: 'other', started: 5 }, 500),
+      at(6),
+      { kind: 'process', write: { attempts: 0 } },
+    ],
+    [
+      'early is early though the lease is held',
+      stored({ runId: 'other' }, 0),
+      at(7),
+      { kind: 'early', delta: 2 },
+    ],
     ['an older epoch', stored(), at(6, { epoch: 99 }), { kind: 'lost', reason: 'oldEpoch' }],
-    ['the epoch before, and done', stored({ prevEpoch: 99, prevLast: 6 }), at(6, { epoch: 99 }), { kind: 'old' }],
-    ['the epoch before, and not done', stored({ prevEpoch: 99, prevLast: 6 }), at(7, { epoch: 99 }), { kind: 'lost', reason: 'oldEpoch' }],
-    ['a tombstone of the epoch before', stored(), at(7, { epoch: 99, isTombstone: true }), { kind: 'old' }],
+    [
+      'the epoch before, and done',
+      stored({ prevEpoch: 99, prevLast: 6 }),
+      at(6, { epoch: 99 }),
+      { kind: 'old' },
+    ],
+    [
+      'the epoch before, and not done',
+      stored({ prevEpoch: 99, prevLast: 6 }),
+      at(7, { epoch: 99 }),
+      { kind: 'lost', reason: 'oldEpoch' },
+    ],
+    [
+      'a tombstone of the epoch before',
+      stored(),
+      at(7, { epoch: 99, isTombstone: true }),
+      { kind: 'old' },
+    ],
     ['a newer epoch', stored(), at(1, { epoch: 101 }), { kind: 'newEpoch' }],
-    ['a number that was skipped', stored({ skipped: [3] }), at(3), { kind: 'lost', reason: 'skipped' }],
-    ['a tombstone of a number that was skipped', stored({ skipped: [3] }), at(3, { isTombstone: true }), { kind: 'old' }],
+    [
+      'a number that was skipped',
+      stored({ skipped: [3] }),
+      at(3),
+      { kind: 'lost', reason: 'skipped' },
+    ],
+    [
+      'a tombstone of a number that was skipped',
+      stored({ skipped: [3] }),
+      at(3, { isTombstone: true }),
+      { kind: 'old' },
+    ],
     ['below the start', stored({ start: 4 }), at(3), { kind: 'lost', reason: 'beforeStart' }],
     ['at the start', stored({ start: 4 }), at(4), { kind: 'old' }],
     ['a number done lately, by its key', stored({ recent }), at(4), { kind: 'old' }],
     ['a number done lately, by another key', stored({ recent }), at(5), reused],
     ['a number of long ago', stored({ recent }), at(2, { originMs: 40 }), { kind: 'old' }],
-    ['a number of long ago, made after those of lately', stored({ recent }), at(2, { originMs: 41 }), reused],
-    ['a number of long ago that does not say when', stored({ recent }), at(2, { originMs: undefined }), { kind: 'old' }],
-    ['a number done lately, of a message without a key', stored({ recent }), at(5, { key: '' }), { kind: 'old' }],
+    [
+      'a number of long ago, made after those of lately',
+      stored({ recent }),
+      at(2, { originMs: 41 }),
+      reused,
+    ],
+    [
+      'a number of long ago that does not say when',
+      stored({ recent }),
+      at(2, { originMs: undefined }),
+      { kind: 'old' },
+    ],
+    [
+      'a number done lately, of a message without a key',
+      stored({ recent }),
+      at(5, { key: '' }),
+      { kind: 'old' },
+    ],
   ] as const)('%s', (_, current, arrival, expected) => {
     expect(decideSequence(current, arrival, run(arrival.sequence), 1)).toMatchObject(expected);
   });
@@ -107,9 +202,14 @@ describe('decideSequence', () => {
     [7, 8, { kind: 'early', delta: 2 }],
     [7, 6, { kind: 'lost', reason: 'beforeStart' }],
     ['firstSeen', 8, { kind: 'unstarted' }],
-  ] as [StartAt, number, object][])('a stream that starts at %s, without a cursor: number %i', (startAt, sequence, expected) => {
-    expect(decideSequence(undefined, at(sequence), run(sequence), startAt)).toMatchObject(expected);
-  });
+  ] as [StartAt, number, object][])(
+    'a stream that starts at %s, without a cursor: number %i',
+    (startAt, sequence, expected) => {
+      expect(decideSequence(undefined, at(sequence), run(sequence), startAt)).toMatchObject(
+        expected,
+      );
+    },
+  );
 
   test.each<[string, object]>([
     ['last', { last: '5' }],
@@ -126,18 +226,42 @@ describe('decideSequence', () => {
 describe('decideNewEpoch', () => {
   const rules = { writeId: 'w', follows: false, startAt: 1, nowMs: 77 } as const;
   test('stops the stream, where nobody holds it', () => {
-    const write = { rev: 10, last: 5, epoch: 100, runId: '', opId: 'w', blocked: { seq: 3, reason: 'epoch', sinceMs: 77, epoch: 101 } };
+    const write = {
+      rev: 10,
+      last: 5,
+      epoch: 100,
+      runId: '',
+      opId: 'w',
+      blocked: { seq: 3, reason: 'epoch', sinceMs: 77, epoch: 101 },
+    };
     expect(decideNewEpoch(stored(), { epoch: 101, sequence: 3 }, rules)).toMatchObject(write);
-    expect(decideNewEpoch(stored({ runId: 'other' }, 499), { epoch: 101, sequence: 3 }, rules)).toBeUndefined();
-    expect(decideNewEpoch(stored({ runId: 'other' }, 500), { epoch: 101, sequence: 3 }, rules)).toMatchObject(write);
+    expect(
+      decideNewEpoch(stored({ runId: 'other' }, 499), { epoch: 101, sequence: 3 }, rules),
+    ).toBeUndefined();
+    expect(
+      decideNewEpoch(stored({ runId: 'other' }, 500), { epoch: 101, sequence: 3 }, rules),
+    ).toMatchObject(write);
     expect(decideNewEpoch(stored({ blocked }), { epoch: 101, sequence: 3 }, rules)).toBeUndefined();
   });
 
   test('or goes on in it, and remembers how far it had come', () => {
-    const write = { rev: 10, last: 0, start: 1, epoch: 101, prevEpoch: 100, prevLast: 5, blocked: null };
-    expect(decideNewEpoch(stored(), { epoch: 101, sequence: 3 }, { ...rules, follows: true })).toMatchObject(write);
+    const write = {
+      rev: 10,
+      last: 0,
+      start: 1,
+      epoch: 101,
+      prevEpoch: 100,
+      prevLast: 5,
+      blocked: null,
+    };
+    expect(
+      decideNewEpoch(stored(), { epoch: 101, sequence: 3 }, { ...rules, follows: true }),
+    ).toMatchObject(write);
     const fromFirst = { ...rules, follows: true, startAt: 'firstSeen' } as const;
-    expect(decideNewEpoch(stored(), { epoch: 101, sequence: 3 }, fromFirst)).toMatchObject({ last: 2, start: 3 });
+    expect(decideNewEpoch(stored(), { epoch: 101, sequence: 3 }, fromFirst)).toMatchObject({
+      last: 2,
+      start: 3,
+    });
   });
 });
 
@@ -145,18 +269,38 @@ describe('what becomes of a cursor', () => {
   const held = cursor({ runId: 'mine', by: 6, started: 6, attempts: 2 });
 
   test('moved on it has no attempts, and remembers the last twenty', () => {
-    const many = Array.from({ length: 25 }, (_, index) => ({ seq: index + 6, key: 'k', originMs: 1 }));
+    const many = Array.from({ length: 25 }, (_, index) => ({
+      seq: index + 6,
+      key: 'k',
+      originMs: 1,
+    }));
     const next = advancedTo(held, 30, many);
     expect(next).toMatchObject({ last: 30, attempts: 0, runId: 'mine' });
     expect([next.recent.length, next.recent[0]?.seq]).toEqual([20, 11]);
-    expect(keptFor(next, 4, 90)).toMatchObject({ by: 4, started: 31, tried: { seq: 31, sinceMs: 90 }, runId: 'mine' });
+    expect(keptFor(next, 4, 90)).toMatchObject({
+      by: 4,
+      started: 31,
+      tried: { seq: 31, sinceMs: 90 },
+      runId: 'mine',
+    });
   });
 
   test('released it stays where it was, and only a failure counts', () => {
-    expect(withLeaseReleased(held)).toMatchObject({ last: 5, runId: '', opId: 'mine', by: 0, attempts: 2 });
+    expect(withLeaseReleased(held)).toMatchObject({
+      last: 5,
+      runId: '',
+      opId: 'mine',
+      by: 0,
+      attempts: 2,
+    });
     expect(withLeaseReleased(withLeaseReleased(held))).toMatchObject({ runId: '', opId: 'mine' });
     expect(failed(held)).toMatchObject({ last: 5, runId: '', by: 0, attempts: 3 });
-    expect(withStreamBlocked(held, { sinceMs: 7 })).toMatchObject({ last: 5, runId: '', by: 0, blocked });
+    expect(withStreamBlocked(held, { sinceMs: 7 })).toMatchObject({
+      last: 5,
+      runId: '',
+      by: 0,
+      blocked,
+    });
   });
 
   test('a skip goes one number on and remembers it, of the last thousand', () => {
@@ -169,22 +313,45 @@ describe('what becomes of a cursor', () => {
       skipped: [6],
       opId: 'w',
     });
-    expect([skippedNext(long, 'w').skipped.length, skippedNext(long, 'w').skipped[0]]).toEqual([1_000, 1]);
+    expect([skippedNext(long, 'w').skipped.length, skippedNext(long, 'w').skipped[0]]).toEqual([
+      1_000, 1,
+    ]);
   });
 
   test('a replay goes back, in another round', () => {
     const before = cursor({ recent, skipped: [2, 5], start: 4 });
-    expect(replayedFrom(before, 'w', 5)).toMatchObject({ rev: 10, last: 4, start: 4, round: 1, skipped: [2], recent: [recent[0]] });
+    expect(replayedFrom(before, 'w', 5)).toMatchObject({
+      rev: 10,
+      last: 4,
+      start: 4,
+      round: 1,
+      skipped: [2],
+      recent: [recent[0]],
+    });
     expect(replayedFrom(before, 'w', 2)).toMatchObject({ last: 1, start: 2 });
   });
 
   test('set to another number it remembers what it passes over, and what is too much for that as before its start', () => {
     const before = cursor({ recent, skipped: [2, 5], start: 2, blocked, attempts: 3 });
-    expect(placedAt(before, 'w', 8)).toMatchObject({ rev: 10, last: 8, start: 2, skipped: [2, 5, 6, 7, 8], blocked: null, attempts: 0 });
-    expect(placedAt(before, 'w', 4)).toMatchObject({ last: 4, start: 2, skipped: [2], recent: [recent[0]] });
+    expect(placedAt(before, 'w', 8)).toMatchObject({
+      rev: 10,
+      last: 8,
+      start: 2,
+      skipped: [2, 5, 6, 7, 8],
+      blocked: null,
+      attempts: 0,
+    });
+    expect(placedAt(before, 'w', 4)).toMatchObject({
+      last: 4,
+      start: 2,
+      skipped: [2],
+      recent: [recent[0]],
+    });
     expect(placedAt(before, 'w', 0)).toMatchObject({ last: 0, start: 1, skipped: [], recent: [] });
     const far = placedAt(before, 'w', 5_000);
-    expect([far.start, far.skipped.length, far.skipped[0], far.skipped.at(-1)]).toEqual([4_001, 1_000, 4_001, 5_000]);
+    expect([far.start, far.skipped.length, far.skipped[0], far.skipped.at(-1)]).toEqual([
+      4_001, 1_000, 4_001, 5_000,
+    ]);
   });
 
   test('another epoch keeps the round', () => {
@@ -201,13 +368,25 @@ describe('what becomes of a cursor', () => {
 
 test('what arrives is told from another message by the first digits of its hashed key', () => {
   const attributes = { 'ptk-key': 'k1', 'ptk-origin-time': '2026-01-01T00:00:00.000Z' };
-  const arrival = { epoch: 1, sequence: 2, key: 'f0ac09e13c3bef9c', originMs: 1_767_225_600_000, isTombstone: false };
+  const arrival = {
+    epoch: 1,
+    sequence: 2,
+    key: 'f0ac09e13c3bef9c',
+    originMs: 1_767_225_600_000,
+    isTombstone: false,
+  };
   expect(arrivalOf(testMessage({ attributes }), { epoch: 1, seq: 2 })).toEqual({
     ...arrival,
     key: expect.stringMatching(/^[\da-f]{16}$/),
   });
-  expect(arrivalOf(testMessage({ attributes: { 'ptk-tombstone': 'x' } }), { epoch: 1, seq: 2 })).toEqual({
-    ...{ epoch: 1, sequence: 2, key: '', originMs: undefined, isTombstone: true },
+  expect(
+    arrivalOf(testMessage({ attributes: { 'ptk-tombstone': 'x' } }), { epoch: 1, seq: 2 }),
+  ).toEqual({
+    epoch: 1,
+    sequence: 2,
+    key: '',
+    originMs: undefined,
+    isTombstone: true,
   });
 });
 
@@ -216,7 +395,12 @@ test('an early message that is given back waits the longer the further ahead it 
 });
 
 test('resume promises a redelivery only while Pub/Sub may still make one', () => {
-  const failedAgo = (agoMs: number) => ({ record: { ...freshCursor(1, 4), attempts: 2 }, version: 'v', writtenAtMs: 0, nowMs: agoMs });
+  const failedAgo = (agoMs: number) => ({
+    record: { ...freshCursor(1, 4), attempts: 2 },
+    version: 'v',
+    writtenAtMs: 0,
+    nowMs: agoMs,
+  });
   expect(resumeWarningOf(failedAgo(60_000), false)).toMatch(/^Sequence number 4 .*redelivers it/);
   expect(resumeWarningOf(failedAgo(86_400_000), false)).toMatch(/^Sequence number 4 .*is missing/);
   expect(resumeWarningOf({ ...failedAgo(0), record: freshCursor(1, 4) }, false)).toBeUndefined();

@@ -14,17 +14,27 @@ async function deliverThrough(attributes: Record<string, string>, own: Partial<D
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const puts = vi.spyOn(records, 'put');
   const handle = recording();
-  const fifo = { ...parts, store: memoryFifoStore(system.clock), deadLetters: keptDeadLetters(), options: { holdMs: 0 } };
+  const fifo = {
+    ...parts,
+    store: memoryFifoStore(system.clock),
+    deadLetters: keptDeadLetters(),
+    options: { holdMs: 0 },
+  };
   const deliver = createFifo(fifo)(createDedup({ ...parts, store: records, ...own })(handle));
   const reasons = [];
-  for (const seq of [2, 1, 1, 2]) reasons.push((await deliver(numbered(seq, attributes), context())).reason);
+  for (const seq of [2, 1, 1, 2])
+    reasons.push((await deliver(numbered(seq, attributes), context())).reason);
   return { reasons, runs: handle.runs, writes: puts.mock.calls.length };
 }
 
 const compact = { 'ptk-numbered-once': 'true' };
 
 test('a compact stream writes no dedup record', async () => {
-  expect(await deliverThrough(compact)).toEqual({ reasons: ['parked', 'processed', 'old', 'old'], runs: [1, 2], writes: 0 });
+  expect(await deliverThrough(compact)).toEqual({
+    reasons: ['parked', 'processed', 'old', 'old'],
+    runs: [1, 2],
+    writes: 0,
+  });
 });
 
 test.each<[string, Record<string, string>, Partial<DedupParts>]>([

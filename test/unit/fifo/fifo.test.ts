@@ -6,7 +6,14 @@ import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { faultyStore, type StoreFault, silentStore } from '../../support/faulty-store.ts';
 import { gate, settled } from '../../support/manual-system.ts';
-import { context, dying, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  dying,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 
 function shuffled<T>(items: readonly T[], random: () => number): T[] {
   const left = [...items];
@@ -86,11 +93,17 @@ describe('fifo', () => {
       runs += 1;
       return hold.opened;
     };
-    const both = [process()(handle)(numbered(1), context()), process()(handle)(numbered(1), context())];
+    const both = [
+      process()(handle)(numbered(1), context()),
+      process()(handle)(numbered(1), context()),
+    ];
     await system.time.advance(0);
     expect(await Promise.race(both)).toEqual(nack('inProgress', 3_000));
     hold.open();
-    expect((await Promise.all(both)).map(({ reason }) => reason).sort()).toEqual(['inProgress', 'processed']);
+    expect((await Promise.all(both)).map(({ reason }) => reason).sort()).toEqual([
+      'inProgress',
+      'processed',
+    ]);
     expect(runs).toBe(1);
   });
 
@@ -98,9 +111,14 @@ describe('fifo', () => {
     const { system, records, process, cursor } = fifoProcesses();
     void process({ store: dying(records) })(() => new Promise(() => {}))(numbered(1), context());
     const handle = recording();
-    const ahead = { ...system, clock: { ...system.clock, nowMs: () => system.clock.nowMs() + 60_000 } };
+    const ahead = {
+      ...system,
+      clock: { ...system.clock, nowMs: () => system.clock.nowMs() + 60_000 },
+    };
     await system.time.advance(leaseMs - 1);
-    expect(await process({ system: ahead })(handle)(numbered(1), context())).toEqual(nack('inProgress', 1));
+    expect(await process({ system: ahead })(handle)(numbered(1), context())).toEqual(
+      nack('inProgress', 1),
+    );
     await system.time.advance(1);
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('processed'));
     expect(handle.runs).toEqual([1]);
@@ -113,7 +131,10 @@ describe('fifo', () => {
     let isCutOff = false;
     const store: RecordStore<Cursor> = {
       get: records.get,
-      put: (...args) => (isCutOff ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'cut off')) : records.put(...args)),
+      put: (...args) =>
+        isCutOff
+          ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'cut off'))
+          : records.put(...args),
     };
     let signal: AbortSignal | undefined;
     const outlived = process({ store })(async (_, context) => {
@@ -149,7 +170,9 @@ describe('fifo', () => {
     const { system, records, process, cursor } = fifoProcesses();
     const handle = recording();
     const store = faultyStore(records, faults);
-    expect(await settled(system, process({ store })(handle)(numbered(1), context()))).toEqual(ack('processed'));
+    expect(await settled(system, process({ store })(handle)(numbered(1), context()))).toEqual(
+      ack('processed'),
+    );
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('old'));
     expect(await cursor()).toMatchObject({ last: 1, runId: '' });
     expect(handle.runs).toEqual([1]);
@@ -158,7 +181,9 @@ describe('fifo', () => {
   test('a store that answers no more after the claim gives the delivery back, and the next one repeats it when the lease is over', async () => {
     const { system, records, process } = fifoProcesses();
     const handle = recording();
-    expect(await settled(system, process({ store: dying(records) })(handle)(numbered(1), context()))).toEqual(nack('storeUnavailable'));
+    expect(
+      await settled(system, process({ store: dying(records) })(handle)(numbered(1), context())),
+    ).toEqual(nack('storeUnavailable'));
     expect(await process()(handle)(numbered(1), context())).toMatchObject(nack('inProgress'));
     await system.time.advance(leaseMs);
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('processed'));
@@ -168,7 +193,9 @@ describe('fifo', () => {
   test('a store that never answers gives the delivery back, unrun', async () => {
     const { system, process } = fifoProcesses();
     const handle = recording();
-    expect(await settled(system, process({ store: silentStore() })(handle)(numbered(1), context()))).toEqual(nack('storeUnavailable'));
+    expect(
+      await settled(system, process({ store: silentStore() })(handle)(numbered(1), context())),
+    ).toEqual(nack('storeUnavailable'));
     expect(handle.runs).toEqual([]);
   });
 });

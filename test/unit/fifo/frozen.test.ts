@@ -20,8 +20,12 @@ function setUp() {
   const effects: string[] = [];
   const process = (store: RecordStore<Cursor>, handle: Handler) =>
     createFifo({
-      ...{ consumer: 'c', store: memoryFifoStore(frozen, store), system: { ...manual, clock: frozen }, log: silentLog },
-      ...{ deadLetters: keptDeadLetters(), options: { leaseMs } },
+      consumer: 'c',
+      store: memoryFifoStore(frozen, store),
+      system: { ...manual, clock: frozen },
+      log: silentLog,
+      deadLetters: keptDeadLetters(),
+      options: { leaseMs },
     })(handle)(numbered(1), context());
   const other = () => process(records, async () => void effects.push('other'));
   const keys = memoryRecordStore<DedupRecord>(frozen);
@@ -73,7 +77,14 @@ test('a process that was frozen at one number begins no other that another proce
   const store = memoryFifoStore(clock, records);
   const begun: [seq: string | undefined, isAborted: boolean][] = [];
   const options = { leaseMs, holdMs: 5_000, commitEvery: 10 };
-  const fifo = createFifo({ consumer: 'c', store, system: { ...manual, clock }, log: silentLog, deadLetters: keptDeadLetters(), options });
+  const fifo = createFifo({
+    consumer: 'c',
+    store,
+    system: { ...manual, clock },
+    log: silentLog,
+    deadLetters: keptDeadLetters(),
+    options,
+  });
   const handle = fifo(async ({ attributes }, { signal }) => {
     begun.push([attributes['ptk-seq'], signal.aborted]);
     if (attributes['ptk-seq'] !== '2') return;
@@ -81,7 +92,12 @@ test('a process that was frozen at one number begins no other that another proce
     const current = await records.get('c~s');
     if (!current) throw new Error('there is no cursor');
     const { record, version } = current;
-    await records.put('c~s', { ...record, rev: record.rev + 5, runId: 'another process', last: 2, started: 3, by: 3 }, version, 'forever');
+    await records.put(
+      'c~s',
+      { ...record, rev: record.rev + 5, runId: 'another process', last: 2, started: 3, by: 3 },
+      version,
+      'forever',
+    );
     expect(signal.aborted).toBe(true);
   });
   const deliveries = [1, 2, 3].map((seq) => handle(numbered(seq), { ...context(), places: 100 }));
@@ -90,7 +106,9 @@ test('a process that was frozen at one number begins no other that another proce
     ['1', false],
     ['2', false],
   ]);
-  expect((await Promise.all(deliveries)).map(({ kind }) => kind)).toEqual(Array(3).fill(nack('leaseLost').kind));
+  expect((await Promise.all(deliveries)).map(({ kind }) => kind)).toEqual(
+    Array(3).fill(nack('leaseLost').kind),
+  );
 });
 
 test('a process that loses its stream while claiming the dedup key does not call the handler, and releases the key', async () => {
@@ -110,7 +128,10 @@ test('a process that loses its stream while claiming the dedup key does not call
     dedup(freezing)(async () => void effects.push('thawed')),
   );
   expect([verdict, effects]).toEqual([nack('leaseLost'), ['other']]);
-  expect((await keys.get(`c~${hash('k1')}`))?.record).toMatchObject({ state: 'failed', attempts: 0 });
+  expect((await keys.get(`c~${hash('k1')}`))?.record).toMatchObject({
+    state: 'failed',
+    attempts: 0,
+  });
 });
 
 test('a takeover in the same process counts a failing handler call once', async () => {

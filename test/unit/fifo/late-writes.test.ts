@@ -10,10 +10,15 @@ import { manualSystem, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered } from '../../support/memory-fifo-processes.ts';
 import { type Effects, memoryTransactions } from '../../support/memory-transactions.ts';
 
-type World = Pick<ReturnType<typeof fifoProcesses>, 'system'> & { cursor(): Promise<Cursor | undefined> };
+type World = Pick<ReturnType<typeof fifoProcesses>, 'system'> & {
+  cursor(): Promise<Cursor | undefined>;
+};
 const numbers = [1, 2, 3];
 
-/** Each number until it is acked, in hand beside the one before it; resolves to those that were acked before the cursor had passed them. */
+/**
+ * Each number until it is acked, in hand beside the one before it; resolves to those that were
+ * acked before the cursor had passed them.
+ */
 async function delivered({ system, cursor }: World, handle: FifoHandler): Promise<number[]> {
   const tooSoon: number[] = [];
   const deliver = async (seq: number): Promise<void> => {
@@ -42,7 +47,12 @@ const lateness = [1_200, 2_100, 3_500];
 /** Renewals fall into runs of this length. */
 const runMs = 2_600;
 /** A step of which nothing is kept. */
-const unused = { marker: async () => undefined, mark: () => {}, isStale: () => false, keep: () => {} };
+const unused = {
+  marker: async () => undefined,
+  mark: () => {},
+  isStale: () => false,
+  keep: () => {},
+};
 const anyPut = Array.from({ length: 12 }, (_, index) => index + 1);
 
 describe('a store that applies writes late, under fifo', () => {
@@ -52,7 +62,9 @@ describe('a store that applies writes late, under fifo', () => {
     let isSlow = true;
     const store = lateStore(world.records, () => (isSlow ? pause(clock, 1_200) : undefined));
     const runs: number[] = [];
-    const handle = world.process({ store, options: { ...options, maxAttempts: 3 } })(async () => void runs.push(1));
+    const handle = world.process({ store, options: { ...options, maxAttempts: 3 } })(
+      async () => void runs.push(1),
+    );
     const first = handle(numbered(1), context());
     for (let turn = 0; turn < 200; turn++) await world.system.time.advance(100);
     expect((await first).kind).toBe('nack');
@@ -76,36 +88,53 @@ describe('a store that applies writes late, under fifo', () => {
       for (const late of anyPut) {
         const world = fifoProcesses();
         const { clock } = world.system;
-        const store = lateStore(world.records, ({ nth }) => (nth === late ? pause(clock, lateMs) : undefined));
+        const store = lateStore(world.records, ({ nth }) =>
+          nth === late ? pause(clock, lateMs) : undefined,
+        );
         const runs: number[] = [];
         const handle = world.process({ store, options })(async ({ attributes }) => {
           runs.push(Number(attributes['ptk-seq']));
           await pause(clock, runMs);
         });
         expect([late, await delivered(world, handle)]).toEqual([late, []]);
-        expect([late, [...new Set(runs)], (await world.cursor())?.last]).toEqual([late, numbers, 3]);
+        expect([late, [...new Set(runs)], (await world.cursor())?.last]).toEqual([
+          late,
+          numbers,
+          3,
+        ]);
       }
     },
   );
 
-  test.each(lateness)('by %i ms, whichever write it is: each number has its effect in a transaction exactly once', async (lateMs) => {
-    for (const late of anyPut) {
-      const system = manualSystem();
-      const records = memoryRecordStore<Cursor>(system.clock);
-      const store = lateStore(records, ({ nth }) => (nth === late ? pause(system.clock, lateMs) : undefined));
-      const { effects, ...transactions } = memoryTransactions(store);
-      const handle = createInboxFifo<Effects>({
-        ...{ consumer: 'c', store: memoryFifoStore(system.clock, store), ...transactions, system, log: silentLog },
-        ...{ deadLetters: keptDeadLetters(), early: 'nack', options },
-      })(async ({ attributes }, { transaction }) => {
-        await pause(system.clock, runMs);
-        transaction.push(`${attributes['ptk-seq']}`);
-      });
-      const cursor = async () => (await records.get('c~s'))?.record;
-      expect([late, await delivered({ system, cursor }, handle)]).toEqual([late, []]);
-      expect([late, effects]).toEqual([late, ['1', '2', '3']]);
-    }
-  });
+  test.each(lateness)(
+    'by %i ms, whichever write it is: each number has its effect in a transaction exactly once',
+    async (lateMs) => {
+      for (const late of anyPut) {
+        const system = manualSystem();
+        const records = memoryRecordStore<Cursor>(system.clock);
+        const store = lateStore(records, ({ nth }) =>
+          nth === late ? pause(system.clock, lateMs) : undefined,
+        );
+        const { effects, ...transactions } = memoryTransactions(store);
+        const handle = createInboxFifo<Effects>({
+          consumer: 'c',
+          store: memoryFifoStore(system.clock, store),
+          ...transactions,
+          system,
+          log: silentLog,
+          deadLetters: keptDeadLetters(),
+          early: 'nack',
+          options,
+        })(async ({ attributes }, { transaction }) => {
+          await pause(system.clock, runMs);
+          transaction.push(`${attributes['ptk-seq']}`);
+        });
+        const cursor = async () => (await records.get('c~s'))?.record;
+        expect([late, await delivered({ system, cursor }, handle)]).toEqual([late, []]);
+        expect([late, effects]).toEqual([late, ['1', '2', '3']]);
+      }
+    },
+  );
 
   test('a commit that wrote nothing renews no lease: it is renewed before what is run again for it begins', async () => {
     const system = manualSystem();
@@ -123,11 +152,19 @@ describe('a store that applies writes late, under fifo', () => {
     };
     const isHeld: boolean[] = [];
     const handle = createInboxFifo<Effects>({
-      ...{ consumer: 'c', store: memoryFifoStore(clock, records), transactions: contended, inbox, system, log: silentLog },
-      ...{ deadLetters: keptDeadLetters(), options },
+      consumer: 'c',
+      store: memoryFifoStore(clock, records),
+      transactions: contended,
+      inbox,
+      system,
+      log: silentLog,
+      deadLetters: keptDeadLetters(),
+      options,
     })(async (_, { transaction }) => {
       const cursor = await records.get(cursorKeyOf('c', 's'));
-      isHeld.push(cursor !== undefined && cursor.nowMs < cursor.writtenAtMs + cursor.record.leaseMs);
+      isHeld.push(
+        cursor !== undefined && cursor.nowMs < cursor.writtenAtMs + cursor.record.leaseMs,
+      );
       await pause(clock, 900);
       transaction.push('1');
     });

@@ -4,17 +4,32 @@ import type { ConsumerRecord } from '../../../src/shared/fifo/consumers.ts';
 import { createMembership } from '../../../src/shared/fifo/membership.ts';
 import { memoryRecordStore, silentLog } from '../../../src/testing/doubles.ts';
 
-/** A consumer of one subscription. @returns the membership of a process that created the subscription at `absentMs` */
+/**
+ * A consumer of one subscription.
+ * @returns the membership of a process that created the subscription at `absentMs`
+ */
 function consumer() {
   const store = memoryRecordStore<ConsumerRecord>(system.clock);
   return (absentMs: number, readClock: () => Promise<number>) =>
     createMembership({
-      ...{ consumer: 'audit', store, system, log: silentLog, storeTimeoutMs: 10_000, readClock, isDeleted: async () => false },
-      subscription: { name: 'projects/p/subscriptions/audit', topic: 'projects/p/topics/orders', filter: '', absentMs },
+      consumer: 'audit',
+      store,
+      system,
+      log: silentLog,
+      storeTimeoutMs: 10_000,
+      readClock,
+      isDeleted: async () => false,
+      subscription: {
+        name: 'projects/p/subscriptions/audit',
+        topic: 'projects/p/topics/orders',
+        filter: '',
+        absentMs,
+      },
     });
 }
 
-const failingOnce = (nowMs: number) => vi.fn(async () => nowMs).mockRejectedValueOnce(new Error('no answer'));
+const failingOnce = (nowMs: number) =>
+  vi.fn(async () => nowMs).mockRejectedValueOnce(new Error('no answer'));
 
 test('a subscription that is recorded at once is known as just created', async () => {
   const { subscriptions } = await consumer()(1_000, async () => 1_100).read();
@@ -24,7 +39,9 @@ test('a subscription that is recorded at once is known as just created', async (
 test('a subscription that is recorded only after a failure may have a backlog, as one that somebody else created', async () => {
   const membership = consumer()(1_000, failingOnce(60_000));
   await expect(membership.register()).rejects.toThrow('no answer');
-  expect((await membership.read()).subscriptions).toMatchObject([{ absentMs: 0, existedMs: 60_000 }]);
+  expect((await membership.read()).subscriptions).toMatchObject([
+    { absentMs: 0, existedMs: 60_000 },
+  ]);
 });
 
 test('such a subscription still replaces the record of a deleted one of its name', async () => {
@@ -32,5 +49,7 @@ test('such a subscription still replaces the record of a deleted one of its name
   await joining(100, async () => 200).register();
   const membership = joining(1_000, failingOnce(60_000));
   await expect(membership.register()).rejects.toThrow('no answer');
-  expect((await membership.read()).subscriptions).toMatchObject([{ absentMs: 0, existedMs: 60_000 }]);
+  expect((await membership.read()).subscriptions).toMatchObject([
+    { absentMs: 0, existedMs: 60_000 },
+  ]);
 });

@@ -5,12 +5,19 @@ import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { gate, settled } from '../../support/manual-system.ts';
-import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const parking = () => fifoProcesses('park');
 const pulled = () => ({ ...context(), places: 100 });
-const tooLarge = () => Promise.reject(new ToolkitError('MESSAGE_TOO_LARGE', 'a parked message may take 1000000 bytes'));
+const tooLarge = () =>
+  Promise.reject(new ToolkitError('MESSAGE_TOO_LARGE', 'a parked message may take 1000000 bytes'));
 
 describe('an early message', () => {
   test('is parked and acked; whoever ends the number before it runs it, and all that follow', async () => {
@@ -22,7 +29,11 @@ describe('an early message', () => {
     expect([await cursor(), parked(), handle.runs]).toEqual([undefined, [2, 3], []]);
     expect(await deliver(numbered(1), context())).toEqual(ack('processed'));
     expect(await cursor()).toMatchObject({ last: 3, runId: '', by: 0 });
-    expect([handle.runs, parked(), meter.counts.get('ptk.fifo.parked early')]).toEqual([[1, 2, 3], [], 2]);
+    expect([handle.runs, parked(), meter.counts.get('ptk.fifo.parked early')]).toEqual([
+      [1, 2, 3],
+      [],
+      2,
+    ]);
   });
 
   test('that comes while another delivery holds the stream is parked and found by that one', async () => {
@@ -56,7 +67,10 @@ describe('an early message', () => {
     const first = deliver(numbered(7), context());
     await system.time.advance(1);
     const second = process({ startAt: 'firstSeen' })(handle)(numbered(8), context());
-    expect((await settled(system, Promise.all([first, second]))).map(({ kind }) => kind)).toEqual(['ack', 'ack']);
+    expect((await settled(system, Promise.all([first, second]))).map(({ kind }) => kind)).toEqual([
+      'ack',
+      'ack',
+    ]);
     expect([handle.runs, await cursor()]).toMatchObject([[7, 8], { start: 7, last: 8 }]);
   });
 
@@ -94,34 +108,48 @@ describe('what was parked and fails', () => {
     await process()(handle)(numbered(2), context());
     const first = process()(handle)(numbered(1), context());
     await system.time.advance(10);
-    expect(await process()(handle)(numbered(1), context())).toMatchObject({ kind: 'nack', reason: 'inProgress' });
+    expect(await process()(handle)(numbered(1), context())).toMatchObject({
+      kind: 'nack',
+      reason: 'inProgress',
+    });
     hold.open();
     expect(await first).toEqual(ack('processed'));
   });
 
-  test.each(['the same', 'another'])('a pulled copy of it in %s process keeps its delivery attempts meanwhile', async (where) => {
-    const { system, process } = parking();
-    const hold = gate();
-    const handle: Handler = async ({ attributes }) => (attributes['ptk-seq'] === '2' ? hold.opened : undefined);
-    const deliver = process()(handle);
-    await deliver(numbered(2), pulled());
-    const first = deliver(numbered(1), pulled());
-    await system.time.advance(10);
-    const answered = vi.fn();
-    void (where === 'another' ? process()(handle) : deliver)(numbered(1), pulled()).then(answered);
-    await system.time.advance(20_000);
-    expect(answered).not.toHaveBeenCalled();
-    hold.open();
-    expect(await first).toEqual(ack('processed'));
-    await system.time.advance(250);
-    expect(answered).toHaveBeenCalledWith(ack('old'));
-  });
+  test.each(['the same', 'another'])(
+    'a pulled copy of it in %s process keeps its delivery attempts meanwhile',
+    async (where) => {
+      const { system, process } = parking();
+      const hold = gate();
+      const handle: Handler = async ({ attributes }) =>
+        attributes['ptk-seq'] === '2' ? hold.opened : undefined;
+      const deliver = process()(handle);
+      await deliver(numbered(2), pulled());
+      const first = deliver(numbered(1), pulled());
+      await system.time.advance(10);
+      const answered = vi.fn();
+      void (where === 'another' ? process()(handle) : deliver)(numbered(1), pulled()).then(
+        answered,
+      );
+      await system.time.advance(20_000);
+      expect(answered).not.toHaveBeenCalled();
+      hold.open();
+      expect(await first).toEqual(ack('processed'));
+      await system.time.advance(250);
+      expect(answered).toHaveBeenCalledWith(ack('old'));
+    },
+  );
 
   test('a pulled copy of it runs the parked message once the lease of a dead process is over', async () => {
     const { system, process, records, parked } = parking();
     const handle = recording();
     await process()(handle)(numbered(2), pulled());
-    await records.put('c~s', { ...freshCursor(100, 1), rev: 3, last: 1, started: 2, by: 1, runId: 'dead', leaseMs }, 'absent', 'forever');
+    await records.put(
+      'c~s',
+      { ...freshCursor(100, 1), rev: 3, last: 1, started: 2, by: 1, runId: 'dead', leaseMs },
+      'absent',
+      'forever',
+    );
     expect(await settled(system, process()(handle)(numbered(1), pulled()))).toEqual(ack('old'));
     expect([handle.runs, parked()]).toEqual([[2], []]);
   });
@@ -138,7 +166,11 @@ describe('what is parked behind a delivery that must stop', () => {
     });
     for (const number of [2, 3, 4]) await deliver(numbered(number), context());
     expect(await deliver(numbered(1), closing)).toEqual(nack('inProgress'));
-    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1, 2], [3, 4], { last: 2, runId: '', attempts: 0 }]);
+    expect([handle.runs, parked(), await cursor()]).toMatchObject([
+      [1, 2],
+      [3, 4],
+      { last: 2, runId: '', attempts: 0 },
+    ]);
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('old'));
     expect([handle.runs, parked()]).toEqual([[1, 2, 3, 4], []]);
   });
@@ -177,7 +209,12 @@ describe('what is parked behind a push', () => {
 
   test('is run for as long by a sweep that was asked for by a request, and by a pull until nothing is left', async () => {
     const { system, deliver, handle, store } = await backlog();
-    await store.put('c~s', { ...freshCursor(100, 1), rev: 1, last: 1, opId: 'x' }, 'absent', 'forever');
+    await store.put(
+      'c~s',
+      { ...freshCursor(100, 1), rev: 1, last: 1, opId: 'x' },
+      'absent',
+      'forever',
+    );
     await system.time.advance(60_000);
     const asked = deliver.sweep();
     await system.time.advance(30_000);
@@ -190,7 +227,8 @@ describe('what is parked behind a push', () => {
 });
 
 describe('a number whose attempts are used up', () => {
-  const failing = (times: number) => recording(...Array.from({ length: times }, () => new Error('poison')));
+  const failing = (times: number) =>
+    recording(...Array.from({ length: times }, () => new Error('poison')));
 
   test('blocks its stream: parked and acked with all that follows, while other streams go on', async () => {
     const { process, cursor, parked, meter } = parking();
@@ -199,16 +237,28 @@ describe('a number whose attempts are used up', () => {
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
-    expect(await cursor()).toMatchObject({ last: 0, runId: '', attempts: 3, blocked: { seq: 1, reason: 'attempts' } });
+    expect(await cursor()).toMatchObject({
+      last: 0,
+      runId: '',
+      attempts: 3,
+      blocked: { seq: 1, reason: 'attempts' },
+    });
     expect(await deliver(numbered(2), context())).toEqual(ack('parked'));
-    expect([parked(), handle.runs, meter.counts.get('ptk.fifo.blocked attempts')]).toEqual([[1, 2], [1, 1, 1], 1]);
+    expect([parked(), handle.runs, meter.counts.get('ptk.fifo.blocked attempts')]).toEqual([
+      [1, 2],
+      [1, 1, 1],
+      1,
+    ]);
     expect(await deliver(numbered(1, { 'ptk-stream': 't' }), context())).toEqual(ack('processed'));
   });
 
   test('blocks its stream where it is too large to be parked too, and stays with its topic', async () => {
     const { process, cursor, parked, meter } = parking();
     const deliver = process({ park: tooLarge, options: { maxAttempts: 1 } })(failing(1));
-    expect(await deliver(numbered(1), context())).toMatchObject({ kind: 'nack', reason: 'blocked' });
+    expect(await deliver(numbered(1), context())).toMatchObject({
+      kind: 'nack',
+      reason: 'blocked',
+    });
     expect(await cursor()).toMatchObject({ last: 0, runId: '', blocked: { seq: 1 } });
     expect(await deliver(numbered(1), context())).toEqual(nack('blocked', 1_000));
     expect([parked(), meter.counts.get('ptk.fifo.not_parked')]).toEqual([[], 2]);
@@ -220,54 +270,88 @@ describe('a number whose attempts are used up', () => {
     await deliver(numbered(2), context());
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
-    expect(deadLetters.kept).toMatchObject([{ reason: 'attempts', detail: '2 runs of number 1 failed' }]);
+    expect(deadLetters.kept).toMatchObject([
+      { reason: 'attempts', detail: '2 runs of number 1 failed' },
+    ]);
     expect(await cursor()).toMatchObject({ last: 2, blocked: null, attempts: 0 });
   });
 
-  test.for(['dead letter', 'diversion'])('does not run again while its %s cannot be published', async (route) => {
-    const { system, process, cursor, parked } = parking();
-    const publisher = { publish: vi.fn().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValue([]) };
-    const onPoison = route === 'diversion' ? { divert: { publisher, topic: 'lane' } } : 'deadLetter';
-    const retry = { attempts: 1, minMs: 30_000, maxMs: 30_000 };
-    const handle = failing(2);
-    const deliver = process({ deadLetters: publisher, onPoison, retry, options: { maxAttempts: 1 } })(handle);
-    for (let times = 0; times < 2; times++) expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
-    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [1], { last: 0, runId: '', attempts: 1 }]);
-    expect((await cursor())?.tried?.failure).toMatchObject({ name: 'Error' });
-    await system.time.advance(retry.maxMs);
-    expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
-    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [], { last: 1 }]);
-  });
+  test.for(['dead letter', 'diversion'])(
+    'does not run again while its %s cannot be published',
+    async (route) => {
+      const { system, process, cursor, parked } = parking();
+      const publisher = {
+        publish: vi.fn().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValue([]),
+      };
+      const onPoison =
+        route === 'diversion' ? { divert: { publisher, topic: 'lane' } } : 'deadLetter';
+      const retry = { attempts: 1, minMs: 30_000, maxMs: 30_000 };
+      const handle = failing(2);
+      const deliver = process({
+        deadLetters: publisher,
+        onPoison,
+        retry,
+        options: { maxAttempts: 1 },
+      })(handle);
+      for (let times = 0; times < 2; times++)
+        expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
+      expect([handle.runs, parked(), await cursor()]).toMatchObject([
+        [1],
+        [1],
+        { last: 0, runId: '', attempts: 1 },
+      ]);
+      expect((await cursor())?.tried?.failure).toMatchObject({ name: 'Error' });
+      await system.time.advance(retry.maxMs);
+      expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
+      expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [], { last: 1 }]);
+    },
+  );
 
   test('is a dead letter where its lane refuses it for good, and its stream goes on to the lane', async () => {
     const { process, cursor, deadLetters } = parking();
     const publisher = recordingPublisher();
     publisher.refusal = (_, [message]) =>
-      message?.attributes['ptk-seq'] === '3' ? undefined : new ToolkitError('REFUSED', 'more than 100 attributes');
-    const deliver = process({ onPoison: { divert: { publisher, topic: 'lane' } }, options: { maxAttempts: 1 } })(failing(1));
-    for (const number of [1, 2]) expect(await deliver(numbered(number), context())).toEqual(ack('skipped'));
+      message?.attributes['ptk-seq'] === '3'
+        ? undefined
+        : new ToolkitError('REFUSED', 'more than 100 attributes');
+    const deliver = process({
+      onPoison: { divert: { publisher, topic: 'lane' } },
+      options: { maxAttempts: 1 },
+    })(failing(1));
+    for (const number of [1, 2])
+      expect(await deliver(numbered(number), context())).toEqual(ack('skipped'));
     expect(await deliver(numbered(3, { 'ptk-key': ' ' }), context())).toEqual(ack('skipped'));
     expect(deadLetters.kept.map(({ reason, detail }) => [reason, detail])).toEqual([
       ['refused', 'lane: more than 100 attributes'],
       ['refused', 'lane: more than 100 attributes'],
     ]);
-    expect([publisher.numbers(), await cursor()]).toMatchObject([[3], { last: 3, blocked: { lane: 'lane' } }]);
+    expect([publisher.numbers(), await cursor()]).toMatchObject([
+      [3],
+      { last: 3, blocked: { lane: 'lane' } },
+    ]);
   });
 
   test('is not begun again where its runs took their processes down', async () => {
     const { system, process, cursor } = parking();
     for (let deaths = 0; deaths < 3; deaths++) {
-      void process({ dies: true, options: { maxAttempts: 2 } })(() => new Promise(() => {}))(numbered(1), context());
+      void process({ dies: true, options: { maxAttempts: 2 } })(() => new Promise(() => {}))(
+        numbered(1),
+        context(),
+      );
       await system.time.advance(leaseMs);
     }
     const handle = recording();
-    expect(await process({ options: { maxAttempts: 2 } })(handle)(numbered(1), context())).toEqual(ack('parked'));
+    expect(await process({ options: { maxAttempts: 2 } })(handle)(numbered(1), context())).toEqual(
+      ack('parked'),
+    );
     expect([handle.runs, await cursor()]).toMatchObject([[], { blocked: { seq: 1 } }]);
   });
 
   test('waiting counts for nothing: neither early deliveries nor a handler that gives back', async () => {
     const { process, cursor } = parking();
-    const deliver = process({ options: { maxAttempts: 1 } })(recording(nack('inProgress', 5), nack('inProgress', 5)));
+    const deliver = process({ options: { maxAttempts: 1 } })(
+      recording(nack('inProgress', 5), nack('inProgress', 5)),
+    );
     for (let times = 0; times < 5; times++) await deliver(numbered(3), context());
     expect(await deliver(numbered(1), context())).toEqual(nack('inProgress', 5));
     expect(await deliver(numbered(1), context())).toEqual(nack('inProgress', 5));
@@ -280,7 +364,9 @@ describe('a commit', () => {
   test('deletes nothing in the park for a number that never waited there', async () => {
     const { system, store, deadLetters } = parking();
     const beside = vi.spyOn(store, 'beside');
-    const deliver = createFifo({ consumer: 'c', store, system, log: silentLog, deadLetters })(recording());
+    const deliver = createFifo({ consumer: 'c', store, system, log: silentLog, deadLetters })(
+      recording(),
+    );
     for (const seq of [1, 3, 2, 4]) await deliver(numbered(seq), context());
     const deleted = beside.mock.calls.flatMap(([{ unpark }]) => unpark.map(({ seq }) => seq));
     expect(deleted).toEqual([3]);
@@ -288,7 +374,10 @@ describe('a commit', () => {
 
   test('deletes the parked copy of a number that has stopped its stream, and is delivered to another process', async () => {
     const { process, commands, parked } = parking();
-    await process({ options: { maxAttempts: 1 } })(recording(new Error('no')))(numbered(1), context());
+    await process({ options: { maxAttempts: 1 } })(recording(new Error('no')))(
+      numbered(1),
+      context(),
+    );
     await commands().resume('s');
     expect(parked()).toEqual([1]);
     expect(await process()(recording())(numbered(1), context())).toEqual(ack('processed'));

@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { ack, type Context } from '../../../src/shared/core/delivery.ts';
 import type { SweepPlaces } from '../../../src/shared/core/ports.ts';
-import { checkFifoSubscription, type FifoSubscriptionRules } from '../../../src/shared/transports/subscription.ts';
+import {
+  checkFifoSubscription,
+  type FifoSubscriptionRules,
+} from '../../../src/shared/transports/subscription.ts';
 import { fakePull } from '../../support/fake-subscription.ts';
 import { gate } from '../../support/manual-system.ts';
 
@@ -46,8 +49,12 @@ describe('a pull', () => {
       running -= 1;
       return ack('processed');
     };
-    const sweep = async (_: undefined, { inPlace }: SweepPlaces) => ({ run: await Promise.all([1, 2, 3].map(() => inPlace(run))) });
-    const { fake, system, pull } = fakePull(Object.assign(run, { sweep }), { options: { concurrency: 2, sweepEveryMs: 60_000 } });
+    const sweep = async (_: undefined, { inPlace }: SweepPlaces) => ({
+      run: await Promise.all([1, 2, 3].map(() => inPlace(run))),
+    });
+    const { fake, system, pull } = fakePull(Object.assign(run, { sweep }), {
+      options: { concurrency: 2, sweepEveryMs: 60_000 },
+    });
     await system.time.advance(44_500);
     for (const id of ['1', '2', '3', '4']) fake.deliver(id);
     await system.time.advance(4_000);
@@ -62,9 +69,14 @@ describe('a pull', () => {
       await new Promise<void>((resolve) => void system.clock.after(1_000, resolve));
       return ack('processed');
     };
-    const sweep = (_: undefined, { inPlace }: SweepPlaces) => Promise.all(['a', 'b', 'c'].map((name) => inPlace(() => run(name))));
-    const handle = Object.assign(({ messageId }: { messageId: string }) => run(messageId), { sweep });
-    const { fake, system, pull } = fakePull(handle, { options: { concurrency: 1, sweepEveryMs: 60_000 } });
+    const sweep = (_: undefined, { inPlace }: SweepPlaces) =>
+      Promise.all(['a', 'b', 'c'].map((name) => inPlace(() => run(name))));
+    const handle = Object.assign(({ messageId }: { messageId: string }) => run(messageId), {
+      sweep,
+    });
+    const { fake, system, pull } = fakePull(handle, {
+      options: { concurrency: 1, sweepEveryMs: 60_000 },
+    });
     await system.time.advance(44_500);
     for (const id of ['1', '2', '3']) fake.deliver(id);
     await system.time.advance(10_000);
@@ -131,18 +143,32 @@ describe('a pull', () => {
 
 describe('a subscription under fifo', () => {
   const facts = {
-    ...{ ackDeadlineSeconds: 10, retentionSeconds: 604_800, topicRetentionSeconds: undefined, retainAcked: false },
-    ...{ maxDeliveryAttempts: undefined, retryPolicy: { minimumSeconds: 10, maximumSeconds: 600 }, exactlyOnce: false },
-    ...{ ordering: false, isPush: false },
+    ackDeadlineSeconds: 10,
+    retentionSeconds: 604_800,
+    topicRetentionSeconds: undefined,
+    retainAcked: false,
+    maxDeliveryAttempts: undefined,
+    retryPolicy: { minimumSeconds: 10, maximumSeconds: 600 },
+    exactlyOnce: false,
+    ordering: false,
+    isPush: false,
   };
   const found = (changes: object, rules: Partial<FifoSubscriptionRules> = {}) =>
-    checkFifoSubscription({ ...facts, ...changes }, { early: 'park', leaseMs: 60_000, ...rules }).map(({ level }) => level);
+    checkFifoSubscription(
+      { ...facts, ...changes },
+      { early: 'park', leaseMs: 60_000, ...rules },
+    ).map(({ level }) => level);
 
   test.each<[string, object, Partial<FifoSubscriptionRules>, string[]]>([
     ['without ordering and dead letters fits', {}, {}, []],
     ['push with ordering is refused', { isPush: true, ordering: true }, {}, ['refuse']],
     ['pull with ordering fits while early messages are parked', { ordering: true }, {}, []],
-    ['pull with ordering is refused where they are given back', { ordering: true }, { early: 'nack' }, ['refuse']],
+    [
+      'pull with ordering is refused where they are given back',
+      { ordering: true },
+      { early: 'nack' },
+      ['refuse'],
+    ],
     ['whose attempts outlast the lease fits', { maxDeliveryAttempts: 7 }, {}, []],
     ['whose attempts end with the lease is warned of', { maxDeliveryAttempts: 6 }, {}, ['warn']],
     ['without back-off is warned of', { retryPolicy: undefined }, {}, ['warn']],
@@ -152,7 +178,12 @@ describe('a subscription under fifo', () => {
       {},
       ['warn', 'warn'],
     ],
-    ['whose early messages are given back needs 100 attempts', { maxDeliveryAttempts: 99 }, { early: 'nack' }, ['refuse']],
+    [
+      'whose early messages are given back needs 100 attempts',
+      { maxDeliveryAttempts: 99 },
+      { early: 'nack' },
+      ['refuse'],
+    ],
     ['with 100 attempts may give them back', { maxDeliveryAttempts: 100 }, { early: 'nack' }, []],
   ])('%s', (_, changes, rules, levels) => {
     expect(found(changes, rules)).toEqual(levels);

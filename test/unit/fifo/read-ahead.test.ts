@@ -16,7 +16,9 @@ test('what all runs of a process read ahead takes 64 MB at most, and one message
       return messages;
     });
   // Nobody knows how large they are before they are there.
-  await Promise.all(streams.map((stream) => read(stream, [testMessage({ data: Buffer.alloc(10) })])));
+  await Promise.all(
+    streams.map((stream) => read(stream, [testMessage({ data: Buffer.alloc(10) })])),
+  );
   expect(limits.splice(0)).toEqual([50, 11, ...Array.from({ length: 18 }, () => 1)]);
   const large = testMessage({ data: Buffer.alloc(1_000_000) });
   await read(

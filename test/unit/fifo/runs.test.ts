@@ -6,11 +6,19 @@ import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { silentStore } from '../../support/faulty-store.ts';
 import { gate, settled } from '../../support/manual-system.ts';
-import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 
 const upTo = (last: number) => Array.from({ length: last }, (_, index) => index + 1);
 
-/** A process that waits for early messages in hand, and how often its store was asked and written. */
+/**
+ * A process that waits for early messages in hand, and how often its store was asked and written.
+ */
 function counted(options: object = {}) {
   const world = fifoProcesses('park');
   const { records } = world;
@@ -25,7 +33,11 @@ function counted(options: object = {}) {
       return records.put(...args);
     },
   };
-  return { ...world, calls, worker: world.process({ store, options: { leaseMs, holdMs: 5_000, ...options } }) };
+  return {
+    ...world,
+    calls,
+    worker: world.process({ store, options: { leaseMs, holdMs: 5_000, ...options } }),
+  };
 }
 
 describe('a run', () => {
@@ -47,7 +59,9 @@ describe('a run', () => {
   test('answers a number as soon as the next one stands for the stream, and not before the cursor has moved', async () => {
     const { system, worker, cursor } = counted();
     const holds = [gate(), gate()];
-    const deliver = worker(async ({ attributes }) => holds[Number(attributes['ptk-seq']) - 1]?.opened);
+    const deliver = worker(
+      async ({ attributes }) => holds[Number(attributes['ptk-seq']) - 1]?.opened,
+    );
     const second = deliver(numbered(2), context());
     await system.time.advance(0);
     const first = deliver(numbered(1), context());
@@ -69,7 +83,9 @@ describe('a run', () => {
       if (message.attributes['ptk-seq'] === '3') await hold.opened;
     });
     const answered: number[] = [];
-    const deliveries = [2, 3, 4, 5, 1].map((number) => deliver(numbered(number), context()).then(() => answered.push(number)));
+    const deliveries = [2, 3, 4, 5, 1].map((number) =>
+      deliver(numbered(number), context()).then(() => answered.push(number)),
+    );
     await system.time.advance(0);
     expect([handle.runs, answered, (await cursor())?.last]).toEqual([[1, 2, 3], [], 0]);
     hold.open();
@@ -91,14 +107,25 @@ describe('a run', () => {
   test('gives back its whole group when another process has taken the stream, and the number that would have followed', async () => {
     const { system, worker, records, cursor, meter } = counted({ commitEvery: 2 });
     const hold = gate();
-    const deliver = worker(({ attributes }) => (attributes['ptk-seq'] === '2' ? hold.opened : Promise.resolve()));
+    const deliver = worker(({ attributes }) =>
+      attributes['ptk-seq'] === '2' ? hold.opened : Promise.resolve(),
+    );
     const deliveries = [2, 3, 1].map((number) => deliver(numbered(number), context()));
     await system.time.advance(0);
     const held = await records.get('c~s');
     if (!held) throw new Error('no cursor');
-    await records.put('c~s', { ...held.record, rev: held.record.rev + 1, runId: 'other' }, held.version, 'forever');
+    await records.put(
+      'c~s',
+      { ...held.record, rev: held.record.rev + 1, runId: 'other' },
+      held.version,
+      'forever',
+    );
     hold.open();
-    expect(await settled(system, Promise.all(deliveries))).toEqual([nack('leaseLost'), nack('inProgress'), nack('leaseLost')]);
+    expect(await settled(system, Promise.all(deliveries))).toEqual([
+      nack('leaseLost'),
+      nack('inProgress'),
+      nack('leaseLost'),
+    ]);
     expect(await cursor()).toMatchObject({ last: 0, runId: 'other' });
     expect(meter.counts.get('ptk.fifo.lease_lost')).toBe(1);
   });
@@ -115,7 +142,12 @@ describe('a run', () => {
     await system.time.advance(0);
     const held = await records.get('c~s');
     if (!held) throw new Error('no cursor');
-    await records.put('c~s', { ...held.record, rev: held.record.rev + 1, runId: 'other' }, held.version, 'forever');
+    await records.put(
+      'c~s',
+      { ...held.record, rev: held.record.rev + 1, runId: 'other' },
+      held.version,
+      'forever',
+    );
     await system.time.advance(leaseMs / 3);
     hold.open();
     await system.time.advance(0);
@@ -154,14 +186,21 @@ describe('a run', () => {
 
   test('reads ahead only what is not in hand, first little and then more, with no read for what was found before', async () => {
     const { system, store, deadLetters, process } = fifoProcesses('park');
-    for (const number of [2, ...upTo(20).map((index) => index + 5)]) await process()(recording())(numbered(number), context());
+    for (const number of [2, ...upTo(20).map((index) => index + 5)])
+      await process()(recording())(numbered(number), context());
     const asked: number[][] = [];
     const ahead: typeof store.ahead = (place, limit) => {
       asked.push([place.seq, limit]);
       return store.ahead(place, limit);
     };
     const handle = recording();
-    const parts = { consumer: 'c', store: { ...store, ahead }, system, log: silentLog, deadLetters };
+    const parts = {
+      consumer: 'c',
+      store: { ...store, ahead },
+      system,
+      log: silentLog,
+      deadLetters,
+    };
     const deliver = createFifo({ ...parts, options: { holdMs: 5_000 } })(handle);
     const deliveries = [5, 3, 4].map((number) => deliver(numbered(number), context()));
     await system.time.advance(0);
@@ -177,9 +216,14 @@ describe('a run', () => {
 
   test('is not begun with a store that is silent: what waits in hand is parked or given back in its time', async () => {
     const { system, process } = fifoProcesses('park');
-    const deliver = process({ store: silentStore<Cursor>(), options: { holdMs: 5_000 } })(recording());
+    const deliver = process({ store: silentStore<Cursor>(), options: { holdMs: 5_000 } })(
+      recording(),
+    );
     const deliveries = [1, 2].map((number) => deliver(numbered(number), context()));
-    expect(await settled(system, Promise.all(deliveries))).toEqual([nack('storeUnavailable'), nack('storeUnavailable')]);
+    expect(await settled(system, Promise.all(deliveries))).toEqual([
+      nack('storeUnavailable'),
+      nack('storeUnavailable'),
+    ]);
   });
 });
 
@@ -208,7 +252,10 @@ describe('what waits in hand', () => {
     const { worker, parked, system } = counted();
     const deliver = worker(recording());
     const abort = new AbortController();
-    const deliveries = [deliver(numbered(2), { signal: abort.signal }), deliver(numbered(3), context())];
+    const deliveries = [
+      deliver(numbered(2), { signal: abort.signal }),
+      deliver(numbered(3), context()),
+    ];
     await system.time.advance(1_000);
     abort.abort();
     expect(await deliveries[0]).toEqual(ack('parked'));

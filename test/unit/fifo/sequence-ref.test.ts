@@ -1,8 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { sequenceRefOf } from '../../../src/shared/core/message.ts';
 
-const place = (sequence: string, epoch = '1') => ({ attributes: { 'ptk-stream': 's', 'ptk-seq': sequence, 'ptk-epoch': epoch } });
-const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
+const place = (sequence: string, epoch = '1') => ({
+  attributes: { 'ptk-stream': 's', 'ptk-seq': sequence, 'ptk-epoch': epoch },
+});
+const malformed = (reason: RegExp) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
 describe('sequenceRefOf', () => {
   test.each([
@@ -13,12 +16,24 @@ describe('sequenceRefOf', () => {
     expect(sequenceRefOf(place(text))).toEqual({ stream: 's', epoch: 1, sequence });
   });
 
-  test.each(['1e3', '+1', '-1', '01', '', ' 1', '1 ', '1.0', '0x1', '１', '9007199254740992', '9'.repeat(17)])(
-    'refuses the number %j',
-    (text) => {
-      expect(() => sequenceRefOf(place(text))).toThrow(malformed(/^ptk-seq is ".*"; it must be a decimal number/));
-    },
-  );
+  test.each([
+    '1e3',
+    '+1',
+    '-1',
+    '01',
+    '',
+    ' 1',
+    '1 ',
+    '1.0',
+    '0x1',
+    '１',
+    '9007199254740992',
+    '9'.repeat(17),
+  ])('refuses the number %j', (text) => {
+    expect(() => sequenceRefOf(place(text))).toThrow(
+      malformed(/^ptk-seq is ".*"; it must be a decimal number/),
+    );
+  });
 
   test('refuses number 0, since numbers begin at 1', () => {
     expect(() => sequenceRefOf(place('0'))).toThrow(malformed(/start at 1/));

@@ -2,11 +2,27 @@ import { describe, expect, test } from 'vitest';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { freshCursor, skippedNext } from '../../../src/shared/fifo/cursor.ts';
-import { type Arrival, decideSequence, isAwaitingRedelivery, triedMs } from '../../../src/shared/fifo/decide.ts';
-import { context, fifoProcesses, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  type Arrival,
+  decideSequence,
+  isAwaitingRedelivery,
+  triedMs,
+} from '../../../src/shared/fifo/decide.ts';
+import {
+  context,
+  fifoProcesses,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
-const arrival = (sequence: number): Arrival => ({ epoch: 100, sequence, key: 'k', originMs: 1, isTombstone: false });
+const arrival = (sequence: number): Arrival => ({
+  epoch: 100,
+  sequence,
+  key: 'k',
+  originMs: 1,
+  isTombstone: false,
+});
 const stored = (record: Cursor, nowMs = 0) => ({ record, version: 'v', writtenAtMs: 0, nowMs });
 const taking = { runId: 'mine', leaseMs: 1, by: 1 };
 
@@ -24,21 +40,35 @@ describe('numbers that were passed over', () => {
 });
 
 describe('a diverted stream', () => {
-  const diverted: Cursor = { ...freshCursor(100, 1), last: 4, blocked: { seq: 2, reason: 'attempts', sinceMs: 1, lane: 'lane' } };
+  const diverted: Cursor = {
+    ...freshCursor(100, 1),
+    last: 4,
+    blocked: { seq: 2, reason: 'attempts', sinceMs: 1, lane: 'lane' },
+  };
 
   test('goes on to its lane behind a number that was passed over', () => {
     expect(skippedNext(diverted, 'w')).toMatchObject({ last: 5, blocked: { lane: 'lane' } });
-    expect(skippedNext({ ...diverted, blocked: { seq: 5, reason: 'attempts', sinceMs: 1 } }, 'w').blocked).toBeNull();
+    expect(
+      skippedNext({ ...diverted, blocked: { seq: 5, reason: 'attempts', sinceMs: 1 } }, 'w')
+        .blocked,
+    ).toBeNull();
   });
 
   test('is resumed behind its lane, and tells what is there: sent back, that is handled after a replay', async () => {
     const lane = recordingPublisher();
     const { process, commands, cursor } = fifoProcesses('park');
     const handle = recording(new Error('poison'));
-    const worker = process({ onPoison: { divert: { publisher: lane, topic: 'lane' } }, options: { maxAttempts: 1 } })(handle);
+    const worker = process({
+      onPoison: { divert: { publisher: lane, topic: 'lane' } },
+      options: { maxAttempts: 1 },
+    })(handle);
     for (const number of [1, 2, 3]) await worker(numbered(number), context());
     const outcome = await commands({ sweep: worker.sweep }).resume('s');
-    expect(outcome).toMatchObject({ kind: 'done', status: { last: 3 }, inLane: { topic: 'lane', from: 1, to: 3 } });
+    expect(outcome).toMatchObject({
+      kind: 'done',
+      status: { last: 3 },
+      inLane: { topic: 'lane', from: 1, to: 3 },
+    });
     await worker(numbered(4), context());
     await commands().replay('s', 1);
     for (const number of [1, 2, 3, 4]) await worker(numbered(number), context());
@@ -55,7 +85,11 @@ describe('a number that fails', () => {
   });
 
   test('is not passed over by a sweep, though those behind it wait for longer than a gap may last', async () => {
-    const gaps = { ledger: { find: async () => undefined }, publisher: recordingPublisher(), onMissing: 'skip' } as const;
+    const gaps = {
+      ledger: { find: async () => undefined },
+      publisher: recordingPublisher(),
+      onMissing: 'skip',
+    } as const;
     const { system, process, cursor } = fifoProcesses('park');
     const handle = recording(ack('processed'), new Error('sink down'), new Error('sink down'));
     const worker = process({ gaps })(handle);
@@ -92,8 +126,11 @@ describe('what the operator is shown', () => {
 
   test('a stream whose handler does not end, or whose next number does not come, is among those that stand still', async () => {
     const { system, process, commands } = fifoProcesses('park');
-    const worker = process()(({ attributes }) => (attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve()));
-    const stands = async () => (await commands().blocked()).map(({ stream, state }) => `${stream} ${state}`).sort();
+    const worker = process()(({ attributes }) =>
+      attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve(),
+    );
+    const stands = async () =>
+      (await commands().blocked()).map(({ stream, state }) => `${stream} ${state}`).sort();
     void worker(numbered(1, { 'ptk-stream': 'hung' }), context());
     await system.time.advance(0);
     await worker(numbered(2, { 'ptk-stream': 'hung' }), context());
@@ -108,7 +145,9 @@ describe('what the operator is shown', () => {
 
   test('a sweep tells of a handler that does not end, once it has had the time of a gap, and not of one whose messages all came in time', async () => {
     const { system, process, logged, meter } = fifoProcesses('park');
-    const worker = process()(({ attributes }) => (attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve()));
+    const worker = process()(({ attributes }) =>
+      attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve(),
+    );
     for (const stream of ['hung', 'well']) {
       void worker(numbered(1, { 'ptk-stream': stream }), context());
       await system.time.advance(0);
@@ -122,7 +161,10 @@ describe('what the operator is shown', () => {
     expect(await told()).toEqual([]);
     await system.time.advance(60_000);
     expect(await told()).toEqual([
-      ['stream stands still: its next number is not done', expect.objectContaining({ stream: 'hung', seq: 1, triedMs: long + 59_999 })],
+      [
+        'stream stands still: its next number is not done',
+        expect.objectContaining({ stream: 'hung', seq: 1, triedMs: long + 59_999 }),
+      ],
     ]);
     expect(meter.counts.get('ptk.fifo.stuck')).toBe(1);
   });
@@ -132,17 +174,25 @@ describe('what the operator is shown', () => {
     const handle = recording(new Error('no price'));
     const worker = process({ options: { maxAttempts: 1 } })(handle);
     for (const number of [1, 2]) await worker(numbered(number), context());
-    const bring = async (message: ReturnType<typeof numbered>) => void (await worker(message, context()));
-    expect(await commands({ bring }).resume('s')).toMatchObject({ kind: 'done', status: { last: 2, parked: 0 } });
+    const bring = async (message: ReturnType<typeof numbered>) =>
+      void (await worker(message, context()));
+    expect(await commands({ bring }).resume('s')).toMatchObject({
+      kind: 'done',
+      status: { last: 2, parked: 0 },
+    });
     expect([handle.runs, (await cursor())?.last]).toEqual([[1, 1, 2], 2]);
   });
 });
 
 test('a delayed message that was replaced during its release, and comes after its tombstone, is no dead letter', async () => {
   const worker = fifoProcesses('park').process()(recording());
-  const message = (seq: number, key: string) => numbered(seq, { 'ptk-key': key, 'ptk-origin-time': `2026-01-01T00:00:0${seq}Z` });
+  const message = (seq: number, key: string) =>
+    numbered(seq, { 'ptk-key': key, 'ptk-origin-time': `2026-01-01T00:00:0${seq}Z` });
   await worker(message(1, 'a'), context());
   await worker(numbered(2, { 'ptk-key': 'b', 'ptk-tombstone': 'replaced' }), context());
   expect(await worker(message(2, 'b'), context())).toEqual(ack('old'));
-  expect(await worker(message(2, 'c'), context())).toMatchObject({ kind: 'deadLetter', reason: 'sequenceReused' });
+  expect(await worker(message(2, 'c'), context())).toMatchObject({
+    kind: 'deadLetter',
+    reason: 'sequenceReused',
+  });
 });

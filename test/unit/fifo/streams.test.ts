@@ -5,12 +5,20 @@ import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 import { gate, settled } from '../../support/manual-system.ts';
-import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const nothing = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 const epoch = (value: number) => ({ 'ptk-epoch': String(value) });
-const at = (minute: number) => ({ 'ptk-origin-time': `2026-01-01T00:${String(minute).padStart(2, '0')}:00.000Z` });
+const at = (minute: number) => ({
+  'ptk-origin-time': `2026-01-01T00:${String(minute).padStart(2, '0')}:00.000Z`,
+});
 const parking = () => fifoProcesses('park');
 
 describe('a newer epoch', () => {
@@ -21,8 +29,16 @@ describe('a newer epoch', () => {
     await deliver(numbered(1), context());
     expect(await deliver(numbered(1, epoch(200)), context())).toEqual(ack('parked'));
     expect(await deliver(numbered(2, epoch(200)), context())).toEqual(ack('parked'));
-    expect(await cursor()).toMatchObject({ last: 1, epoch: 100, blocked: { seq: 1, reason: 'epoch' } });
-    expect([handle.runs, parked(), meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([[1], [1, 2], 1]);
+    expect(await cursor()).toMatchObject({
+      last: 1,
+      epoch: 100,
+      blocked: { seq: 1, reason: 'epoch' },
+    });
+    expect([handle.runs, parked(), meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([
+      [1],
+      [1, 2],
+      1,
+    ]);
     expect(logged).toHaveLength(1);
   });
 
@@ -30,11 +46,21 @@ describe('a newer epoch', () => {
     const { system, process, cursor, parked, commands } = parking();
     const handle = recording();
     const deliver = process()(handle);
-    for (const message of [numbered(1), numbered(1, epoch(200)), numbered(3), numbered(2), numbered(4)]) await deliver(message, context());
+    for (const message of [
+      numbered(1),
+      numbered(1, epoch(200)),
+      numbered(3),
+      numbered(2),
+      numbered(4),
+    ])
+      await deliver(message, context());
     expect([handle.runs, parked()]).toEqual([[1, 2, 3, 4], [1]]);
     expect(await cursor()).toMatchObject({ last: 4, epoch: 100, blocked: { reason: 'epoch' } });
     await system.time.advance(60_000);
-    expect(await commands({ sweep: deliver.sweep }).reset('s', {})).toMatchObject({ kind: 'done', status: { epoch: 200, last: 1 } });
+    expect(await commands({ sweep: deliver.sweep }).reset('s', {})).toMatchObject({
+      kind: 'done',
+      status: { epoch: 200, last: 1 },
+    });
   });
 
   test('is followed at once where that was chosen, and copies of the one before are still known', async () => {
@@ -46,7 +72,10 @@ describe('a newer epoch', () => {
     expect(await deliver(numbered(1, epoch(200)), context())).toEqual(ack('processed'));
     expect(await cursor()).toMatchObject({ last: 2, epoch: 200, prevEpoch: 100, prevLast: 1 });
     expect(await deliver(numbered(1), context())).toEqual(ack('old'));
-    expect(await deliver(numbered(2), context())).toMatchObject({ kind: 'deadLetter', reason: 'oldEpoch' });
+    expect(await deliver(numbered(2), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'oldEpoch',
+    });
     expect(handle.runs).toEqual([1, 1, 2]);
   });
 
@@ -56,8 +85,14 @@ describe('a newer epoch', () => {
     let puts = 0;
     let isCut = true;
     const store: typeof records = {
-      get: (key) => (isCut && puts > 0 ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'cut off')) : records.get(key)),
-      put: (...args) => (isCut && puts++ > 0 ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'cut off')) : records.put(...args)),
+      get: (key) =>
+        isCut && puts > 0
+          ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'cut off'))
+          : records.get(key),
+      put: (...args) =>
+        isCut && puts++ > 0
+          ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'cut off'))
+          : records.put(...args),
     };
     const outlived = process({ store })(() => hold.opened)(numbered(1), context());
     await system.time.advance(leaseMs);
@@ -87,11 +122,13 @@ describe('an old number that nobody has seen', () => {
     const deliver = process()(recording());
     for (const number of [1, 2, 3]) await deliver(numbered(number, at(number)), context());
     expect(await deliver(numbered(2, at(2)), context())).toEqual(ack('old'));
-    expect(await deliver(numbered(2, { ...at(9), 'ptk-key': 'another' }), context())).toMatchObject({
-      kind: 'deadLetter',
-      reason: 'sequenceReused',
-      detail: 'number 2 is done, and not by this message',
-    });
+    expect(await deliver(numbered(2, { ...at(9), 'ptk-key': 'another' }), context())).toMatchObject(
+      {
+        kind: 'deadLetter',
+        reason: 'sequenceReused',
+        detail: 'number 2 is done, and not by this message',
+      },
+    );
     expect(await cursor()).toMatchObject({ last: 3 });
   });
 
@@ -113,7 +150,12 @@ describe('an old number that nobody has seen', () => {
   test('and where it is parked the sweep takes it there', async () => {
     const { system, process, records, deadLetters, parked } = parking();
     await process()(recording())(numbered(3, { ...at(9), 'ptk-key': 'another' }), context());
-    const done = { ...freshCursor(100, 1), rev: 1, last: 5, recent: [{ seq: 3, key: 'k3', originMs: 1 }] };
+    const done = {
+      ...freshCursor(100, 1),
+      rev: 1,
+      last: 5,
+      recent: [{ seq: 3, key: 'k3', originMs: 1 }],
+    };
     await records.put('c~s', done, 'absent', 'forever');
     await system.time.advance(60_000);
     expect(await process()(recording()).sweep()).toEqual({ ...nothing, removed: 1 });
@@ -125,7 +167,9 @@ describe('an old number that nobody has seen', () => {
     const deliver = process()(recording());
     for (const number of [1, 2, 3]) await deliver(numbered(number, at(number)), context());
     const place = { consumer: 'c', stream: 's', epoch: 100, seq: 2 };
-    await store.park(parkedFor(place, numbered(2, { ...at(9), 'ptk-key': 'another' }), 'early', 0, 0));
+    await store.park(
+      parkedFor(place, numbered(2, { ...at(9), 'ptk-key': 'another' }), 'early', 0, 0),
+    );
     expect(await deliver(numbered(2, at(2)), context())).toEqual(ack('old'));
     expect([deadLetters.kept, parked()]).toMatchObject([[{ reason: 'sequenceReused' }], []]);
   });
@@ -136,7 +180,10 @@ describe('a consumer that comes to a stream in mid-stream', () => {
     const { process, cursor } = parking();
     const handle = recording();
     const deliver = process({ startAt: 8 })(handle);
-    expect(await deliver(numbered(7), context())).toMatchObject({ kind: 'deadLetter', reason: 'beforeStart' });
+    expect(await deliver(numbered(7), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'beforeStart',
+    });
     expect(await deliver(numbered(8), context())).toEqual(ack('processed'));
     expect(await cursor()).toMatchObject({ last: 8, start: 8 });
     expect(handle.runs).toEqual([8]);
@@ -155,7 +202,10 @@ describe('a consumer that comes to a stream in mid-stream', () => {
     expect(verdicts.map(({ kind }) => kind)).toEqual(['ack', 'ack']);
     expect([handle.runs, parked()]).toEqual([[8, 9], []]);
     expect(await cursor()).toMatchObject({ last: 9, start: 8 });
-    expect(await deliver(numbered(7), context())).toMatchObject({ kind: 'deadLetter', reason: 'beforeStart' });
+    expect(await deliver(numbered(7), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'beforeStart',
+    });
   });
 });
 
@@ -164,7 +214,10 @@ describe('a diverted stream', () => {
     const { process, cursor } = parking();
     const handle = recording(new Error('poison'), new Error('poison'));
     const publisher = recordingPublisher();
-    const deliver = process({ onPoison: { divert: { publisher, topic: 'lane' } }, options: { maxAttempts: 2 } })(handle);
+    const deliver = process({
+      onPoison: { divert: { publisher, topic: 'lane' } },
+      options: { maxAttempts: 2 },
+    })(handle);
     expect(await deliver(numbered(2), context())).toEqual(ack('parked'));
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
@@ -173,19 +226,26 @@ describe('a diverted stream', () => {
     expect(publisher.numbers()).toEqual([1, 2, 3]);
     expect(publisher.published.map(({ topic }) => topic)).toEqual(['lane', 'lane', 'lane']);
     expect(handle.runs).toEqual([1, 1, 1]);
-    expect(await cursor()).toMatchObject({ last: 3, attempts: 0, blocked: { seq: 1, reason: 'attempts', lane: 'lane' } });
+    expect(await cursor()).toMatchObject({
+      last: 3,
+      attempts: 0,
+      blocked: { seq: 1, reason: 'attempts', lane: 'lane' },
+    });
   });
 
   test('waits where its lane cannot be reached, or is not known', async () => {
     const { process, cursor } = parking();
     const publisher = { publish: () => Promise.reject(new Error('down')) };
     const options = { maxAttempts: 1 };
-    const deliver = process({ onPoison: { divert: { publisher, topic: 'lane' } }, options })(recording(new Error('poison')));
+    const deliver = process({ onPoison: { divert: { publisher, topic: 'lane' } }, options })(
+      recording(new Error('poison')),
+    );
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect(await cursor()).toMatchObject({ last: 0, runId: '', blocked: null });
-    const working = process({ onPoison: { divert: { publisher: recordingPublisher(), topic: 'lane' } }, options })(
-      recording(new Error('p')),
-    );
+    const working = process({
+      onPoison: { divert: { publisher: recordingPublisher(), topic: 'lane' } },
+      options,
+    })(recording(new Error('p')));
     expect(await working(numbered(1), context())).toEqual(ack('skipped'));
     expect(await process()(recording())(numbered(2), context())).toEqual(nack('blocked'));
     expect(await cursor()).toMatchObject({ last: 1, runId: '' });
@@ -199,12 +259,18 @@ describe('a number that does not come', () => {
     message: hasBody ? { data: new Uint8Array(), attributes: { 'ptk-seq': '2' } } : null,
   });
   /** Number 1 is done, 5 is parked, and the outbox knows what is said of 2, 3 and 4. */
-  async function missing(entries: Record<number, ReturnType<typeof entry>>, onMissing: 'report' | 'skip' = 'report') {
+  async function missing(
+    entries: Record<number, ReturnType<typeof entry>>,
+    onMissing: 'report' | 'skip' = 'report',
+  ) {
     const world = parking();
     const publisher = recordingPublisher();
     const ledger = { find: async (_stream: string, _epoch: number, seq: number) => entries[seq] };
     const handle = recording();
-    const worker = world.process({ gaps: { ledger, publisher, onMissing }, options: { leaseMs, gapTimeoutMs: 120_000 } })(handle);
+    const worker = world.process({
+      gaps: { ledger, publisher, onMissing },
+      options: { leaseMs, gapTimeoutMs: 120_000 },
+    })(handle);
     await worker(numbered(1), context());
     await worker(numbered(5), context());
     await world.system.time.advance(60_000);
@@ -215,10 +281,18 @@ describe('a number that does not come', () => {
   }
 
   test('is reported, with what its publisher wrote down, and published again where the outbox has its message', async () => {
-    const { worker, publisher, logged, handle } = await missing({ 2: entry('published', true), 3: entry('pending') });
+    const { worker, publisher, logged, handle } = await missing({
+      2: entry('published', true),
+      3: entry('pending'),
+    });
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1 });
     expect(publisher.numbers()).toEqual([2]);
-    expect(logged.at(-1)?.fields).toMatchObject({ seq: 2, missing: 3, 'published again': 1, pending: 1 });
+    expect(logged.at(-1)?.fields).toMatchObject({
+      seq: 2,
+      missing: 3,
+      'published again': 1,
+      pending: 1,
+    });
     expect(handle.runs).toEqual([1]);
   });
 
@@ -227,7 +301,10 @@ describe('a number that does not come', () => {
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1, run: 1 });
     expect([handle.runs, meter.counts.get('ptk.fifo.skipped')]).toEqual([[1, 5], 1]);
     expect(await cursor()).toMatchObject({ last: 5, skipped: [2, 3, 4] });
-    expect(await worker(numbered(3), context())).toMatchObject({ kind: 'deadLetter', reason: 'skipped' });
+    expect(await worker(numbered(3), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'skipped',
+    });
     expect(await worker(numbered(3, { 'ptk-tombstone': 'late' }), context())).toEqual(ack('old'));
   });
 

@@ -4,7 +4,13 @@ import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { gate, settled } from '../../support/manual-system.ts';
-import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  leaseMs,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const nothing = { run: 0, removed: 0, gaps: 0, blocked: 0 };
@@ -49,10 +55,18 @@ describe('a sweep', () => {
 
   test('counts what it runs in several streams at once', async () => {
     const { system, process, records } = fifoProcesses('park');
-    const worker = process()(() => new Promise<void>((resolve) => void system.clock.after(10, resolve)));
+    const worker = process()(
+      () => new Promise<void>((resolve) => void system.clock.after(10, resolve)),
+    );
     for (const stream of ['a', 'b']) {
-      for (const number of [2, 3]) await worker(numbered(number, { 'ptk-stream': stream }), context());
-      await records.put(`c~${stream}`, { ...freshCursor(100, 1), rev: 1, last: 1 }, 'absent', 'forever');
+      for (const number of [2, 3])
+        await worker(numbered(number, { 'ptk-stream': stream }), context());
+      await records.put(
+        `c~${stream}`,
+        { ...freshCursor(100, 1), rev: 1, last: 1 },
+        'absent',
+        'forever',
+      );
     }
     await system.time.advance(60_000);
     expect(await settled(system, worker.sweep())).toEqual({ ...nothing, run: 4 });
@@ -91,7 +105,11 @@ describe('a sweep', () => {
 
   test('counts a number as missing from when its turn came, however long those behind it have waited', async () => {
     const { system, process, cursor, parked } = fifoProcesses('park');
-    const gaps = { ledger: { find: async () => undefined }, publisher: recordingPublisher(), onMissing: 'skip' } as const;
+    const gaps = {
+      ledger: { find: async () => undefined },
+      publisher: recordingPublisher(),
+      onMissing: 'skip',
+    } as const;
     const worker = process({ gaps, options: { gapTimeoutMs: 120_000 } })(recording());
     for (const number of [1, 4]) await worker(numbered(number), context());
     await system.time.advance(600_000);
@@ -106,7 +124,11 @@ describe('a sweep', () => {
 
   test('passes over a long gap a hundred numbers at a time, without waiting anew for each hundred', async () => {
     const { system, process, cursor } = fifoProcesses('park');
-    const gaps = { ledger: { find: async () => undefined }, publisher: recordingPublisher(), onMissing: 'skip' } as const;
+    const gaps = {
+      ledger: { find: async () => undefined },
+      publisher: recordingPublisher(),
+      onMissing: 'skip',
+    } as const;
     const worker = process({ gaps, options: { gapTimeoutMs: 120_000 } })(recording());
     for (const number of [1, 152]) await worker(numbered(number), context());
     await system.time.advance(120_000);
@@ -130,8 +152,14 @@ describe('a sweep', () => {
   test('publishes a missing number again after twice as long each time: it may be on its way, behind a backlog', async () => {
     const { system, process } = fifoProcesses('park');
     const publisher = recordingPublisher();
-    const entry = { state: 'published', topic: 't', message: { data: new Uint8Array(), attributes: {} } } as const;
-    const worker = process({ gaps: { ledger: { find: async () => entry }, publisher } })(recording());
+    const entry = {
+      state: 'published',
+      topic: 't',
+      message: { data: new Uint8Array(), attributes: {} },
+    } as const;
+    const worker = process({ gaps: { ledger: { find: async () => entry }, publisher } })(
+      recording(),
+    );
     for (const number of [1, 3]) await worker(numbered(number), context());
     const minutes: number[] = [];
     for (let minute = 1; minute <= 60; minute++) {
@@ -169,12 +197,19 @@ describe('a sweep', () => {
   test('goes on where one stream cannot be looked at, and says so', async () => {
     const { system, process, logged } = await forgotten();
     const handle = recording();
-    const broken = process({ look: (_, { stream }) => (stream === 'a' ? Promise.reject(new Error('cursor of another form')) : undefined) });
+    const broken = process({
+      look: (_, { stream }) =>
+        stream === 'a' ? Promise.reject(new Error('cursor of another form')) : undefined,
+    });
     const worker = broken(handle);
     await worker(numbered(2, { 'ptk-stream': 'a' }), context());
     await system.time.advance(60_000);
     expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
-    expect(logged).toContainEqual({ level: 'error', text: 'stream not swept', fields: { stream: 'a', reason: 'cursor of another form' } });
+    expect(logged).toContainEqual({
+      level: 'error',
+      text: 'stream not swept',
+      fields: { stream: 'a', reason: 'cursor of another form' },
+    });
     expect(handle.runs).toEqual([2]);
   });
 
@@ -192,7 +227,12 @@ describe('a sweep', () => {
   test('goes on with other streams where a handler does not end, and comes again', async () => {
     const { system, process, records } = await forgotten();
     await process()(recording())(numbered(2, { 'ptk-stream': 'a' }), context());
-    await records.put('c~a', { ...freshCursor(100, 1), rev: 2, last: 1, started: 1, leaseMs }, 'absent', 'forever');
+    await records.put(
+      'c~a',
+      { ...freshCursor(100, 1), rev: 2, last: 1, started: 1, leaseMs },
+      'absent',
+      'forever',
+    );
     await system.time.advance(60_000);
     const runs: string[] = [];
     const worker = process()(async ({ attributes }) => {
@@ -210,7 +250,9 @@ describe('a sweep', () => {
     await records.put('c~a', { ...freshCursor(100, 1), rev: 2, last: 1 }, 'absent', 'forever');
     await system.time.advance(60_000);
     const hold = gate();
-    const worker = process()(({ attributes }) => (attributes['ptk-stream'] === 'a' ? hold.opened : Promise.resolve()));
+    const worker = process()(({ attributes }) =>
+      attributes['ptk-stream'] === 'a' ? hold.opened : Promise.resolve(),
+    );
     let places = 0;
     const inPlace = async (work: () => Promise<unknown>) => {
       places += 1;
@@ -233,7 +275,13 @@ describe('a sweep', () => {
       yield* store.due(consumer, nowMs, after);
       if (begun.length === 1) await new Promise(() => {});
     };
-    const worker = createFifo({ consumer: 'c', store: { ...store, due }, system, log: silentLog, deadLetters })(recording());
+    const worker = createFifo({
+      consumer: 'c',
+      store: { ...store, due },
+      system,
+      log: silentLog,
+      deadLetters,
+    })(recording());
     for (const stream of ['a', 'b']) await worker(numbered(2, { 'ptk-stream': stream }), context());
     await system.time.advance(60_000);
     void worker.sweep();
@@ -260,7 +308,10 @@ describe('a sweep', () => {
       places += 1;
       await work();
     };
-    expect(await worker.sweep(undefined, { signal: stop.signal, inPlace })).toEqual({ ...nothing, run: 1 });
+    expect(await worker.sweep(undefined, { signal: stop.signal, inPlace })).toEqual({
+      ...nothing,
+      run: 1,
+    });
     expect([places, handle.runs, parked()]).toEqual([1, [2], [3]]);
   });
 

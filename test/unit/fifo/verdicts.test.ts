@@ -6,7 +6,12 @@ import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { gate } from '../../support/manual-system.ts';
-import { context, fifoProcesses, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import {
+  context,
+  fifoProcesses,
+  numbered,
+  recording,
+} from '../../support/memory-fifo-processes.ts';
 
 describe('fifo: what the handler says', () => {
   test('a dead letter is published, and then its number is done', async () => {
@@ -14,7 +19,9 @@ describe('fifo: what the handler says', () => {
     const handle = recording(deadLetter('refused', 'no such customer'));
     const deliver = process()(handle);
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
-    expect(deadLetters.kept).toEqual([{ message: numbered(1), reason: 'refused', detail: 'no such customer' }]);
+    expect(deadLetters.kept).toEqual([
+      { message: numbered(1), reason: 'refused', detail: 'no such customer' },
+    ]);
     expect(await cursor()).toMatchObject({ last: 1, runId: '' });
     expect(await deliver(numbered(2), context())).toEqual(ack('processed'));
     expect(handle.runs).toEqual([1, 2]);
@@ -24,7 +31,9 @@ describe('fifo: what the handler says', () => {
     const { deadLetters, process, cursor } = fifoProcesses();
     const handle = recording(new ToolkitError('REFUSED', 'the sink answered 400'));
     expect(await process()(handle)(numbered(1), context())).toEqual(ack('skipped'));
-    expect(deadLetters.kept).toMatchObject([{ reason: 'refused', detail: 'the sink answered 400' }]);
+    expect(deadLetters.kept).toMatchObject([
+      { reason: 'refused', detail: 'the sink answered 400' },
+    ]);
     expect(await cursor()).toMatchObject({ last: 1 });
   });
 
@@ -39,13 +48,17 @@ describe('fifo: what the handler says', () => {
 
   test('a nack of its own is passed on with its wait and frees the stream', async () => {
     const { process, cursor } = fifoProcesses();
-    expect(await process()(recording(nack('inProgress', 700)))(numbered(1), context())).toEqual(nack('inProgress', 700));
+    expect(await process()(recording(nack('inProgress', 700)))(numbered(1), context())).toEqual(
+      nack('inProgress', 700),
+    );
     expect(await cursor()).toMatchObject({ last: 0, runId: '' });
   });
 
   test('an ack of its own is passed on and its number is done', async () => {
     const { process, cursor } = fifoProcesses();
-    expect(await process()(recording(ack('scheduled')))(numbered(1), context())).toEqual(ack('scheduled'));
+    expect(await process()(recording(ack('scheduled')))(numbered(1), context())).toEqual(
+      ack('scheduled'),
+    );
     expect(await cursor()).toMatchObject({ last: 1 });
   });
 });
@@ -55,9 +68,13 @@ describe('fifo: what the message says', () => {
     const { process, cursor } = fifoProcesses();
     const handle = recording();
     const deliver = process()(handle);
-    expect(await deliver(numbered(2, { 'ptk-tombstone': 'refused' }), context())).toEqual(nack('early', 100));
+    expect(await deliver(numbered(2, { 'ptk-tombstone': 'refused' }), context())).toEqual(
+      nack('early', 100),
+    );
     await deliver(numbered(1), context());
-    expect(await deliver(numbered(2, { 'ptk-tombstone': 'refused' }), context())).toEqual(ack('tombstone'));
+    expect(await deliver(numbered(2, { 'ptk-tombstone': 'refused' }), context())).toEqual(
+      ack('tombstone'),
+    );
     expect(await cursor()).toMatchObject({ last: 2, runId: '' });
     expect(handle.runs).toEqual([1]);
   });
@@ -78,30 +95,48 @@ describe('fifo: what the message says', () => {
     const handle = recording();
     const deliver = process()(handle);
     await deliver(numbered(1), context());
-    expect(await deliver(numbered(2, { 'ptk-epoch': '99' }), context())).toMatchObject({ kind: 'deadLetter', reason: 'oldEpoch' });
-    expect(await deliver(numbered(1, { 'ptk-epoch': '101' }), context())).toEqual(nack('blocked', 1_000));
-    expect(await cursor()).toMatchObject({ last: 1, epoch: 100, blocked: { seq: 1, reason: 'epoch' } });
+    expect(await deliver(numbered(2, { 'ptk-epoch': '99' }), context())).toMatchObject({
+      kind: 'deadLetter',
+      reason: 'oldEpoch',
+    });
+    expect(await deliver(numbered(1, { 'ptk-epoch': '101' }), context())).toEqual(
+      nack('blocked', 1_000),
+    );
+    expect(await cursor()).toMatchObject({
+      last: 1,
+      epoch: 100,
+      blocked: { seq: 1, reason: 'epoch' },
+    });
     expect(handle.runs).toEqual([1]);
   });
 
-  test.each([['1e3'], ['0'], ['']])('a sequence of %j is a dead letter and touches no cursor', async (sequence) => {
-    const { process, cursor } = fifoProcesses();
-    const handle = recording();
-    expect(await process()(handle)(numbered(1, { 'ptk-seq': sequence }), context())).toMatchObject({
-      kind: 'deadLetter',
-      reason: 'malformed',
-    });
-    expect(handle.runs).toEqual([]);
-    expect(await cursor()).toBeUndefined();
-  });
+  test.each([['1e3'], ['0'], ['']])(
+    'a sequence of %j is a dead letter and touches no cursor',
+    async (sequence) => {
+      const { process, cursor } = fifoProcesses();
+      const handle = recording();
+      expect(
+        await process()(handle)(numbered(1, { 'ptk-seq': sequence }), context()),
+      ).toMatchObject({
+        kind: 'deadLetter',
+        reason: 'malformed',
+      });
+      expect(handle.runs).toEqual([]);
+      expect(await cursor()).toBeUndefined();
+    },
+  );
 
   test('streams and consumers do not hold each other up', async () => {
     const { system, process } = fifoProcesses();
     const hold = gate();
     const held = process()(() => hold.opened)(numbered(1), context());
     await system.time.advance(0);
-    expect(await process()(recording())(numbered(1, { 'ptk-stream': 't' }), context())).toEqual(ack('processed'));
-    expect(await process({ consumer: 'd' })(recording())(numbered(1), context())).toEqual(ack('processed'));
+    expect(await process()(recording())(numbered(1, { 'ptk-stream': 't' }), context())).toEqual(
+      ack('processed'),
+    );
+    expect(await process({ consumer: 'd' })(recording())(numbered(1), context())).toEqual(
+      ack('processed'),
+    );
     hold.open();
     await held;
   });
@@ -112,7 +147,9 @@ describe('fifo(dedup(handle))', () => {
     const { system, process, cursor } = fifoProcesses();
     const store = memoryRecordStore<DedupRecord>(system.clock);
     const handle = recording();
-    const deliver = process()(createDedup({ consumer: 'c', store, system, log: silentLog })(handle));
+    const deliver = process()(
+      createDedup({ consumer: 'c', store, system, log: silentLog })(handle),
+    );
     expect(await deliver(numbered(1, { 'ptk-key': 'same' }), context())).toEqual(ack('processed'));
     expect(await deliver(numbered(2, { 'ptk-key': 'same' }), context())).toEqual(ack('duplicate'));
     expect(await deliver(numbered(3), context())).toEqual(ack('processed'));
@@ -124,7 +161,9 @@ describe('fifo(dedup(handle))', () => {
     const { system, process } = fifoProcesses();
     const store = memoryRecordStore<DedupRecord>(system.clock);
     const handle = recording(new Error('boom'));
-    const deliver = process()(createDedup({ consumer: 'c', store, system, log: silentLog })(handle));
+    const deliver = process()(
+      createDedup({ consumer: 'c', store, system, log: silentLog })(handle),
+    );
     expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
     expect(await deliver(numbered(1), context())).toEqual(ack('processed'));
   });
@@ -132,9 +171,16 @@ describe('fifo(dedup(handle))', () => {
   test('another message under a finished key is a dead letter whose number passes', async () => {
     const { system, deadLetters, process, cursor } = fifoProcesses();
     const store = memoryRecordStore<DedupRecord>(system.clock);
-    const deliver = process()(createDedup({ consumer: 'c', store, system, log: silentLog })(recording()));
+    const deliver = process()(
+      createDedup({ consumer: 'c', store, system, log: silentLog })(recording()),
+    );
     await deliver(numbered(1, { 'ptk-key': 'same' }), context());
-    expect(await deliver({ ...numbered(2, { 'ptk-key': 'same' }), data: Buffer.from('other') }, context())).toEqual(ack('skipped'));
+    expect(
+      await deliver(
+        { ...numbered(2, { 'ptk-key': 'same' }), data: Buffer.from('other') },
+        context(),
+      ),
+    ).toEqual(ack('skipped'));
     expect(deadLetters.kept).toMatchObject([{ reason: 'conflict' }]);
     expect(await cursor()).toMatchObject({ last: 2 });
   });

@@ -1,18 +1,37 @@
 import { describe, expect, test } from 'vitest';
 import { ack } from '../../../src/shared/core/delivery.ts';
-import { dataFingerprintOf, dedupKeyOf, hash, type Message } from '../../../src/shared/core/message.ts';
-import { cloudEventFingerprint, cloudEventKey, readingOfSettings } from '../../../src/shared/keys/keys.ts';
+import {
+  dataFingerprintOf,
+  dedupKeyOf,
+  hash,
+  type Message,
+} from '../../../src/shared/core/message.ts';
+import {
+  cloudEventFingerprint,
+  cloudEventKey,
+  readingOfSettings,
+} from '../../../src/shared/keys/keys.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting, dedupWorkers } from '../../support/memory-dedup-workers.ts';
 
-const event = { specversion: '1.0', type: 'shop.order.paid', source: '/shop', id: '17', data: { order: 7, amount: 12345678901 } };
+const event = {
+  specversion: '1.0',
+  type: 'shop.order.paid',
+  source: '/shop',
+  id: '17',
+  data: { order: 7, amount: 12345678901 },
+};
 const json = JSON.stringify(event);
-const keyOf = (data: string | Uint8Array, attributes: Message['attributes'] = {}) => cloudEventKey()(testMessage({ data, attributes }));
+const keyOf = (data: string | Uint8Array, attributes: Message['attributes'] = {}) =>
+  cloudEventKey()(testMessage({ data, attributes }));
 const error = (code: string, message: string) => expect.objectContaining({ code, message });
 
 describe('cloudEventKey of a structured event', () => {
   test('is that of the same event in binary mode', () => {
-    const binary = testMessage({ data: '{"order":7}', attributes: { 'ce-specversion': '1.0', 'ce-source': '/shop', 'ce-id': '17' } });
+    const binary = testMessage({
+      data: '{"order":7}',
+      attributes: { 'ce-specversion': '1.0', 'ce-source': '/shop', 'ce-id': '17' },
+    });
     expect(keyOf(json)).toBe('/shop 17');
     expect(keyOf(json)).toBe(cloudEventKey()(binary));
     const long = '1'.repeat(1_025);
@@ -23,9 +42,15 @@ describe('cloudEventKey of a structured event', () => {
     'is found by the attribute %s, whatever the payload says of itself',
     (name) => {
       const data = '{"source":"/shop","id":"17"}';
-      for (const type of ['application/cloudevents+json', 'Application/CloudEvents+JSON; charset=UTF-8', 'application/cloudevents'])
+      for (const type of [
+        'application/cloudevents+json',
+        'Application/CloudEvents+JSON; charset=UTF-8',
+        'application/cloudevents',
+      ])
         expect(keyOf(data, { [name]: type })).toBe('/shop 17');
-      expect(() => keyOf(data, { [name]: 'application/json' })).toThrow(error('KEY_MISSING', 'the attribute ce-source is missing'));
+      expect(() => keyOf(data, { [name]: 'application/json' })).toThrow(
+        error('KEY_MISSING', 'the attribute ce-source is missing'),
+      );
     },
   );
 
@@ -35,14 +60,39 @@ describe('cloudEventKey of a structured event', () => {
   });
 
   test('goes before a key that was stamped', () => {
-    expect(dedupKeyOf(testMessage({ data: json, attributes: { 'ptk-key': 'stamped' } }), cloudEventKey())).toBe('/shop 17');
+    expect(
+      dedupKeyOf(
+        testMessage({ data: json, attributes: { 'ptk-key': 'stamped' } }),
+        cloudEventKey(),
+      ),
+    ).toBe('/shop 17');
   });
 
   test.each<[string, string, string, string]>([
-    ['no id', '{"specversion":"1.0","source":"/shop"}', 'KEY_MISSING', 'the CloudEvent in the payload has no id'],
-    ['a number for its id', '{"specversion":"1.0","source":"/shop","id":17}', 'KEY_MISSING', 'the CloudEvent in the payload has no id'],
-    ['no source', '{"specversion":"1.0","id":"17"}', 'KEY_MISSING', 'the CloudEvent in the payload has no source'],
-    ['an empty id', '{"specversion":"1.0","source":"/shop","id":" "}', 'MALFORMED_MESSAGE', 'id of the CloudEvent is empty'],
+    [
+      'no id',
+      '{"specversion":"1.0","source":"/shop"}',
+      'KEY_MISSING',
+      'the CloudEvent in the payload has no id',
+    ],
+    [
+      'a number for its id',
+      '{"specversion":"1.0","source":"/shop","id":17}',
+      'KEY_MISSING',
+      'the CloudEvent in the payload has no id',
+    ],
+    [
+      'no source',
+      '{"specversion":"1.0","id":"17"}',
+      'KEY_MISSING',
+      'the CloudEvent in the payload has no source',
+    ],
+    [
+      'an empty id',
+      '{"specversion":"1.0","source":"/shop","id":" "}',
+      'MALFORMED_MESSAGE',
+      'id of the CloudEvent is empty',
+    ],
     [
       'half of a character',
       '{"specversion":"1.0","source":"\\ud83d","id":"1"}',
@@ -52,16 +102,23 @@ describe('cloudEventKey of a structured event', () => {
     ['no JSON at all', 'secret', 'MALFORMED_MESSAGE', 'the payload is not JSON'],
     ['no object', '17', 'KEY_MISSING', 'the CloudEvent in the payload has no source'],
   ])('cannot be made of one with %s', (_, data, code, message) => {
-    expect(() => keyOf(data, { 'content-type': 'application/cloudevents+json' })).toThrow(error(code, message));
+    expect(() => keyOf(data, { 'content-type': 'application/cloudevents+json' })).toThrow(
+      error(code, message),
+    );
   });
 });
 
 describe('cloudEventKey', () => {
   test.each<[string, string, Message['attributes']]>([
-    ['by its content type', 'anything', { 'content-type': 'application/cloudevents-batch+json; charset=utf-8' }],
+    [
+      'by its content type',
+      'anything',
+      { 'content-type': 'application/cloudevents-batch+json; charset=utf-8' },
+    ],
     ['by its payload', `[${json},${json}]`, {}],
   ])('says of a batch that it has no key of its own, known %s', (_, data, attributes) => {
-    const message = 'the message is a batch of CloudEvents, which has no key; publish them one by one';
+    const message =
+      'the message is a batch of CloudEvents, which has no key; publish them one by one';
     expect(() => keyOf(data, attributes)).toThrow(error('KEY_MISSING', message));
   });
 
@@ -71,19 +128,30 @@ describe('cloudEventKey', () => {
     );
   });
 
-  test.each(['', 'text', '17', 'null', '[]', '[1]', '{}', '{"id":"17","source":"/shop"}', Buffer.from([0xff])])(
-    'says of %j, which is no event, that its attributes are missing',
-    (data) => {
-      expect(() => keyOf(data)).toThrow(error('KEY_MISSING', 'the attribute ce-source is missing'));
-      expect(() => keyOf(data, { 'ce-source': '/shop' })).toThrow(error('KEY_MISSING', 'the attribute ce-id is missing'));
-    },
-  );
+  test.each([
+    '',
+    'text',
+    '17',
+    'null',
+    '[]',
+    '[1]',
+    '{}',
+    '{"id":"17","source":"/shop"}',
+    Buffer.from([0xff]),
+  ])('says of %j, which is no event, that its attributes are missing', (data) => {
+    expect(() => keyOf(data)).toThrow(error('KEY_MISSING', 'the attribute ce-source is missing'));
+    expect(() => keyOf(data, { 'ce-source': '/shop' })).toThrow(
+      error('KEY_MISSING', 'the attribute ce-id is missing'),
+    );
+  });
 });
 
 describe('under DEDUP_KEY=cloudevent', () => {
   const reading = readingOfSettings({ DEDUP_KEY: 'cloudevent', DEDUP_FINGERPRINT: 'data' });
-  const binary = (data: string) => testMessage({ data, attributes: { 'ce-source': '/shop', 'ce-id': '17' } });
-  const structured = (changes: object) => testMessage({ data: JSON.stringify({ ...event, ...changes }), messageId: '2' });
+  const binary = (data: string) =>
+    testMessage({ data, attributes: { 'ce-source': '/shop', 'ce-id': '17' } });
+  const structured = (changes: object) =>
+    testMessage({ data: JSON.stringify({ ...event, ...changes }), messageId: '2' });
   const secondAfter = async (first: Message, second: Message) => {
     const { worker } = dedupWorkers();
     const deliver = worker(reading)(counting());
@@ -92,11 +160,23 @@ describe('under DEDUP_KEY=cloudevent', () => {
   };
 
   test.each<[string, Message, Message]>([
-    ['its tracer wrote new ids into it', structured({ traceparent: 'a' }), structured({ traceparent: 'b' })],
+    [
+      'its tracer wrote new ids into it',
+      structured({ traceparent: 'a' }),
+      structured({ traceparent: 'b' }),
+    ],
     ['it came in binary mode first', binary('{"order":7}'), structured({ data: { order: 7 } })],
     ['its data are bytes', binary('\u0001x'), structured({ data: undefined, data_base64: 'AXg=' })],
-    ['its data are text', binary('paid'), structured({ data: 'paid', datacontenttype: 'text/plain' })],
-    ['its data are a JSON text', binary('"paid"'), structured({ data: 'paid', datacontenttype: 'application/json; charset=utf-8' })],
+    [
+      'its data are text',
+      binary('paid'),
+      structured({ data: 'paid', datacontenttype: 'text/plain' }),
+    ],
+    [
+      'its data are a JSON text',
+      binary('"paid"'),
+      structured({ data: 'paid', datacontenttype: 'application/json; charset=utf-8' }),
+    ],
     ['it has no data', binary(''), structured({ data: undefined })],
   ])('a structured event is a duplicate though %s', async (_, first, second) => {
     expect(await secondAfter(first, second)).toBe('duplicate');
@@ -109,6 +189,8 @@ describe('under DEDUP_KEY=cloudevent', () => {
 
   test('what is no event counts by its data', () => {
     for (const data of ['x', '17', '[]'])
-      expect(cloudEventFingerprint()(testMessage({ data }))).toBe(dataFingerprintOf(testMessage({ data })));
+      expect(cloudEventFingerprint()(testMessage({ data }))).toBe(
+        dataFingerprintOf(testMessage({ data })),
+      );
   });
 });

@@ -55,18 +55,35 @@ describe('a key function', () => {
   ])('that returns %j makes a dead letter: nothing is claimed', async (key, detail) => {
     const { deliver, claimed, logged } = setUp({ keyOf: returning(key) });
     const handler = counting();
-    expect(await deliver(handler, secret)).toEqual(deadLetter('malformed', expect.stringMatching(detail)));
+    expect(await deliver(handler, secret)).toEqual(
+      deadLetter('malformed', expect.stringMatching(detail)),
+    );
     expect([handler.runs, claimed.size]).toEqual([0, 0]);
     expect(JSON.stringify(logged)).not.toContain('secret');
   });
 
-  test.each(['a/b', '..', '.', '__k__', '~', '%2F', '😀', '\0', ' a', 'a'.repeat(1_024), '😀'.repeat(256)])(
+  test.each([
+    'a/b',
+    '..',
+    '.',
+    '__k__',
+    '~',
+    '%2F',
+    '😀',
+    '\0',
+    ' a',
+    'a'.repeat(1_024),
+    '😀'.repeat(256),
+  ])(
     'may return %j: one record, under its digest, and the handler gets the key as it is',
     async (key) => {
       const { deliver, claimed } = setUp({ keyOf: () => key });
       const keys: unknown[] = [];
       const handle: Handler = async (_, { idempotencyKey }) => keys.push(idempotencyKey);
-      expect([await deliver(handle), await deliver(handle)]).toEqual([ack('processed'), ack('duplicate')]);
+      expect([await deliver(handle), await deliver(handle)]).toEqual([
+        ack('processed'),
+        ack('duplicate'),
+      ]);
       expect([keys, [...claimed]]).toEqual([[key], [`c~${hash(key)}`]]);
     },
   );
@@ -77,13 +94,21 @@ describe('a key function', () => {
       const { deliver, claimed } = setUp({ keyOf: () => key });
       const keys: unknown[] = [];
       const handle: Handler = async (_, { idempotencyKey }) => keys.push(idempotencyKey);
-      expect([await deliver(handle), await deliver(handle)]).toEqual([ack('processed'), ack('duplicate')]);
-      expect([keys, [...claimed]]).toEqual([[`sha256:${hash(key)}`], [`c~${hash(`sha256:${hash(key)}`)}`]]);
+      expect([await deliver(handle), await deliver(handle)]).toEqual([
+        ack('processed'),
+        ack('duplicate'),
+      ]);
+      expect([keys, [...claimed]]).toEqual([
+        [`sha256:${hash(key)}`],
+        [`c~${hash(`sha256:${hash(key)}`)}`],
+      ]);
     },
   );
 
   test('may return keys that differ after a thousand characters: both messages run', async () => {
-    const { deliver, claimed } = setUp({ keyOf: ({ messageId }) => `${'a'.repeat(1_999)}${messageId}` });
+    const { deliver, claimed } = setUp({
+      keyOf: ({ messageId }) => `${'a'.repeat(1_999)}${messageId}`,
+    });
     const handler = counting();
     await deliver(handler, testMessage({ messageId: '1' }));
     await deliver(handler, testMessage({ messageId: '2' }));
@@ -97,15 +122,28 @@ describe('a message without its key', () => {
   test('is a dead letter: nothing is claimed', async () => {
     const { deliver, claimed, meter } = setUp({ keyOf });
     const handler = counting();
-    expect(await deliver(handler)).toEqual(deadLetter('malformed', 'the attribute order is missing'));
-    expect([handler.runs, claimed.size, meter.counts.get('ptk.dedup.unguarded key missing')]).toEqual([0, 0, undefined]);
+    expect(await deliver(handler)).toEqual(
+      deadLetter('malformed', 'the attribute order is missing'),
+    );
+    expect([
+      handler.runs,
+      claimed.size,
+      meter.counts.get('ptk.dedup.unguarded key missing'),
+    ]).toEqual([0, 0, undefined]);
   });
 
   test('runs each time where that is asked for, which is counted and said', async () => {
     const { deliver, claimed, meter, logged } = setUp({ keyOf, onMissingKey: 'run' });
     const handler = counting();
-    expect([await deliver(handler), await deliver(handler)]).toEqual([ack('processed'), ack('processed')]);
-    expect([handler.runs, claimed.size, meter.counts.get('ptk.dedup.unguarded key missing')]).toEqual([2, 0, 2]);
+    expect([await deliver(handler), await deliver(handler)]).toEqual([
+      ack('processed'),
+      ack('processed'),
+    ]);
+    expect([
+      handler.runs,
+      claimed.size,
+      meter.counts.get('ptk.dedup.unguarded key missing'),
+    ]).toEqual([2, 0, 2]);
     const warning = {
       level: 'warn',
       text: 'run without dedup',
@@ -124,39 +162,58 @@ describe('a message without its key', () => {
     const { deliver } = setUp({ onMissingKey: 'run' });
     const handler = counting();
     const empty = testMessage({ attributes: { order: '' } });
-    expect(await deliver(handler, empty, { keyOf })).toEqual(deadLetter('malformed', 'order is empty'));
+    expect(await deliver(handler, empty, { keyOf })).toEqual(
+      deadLetter('malformed', 'order is empty'),
+    );
     const unreadable = testMessage({ data: 'secret' });
-    expect(await deliver(handler, unreadable, { keyOf: payloadKey('$.id') })).toEqual(deadLetter('malformed', 'the payload is not JSON'));
+    expect(await deliver(handler, unreadable, { keyOf: payloadKey('$.id') })).toEqual(
+      deadLetter('malformed', 'the payload is not JSON'),
+    );
     expect(handler.runs).toBe(0);
   });
 
   test('has none of its own to fall back on: a stamped key and the message id do not count', async () => {
     const { deliver } = setUp({ keyOf });
     const stamped = testMessage({ attributes: { 'ptk-key': 'k' } });
-    expect(await deliver(counting(), stamped)).toEqual(deadLetter('malformed', 'the attribute order is missing'));
+    expect(await deliver(counting(), stamped)).toEqual(
+      deadLetter('malformed', 'the attribute order is missing'),
+    );
   });
 });
 
 describe('a fingerprint function', () => {
   test('that throws gives the delivery back, and the log holds no payload', async () => {
-    const { deliver, logged } = setUp({ fingerprintOf: ({ data }) => JSON.parse(`secret ${data}`) });
+    const { deliver, logged } = setUp({
+      fingerprintOf: ({ data }) => JSON.parse(`secret ${data}`),
+    });
     expect(await deliver(counting(), secret)).toEqual(nack('failed'));
     expect(logged).toMatchObject([{ fields: { reason: 'fingerprintOf threw SyntaxError' } }]);
   });
 
-  test.each([undefined, 7, null])('that returns %j makes a dead letter: nothing is claimed', async (fingerprint) => {
-    const { deliver, claimed } = setUp({ fingerprintOf: returning(fingerprint) as () => string });
-    expect(await deliver(counting(), secret)).toEqual(deadLetter('malformed', 'the fingerprint made by fingerprintOf is not a string'));
-    expect(claimed.size).toBe(0);
-  });
+  test.each([undefined, 7, null])(
+    'that returns %j makes a dead letter: nothing is claimed',
+    async (fingerprint) => {
+      const { deliver, claimed } = setUp({ fingerprintOf: returning(fingerprint) as () => string });
+      expect(await deliver(counting(), secret)).toEqual(
+        deadLetter('malformed', 'the fingerprint made by fingerprintOf is not a string'),
+      );
+      expect(claimed.size).toBe(0);
+    },
+  );
 
   test('may return a piece of the payload: only its digest is kept, and told of a conflict', async () => {
-    const { deliver, record } = setUp({ keyOf: () => 'k', fingerprintOf: ({ data }) => Buffer.from(data).toString() });
+    const { deliver, record } = setUp({
+      keyOf: () => 'k',
+      fingerprintOf: ({ data }) => Buffer.from(data).toString(),
+    });
     expect(await deliver(counting(), secret)).toEqual(ack('processed'));
     expect(await deliver(counting(), secret)).toEqual(ack('duplicate'));
     expect(await record('k')).toMatchObject({ fingerprint: hash('{"id": "secret"}') });
     const verdict = await deliver(counting(), testMessage({ data: 'other secret' }));
-    expect(verdict).toMatchObject({ reason: 'conflict', detail: expect.stringContaining(hash('other secret')) });
+    expect(verdict).toMatchObject({
+      reason: 'conflict',
+      detail: expect.stringContaining(hash('other secret')),
+    });
     expect(JSON.stringify(verdict)).not.toContain('secret');
   });
 });
@@ -175,16 +232,19 @@ describe('a handler that changes data and attributes', () => {
   test.each([
     ['payloadKey', payloadKey('$.id'), '[7]'],
     ['attributeKey', attributeKey('order'), '["a"]'],
-  ])('ends its own claim, made with %s, when it is done and when it throws', async (_, keyOf, key) => {
-    const { deliver, claimed, record } = setUp({ keyOf });
-    expect(await deliver(spoilAndThrow, fresh())).toEqual(nack('failed'));
-    expect(await record(key)).toMatchObject({ state: 'failed', attempts: 1, key, originId: '1' });
-    expect(await deliver(spoil, fresh())).toEqual(ack('processed'));
-    expect(await record(key)).toMatchObject({ state: 'done', attempts: 2, key, originId: '1' });
-    const handler = counting();
-    expect(await deliver(handler, fresh())).toEqual(ack('duplicate'));
-    expect([handler.runs, [...claimed]]).toEqual([0, [`c~${hash(key)}`]]);
-  });
+  ])(
+    'ends its own claim, made with %s, when it is done and when it throws',
+    async (_, keyOf, key) => {
+      const { deliver, claimed, record } = setUp({ keyOf });
+      expect(await deliver(spoilAndThrow, fresh())).toEqual(nack('failed'));
+      expect(await record(key)).toMatchObject({ state: 'failed', attempts: 1, key, originId: '1' });
+      expect(await deliver(spoil, fresh())).toEqual(ack('processed'));
+      expect(await record(key)).toMatchObject({ state: 'done', attempts: 2, key, originId: '1' });
+      const handler = counting();
+      expect(await deliver(handler, fresh())).toEqual(ack('duplicate'));
+      expect([handler.runs, [...claimed]]).toEqual([0, [`c~${hash(key)}`]]);
+    },
+  );
 });
 
 describe('consumers over one store', () => {
@@ -195,16 +255,19 @@ describe('consumers over one store', () => {
     ['a', `a~${hash('k')}`, 'k', 'k'],
     ['a~b', 'a%7Eb', 'k', 'k'],
     ['A', 'a', 'k', 'k'],
-  ])('%j and %j run a message each under the keys %j and %j, and once', async (one, other, oneKey, otherKey) => {
-    const { deliver, claimed } = setUp();
-    const handler = counting();
-    const deliverBoth = async () => [
-      await deliver(handler, testMessage(), { consumer: one, keyOf: () => oneKey }),
-      await deliver(handler, testMessage(), { consumer: other, keyOf: () => otherKey }),
-    ];
-    expect(await deliverBoth()).toEqual([ack('processed'), ack('processed')]);
-    expect(await deliverBoth()).toEqual([ack('duplicate'), ack('duplicate')]);
-    expect([handler.runs, claimed.size]).toEqual([2, 2]);
-    for (const id of claimed) expect(id).toMatch(/^[\w%]+~[\da-f]{64}$/);
-  });
+  ])(
+    '%j and %j run a message each under the keys %j and %j, and once',
+    async (one, other, oneKey, otherKey) => {
+      const { deliver, claimed } = setUp();
+      const handler = counting();
+      const deliverBoth = async () => [
+        await deliver(handler, testMessage(), { consumer: one, keyOf: () => oneKey }),
+        await deliver(handler, testMessage(), { consumer: other, keyOf: () => otherKey }),
+      ];
+      expect(await deliverBoth()).toEqual([ack('processed'), ack('processed')]);
+      expect(await deliverBoth()).toEqual([ack('duplicate'), ack('duplicate')]);
+      expect([handler.runs, claimed.size]).toEqual([2, 2]);
+      for (const id of claimed) expect(id).toMatch(/^[\w%]+~[\da-f]{64}$/);
+    },
+  );
 });

@@ -15,10 +15,13 @@ const jsonValue = fc.jsonValue({ stringUnit: 'binary' });
 
 /** The value as JSON with its members in another order, and white space. */
 function shuffled(value: unknown, gen: fc.GeneratorValue): string {
-  if (Array.isArray(value)) return `[ ${value.map((element) => shuffled(element, gen)).join(' ,')}]`;
+  if (Array.isArray(value))
+    return `[ ${value.map((element) => shuffled(element, gen)).join(' ,')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   const members = Object.entries(value);
-  const inOrder = gen(fc.shuffledSubarray<[string, unknown]>, members, { minLength: members.length });
+  const inOrder = gen(fc.shuffledSubarray<[string, unknown]>, members, {
+    minLength: members.length,
+  });
   return `{${inOrder.map(([name, member]) => `\n${JSON.stringify(name)}: ${shuffled(member, gen)}`).join(',')} }`;
 }
 
@@ -39,7 +42,9 @@ describe('payloadKey', () => {
       isDeepStrictEqual(JSON.parse(JSON.stringify(one)), JSON.parse(JSON.stringify(other)));
     fc.assert(
       fc.property(few, few, (one, other) => {
-        expect(keyOf(JSON.stringify(one)) === keyOf(JSON.stringify(other))).toBe(sameValue(one, other));
+        expect(keyOf(JSON.stringify(one)) === keyOf(JSON.stringify(other))).toBe(
+          sameValue(one, other),
+        );
       }),
       { seed, numRuns: runs(1_000) },
     );
@@ -57,13 +62,20 @@ describe('payloadKey', () => {
   });
 
   test('takes numbers for the same where their digits say so, and only there', () => {
-    const written = fc.record({ digits: fc.bigInt(9_007_199_254_740_980n, 9_007_199_254_741_000n), zeros: fc.nat(3), point: fc.nat(3) });
+    const written = fc.record({
+      digits: fc.bigInt(9_007_199_254_740_980n, 9_007_199_254_741_000n),
+      zeros: fc.nat(3),
+      point: fc.nat(3),
+    });
     type Written = { readonly digits: bigint; readonly zeros: number; readonly point: number };
     const text = ({ digits, zeros, point }: Written) => `${digits}${'0'.repeat(zeros)}e-${point}`;
-    const thousandfold = ({ digits, zeros, point }: Written) => digits * 10n ** BigInt(zeros + 3 - point);
+    const thousandfold = ({ digits, zeros, point }: Written) =>
+      digits * 10n ** BigInt(zeros + 3 - point);
     fc.assert(
       fc.property(written, written, (one, other) => {
-        expect(keyOf(text(one)) === keyOf(text(other))).toBe(thousandfold(one) === thousandfold(other));
+        expect(keyOf(text(one)) === keyOf(text(other))).toBe(
+          thousandfold(one) === thousandfold(other),
+        );
       }),
       { seed, numRuns: runs(2_000) },
     );
@@ -71,14 +83,18 @@ describe('payloadKey', () => {
 });
 
 test('attributeKey differs where a value differs', () => {
-  const value = fc.string({ unit: fc.constantFrom('a', ',', '"', '\\', '[', ']'), minLength: 1, maxLength: 4 });
+  const value = fc.string({
+    unit: fc.constantFrom('a', ',', '"', '\\', '[', ']'),
+    minLength: 1,
+    maxLength: 4,
+  });
   const pair = fc.record({ x: value, y: value });
   fc.assert(
     fc.property(pair, pair, (one, other) => {
       const key = attributeKey('x', 'y');
-      expect(key(testMessage({ attributes: one })) === key(testMessage({ attributes: other }))).toBe(
-        one.x === other.x && one.y === other.y,
-      );
+      expect(
+        key(testMessage({ attributes: one })) === key(testMessage({ attributes: other })),
+      ).toBe(one.x === other.x && one.y === other.y);
     }),
     { seed, numRuns: runs(1_000) },
   );

@@ -1,10 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import { dedupKeyOf, hash, type Message } from '../../../src/shared/core/message.ts';
-import { attributeKey, cloudEventKey, keyOfSetting, messageIdKey } from '../../../src/shared/keys/keys.ts';
+import {
+  attributeKey,
+  cloudEventKey,
+  keyOfSetting,
+  messageIdKey,
+} from '../../../src/shared/keys/keys.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const error = (code: string, message: string) => expect.objectContaining({ code, message });
-const withAttributes = (attributes: Message['attributes']) => testMessage({ messageId: '9', attributes });
+const withAttributes = (attributes: Message['attributes']) =>
+  testMessage({ messageId: '9', attributes });
 const event = { 'ce-source': '//pubsub/t', 'ce-id': '7' };
 
 describe('attributeKey', () => {
@@ -36,7 +42,9 @@ describe('attributeKey', () => {
   });
 
   test.each(['', ' ', '\n'])('refuses the empty value %j', (order) => {
-    expect(() => attributeKey('order')(withAttributes({ order }))).toThrow(error('MALFORMED_MESSAGE', 'order is empty'));
+    expect(() => attributeKey('order')(withAttributes({ order }))).toThrow(
+      error('MALFORMED_MESSAGE', 'order is empty'),
+    );
   });
 
   test('refuses a value with half of a character', () => {
@@ -47,7 +55,10 @@ describe('attributeKey', () => {
 
   test.each([[[]], [['']], [['order', '']]])('is not made of the names %j', (names) => {
     expect(() => attributeKey(...names)).toThrow(
-      error('INVALID_SETTINGS', 'an attribute key needs at least one attribute name, and no name may be empty'),
+      error(
+        'INVALID_SETTINGS',
+        'an attribute key needs at least one attribute name, and no name may be empty',
+      ),
     );
   });
 });
@@ -59,7 +70,9 @@ describe('cloudEventKey', () => {
   });
 
   test('goes before a key that was stamped', () => {
-    expect(dedupKeyOf(withAttributes({ ...event, 'ptk-key': 'stamped' }), cloudEventKey())).toBe('//pubsub/t 7');
+    expect(dedupKeyOf(withAttributes({ ...event, 'ptk-key': 'stamped' }), cloudEventKey())).toBe(
+      '//pubsub/t 7',
+    );
   });
 
   test('is over long the digest that such a message has by itself', () => {
@@ -70,8 +83,12 @@ describe('cloudEventKey', () => {
 
   test.each(['ce-source', 'ce-id'] as const)('needs %s, and not empty', (name) => {
     const { [name]: _, ...half } = event;
-    expect(() => cloudEventKey()(withAttributes(half))).toThrow(error('KEY_MISSING', `the attribute ${name} is missing`));
-    expect(() => cloudEventKey()(withAttributes({ ...event, [name]: '' }))).toThrow(error('MALFORMED_MESSAGE', `${name} is empty`));
+    expect(() => cloudEventKey()(withAttributes(half))).toThrow(
+      error('KEY_MISSING', `the attribute ${name} is missing`),
+    );
+    expect(() => cloudEventKey()(withAttributes({ ...event, [name]: '' }))).toThrow(
+      error('MALFORMED_MESSAGE', `${name} is empty`),
+    );
   });
 });
 
@@ -110,17 +127,23 @@ describe('keyOfSetting', () => {
     expect(keyOfSetting(text)?.(message)).toBe(key);
   });
 
-  test.each(['attributes:a', 'Payload', 'message-id:9', 'cloudevent:', 'payload;$.a', 'attribute', ' payload', 'constructor'])(
-    'refuses %j and names the forms that there are',
-    (text) => {
-      expect(() => keyOfSetting(text)).toThrow(
-        error(
-          'INVALID_SETTINGS',
-          `DEDUP_KEY is ${JSON.stringify(text)}: it must be message-id, cloudevent, attribute:NAME[,NAME…], payload or payload:PATH[;PATH…]`,
-        ),
-      );
-    },
-  );
+  test.each([
+    'attributes:a',
+    'Payload',
+    'message-id:9',
+    'cloudevent:',
+    'payload;$.a',
+    'attribute',
+    ' payload',
+    'constructor',
+  ])('refuses %j and names the forms that there are', (text) => {
+    expect(() => keyOfSetting(text)).toThrow(
+      error(
+        'INVALID_SETTINGS',
+        `DEDUP_KEY is ${JSON.stringify(text)}: it must be message-id, cloudevent, attribute:NAME[,NAME…], payload or payload:PATH[;PATH…]`,
+      ),
+    );
+  });
 
   test.each([
     ['attribute:', 'an attribute key needs at least one attribute name'],
@@ -130,7 +153,8 @@ describe('keyOfSetting', () => {
     ['payload:$.a;b', 'the JSONPath "b" cannot be read'],
     ['payload:$.a,$.b', 'the JSONPath "$.a,$.b" cannot be read'],
   ])('says of %s what is wrong', (text, reason) => {
-    if (reason.includes('JSONPath "')) expect(() => keyOfSetting(text)).toThrow('write a path such as $.id');
+    if (reason.includes('JSONPath "'))
+      expect(() => keyOfSetting(text)).toThrow('write a path such as $.id');
     expect(() => keyOfSetting(text)).toThrow(
       expect.objectContaining({
         code: 'INVALID_SETTINGS',

@@ -1,5 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { allowedRevisions, decideRelay, type Entry, planNumbers, planRelay, relayBackoffMs } from '../../../src/shared/outbox/decide.ts';
+import {
+  allowedRevisions,
+  decideRelay,
+  type Entry,
+  planNumbers,
+  planRelay,
+  relayBackoffMs,
+} from '../../../src/shared/outbox/decide.ts';
 import { tombstoneOfEntry } from '../../../src/shared/outbox/publishing.ts';
 
 const nowMs = 1_767_225_600_000;
@@ -12,7 +19,9 @@ const unnumbered = (key: string) => ({
 
 describe('planNumbers', () => {
   test('begins a stream at 1, in an epoch that is the instant at which it was not there', () => {
-    expect(planNumbers({ absentAtMs: 1_000 }, [unnumbered('k')], { nowMs, handoffMs: 30_000 })).toEqual({
+    expect(
+      planNumbers({ absentAtMs: 1_000 }, [unnumbered('k')], { nowMs, handoffMs: 30_000 }),
+    ).toEqual({
       counter: { v: 1, next: 2, epoch: 1_000, rev: 1, topic: 't' },
       expected: 'absent',
       entries: [
@@ -46,21 +55,33 @@ describe('planNumbers', () => {
 
   test('gives a group the numbers that follow, in its order', () => {
     const state = { counter: { next: 7, epoch: 5, rev: 6 }, version: 'v6' };
-    const plan = planNumbers(state, [unnumbered('a'), unnumbered('b'), unnumbered('c')], { nowMs, handoffMs: 1 });
+    const plan = planNumbers(state, [unnumbered('a'), unnumbered('b'), unnumbered('c')], {
+      nowMs,
+      handoffMs: 1,
+    });
     expect(plan).toMatchObject({ counter: { next: 10, epoch: 5, rev: 7 }, expected: 'v6' });
     expect(plan.entries.map(({ key, seq }) => [key, seq])).toEqual([
       ['a', 7],
       ['b', 8],
       ['c', 9],
     ]);
-    expect(plan.entries.map(({ message }) => message?.attributes['ptk-seq'])).toEqual(['7', '8', '9']);
+    expect(plan.entries.map(({ message }) => message?.attributes['ptk-seq'])).toEqual([
+      '7',
+      '8',
+      '9',
+    ]);
   });
 
   test('gives the numbers below 2^53 - 1 and no other: above, two of them are one', () => {
     const plan = (next: number, count: number) =>
-      planNumbers({ counter: { next, epoch: 5, rev: 6 }, version: 'v' }, Array(count).fill(unnumbered('k')), { nowMs, handoffMs: 1 });
+      planNumbers(
+        { counter: { next, epoch: 5, rev: 6 }, version: 'v' },
+        Array(count).fill(unnumbered('k')),
+        { nowMs, handoffMs: 1 },
+      );
     expect(plan(9_007_199_254_740_989, 2).counter.next).toBe(9_007_199_254_740_991);
-    const why = /^stream s has fewer than 2 sequence numbers left below 2\^53; delete its counter to restart at 1 in a new epoch$/;
+    const why =
+      /^stream s has fewer than 2 sequence numbers left below 2\^53; delete its counter to restart at 1 in a new epoch$/;
     expect(() => plan(9_007_199_254_740_990, 2)).toThrow(
       expect.objectContaining({ code: 'RECORD_UNREADABLE', message: expect.stringMatching(why) }),
     );
@@ -68,7 +89,12 @@ describe('planNumbers', () => {
   });
 
   test('writes its own place over one that the message brought, and keeps where the message came from', () => {
-    const attributes = { 'ptk-stream': 'old', 'ptk-seq': '99', 'ptk-epoch': '9', 'ptk-origin-time': '2025-01-01T00:00:00.000Z' };
+    const attributes = {
+      'ptk-stream': 'old',
+      'ptk-seq': '99',
+      'ptk-epoch': '9',
+      'ptk-origin-time': '2025-01-01T00:00:00.000Z',
+    };
     const moved = { ...unnumbered('k'), message: { data: Buffer.of(), attributes } };
     const [entry] = planNumbers({ absentAtMs: 3 }, [moved], { nowMs, handoffMs: 1 }).entries;
     expect(entry?.message?.attributes).toEqual({
@@ -81,20 +107,51 @@ describe('planNumbers', () => {
 });
 
 describe('tombstoneOfEntry', () => {
-  const attributes = { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1', 'ptk-deliver-at': 'x', a: '1' };
-  const numbers = { stream: 's', seq: 4, epoch: 1, state: 'pending', attempts: 0, nextAttemptAtMs: 0, messageId: null } as const;
+  const attributes = {
+    'ptk-key': 'k',
+    'ptk-stream': 's',
+    'ptk-seq': '4',
+    'ptk-epoch': '1',
+    'ptk-deliver-at': 'x',
+    a: '1',
+  };
+  const numbers = {
+    stream: 's',
+    seq: 4,
+    epoch: 1,
+    state: 'pending',
+    attempts: 0,
+    nextAttemptAtMs: 0,
+    messageId: null,
+  } as const;
   const entry = { ...unnumbered('k'), ...numbers };
 
   test('keeps the key, the place and the user’s attributes, and nothing else of the message', () => {
-    expect(tombstoneOfEntry({ ...entry, message: { data: Buffer.from('big'), attributes, orderingKey: 'o' } })).toEqual({
+    expect(
+      tombstoneOfEntry({
+        ...entry,
+        message: { data: Buffer.from('big'), attributes, orderingKey: 'o' },
+      }),
+    ).toEqual({
       data: new Uint8Array(),
-      attributes: { a: '1', 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1', 'ptk-tombstone': 'refused' },
+      attributes: {
+        a: '1',
+        'ptk-key': 'k',
+        'ptk-stream': 's',
+        'ptk-seq': '4',
+        'ptk-epoch': '1',
+        'ptk-tombstone': 'refused',
+      },
     });
   });
 
   test('there is none where the number did not go out', () => {
-    expect(tombstoneOfEntry({ ...entry, message: { data: Buffer.of(), attributes: {} } })).toBeUndefined();
-    expect(tombstoneOfEntry({ ...entry, stream: '', message: { data: Buffer.of(), attributes } })).toBeUndefined();
+    expect(
+      tombstoneOfEntry({ ...entry, message: { data: Buffer.of(), attributes: {} } }),
+    ).toBeUndefined();
+    expect(
+      tombstoneOfEntry({ ...entry, stream: '', message: { data: Buffer.of(), attributes } }),
+    ).toBeUndefined();
   });
 });
 
@@ -117,25 +174,37 @@ describe('decideRelay', () => {
   });
 
   test('leaves a stream alone for as long as its lowest entry backs off, by the store’s clock', () => {
-    const resting = (atMs: number) => ({ ...held(atMs, ''), record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 } });
+    const resting = (atMs: number) => ({
+      ...held(atMs, ''),
+      record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 },
+    });
     expect(decideRelay(resting(13_999), mine)).toBeUndefined();
     expect(decideRelay(resting(14_000), mine)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
   });
 
   test('takes a stream that it is asked for though its lowest entry backs off, and never from its holder', () => {
-    const resting = { ...held(10_000, ''), record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 } };
+    const resting = {
+      ...held(10_000, ''),
+      record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 },
+    };
     expect(decideRelay(resting, mine, true)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
     expect(decideRelay(held(10_999), mine, true)).toBeUndefined();
   });
 
   test('takes a stream that was given back at once', () => {
-    expect(decideRelay(held(10_000, ''), mine)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
+    expect(decideRelay(held(10_000, ''), mine)).toEqual({
+      v: 1,
+      rev: 4,
+      runId: 'me',
+      leaseMs: 500,
+    });
   });
 });
 
 describe('planRelay', () => {
   type Due = readonly [nextAttemptAtMs: number, attempts?: number];
-  const pending = (...dues: Due[]) => dues.map(([nextAttemptAtMs, attempts = 0]) => ({ nextAttemptAtMs, attempts }) as Entry);
+  const pending = (...dues: Due[]) =>
+    dues.map(([nextAttemptAtMs, attempts = 0]) => ({ nextAttemptAtMs, attempts }) as Entry);
 
   test.each([
     ['the lowest is due now', pending([1_000])],
@@ -149,7 +218,11 @@ describe('planRelay', () => {
     ['nothing is pending', pending(), 0],
     ['the lowest is due in 1 ms', pending([1_001]), 0],
     ['only a later one is due, which may not overtake', pending([9_000], [1_000]), 0],
-    ['the lowest backs off for 8 s, which nobody need look at meanwhile', pending([9_000, 1], [1_000]), 8_000],
+    [
+      'the lowest backs off for 8 s, which nobody need look at meanwhile',
+      pending([9_000, 1], [1_000]),
+      8_000,
+    ],
   ])('waits where %s', (_, entries, restMs) => {
     expect(planRelay(entries, 1_000)).toEqual({ kind: 'wait', restMs });
   });

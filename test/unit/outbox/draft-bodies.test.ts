@@ -7,7 +7,8 @@ import { recordingPublisher } from '../../support/recording-publisher.ts';
 /** As plain JavaScript calls it, without types. */
 const published = (draft: object) => stamped(draft as never, manualSystem());
 const textOf = (draft: object) => Buffer.from(published(draft).data).toString();
-const malformed = (reason: string) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) });
+const malformed = (reason: string) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) });
 
 const bytes = Uint8Array.of(9, 1, 0, 255, 7, 9);
 
@@ -27,7 +28,11 @@ describe('the body of a draft', () => {
     ['a DataView', new DataView(bytes.buffer, 1, 2), [1, 0]],
     ['an ArrayBuffer', bytes.buffer, [9, 1, 0, 255, 7, 9]],
     ['a SharedArrayBuffer', new SharedArrayBuffer(2), [0, 0]],
-    ['an ArrayBuffer of another realm, as tests in a sandbox have', runInNewContext('Uint8Array.of(1, 2).buffer'), [1, 2]],
+    [
+      'an ArrayBuffer of another realm, as tests in a sandbox have',
+      runInNewContext('Uint8Array.of(1, 2).buffer'),
+      [1, 2],
+    ],
     ['no bytes', new Uint8Array(), []],
   ])('is every byte of %s, and no other', (_, data, expected) => {
     expect([...published({ data }).data]).toEqual(expected);
@@ -40,7 +45,10 @@ describe('the body of a draft', () => {
     [null, 'null'],
     [0, '0'],
     [false, 'false'],
-    [{ at: new Date(0), to: new URL('https://shop.example/') }, '{"at":"1970-01-01T00:00:00.000Z","to":"https://shop.example/"}'],
+    [
+      { at: new Date(0), to: new URL('https://shop.example/') },
+      '{"at":"1970-01-01T00:00:00.000Z","to":"https://shop.example/"}',
+    ],
     [Object.assign(Object.create(null), { a: 1 }), '{"a":1}'],
     [runInNewContext('({ a: [{}] })'), '{"a":[{}]}'],
   ])('is the JSON of a value that is given as such: %j', (json, text) => {
@@ -59,13 +67,17 @@ describe('the body of a draft', () => {
     ['a function', () => 'secret', 'function'],
     ['what nobody awaited', Promise.resolve('secret'), 'Promise'],
   ])('is refused where data is %s, by field and type and without its content', (_, data, type) => {
-    const refusal = malformed(`data is of type ${type}; it must be bytes or a string; use json for other values`);
+    const refusal = malformed(
+      `data is of type ${type}; it must be bytes or a string; use json for other values`,
+    );
     expect(() => published({ data })).toThrow(refusal);
     expect(() => published({ data })).not.toThrow(/secret|17/);
   });
 
   test('is refused where there are two, or none', () => {
-    expect(() => published({ data: 'a', json: 'a' })).toThrow(malformed('data and json are both set'));
+    expect(() => published({ data: 'a', json: 'a' })).toThrow(
+      malformed('data and json are both set'),
+    );
     expect(() => published({ key: 'k' })).toThrow(malformed('data is of type undefined'));
     expect(() => published({ json: undefined })).toThrow(malformed('data is of type undefined'));
   });
@@ -102,26 +114,45 @@ describe('the body of a draft', () => {
     const publisher = recordingPublisher();
     const data = Buffer.from('order-17');
     const attributes = { colour: 'red' };
-    const publishing = createPublisher({ publisher, topic: 't', system: manualSystem() })({ data, attributes });
+    const publishing = createPublisher({ publisher, topic: 't', system: manualSystem() })({
+      data,
+      attributes,
+    });
     data.fill(0);
     attributes.colour = 'blue';
     await publishing;
-    expect(publisher.published[0]?.message).toMatchObject({ data: Buffer.from('order-17'), attributes: { colour: 'red' } });
+    expect(publisher.published[0]?.message).toMatchObject({
+      data: Buffer.from('order-17'),
+      attributes: { colour: 'red' },
+    });
   });
 });
 
 describe('what else a draft says', () => {
-  test.each([null, undefined, 1, true, { a: 1 }, ['a']])('is refused where an attribute is %j, and no text is made of it', (value) => {
-    expect(() => published({ data: 'x', attributes: { colour: 'red', total: value } })).toThrow(malformed('attributes.total is of type'));
-  });
+  test.each([null, undefined, 1, true, { a: 1 }, ['a']])(
+    'is refused where an attribute is %j, and no text is made of it',
+    (value) => {
+      expect(() => published({ data: 'x', attributes: { colour: 'red', total: value } })).toThrow(
+        malformed('attributes.total is of type'),
+      );
+    },
+  );
 
-  test.each([['a=1'], 'a=1', 1, new Map([['a', '1']])])('is refused where the attributes are %j', (attributes) => {
-    expect(() => published({ data: 'x', attributes })).toThrow(malformed('attributes is of type'));
-  });
+  test.each([['a=1'], 'a=1', 1, new Map([['a', '1']])])(
+    'is refused where the attributes are %j',
+    (attributes) => {
+      expect(() => published({ data: 'x', attributes })).toThrow(
+        malformed('attributes is of type'),
+      );
+    },
+  );
 
-  test.each([{ a: '\ud83d' }, { '\ud83d': 'a' }])('is refused where an attribute has half a character: %j', (attributes) => {
-    expect(() => published({ data: 'x', attributes })).toThrow(malformed('a lone surrogate'));
-  });
+  test.each([{ a: '\ud83d' }, { '\ud83d': 'a' }])(
+    'is refused where an attribute has half a character: %j',
+    (attributes) => {
+      expect(() => published({ data: 'x', attributes })).toThrow(malformed('a lone surrogate'));
+    },
+  );
 
   test.each<[string, unknown, string]>([
     ['key', 17, 'key is of type number; it must be a string'],
@@ -139,9 +170,19 @@ describe('what else a draft says', () => {
   });
 
   test('may be absent as null where it then means the same as nothing, and be a delay in digits', () => {
-    const { attributes, ...rest } = published({ data: '', key: 'k', attributes: null, orderingKey: null, delayMs: '60000' });
+    const { attributes, ...rest } = published({
+      data: '',
+      key: 'k',
+      attributes: null,
+      orderingKey: null,
+      delayMs: '60000',
+    });
     expect([attributes, Object.keys(rest)]).toEqual([
-      { 'ptk-key': 'k', 'ptk-deliver-at': '2026-01-01T00:01:00.000Z', 'ptk-delay-from': '2026-01-01T00:00:00.000Z' },
+      {
+        'ptk-key': 'k',
+        'ptk-deliver-at': '2026-01-01T00:01:00.000Z',
+        'ptk-delay-from': '2026-01-01T00:00:00.000Z',
+      },
       ['data'],
     ]);
   });

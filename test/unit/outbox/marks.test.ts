@@ -7,7 +7,11 @@ import { type Gate, gate } from '../../support/manual-system.ts';
 const marksOf = (stream: string, count: number, bodyBytes = 0): Mark[] =>
   Array.from({ length: count }, (_, index) => {
     const message = { data: new Uint8Array(bodyBytes), attributes: {} };
-    return { id: `${stream}-${index}`, messageId: 'm', entry: { stream, message, keepBody: bodyBytes > 0 } as unknown as Entry };
+    return {
+      id: `${stream}-${index}`,
+      messageId: 'm',
+      entry: { stream, message, keepBody: bodyBytes > 0 } as unknown as Entry,
+    };
   });
 
 /** A store whose commits wait until they are let go, and what is in each. */
@@ -16,7 +20,9 @@ function setUp(failing: readonly number[] = []) {
   const held: Gate[] = [];
   const markPublished: StreamStore['markPublished'] = async (marks) => {
     const place = commits.push(
-      Object.fromEntries([...Map.groupBy(marks, ({ entry }) => entry.stream)].map(([key, all]) => [key, all.length])),
+      Object.fromEntries(
+        [...Map.groupBy(marks, ({ entry }) => entry.stream)].map(([key, all]) => [key, all.length]),
+      ),
     );
     const turn = gate();
     held.push(turn);
@@ -24,7 +30,11 @@ function setUp(failing: readonly number[] = []) {
     if (failing.includes(place)) throw new Error('down');
   };
   const mark = createMarker({ markPublished } as unknown as StreamStore, 1_000);
-  return { mark, commits, letGo: (from: number) => held.slice(from).forEach((turn) => void turn.open()) };
+  return {
+    mark,
+    commits,
+    letGo: (from: number) => held.slice(from).forEach((turn) => void turn.open()),
+  };
 }
 
 test('while four commits are under way the marks of other streams gather, and share the next; one that fails fails those in it', async () => {
@@ -45,7 +55,9 @@ test.each([
 ])('a commit holds no more than %s', async (_, counts, bodyBytes, expected) => {
   const { mark, commits, letGo } = setUp();
   const first = ['a', 'b', 'c', 'd'].map((stream) => mark(marksOf(stream, 1)));
-  const then = ['e', 'f', 'g'].map((stream, index) => mark(marksOf(stream, counts[index] ?? 0, bodyBytes)));
+  const then = ['e', 'f', 'g'].map((stream, index) =>
+    mark(marksOf(stream, counts[index] ?? 0, bodyBytes)),
+  );
   letGo(0);
   await Promise.all(first);
   letGo(4);

@@ -7,10 +7,12 @@ import { manualSystem } from '../../support/manual-system.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
 const data = Buffer.from('x');
-const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
+const malformed = (reason: RegExp) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
 /** Stamped at the start of 2026, where manual time begins. */
-const attributesOf = (draft: Omit<Draft, 'data'>) => stamped({ data, ...draft }, manualSystem()).attributes;
+const attributesOf = (draft: Omit<Draft, 'data'>) =>
+  stamped({ data, ...draft }, manualSystem()).attributes;
 
 describe('stamped', () => {
   test('makes a key where none is given, another one for each draft', () => {
@@ -20,19 +22,30 @@ describe('stamped', () => {
   });
 
   test('takes the key of the draft before the one among its attributes', () => {
-    expect(attributesOf({ key: 'own', attributes: { 'ptk-key': 'other', a: '1' } })).toEqual({ 'ptk-key': 'own', a: '1' });
+    expect(attributesOf({ key: 'own', attributes: { 'ptk-key': 'other', a: '1' } })).toEqual({
+      'ptk-key': 'own',
+      a: '1',
+    });
     expect(attributesOf({ attributes: { 'ptk-key': 'other' } })).toEqual({ 'ptk-key': 'other' });
   });
 
   test.each(['', '  ', 'a\ud83d'])('refuses the key %j', (key) => {
-    expect(() => attributesOf({ key })).toThrow(malformed(/key of the message is empty or not a well-formed string/));
+    expect(() => attributesOf({ key })).toThrow(
+      malformed(/key of the message is empty or not a well-formed string/),
+    );
   });
 
   test('turns a delay into an instant, so that a second try is not due later', () => {
-    const counted = { 'ptk-key': 'k', 'ptk-deliver-at': '2026-01-01T00:01:00.500Z', 'ptk-delay-from': '2026-01-01T00:00:00.000Z' };
+    const counted = {
+      'ptk-key': 'k',
+      'ptk-deliver-at': '2026-01-01T00:01:00.500Z',
+      'ptk-delay-from': '2026-01-01T00:00:00.000Z',
+    };
     expect(attributesOf({ key: 'k', delayMs: 60_500 })).toEqual(counted);
     expect(attributesOf({ key: 'k', attributes: { 'ptk-delay-ms': '60500' } })).toEqual(counted);
-    expect(attributesOf({ key: 'k', attributes: { 'ptk-deliver-at': 'PT60.5S' } })).toEqual(counted);
+    expect(attributesOf({ key: 'k', attributes: { 'ptk-deliver-at': 'PT60.5S' } })).toEqual(
+      counted,
+    );
   });
 
   test.each([-600_000, -1, 0, 90_000])(
@@ -47,31 +60,60 @@ describe('stamped', () => {
   );
 
   test('rounds up, so that nothing is early', () => {
-    expect(attributesOf({ key: 'k', delayMs: 0.2 })).toMatchObject({ 'ptk-deliver-at': '2026-01-01T00:00:00.001Z' });
-    expect(attributesOf({ key: 'k', deliverAtMs: 1_767_225_600_000.2 })).toMatchObject({ 'ptk-deliver-at': '2026-01-01T00:00:00.001Z' });
+    expect(attributesOf({ key: 'k', delayMs: 0.2 })).toMatchObject({
+      'ptk-deliver-at': '2026-01-01T00:00:00.001Z',
+    });
+    expect(attributesOf({ key: 'k', deliverAtMs: 1_767_225_600_000.2 })).toMatchObject({
+      'ptk-deliver-at': '2026-01-01T00:00:00.001Z',
+    });
   });
 
   test('writes a given instant as it is', () => {
-    expect(attributesOf({ key: 'k', deliverAtMs: 1_767_225_600_000 })).toMatchObject({ 'ptk-deliver-at': '2026-01-01T00:00:00.000Z' });
+    expect(attributesOf({ key: 'k', deliverAtMs: 1_767_225_600_000 })).toMatchObject({
+      'ptk-deliver-at': '2026-01-01T00:00:00.000Z',
+    });
   });
 
   test.each<[string, Omit<Draft, 'data'>, RegExp]>([
     ['a delay below 0', { delayMs: -1 }, /ptk-delay-ms is "-1"/],
     ['a delay that is no number', { delayMs: Number.NaN }, /ptk-delay-ms is "NaN"/],
-    ['an instant that is none', { deliverAtMs: Number.NaN }, /^deliverAtMs is "NaN", which is not a valid time$/],
+    [
+      'an instant that is none',
+      { deliverAtMs: Number.NaN },
+      /^deliverAtMs is "NaN", which is not a valid time$/,
+    ],
     ['an instant after the year 9999', { deliverAtMs: 253_402_300_800_000 }, /after the year 9999/],
-    ['an instant in seconds', { deliverAtMs: 1_798_761_600 }, /^deliverAtMs is 1798761600; .* most likely in seconds$/],
-    ['an instant and a delay', { deliverAtMs: 1_767_225_600_000, delayMs: 1 }, /^deliverAtMs and delayMs are both set$/],
-    ['a due time that is no date', { attributes: { 'ptk-deliver-at': 'tomorrow' } }, /ptk-deliver-at is "tomorrow"/],
-    ['two due times', { delayMs: 1, attributes: { 'ptk-deliver-at': '2027-01-01T00:00:00Z' } }, /both set/],
+    [
+      'an instant in seconds',
+      { deliverAtMs: 1_798_761_600 },
+      /^deliverAtMs is 1798761600; .* most likely in seconds$/,
+    ],
+    [
+      'an instant and a delay',
+      { deliverAtMs: 1_767_225_600_000, delayMs: 1 },
+      /^deliverAtMs and delayMs are both set$/,
+    ],
+    [
+      'a due time that is no date',
+      { attributes: { 'ptk-deliver-at': 'tomorrow' } },
+      /ptk-deliver-at is "tomorrow"/,
+    ],
+    [
+      'two due times',
+      { delayMs: 1, attributes: { 'ptk-deliver-at': '2027-01-01T00:00:00Z' } },
+      /both set/,
+    ],
   ])('refuses %s', (_, draft, reason) => {
     expect(() => attributesOf(draft)).toThrow(malformed(reason));
   });
 
   test('leaves room for the attributes of the toolkit: 85 of your own, and not one more', () => {
-    const many = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
+    const many = (count: number) =>
+      Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
     expect(Object.keys(attributesOf({ attributes: many(85) }))).toHaveLength(86);
-    expect(() => attributesOf({ attributes: many(86) })).toThrow(malformed(/86 attributes; at most 85/));
+    expect(() => attributesOf({ attributes: many(86) })).toThrow(
+      malformed(/86 attributes; at most 85/),
+    );
   });
 
   test('keeps an ordering key and makes none of an empty one', () => {
@@ -100,15 +142,26 @@ test('a publisher answers the message id and the key under which to try again', 
 test.each<[string, number, Pick<Draft, 'deliverAtMs' | 'delayMs'>]>([
   ['an instant', 1, { deliverAtMs: 1_767_225_660_000 }],
   ['a delay, which counts from each call', 2, { delayMs: 60_000 }],
-])('a message with %s that is published again under its key after an error makes %i in all', async (_, tasks, due) => {
-  const world = setUpDelay();
-  const publish = createPublisher({ publisher: world.parts.publisher, topic: 'reminders', system: world.system });
-  world.failure.answer = new Error('the answer was lost');
-  await expect(publish({ data, key: 'reminder-4', ...due })).rejects.toThrow('the answer was lost');
-  world.failure.answer = undefined;
-  await world.system.time.advance(200);
-  await publish({ data, key: 'reminder-4', ...due });
-  for (const [index, [, { attributes }]] of [...world.topics.entries()])
-    await world.delay(testMessage({ messageId: `${index}`, attributes }), { signal: new AbortController().signal });
-  expect(world.tasks.size).toBe(tasks);
-});
+])(
+  'a message with %s that is published again under its key after an error makes %i in all',
+  async (_, tasks, due) => {
+    const world = setUpDelay();
+    const publish = createPublisher({
+      publisher: world.parts.publisher,
+      topic: 'reminders',
+      system: world.system,
+    });
+    world.failure.answer = new Error('the answer was lost');
+    await expect(publish({ data, key: 'reminder-4', ...due })).rejects.toThrow(
+      'the answer was lost',
+    );
+    world.failure.answer = undefined;
+    await world.system.time.advance(200);
+    await publish({ data, key: 'reminder-4', ...due });
+    for (const [index, [, { attributes }]] of [...world.topics.entries()])
+      await world.delay(testMessage({ messageId: `${index}`, attributes }), {
+        signal: new AbortController().signal,
+      });
+    expect(world.tasks.size).toBe(tasks);
+  },
+);

@@ -44,21 +44,40 @@ test.each<[unknown, unknown, string]>([
   ['orders', [null], 'the message is of type null'],
   ['orders', good, 'messages is of type Object'],
   [undefined, [good], 'topic is of type undefined'],
-])('a request to %j with %j is refused by the name of its field, and none of it is sent', async (topic, messages, reason) => {
-  const { requests, publisher } = client();
-  const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
-  await expect(publisher.publish(topic as never, messages as never)).rejects.toMatchObject(refusal);
-  expect(requests).toEqual([]);
-});
+])(
+  'a request to %j with %j is refused by the name of its field, and none of it is sent',
+  async (topic, messages, reason) => {
+    const { requests, publisher } = client();
+    const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
+    await expect(publisher.publish(topic as never, messages as never)).rejects.toMatchObject(
+      refusal,
+    );
+    expect(requests).toEqual([]);
+  },
+);
 
 const coded = (code: number, text: string) => Object.assign(new Error(text), { code });
 test.each<[string, Error, string]>([
   ['the service finds an argument invalid', coded(3, '3 INVALID_ARGUMENT'), 'REFUSED'],
-  ['the client cannot write the request', coded(13, '13 INTERNAL: Request message serialization failure: x'), 'REFUSED'],
-  ['it was tried again until its time was over', coded(4, 'retrying error Request message serialization failure: x'), 'REFUSED'],
+  [
+    'the client cannot write the request',
+    coded(13, '13 INTERNAL: Request message serialization failure: x'),
+    'REFUSED',
+  ],
+  [
+    'it was tried again until its time was over',
+    coded(4, 'retrying error Request message serialization failure: x'),
+    'REFUSED',
+  ],
   ['the topic is missing, and may come', coded(5, '5 NOT_FOUND'), 'SERVICE_UNAVAILABLE'],
-  ['the client cannot reach who gives it a token', new TypeError('fetch failed'), 'SERVICE_UNAVAILABLE'],
+  [
+    'the client cannot reach who gives it a token',
+    new TypeError('fetch failed'),
+    'SERVICE_UNAVAILABLE',
+  ],
   ['the client is closed', new Error('The client has already been closed.'), 'SERVICE_UNAVAILABLE'],
 ])('where %s, the caller hears %s as %s', async (_, failure, code) => {
-  await expect(client(failure).publisher.publish('orders', [good] as never)).rejects.toMatchObject({ code });
+  await expect(client(failure).publisher.publish('orders', [good] as never)).rejects.toMatchObject({
+    code,
+  });
 });

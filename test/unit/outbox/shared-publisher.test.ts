@@ -28,7 +28,12 @@ function topics() {
 test('requests share a call only within a topic and without an ordering key, and each gets its own message ids', async () => {
   const { calls, publish } = topics();
   const ordered = { orderingKey: 'k' };
-  const all = [publish('t', ['a', 'b']), publish('u', ['c']), publish('t', ['d'], ordered), publish('t', ['e'])];
+  const all = [
+    publish('t', ['a', 'b']),
+    publish('u', ['c']),
+    publish('t', ['d'], ordered),
+    publish('t', ['e']),
+  ];
   expect(await Promise.all(all)).toEqual([['id-a', 'id-b'], ['id-c'], ['id-d'], ['id-e']]);
   expect(calls.toSorted()).toEqual(['t: a b e', 't: d', 'u: c']);
 });

@@ -3,11 +3,16 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { publisherWithTopicBackOff } from '../../../src/shared/outbox/publishing.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
-/** A publisher for relays over topics of which `silent` never answers, and the seconds at which that one was asked. */
+/**
+ * A publisher for relays over topics of which `silent` never answers, and the seconds at which that
+ * one was asked.
+ */
 function setUp() {
   const system = manualSystem();
   const asked: number[] = [];
-  const answers: { silent: () => Promise<readonly string[]> } = { silent: () => new Promise(() => {}) };
+  const answers: { silent: () => Promise<readonly string[]> } = {
+    silent: () => new Promise(() => {}),
+  };
   const publisher = publisherWithTopicBackOff(
     {
       async publish(topic) {
@@ -18,9 +23,15 @@ function setUp() {
     },
     system,
   );
-  const outcome = (topic: string) => publisher.publish(topic, []).then(String, (error: Error) => error.message);
+  const outcome = (topic: string) =>
+    publisher.publish(topic, []).then(String, (error: Error) => error.message);
   const beganAtMs = system.clock.monotonicMs();
-  return { system, answers, outcome, askedAfterS: () => asked.map((atMs) => Math.round(atMs - beganAtMs) / 1_000) };
+  return {
+    system,
+    answers,
+    outcome,
+    askedAfterS: () => asked.map((atMs) => Math.round(atMs - beganAtMs) / 1_000),
+  };
 }
 const resting = 'topic silent is not responding; publishing is retried later';
 
@@ -44,7 +55,8 @@ test('it is asked again with pauses that double, by one request at a time, until
     void outcome('silent');
     void outcome('silent');
   }
-  // 20 s for each answer, and then 1, 2 and 4 s. The first second is over before the topic is silent.
+  // 20 s for each answer, and then 1, 2 and 4 s. The first second is over before the topic is
+  // silent.
   expect(askedAfterS()).toEqual([0, 1, 1, 22, 44, 68]);
   answers.silent = async () => ['m'];
   await system.time.advance(60_000);

@@ -4,7 +4,12 @@ import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { type SqlTransaction, sqlDatabase, sqlStreams } from '../../support/sql-like.ts';
 
-const draft = (key: string, stream?: string) => ({ topic: 't', key, data: 'x', ...(stream && { stream }) });
+const draft = (key: string, stream?: string) => ({
+  topic: 't',
+  key,
+  data: 'x',
+  ...(stream && { stream }),
+});
 
 function setUp(streams = sqlStreams) {
   const db = sqlDatabase();
@@ -14,7 +19,9 @@ function setUp(streams = sqlStreams) {
 
 test('add resolves once its asynchronous writes are in the transaction', async () => {
   const { db, outbox, entries } = setUp();
-  await db.transaction((transaction) => outbox.add(transaction, [draft('a', 's'), draft('b', 's'), draft('c')]));
+  await db.transaction((transaction) =>
+    outbox.add(transaction, [draft('a', 's'), draft('b', 's'), draft('c')]),
+  );
   expect(entries().sort()).toEqual(['a:1', 'b:2', 'c:0']);
 });
 
@@ -28,7 +35,9 @@ test('consecutive calls for one stream continue its numbering', async () => {
 
 test('concurrent calls for one stream are numbered in the order of the calls', async () => {
   const { db, outbox, entries } = setUp();
-  await db.transaction((transaction) => Promise.all(['a', 'b', 'a', 'c'].map((key) => outbox.add(transaction, draft(key, 's')))));
+  await db.transaction((transaction) =>
+    Promise.all(['a', 'b', 'a', 'c'].map((key) => outbox.add(transaction, draft(key, 's')))),
+  );
   expect(entries()).toEqual(['a:1', 'b:2', 'c:3']);
 });
 
@@ -46,8 +55,11 @@ test('what a handler has sent is numbered after a call that wrote to its stream 
 test('a failed write fails the call after the other writes have ended, and does not block the stream', async () => {
   const { db, outbox, entries } = setUp();
   await db.transaction(async (transaction) => {
-    db.hooks.before = (statement) => statement === 'counter/s' && Promise.reject(new Error('refused'));
-    await expect(outbox.add(transaction, [draft('a', 's'), draft('b', 't'), draft('c', 't')])).rejects.toThrow('refused');
+    db.hooks.before = (statement) =>
+      statement === 'counter/s' && Promise.reject(new Error('refused'));
+    await expect(
+      outbox.add(transaction, [draft('a', 's'), draft('b', 't'), draft('c', 't')]),
+    ).rejects.toThrow('refused');
     db.hooks.before = () => {};
     await outbox.add(transaction, [draft('d', 's'), draft('e', 't')]);
   });
@@ -62,6 +74,8 @@ test('a buffering store gets all writes of a call in one tick, so a commit canno
     queueMicrotask(() => seenNextTick.push(writes));
   };
   const { db, outbox } = setUp({ ...sqlStreams, appendWithin: buffer, setWithin: buffer });
-  await db.transaction((transaction) => outbox.add(transaction, [draft('a', 's'), draft('b', 't'), draft('c'), draft('d')]));
+  await db.transaction((transaction) =>
+    outbox.add(transaction, [draft('a', 's'), draft('b', 't'), draft('c'), draft('d')]),
+  );
   expect(seenNextTick).toEqual([4, 4, 4, 4]);
 });

@@ -2,9 +2,15 @@ import { expect, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { createTransactions, type Outcome } from '../../../src/emulator/firestore/transactions.ts';
 
-const committed: Outcome = { kind: 'committed', response: { writeResults: [], commitTime: { seconds: '1', nanos: 0 } } };
+const committed: Outcome = {
+  kind: 'committed',
+  response: { writeResults: [], commitTime: { seconds: '1', nanos: 0 } },
+};
 
-/** The ids of so many transactions that committed one after the other, and what the journal was told. */
+/**
+ * The ids of so many transactions that committed one after the other, and what the journal was
+ * told.
+ */
 function committedOnes(count: number) {
   const time = manualTime(0);
   const kept = new Set<string>();

@@ -22,8 +22,12 @@ function watched() {
 }
 
 /** Each way by which a message of a user comes in, as plain JavaScript calls it: without types. */
-const ways: Record<string, (draft: never, port: ReturnType<typeof watched>['port']) => Promise<unknown>> = {
-  'a publisher': (draft, port) => createPublisher({ publisher: port('publisher'), topic: 't', system: manualSystem() })(draft),
+const ways: Record<
+  string,
+  (draft: never, port: ReturnType<typeof watched>['port']) => Promise<unknown>
+> = {
+  'a publisher': (draft, port) =>
+    createPublisher({ publisher: port('publisher'), topic: 't', system: manualSystem() })(draft),
   'a sequencer': (draft, port) => sequencer(port).publish(draft),
   'a strict sequencer': (draft, port) => sequencer(port, { topicOrder: 'strict' }).publish(draft),
   'a direct sequencer': (draft, port) => sequencer(port, { mode: 'direct' }).publish(draft),
@@ -41,32 +45,70 @@ const ways: Record<string, (draft: never, port: ReturnType<typeof watched>['port
 };
 type Port = ReturnType<typeof watched>['port'];
 const sequencer = (port: Port, more: Partial<SequencerParts> = {}) =>
-  createSequencer({ streams: port<StreamStore>('streams'), publisher: port('publisher'), system: manualSystem(), log: silentLog, ...more });
-const outbox = (port: Port) => createOutbox({ streams: port<StreamStore>('streams'), system: manualSystem() });
+  createSequencer({
+    streams: port<StreamStore>('streams'),
+    publisher: port('publisher'),
+    system: manualSystem(),
+    log: silentLog,
+    ...more,
+  });
+const outbox = (port: Port) =>
+  createOutbox({ streams: port<StreamStore>('streams'), system: manualSystem() });
 const delays = (port: Port) =>
-  setUpDelay({}, {}, { ledger: port('ledger'), payloads: port('payloads'), scheduler: port('scheduler'), publisher: port('publisher') })
-    .delays;
+  setUpDelay(
+    {},
+    {},
+    {
+      ledger: port('ledger'),
+      payloads: port('payloads'),
+      scheduler: port('scheduler'),
+      publisher: port('publisher'),
+    },
+  ).delays;
 
 const good = { key: 'k', stream: 's', topic: 't', data: 'x' };
 const bad: [string, object, string][] = [
   ['an object as data', { data: { id: 17 } }, 'data is of type Object'],
   ['no body', { data: undefined }, 'data is of type undefined'],
-  ['a value that JSON has not', { data: undefined, json: 17n }, 'json holds a value of type bigint'],
-  ['an attribute that is no text', { attributes: { total: 17 } }, 'attributes.total is of type number'],
+  [
+    'a value that JSON has not',
+    { data: undefined, json: 17n },
+    'json holds a value of type bigint',
+  ],
+  [
+    'an attribute that is no text',
+    { attributes: { total: 17 } },
+    'attributes.total is of type number',
+  ],
   ['an ordering key that is no text', { orderingKey: 17 }, 'orderingKey is of type number'],
 ];
 
 describe.each(Object.keys(ways))('%s', (way) => {
-  test.each(bad)('refuses %s by the name of its field, and nothing is read, written or sent', async (_, more, reason) => {
-    const { calls, port } = watched();
-    const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
-    await expect(ways[way]?.({ ...good, ...more } as never, port)).rejects.toMatchObject(refusal);
-    expect(calls).toEqual([]);
-  });
+  test.each(bad)(
+    'refuses %s by the name of its field, and nothing is read, written or sent',
+    async (_, more, reason) => {
+      const { calls, port } = watched();
+      const refusal = { code: 'MALFORMED_MESSAGE', message: expect.stringContaining(reason) };
+      await expect(ways[way]?.({ ...good, ...more } as never, port)).rejects.toMatchObject(refusal);
+      expect(calls).toEqual([]);
+    },
+  );
 });
 
-const keyed = ['a publisher', 'a sequencer', 'a sequencer within a transaction', 'an outbox', 'a delay'];
-const streamed = ['a sequencer', 'a direct sequencer', 'a sequencer within a transaction', 'an outbox', 'the handler of an inbox'];
+const keyed = [
+  'a publisher',
+  'a sequencer',
+  'a sequencer within a transaction',
+  'an outbox',
+  'a delay',
+];
+const streamed = [
+  'a sequencer',
+  'a direct sequencer',
+  'a sequencer within a transaction',
+  'an outbox',
+  'the handler of an inbox',
+];
 test.each<[string, object, string]>([
   ...keyed.flatMap((way): [string, object, string][] => [
     [way, { key: 17 }, 'key is of type number'],
@@ -100,5 +142,8 @@ test('a text and a value that are delayed come out as they went in, though their
   await system.time.advance(1_000);
   const tasks = [task(0), task(1)];
   for (const one of tasks) await release(one);
-  expect(topics.map(([, { data }]) => Buffer.from(data).toString()).sort()).toEqual(['order 17', '{"id":17}']);
+  expect(topics.map(([, { data }]) => Buffer.from(data).toString()).sort()).toEqual([
+    'order 17',
+    '{"id":17}',
+  ]);
 });

@@ -14,7 +14,10 @@ async function opened() {
   let nowMs = 0;
   vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
   const warn = vi.fn();
-  const { client } = await openRedis({ url: 'redis://127.0.0.1', caFile: '', isCluster: false }, { ...silentLog, warn });
+  const { client } = await openRedis(
+    { url: 'redis://127.0.0.1', caFile: '', isCluster: false },
+    { ...silentLog, warn },
+  );
   client.emit('ready');
   const standStill = (seconds: number) => {
     nowMs += seconds * 1_000;
@@ -25,16 +28,25 @@ async function opened() {
       vi.advanceTimersByTime(1_000);
     }
   };
-  return { client, warn, standStill, run, timeOut: () => client.emit('error', new SocketTimeoutError(8_000)) };
+  return {
+    client,
+    warn,
+    standStill,
+    run,
+    timeOut: () => client.emit('error', new SocketTimeoutError(8_000)),
+  };
 }
 
-test.each([0, 1])('a connection that timed out while the process stood still is no warning, %i beats after it woke', async (beats) => {
-  const { warn, standStill, run, timeOut } = await opened();
-  standStill(9);
-  run(beats);
-  timeOut();
-  expect(warn).not.toHaveBeenCalled();
-});
+test.each([0, 1])(
+  'a connection that timed out while the process stood still is no warning, %i beats after it woke',
+  async (beats) => {
+    const { warn, standStill, run, timeOut } = await opened();
+    standStill(9);
+    run(beats);
+    timeOut();
+    expect(warn).not.toHaveBeenCalled();
+  },
+);
 
 test('a connection that timed out while the process ran is a warning, and so is any other error after a standstill', async () => {
   const { client, warn, standStill, run, timeOut } = await opened();

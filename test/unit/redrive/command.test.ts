@@ -7,7 +7,11 @@ import { invocationOf } from '../../support/invocation.ts';
 
 const publishedMs = Date.UTC(2026, 0, 1);
 const minute = 60_000;
-const letter = (attributes = {}) => ({ ackId: 'a', messageId: '17', message: givenUp('secret payload', attributes) });
+const letter = (attributes = {}) => ({
+  ackId: 'a',
+  messageId: '17',
+  message: givenUp('secret payload', attributes),
+});
 
 describe('a dead letter that is listed', () => {
   test('shows reason, source, age, attempts and key, and no payload', () => {
@@ -35,7 +39,9 @@ describe('a dead letter that is listed', () => {
       'ptk-dead-detail': 'number 2\u009b2J',
       'ptk-dead-source': 'projects/p/subscriptions/s',
     };
-    expect(listRowOf(parseDeadLetter(letter(attributes)), publishedMs)).toMatch(/^17 +skipped +s +0s .* {2}number 2\uFFFD2J$/);
+    expect(listRowOf(parseDeadLetter(letter(attributes)), publishedMs)).toMatch(
+      /^17 +skipped +s +0s .* {2}number 2\uFFFD2J$/,
+    );
   });
 
   test("keeps an application's reason, after which its stream has moved on", () => {
@@ -45,7 +51,11 @@ describe('a dead letter that is listed', () => {
   });
 
   test('is one line of JSON, which drives no terminal either', () => {
-    const line = jsonOf(parseDeadLetter(letter({ 'ptk-key': 'k\u009b\u202e\u{e0001} é' })), publishedMs + 5, 'accepted');
+    const line = jsonOf(
+      parseDeadLetter(letter({ 'ptk-key': 'k\u009b\u202e\u{e0001} é' })),
+      publishedMs + 5,
+      'accepted',
+    );
     expect(line).toMatch(/"k\\u009b\\u202e\\udb40\\udc01 é"/);
     expect(JSON.parse(line)).toEqual({
       letter: {
@@ -80,15 +90,25 @@ describe('redrive', () => {
     [['--older-than', '601s'], false],
     [['--key', 'k', '--reason', 'skipped'], false],
   ])('%j chooses a letter of ten minutes: %s', (flags, chosen) => {
-    const { choice } = redriveCommandOf(invocationOf('redrive', ['--subscription', 'dead', '--list', ...flags]));
+    const { choice } = redriveCommandOf(
+      invocationOf('redrive', ['--subscription', 'dead', '--list', ...flags]),
+    );
     expect(isChosen(choice, found, publishedMs + 10 * minute)).toBe(chosen);
   });
 
   test.each<[string[], RegExp]>([
-    [['--list', '--as', 'keep-old'], /^--list changes nothing and cannot be combined with --as; --dry-run shows what --as would do$/],
+    [
+      ['--list', '--as', 'keep-old'],
+      /^--list changes nothing and cannot be combined with --as; --dry-run shows what --as would do$/,
+    ],
     [['--list', '--reason', ''], /--reason/],
-    [['--list', '--older-than', '2 days'], /^--older-than is "2 days"; it must be a number of s, m, h or d, such as 90s or 2d$/],
+    [
+      ['--list', '--older-than', '2 days'],
+      /^--older-than is "2 days"; it must be a number of s, m, h or d, such as 90s or 2d$/,
+    ],
   ])('%j is refused with one sentence', (flags, sentence) => {
-    expect(() => redriveCommandOf(invocationOf('redrive', ['--subscription', 'dead', ...flags]))).toThrow(sentence);
+    expect(() =>
+      redriveCommandOf(invocationOf('redrive', ['--subscription', 'dead', ...flags])),
+    ).toThrow(sentence);
   });
 });

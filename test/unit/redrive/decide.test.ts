@@ -5,20 +5,41 @@ import { claim, dedupRecord, storedRecord } from '../../support/dedup-records.ts
 
 /** An operator's word on the dead letter of a message with fingerprint `new`. */
 const redrive = (stored: Partial<DedupRecord> | undefined, ageMs: number, as: Redrive) =>
-  decideRedrive(stored && storedRecord(stored, ageMs), { fingerprint: 'new', runId: 'operator', as });
+  decideRedrive(stored && storedRecord(stored, ageMs), {
+    fingerprint: 'new',
+    runId: 'operator',
+    as,
+  });
 
 describe('decideRedrive', () => {
   test('accept-new lets the new message run in place of the one that is done', () => {
-    const decision = redrive({ state: 'done', fingerprint: 'old', result: '["x"]' }, 5, 'accept-new');
+    const decision = redrive(
+      { state: 'done', fingerprint: 'old', result: '["x"]' },
+      5,
+      'accept-new',
+    );
     expect(decision).toEqual({
       kind: 'write',
       runs: true,
-      write: dedupRecord({ rev: 5, state: 'failed', runId: 'operator', attempts: 0, fingerprint: 'new', supersedes: 'old', result: null }),
+      write: dedupRecord({
+        rev: 5,
+        state: 'failed',
+        runId: 'operator',
+        attempts: 0,
+        fingerprint: 'new',
+        supersedes: 'old',
+        result: null,
+      }),
     });
   });
 
   test.each<[string, Partial<DedupRecord>, number, object]>([
-    ['done already by the new message', { state: 'done', fingerprint: 'new' }, 5, { kind: 'settled' }],
+    [
+      'done already by the new message',
+      { state: 'done', fingerprint: 'new' },
+      5,
+      { kind: 'settled' },
+    ],
     [
       'let through already, and not run yet',
       { state: 'failed', attempts: 0, fingerprint: 'new', supersedes: 'old' },
@@ -29,23 +50,46 @@ describe('decideRedrive', () => {
       'another one that failed, or was let through, and may come again',
       { state: 'failed', fingerprint: 'old', supersedes: 'older' },
       5,
-      { kind: 'write', runs: true, write: { state: 'failed', attempts: 0, fingerprint: 'new', supersedes: 'older', rev: 5 } },
+      {
+        kind: 'write',
+        runs: true,
+        write: { state: 'failed', attempts: 0, fingerprint: 'new', supersedes: 'older', rev: 5 },
+      },
     ],
     [
       'another one that was let through in place of this',
       { state: 'failed', attempts: 0, fingerprint: 'old', supersedes: 'new' },
       5,
-      { kind: 'write', runs: true, write: { state: 'failed', fingerprint: 'new', supersedes: null } },
+      {
+        kind: 'write',
+        runs: true,
+        write: { state: 'failed', fingerprint: 'new', supersedes: null },
+      },
     ],
-    ['running, its lease alive', { state: 'running', fingerprint: 'old' }, 499, { kind: 'busy', retryAfterMs: 1 }],
+    [
+      'running, its lease alive',
+      { state: 'running', fingerprint: 'old' },
+      499,
+      { kind: 'busy', retryAfterMs: 1 },
+    ],
     [
       'a dead run of the same message',
       { state: 'running', fingerprint: 'new' },
       500,
       { kind: 'write', runs: true, write: { state: 'failed', attempts: 0, supersedes: null } },
     ],
-    ['a dead run of another message', { state: 'running', fingerprint: 'old' }, 500, { kind: 'write', write: { supersedes: 'old' } }],
-    ['of another format', { v: 2 } as unknown as Partial<DedupRecord>, 5, { kind: 'unreadable', found: 'format 2' }],
+    [
+      'a dead run of another message',
+      { state: 'running', fingerprint: 'old' },
+      500,
+      { kind: 'write', write: { supersedes: 'old' } },
+    ],
+    [
+      'of another format',
+      { v: 2 } as unknown as Partial<DedupRecord>,
+      5,
+      { kind: 'unreadable', found: 'format 2' },
+    ],
   ])('accept-new where the record is %s', (_, stored, ageMs, decision) => {
     expect(redrive(stored, ageMs, 'accept-new')).toMatchObject(decision);
   });
@@ -57,15 +101,27 @@ describe('decideRedrive', () => {
       'a dead run',
       { state: 'running', fingerprint: 'new' },
       500,
-      { kind: 'write', runs: false, write: { state: 'done', rev: 5, runId: 'operator', attempts: 2 } },
+      {
+        kind: 'write',
+        runs: false,
+        write: { state: 'done', rev: 5, runId: 'operator', attempts: 2 },
+      },
     ],
-    ['a live run', { state: 'running', fingerprint: 'new' }, 499, { kind: 'busy', retryAfterMs: 1 }],
+    [
+      'a live run',
+      { state: 'running', fingerprint: 'new' },
+      499,
+      { kind: 'busy', retryAfterMs: 1 },
+    ],
   ])('keep-old where the record is %s', (_, stored, ageMs, decision) => {
     expect(redrive(stored, ageMs, 'keep-old')).toMatchObject(decision);
   });
 
   test('without a record accept-new publishes and keep-old has nothing to do', () => {
-    expect([redrive(undefined, 0, 'accept-new').kind, redrive(undefined, 0, 'keep-old').kind]).toEqual(['publish', 'settled']);
+    expect([
+      redrive(undefined, 0, 'accept-new').kind,
+      redrive(undefined, 0, 'keep-old').kind,
+    ]).toEqual(['publish', 'settled']);
   });
 
   test('after accept-new the new message runs, and a late copy of the old one is a duplicate before and after that', () => {
@@ -87,10 +143,25 @@ describe('decideResend', () => {
     ['there is none', undefined, 0, { kind: 'publish' }],
     ['it is done, by whatever message', { state: 'done' }, 5, { kind: 'publish' }],
     ['no attempt is used up', { state: 'failed', attempts: 0 }, 5, { kind: 'publish' }],
-    ['runs failed', { state: 'failed' }, 5, { kind: 'write', runs: true, write: { state: 'failed', attempts: 0, rev: 5, leaseMs: 500 } }],
-    ['a run died', { state: 'running' }, 500, { kind: 'write', runs: true, write: { state: 'running', attempts: 0, rev: 5, leaseMs: 0 } }],
+    [
+      'runs failed',
+      { state: 'failed' },
+      5,
+      { kind: 'write', runs: true, write: { state: 'failed', attempts: 0, rev: 5, leaseMs: 500 } },
+    ],
+    [
+      'a run died',
+      { state: 'running' },
+      500,
+      { kind: 'write', runs: true, write: { state: 'running', attempts: 0, rev: 5, leaseMs: 0 } },
+    ],
     ['a run is alive', { state: 'running' }, 499, { kind: 'busy', retryAfterMs: 1 }],
-    ['it is of another format', { v: 2 } as unknown as Partial<DedupRecord>, 5, { kind: 'unreadable', found: 'format 2' }],
+    [
+      'it is of another format',
+      { v: 2 } as unknown as Partial<DedupRecord>,
+      5,
+      { kind: 'unreadable', found: 'format 2' },
+    ],
   ])('where %s', (_, stored, ageMs, decision) => {
     expect(decideResend(stored && storedRecord(stored, ageMs), 'operator')).toMatchObject(decision);
   });

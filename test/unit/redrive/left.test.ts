@@ -12,7 +12,12 @@ describe('redrive --as keep-old', () => {
     const { ask, ran, letters, publisher, store, told } = await withConflict();
     const before = await store.get(recordId);
     expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 1, left: 0 });
-    expect([letters.kept(), publisher.published, ran, told]).toEqual([[], [], ['old'], ['dropped']]);
+    expect([letters.kept(), publisher.published, ran, told]).toEqual([
+      [],
+      [],
+      ['old'],
+      ['dropped'],
+    ]);
     expect((await store.get(recordId))?.record).toEqual(before?.record);
   });
 
@@ -29,48 +34,73 @@ describe('redrive --as keep-old', () => {
   test('leaves a message that failed every attempt', async () => {
     const { ask, letters, told } = await withFailed();
     expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 0, left: 1 });
-    expect([letters.kept().length, told]).toEqual([1, [expect.stringMatching(/^left: it was never handled/)]]);
+    expect([letters.kept().length, told]).toEqual([
+      1,
+      [expect.stringMatching(/^left: it was never handled/)],
+    ]);
   });
 
-  test.each([{ namesUnhandled: true }, { messageIds: new Set(['m1']) }])('drops such a message if it is named: %o', async (named) => {
-    const { ask, letters, told } = await withFailed();
-    expect(await ask('keep-old', named)).toEqual({ accepted: 0, kept: 0, left: 0, dropped: 1 });
-    expect([letters.kept(), told]).toEqual([[], ['dropped']]);
-  });
+  test.each([{ namesUnhandled: true }, { messageIds: new Set(['m1']) }])(
+    'drops such a message if it is named: %o',
+    async (named) => {
+      const { ask, letters, told } = await withFailed();
+      expect(await ask('keep-old', named)).toEqual({ accepted: 0, kept: 0, left: 0, dropped: 1 });
+      expect([letters.kept(), told]).toEqual([[], ['dropped']]);
+    },
+  );
 });
 
 describe('redrive', () => {
-  test.each<Redrive>(['accept-new', 'keep-old'])('--as %s leaves the letter of a key that a run holds', async (as) => {
-    const { ask, store, letters, told } = await withConflict();
-    const stored = await store.get(recordId);
-    if (!stored) throw new Error('nothing is stored');
-    const running: DedupRecord = { ...stored.record, rev: 9, state: 'running', leaseMs: 2_500 };
-    await store.put(recordId, running, stored.version, 'forever');
-    expect(await ask(as)).toEqual({ accepted: 0, kept: 0, left: 1 });
-    expect(told).toEqual(['left: busy, a run holds the key for up to 3 s']);
-    expect(letters.kept()).toHaveLength(1);
-    expect(letters.released()).toBe(1);
-  });
+  test.each<Redrive>(['accept-new', 'keep-old'])(
+    '--as %s leaves the letter of a key that a run holds',
+    async (as) => {
+      const { ask, store, letters, told } = await withConflict();
+      const stored = await store.get(recordId);
+      if (!stored) throw new Error('nothing is stored');
+      const running: DedupRecord = { ...stored.record, rev: 9, state: 'running', leaseMs: 2_500 };
+      await store.put(recordId, running, stored.version, 'forever');
+      expect(await ask(as)).toEqual({ accepted: 0, kept: 0, left: 1 });
+      expect(told).toEqual(['left: busy, a run holds the key for up to 3 s']);
+      expect(letters.kept()).toHaveLength(1);
+      expect(letters.released()).toBe(1);
+    },
+  );
 
   test('leaves and counts letters of which nothing says where they came from, and says so of each', async () => {
     const { ask, letters, told } = redriving();
-    const evidence = { consumer: 'c', keyHash: 'a'.repeat(64), fingerprint: 'f', stored: 's', firstSeenAt: 'then' };
+    const evidence = {
+      consumer: 'c',
+      keyHash: 'a'.repeat(64),
+      fingerprint: 'f',
+      stored: 's',
+      firstSeenAt: 'then',
+    };
     const strays: Record<string, string>[] = [
       {},
       { 'ptk-dead-reason': 'malformed', 'ptk-dead-detail': JSON.stringify(evidence) },
       { 'ptk-dead-reason': 'conflict' },
       { 'ptk-dead-reason': 'conflict', 'ptk-dead-detail': 'other work is done under this key' },
       { 'ptk-dead-reason': 'conflict', 'ptk-dead-detail': 'null' },
-      { 'ptk-dead-reason': 'conflict', 'ptk-dead-detail': JSON.stringify({ ...evidence, keyHash: '../x' }) },
-      { 'ptk-dead-reason': 'abandoned', 'ptk-dead-detail': JSON.stringify({ ...evidence, consumer: '' }) },
-      { 'ptk-dead-reason': 'abandoned', 'ptk-dead-detail': JSON.stringify({ ...evidence, stored: 7 }) },
+      {
+        'ptk-dead-reason': 'conflict',
+        'ptk-dead-detail': JSON.stringify({ ...evidence, keyHash: '../x' }),
+      },
+      {
+        'ptk-dead-reason': 'abandoned',
+        'ptk-dead-detail': JSON.stringify({ ...evidence, consumer: '' }),
+      },
+      {
+        'ptk-dead-reason': 'abandoned',
+        'ptk-dead-detail': JSON.stringify({ ...evidence, stored: 7 }),
+      },
     ];
     await letters.topic.publish(
       'dead',
       strays.map((attributes) => ({ data: Buffer.from('x'), attributes })),
     );
     expect(await ask('accept-new')).toEqual({ accepted: 0, kept: 0, left: 8 });
-    const why = 'left: its topic is not known, so name one with --topic: the dead letter does not name its source';
+    const why =
+      'left: its topic is not known, so name one with --topic: the dead letter does not name its source';
     expect([told, letters.released()]).toEqual([strays.map(() => why), 8]);
   });
 
@@ -85,10 +115,19 @@ describe('redrive', () => {
 
   test('leaves the letter whose record no store can make sense of, and ends where the store is down', async () => {
     const { ask, store, told } = await withConflict();
-    const failing = (code: ErrorCode) => ({ ...store, get: () => Promise.reject(new ToolkitError(code, 'it is a list')) });
-    expect(await ask('keep-old', { store: failing('RECORD_UNREADABLE') })).toEqual({ accepted: 0, kept: 0, left: 1 });
+    const failing = (code: ErrorCode) => ({
+      ...store,
+      get: () => Promise.reject(new ToolkitError(code, 'it is a list')),
+    });
+    expect(await ask('keep-old', { store: failing('RECORD_UNREADABLE') })).toEqual({
+      accepted: 0,
+      kept: 0,
+      left: 1,
+    });
     expect(told).toEqual(['left: it is a list']);
-    await expect(ask('keep-old', { store: failing('STORE_UNAVAILABLE') })).rejects.toThrow('it is a list');
+    await expect(ask('keep-old', { store: failing('STORE_UNAVAILABLE') })).rejects.toThrow(
+      'it is a list',
+    );
   });
 
   test('leaves the letter whose message its topic refuses, and goes on with those behind it', async () => {
@@ -96,9 +135,14 @@ describe('redrive', () => {
     await deliver(testMessage({ messageId: 'm5', data: 'a', attributes: { 'ptk-key': 'other' } }));
     await deliver(testMessage({ messageId: 'm6', data: 'b', attributes: { 'ptk-key': 'other' } }));
     publisher.refusal = (_, [message]) =>
-      message?.attributes['ptk-key'] === 'k' ? new ToolkitError('REFUSED', 'it does not fit the schema') : undefined;
+      message?.attributes['ptk-key'] === 'k'
+        ? new ToolkitError('REFUSED', 'it does not fit the schema')
+        : undefined;
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 1 });
-    expect([told, letters.kept().length]).toEqual([['left: it does not fit the schema', 'accepted'], 1]);
+    expect([told, letters.kept().length]).toEqual([
+      ['left: it does not fit the schema', 'accepted'],
+      1,
+    ]);
   });
 
   test('looks again where a run takes the key meanwhile', async () => {
@@ -108,12 +152,22 @@ describe('redrive', () => {
       get: store.get,
       async put(key, record, expected, keepMs) {
         const stored = await store.get(key);
-        if (stored && ++puts === 1) await store.put(key, { ...stored.record, rev: 8, state: 'running', leaseMs: 900 }, expected, keepMs);
+        if (stored && ++puts === 1)
+          await store.put(
+            key,
+            { ...stored.record, rev: 8, state: 'running', leaseMs: 900 },
+            expected,
+            keepMs,
+          );
         return store.put(key, record, expected, keepMs);
       },
     };
     expect(await ask('accept-new', { store: raced })).toEqual({ accepted: 0, kept: 0, left: 1 });
-    expect([told, publisher.published, puts]).toEqual([['left: busy, a run holds the key for up to 1 s'], [], 1]);
+    expect([told, publisher.published, puts]).toEqual([
+      ['left: busy, a run holds the key for up to 1 s'],
+      [],
+      1,
+    ]);
   });
 
   test('settles a letter that is delivered twice once, by the ack id that it has last', async () => {
@@ -129,13 +183,26 @@ describe('redrive', () => {
     const again = {
       ...letters,
       pull: async () =>
-        [[...given, stray], [...given, stray].map((letter) => ({ ...letter, ackId: `${letter.ackId} again` }))][pulls++] ?? [],
+        [
+          [...given, stray],
+          [...given, stray].map((letter) => ({ ...letter, ackId: `${letter.ackId} again` })),
+        ][pulls++] ?? [],
       ack: async ({ ackId }: DeadLetterMessage) => void acked.push(ackId),
-      release: async (left: readonly DeadLetterMessage[]) => void released.push(...left.map(({ ackId }) => ackId)),
+      release: async (left: readonly DeadLetterMessage[]) =>
+        void released.push(...left.map(({ ackId }) => ackId)),
     };
-    expect(await ask('keep-old', { deadLetters: again })).toEqual({ accepted: 0, kept: 1, left: 1 });
+    expect(await ask('keep-old', { deadLetters: again })).toEqual({
+      accepted: 0,
+      kept: 1,
+      left: 1,
+    });
     const strayFate = 'left: there is no earlier result to keep; --as accept-new sends it again';
-    expect([told, acked, released, pulls]).toEqual([['dropped', strayFate], ['letter-1', 'letter-1 again'], ['letter-2 again'], 3]);
+    expect([told, acked, released, pulls]).toEqual([
+      ['dropped', strayFate],
+      ['letter-1', 'letter-1 again'],
+      ['letter-2 again'],
+      3,
+    ]);
   });
 
   test.each([
@@ -166,7 +233,10 @@ describe('redrive', () => {
 test('a line of the table shows no payload, and drives no terminal', async () => {
   const { ask } = await withConflict();
   const lines: string[] = [];
-  await ask('keep-old', { dryRun: true, report: (found, fate) => void lines.push(rowOf({ ...found, key: 'k\u001b[2J\u202e€' }, fate)) });
+  await ask('keep-old', {
+    dryRun: true,
+    report: (found, fate) => void lines.push(rowOf({ ...found, key: 'k\u001b[2J\u202e€' }, fate)),
+  });
   expect(header).toBe(
     'message id            consumer                  key                               its content   stored        first seen                outcome',
   );

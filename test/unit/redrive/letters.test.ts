@@ -8,11 +8,17 @@ const first = { 'ptk-origin-time': '2026-01-01T00:00:00.000Z' };
 describe('redrive of a message that Pub/Sub gave up', () => {
   test('sends it to its topic as it was, judged by when it was first published', async () => {
     const { ask, letters, publisher, told } = redriving();
-    await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k', own: '1', googclient_schemaname: 's' })]);
+    await letters.topic.publish('dead', [
+      givenUp('a', { 'ptk-key': 'k', own: '1', googclient_schemaname: 's' }),
+    ]);
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
     const attributes = { 'ptk-key': 'k', own: '1', 'ptk-origin-id': 'letter-1', ...first };
     expect(publisher.published).toEqual([
-      { topic: 'projects/test/topics/source', messageId: 'm1', message: { data: Buffer.from('a'), attributes } },
+      {
+        topic: 'projects/test/topics/source',
+        messageId: 'm1',
+        message: { data: Buffer.from('a'), attributes },
+      },
     ]);
     expect([told, letters.kept()]).toEqual([['accepted'], []]);
   });
@@ -27,7 +33,9 @@ describe('redrive of a message that Pub/Sub gave up', () => {
       CloudPubSubDeadLetterSourceSubscription: subscription,
       CloudPubSubDeadLetterSourceSubscriptionProject: project,
     };
-    await letters.topic.publish('dead', [{ ...message, attributes: { ...message.attributes, ...named } }]);
+    await letters.topic.publish('dead', [
+      { ...message, attributes: { ...message.attributes, ...named } },
+    ]);
     await ask('accept-new');
     expect(publisher.published.map(({ topic }) => topic)).toEqual(['projects/test/topics/source']);
   });
@@ -55,9 +63,16 @@ describe('redrive of a message that Pub/Sub gave up', () => {
       if (failures-- > 0) throw new Error('not yet');
     };
     const { ask, letters, ran, deliver, deliverPublished } = redriving({ maxAttempts: 2, onRun });
-    expect([await deliver(keyed('m1', 'a')), await deliver(keyed('m1', 'a'))]).toEqual(['failed', 'failed']);
+    expect([await deliver(keyed('m1', 'a')), await deliver(keyed('m1', 'a'))]).toEqual([
+      'failed',
+      'failed',
+    ]);
     await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k' })]);
-    expect(await ask('accept-new', { recordOf: () => recordId })).toEqual({ accepted: 1, kept: 0, left: 0 });
+    expect(await ask('accept-new', { recordOf: () => recordId })).toEqual({
+      accepted: 1,
+      kept: 0,
+      left: 0,
+    });
     expect([await deliverPublished(), ran]).toEqual([['processed'], ['a']]);
   });
 
@@ -71,21 +86,30 @@ describe('redrive of a message that Pub/Sub gave up', () => {
 
   test('counts its delay from the first publication', async () => {
     const { ask, letters, publisher } = redriving();
-    await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k', 'ptk-delay-ms': '60000' })]);
+    await letters.topic.publish('dead', [
+      givenUp('a', { 'ptk-key': 'k', 'ptk-delay-ms': '60000' }),
+    ]);
     await ask('accept-new');
-    const { 'ptk-deliver-at': deliverAt, 'ptk-delay-ms': delayMs } = publisher.published[0]?.message.attributes ?? {};
+    const { 'ptk-deliver-at': deliverAt, 'ptk-delay-ms': delayMs } =
+      publisher.published[0]?.message.attributes ?? {};
     expect([deliverAt, delayMs]).toEqual(['2026-01-01T00:01:00.000Z', undefined]);
   });
 
   test('is due when its publisher said, and not so long after the redrive', async () => {
     const { ask, letters, publisher } = redriving();
-    const counted = { 'ptk-deliver-at': '2026-01-01T00:01:00.000Z', 'ptk-delay-from': '2026-01-01T00:00:00.000Z' };
+    const counted = {
+      'ptk-deliver-at': '2026-01-01T00:01:00.000Z',
+      'ptk-delay-from': '2026-01-01T00:00:00.000Z',
+    };
     await letters.topic.publish('dead', [
       givenUp('a', { 'ptk-key': 'k', ...counted }),
       givenUp('b', { 'ptk-key': 'l', 'ptk-deliver-at': 'PT2M' }),
     ]);
     await ask('accept-new');
-    const due = publisher.published.map(({ message: { attributes } }) => [attributes['ptk-deliver-at'], attributes['ptk-delay-from']]);
+    const due = publisher.published.map(({ message: { attributes } }) => [
+      attributes['ptk-deliver-at'],
+      attributes['ptk-delay-from'],
+    ]);
     expect(due).toEqual([
       ['2026-01-01T00:01:00.000Z', undefined],
       ['2026-01-01T00:02:00.000Z', undefined],
@@ -96,27 +120,55 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     const { ask, letters, told } = redriving();
     await letters.topic.publish('dead', [givenUp('a')]);
     expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 0, left: 1 });
-    expect(told).toEqual(['left: there is no earlier result to keep; --as accept-new sends it again']);
+    expect(told).toEqual([
+      'left: there is no earlier result to keep; --as accept-new sends it again',
+    ]);
   });
 });
 
 describe('redrive', () => {
-  const task = { v: 1, source: 'projects/test/subscriptions/test', key: 'k', instruction: 'now', hop: 1, dueAtMs: 1, scheduledForMs: 1 };
+  const task = {
+    v: 1,
+    source: 'projects/test/subscriptions/test',
+    key: 'k',
+    instruction: 'now',
+    hop: 1,
+    dueAtMs: 1,
+    scheduledForMs: 1,
+  };
   const payload = { id: 'aa', bytes: 1, sha256: 'bb' };
-  const dead = (reason: string, more: Readonly<Record<string, string>> = {}, data = 'x'): OutgoingMessage => ({
+  const dead = (
+    reason: string,
+    more: Readonly<Record<string, string>> = {},
+    data = 'x',
+  ): OutgoingMessage => ({
     data: Buffer.from(data),
-    attributes: { 'ptk-key': 'k', 'ptk-dead-reason': reason, 'ptk-dead-source': 'projects/test/subscriptions/test', ...more },
+    attributes: {
+      'ptk-key': 'k',
+      'ptk-dead-reason': reason,
+      'ptk-dead-source': 'projects/test/subscriptions/test',
+      ...more,
+    },
   });
 
   test.each<[string, OutgoingMessage, RegExp]>([
     [
       'a tombstone whose number is over',
-      dead('skipped', { 'ptk-tombstone': 'conflict', 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' }),
+      dead('skipped', {
+        'ptk-tombstone': 'conflict',
+        'ptk-stream': 's',
+        'ptk-seq': '1',
+        'ptk-epoch': '1',
+      }),
       /^left: it is a tombstone for a sequence number, and holds no message$/,
     ],
     [
       'a task whose message could not be read',
-      dead('payloadMissing', { 'ptk-origin-id': 'a'.repeat(64) }, JSON.stringify({ ...task, payload })),
+      dead(
+        'payloadMissing',
+        { 'ptk-origin-id': 'a'.repeat(64) },
+        JSON.stringify({ ...task, payload }),
+      ),
       /^left: the dead letter holds a task instead of its message, and the payload aa of 1 bytes is missing or corrupted$/,
     ],
     [
@@ -147,8 +199,15 @@ describe('redrive', () => {
         return publisher.publish(topic, messages);
       },
     };
-    expect(await ask('accept-new', { publisher: dying })).toEqual({ accepted: 1, kept: 0, left: 1 });
-    expect(told).toEqual(['accepted', 'left: it was sent again just now, and is a dead letter once more']);
+    expect(await ask('accept-new', { publisher: dying })).toEqual({
+      accepted: 1,
+      kept: 0,
+      left: 1,
+    });
+    expect(told).toEqual([
+      'accepted',
+      'left: it was sent again just now, and is a dead letter once more',
+    ]);
   });
 
   test('gives two bodies that were no push keys of their own', async () => {
@@ -156,7 +215,10 @@ describe('redrive', () => {
     const stray = { 'ptk-key': '/none', 'ptk-origin-id': 'none', 'ptk-dead-source': '' };
     await letters.topic.publish('dead', [dead('malformed', stray), dead('malformed', stray)]);
     await ask('accept-new', { topic: 'named' });
-    expect(publisher.published.map(({ message }) => message.attributes['ptk-key'])).toEqual(['/letter-1', '/letter-2']);
+    expect(publisher.published.map(({ message }) => message.attributes['ptk-key'])).toEqual([
+      '/letter-1',
+      '/letter-2',
+    ]);
   });
 
   test('asks for the topic of a subscription once', async () => {
@@ -173,6 +235,9 @@ describe('redrive', () => {
     await letters.topic.publish('dead', [givenUp('a')]);
     const isChosen = ({ reason }: { readonly reason: string }) => reason === 'deliveries';
     expect(await ask('accept-new', { isChosen })).toEqual({ accepted: 1, kept: 0, left: 1 });
-    expect([publisher.published.map(({ message }) => Buffer.from(message.data).toString()), letters.released()]).toEqual([['a'], 1]);
+    expect([
+      publisher.published.map(({ message }) => Buffer.from(message.data).toString()),
+      letters.released(),
+    ]).toEqual([['a'], 1]);
   });
 });

@@ -16,9 +16,13 @@ test('what an operator accepted in place of another message is no conflict at th
   const { letters, ask } = redriving();
   const next = recordingPublisher();
   const ran: string[] = [];
-  const consumer = (name: string, handle: Handler) => createDedup({ consumer: name, store, system, log: silentLog })(handle);
+  const consumer = (name: string, handle: Handler) =>
+    createDedup({ consumer: name, store, system, log: silentLog })(handle);
   const first = consumer('first', await createSink('topic:next', next, '.'));
-  const second = consumer('second', async ({ data }) => void ran.push(Buffer.from(data).toString()));
+  const second = consumer(
+    'second',
+    async ({ data }) => void ran.push(Buffer.from(data).toString()),
+  );
   const deliver = async (
     handle: typeof first,
     messageId: string,
@@ -27,19 +31,28 @@ test('what an operator accepted in place of another message is no conflict at th
   ) => {
     const message = testMessage({ messageId, data, attributes });
     const verdict = await handle(message, { signal: new AbortController().signal });
-    if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+    if (verdict.kind === 'deadLetter')
+      await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
     return verdict.reason;
   };
   const forwarded = async () => {
-    const [{ message, messageId } = { message: { data: '', attributes: {} }, messageId: '' }] = next.published.splice(0);
+    const [{ message, messageId } = { message: { data: '', attributes: {} }, messageId: '' }] =
+      next.published.splice(0);
     return await deliver(second, messageId, message.data, message.attributes);
   };
   const key = { 'ptk-key': 'order-17' };
 
-  expect([await deliver(first, '1', '10 EUR', key), await forwarded()]).toEqual(['processed', 'processed']);
+  expect([await deliver(first, '1', '10 EUR', key), await forwarded()]).toEqual([
+    'processed',
+    'processed',
+  ]);
   expect(await deliver(first, '2', '12 EUR', key)).toBe('conflict');
   const again = recordingPublisher();
-  expect(await ask('accept-new', { store, system, publisher: again })).toEqual({ accepted: 1, kept: 0, left: 0 });
+  expect(await ask('accept-new', { store, system, publisher: again })).toEqual({
+    accepted: 1,
+    kept: 0,
+    left: 0,
+  });
   const [{ message } = { message: { data: '', attributes: {} } }] = again.published;
   expect(await deliver(first, '3', message.data, message.attributes)).toBe('processed');
   expect([await forwarded(), ran]).toEqual(['processed', ['10 EUR', '12 EUR']]);

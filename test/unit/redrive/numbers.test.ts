@@ -20,19 +20,47 @@ test('redrive --as accept-new runs a message whose number its stream has counted
   const ran: string[] = [];
   const parts = { consumer: 'c', system, log: silentLog };
   const dedup = createDedup({ ...parts, store });
-  const fifo = createFifo({ ...parts, store: memoryFifoStore(system.clock), deadLetters: deadLetterTopic(letters.topic, 'dead') });
+  const fifo = createFifo({
+    ...parts,
+    store: memoryFifoStore(system.clock),
+    deadLetters: deadLetterTopic(letters.topic, 'dead'),
+  });
   const handle = fifo(dedup(async ({ data }) => void ran.push(Buffer.from(data).toString())));
-  const deliver = (message: ReturnType<typeof testMessage>) => settled(system, handle(message, context()));
+  const deliver = (message: ReturnType<typeof testMessage>) =>
+    settled(system, handle(message, context()));
   const numbered = (seq: string, data: string) =>
-    testMessage({ messageId: seq, data, attributes: { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': seq, 'ptk-epoch': '1' } });
+    testMessage({
+      messageId: seq,
+      data,
+      attributes: { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': seq, 'ptk-epoch': '1' },
+    });
 
-  expect([await deliver(numbered('1', 'old')), await deliver(numbered('2', 'new'))]).toEqual([ack('processed'), ack('skipped')]);
-  const asked = { as: 'accept-new', messageIds: new Set<string>(), limit: 1, dryRun: false, report: () => {} } as const;
-  expect(await redrive({ deadLetters: letters, store, publisher, system, ...asked })).toEqual({ accepted: 1, kept: 0, left: 0 });
-  const [accepted] = publisher.published;
-  expect(accepted?.message.attributes).toEqual({ 'ptk-key': 'k', 'ptk-origin-id': '2', 'ptk-origin-time': expect.any(String) });
-  expect(await deliver(testMessage({ messageId: '3', data: 'new', attributes: accepted?.message.attributes ?? {} }))).toEqual(
+  expect([await deliver(numbered('1', 'old')), await deliver(numbered('2', 'new'))]).toEqual([
     ack('processed'),
-  );
+    ack('skipped'),
+  ]);
+  const asked = {
+    as: 'accept-new',
+    messageIds: new Set<string>(),
+    limit: 1,
+    dryRun: false,
+    report: () => {},
+  } as const;
+  expect(await redrive({ deadLetters: letters, store, publisher, system, ...asked })).toEqual({
+    accepted: 1,
+    kept: 0,
+    left: 0,
+  });
+  const [accepted] = publisher.published;
+  expect(accepted?.message.attributes).toEqual({
+    'ptk-key': 'k',
+    'ptk-origin-id': '2',
+    'ptk-origin-time': expect.any(String),
+  });
+  expect(
+    await deliver(
+      testMessage({ messageId: '3', data: 'new', attributes: accepted?.message.attributes ?? {} }),
+    ),
+  ).toEqual(ack('processed'));
   expect([await deliver(numbered('3', 'new')), ran]).toEqual([ack('duplicate'), ['old', 'new']]);
 });

@@ -17,13 +17,21 @@ describe('redrive --as accept-new', () => {
         messageId: 'm1',
         message: {
           data: Buffer.from('new'),
-          attributes: { 'ptk-key': 'k', own: '1', 'ptk-origin-id': 'm2', 'ptk-origin-time': '2026-01-01T00:00:00.000Z' },
+          attributes: {
+            'ptk-key': 'k',
+            own: '1',
+            'ptk-origin-id': 'm2',
+            'ptk-origin-time': '2026-01-01T00:00:00.000Z',
+          },
         },
       },
     ]);
     expect(letters.kept()).toEqual([]);
     expect(await deliverPublished()).toEqual(['processed']);
-    expect([await deliver(keyed('m1', 'old')), await deliver(keyed('m3', 'new', { own: '1' }))]).toEqual(['duplicate', 'duplicate']);
+    expect([
+      await deliver(keyed('m1', 'old')),
+      await deliver(keyed('m3', 'new', { own: '1' })),
+    ]).toEqual(['duplicate', 'duplicate']);
     expect(ran).toEqual(['old', 'new']);
   });
 
@@ -33,46 +41,60 @@ describe('redrive --as accept-new', () => {
     expect([await deliverPublished(), ran]).toEqual([['processed'], ['old', 'new']]);
   });
 
-  test.each(['before the record is written', 'before it is published', 'once it is published', 'before the ack', 'once it is acked'])(
-    'that is killed %s, and run again, runs the message once',
-    async (point) => {
-      const { ask, ran, store, publisher, letters, deliverPublished } = await withConflict();
-      const killed = () => Promise.reject(new Error('killed'));
-      const dying: Partial<RedriveParts> =
-        {
-          'before the record is written': { store: { get: store.get, put: killed } },
-          'before it is published': { publisher: { publish: killed } },
-          'once it is published': {
-            publisher: { publish: (...args: Parameters<typeof publisher.publish>) => publisher.publish(...args).then(killed) },
+  test.each([
+    'before the record is written',
+    'before it is published',
+    'once it is published',
+    'before the ack',
+    'once it is acked',
+  ])('that is killed %s, and run again, runs the message once', async (point) => {
+    const { ask, ran, store, publisher, letters, deliverPublished } = await withConflict();
+    const killed = () => Promise.reject(new Error('killed'));
+    const dying: Partial<RedriveParts> =
+      {
+        'before the record is written': { store: { get: store.get, put: killed } },
+        'before it is published': { publisher: { publish: killed } },
+        'once it is published': {
+          publisher: {
+            publish: (...args: Parameters<typeof publisher.publish>) =>
+              publisher.publish(...args).then(killed),
           },
-          'before the ack': { deadLetters: { ...letters, ack: killed } },
-          'once it is acked': {
-            deadLetters: { ...letters, ack: (letter: Parameters<typeof letters.ack>[0]) => letters.ack(letter).then(killed) },
+        },
+        'before the ack': { deadLetters: { ...letters, ack: killed } },
+        'once it is acked': {
+          deadLetters: {
+            ...letters,
+            ack: (letter: Parameters<typeof letters.ack>[0]) => letters.ack(letter).then(killed),
           },
-        }[point] ?? {};
-      await expect(ask('accept-new', dying)).rejects.toThrow('killed');
-      const acked = letters.kept().length === 0;
-      expect(await ask('accept-new')).toEqual({ accepted: acked ? 0 : 1, kept: 0, left: 0 });
-      const reasons = await deliverPublished();
-      expect(reasons.filter((reason) => reason === 'processed')).toHaveLength(1);
-      expect(reasons.filter((reason) => !['processed', 'duplicate'].includes(reason))).toEqual([]);
-      expect(ran).toEqual(['old', 'new']);
-    },
-  );
+        },
+      }[point] ?? {};
+    await expect(ask('accept-new', dying)).rejects.toThrow('killed');
+    const acked = letters.kept().length === 0;
+    expect(await ask('accept-new')).toEqual({ accepted: acked ? 0 : 1, kept: 0, left: 0 });
+    const reasons = await deliverPublished();
+    expect(reasons.filter((reason) => reason === 'processed')).toHaveLength(1);
+    expect(reasons.filter((reason) => !['processed', 'duplicate'].includes(reason))).toEqual([]);
+    expect(ran).toEqual(['old', 'new']);
+  });
 
   test.each([
     ['of the toolkit', {}],
     ['of their own', { fingerprintOf: ({ data }: Message) => `own ${Buffer.from(data)}` }],
-  ])('twice, the second time after the message has run, publishes nothing more, with fingerprints %s', async (_, parts) => {
-    const { ask, ran, letters, deliverPublished, publisher } = await withConflict(parts);
-    const ack = async () => {
-      throw new Error('killed');
-    };
-    await expect(ask('accept-new', { deadLetters: { ...letters, ack } })).rejects.toThrow('killed');
-    await deliverPublished();
-    expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
-    expect([publisher.published, letters.kept(), ran]).toEqual([[], [], ['old', 'new']]);
-  });
+  ])(
+    'twice, the second time after the message has run, publishes nothing more, with fingerprints %s',
+    async (_, parts) => {
+      const { ask, ran, letters, deliverPublished, publisher } = await withConflict(parts);
+      const ack = async () => {
+        throw new Error('killed');
+      };
+      await expect(ask('accept-new', { deadLetters: { ...letters, ack } })).rejects.toThrow(
+        'killed',
+      );
+      await deliverPublished();
+      expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
+      expect([publisher.published, letters.kept(), ran]).toEqual([[], [], ['old', 'new']]);
+    },
+  );
 
   test('runs a dead run with effects outside again', async () => {
     const { ask, ran, dieWith, deliver, deliverPublished } = redriving({ effects: 'external' });
@@ -88,7 +110,9 @@ describe('redrive --as accept-new', () => {
     const { ask, ran, dieWith, deliver, deliverPublished } = redriving({ effects: 'external' });
     await dieWith(keyed('m1', 'a'));
     await deliver(keyed('m1', 'a'));
-    await expect(ask('accept-new', { publisher: { publish: () => Promise.reject(new Error('killed')) } })).rejects.toThrow('killed');
+    await expect(
+      ask('accept-new', { publisher: { publish: () => Promise.reject(new Error('killed')) } }),
+    ).rejects.toThrow('killed');
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
     expect(await deliverPublished()).toEqual(['processed']);
     expect(ran).toEqual(['a']);
@@ -99,7 +123,11 @@ describe('redrive --as accept-new', () => {
     await deliver(keyed('m4', 'newer'));
     await deliver(keyed('m2', 'new', { own: '1' }));
     expect(await ask('accept-new')).toEqual({ accepted: 2, kept: 0, left: 1 });
-    expect(told).toEqual(['accepted', 'left: another dead letter with this key was accepted just now', 'accepted']);
+    expect(told).toEqual([
+      'accepted',
+      'left: another dead letter with this key was accepted just now',
+      'accepted',
+    ]);
     expect(await deliverPublished()).toEqual(['processed', 'duplicate']);
     expect(ran).toEqual(['old', 'new']);
   });
@@ -114,12 +142,18 @@ describe('redrive --as accept-new', () => {
     for (let delivery = 1; delivery <= 3; delivery++) reasons.push(await deliver(keyed('m1', 'a')));
     expect(reasons).toEqual(['failed', 'failed', 'attempts']);
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
-    expect([await deliverPublished(), await deliver(keyed('m1', 'a')), ran]).toEqual([['failed'], 'processed', ['a']]);
+    expect([await deliverPublished(), await deliver(keyed('m1', 'a')), ran]).toEqual([
+      ['failed'],
+      'processed',
+      ['a'],
+    ]);
   });
 
   test('gives the message a key of its own for its effects: that of the old one is used', async () => {
     const keys: unknown[] = [];
-    const { ask, deliverPublished, deliver } = await withConflict({ onRun: (_, key) => void keys.push(key) });
+    const { ask, deliverPublished, deliver } = await withConflict({
+      onRun: (_, key) => void keys.push(key),
+    });
     await ask('accept-new');
     await deliverPublished();
     expect(keys).toEqual(['k', expect.stringMatching(/^k~[\da-f]{16}$/)]);
@@ -129,7 +163,8 @@ describe('redrive --as accept-new', () => {
   test('of two letters of a key, one after the other, loses none: the second one to run is a dead letter again', async () => {
     const { ask, deliver, ran, deliverPublished, letters } = await withConflict();
     await deliver(keyed('m4', 'newer'));
-    for (const id of ['letter-1', 'letter-2']) await ask('accept-new', { messageIds: new Set([id]) });
+    for (const id of ['letter-1', 'letter-2'])
+      await ask('accept-new', { messageIds: new Set([id]) });
     expect(await deliverPublished()).toEqual(['processed', 'conflict']);
     expect([ran, letters.kept().length]).toEqual([['old', 'new'], 1]);
   });
@@ -137,8 +172,14 @@ describe('redrive --as accept-new', () => {
   test('publishes to the topic that is named, and needs to know no other', async () => {
     const { ask, letters, publisher, told } = await withConflict();
     const lost = { ...letters, topicOf: () => Promise.reject(new Error('the topic is deleted')) };
-    expect(await ask('accept-new', { deadLetters: lost })).toEqual({ accepted: 0, kept: 0, left: 1 });
-    expect(told).toEqual(['left: its topic is not known, so name one with --topic: the topic is deleted']);
+    expect(await ask('accept-new', { deadLetters: lost })).toEqual({
+      accepted: 0,
+      kept: 0,
+      left: 1,
+    });
+    expect(told).toEqual([
+      'left: its topic is not known, so name one with --topic: the topic is deleted',
+    ]);
     await ask('accept-new', { deadLetters: lost, topic: 'other' });
     expect(publisher.published.map(({ topic }) => topic)).toEqual(['other']);
   });

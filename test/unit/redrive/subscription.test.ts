@@ -6,12 +6,20 @@ import { keyed, redriving } from '../../support/memory-redriving.ts';
 
 test('letters are given back by as many requests as Pub/Sub takes their ids in', async () => {
   const requests: number[] = [];
-  const request = ({ reqOpts }: { reqOpts: { ackIds: string[] } }, done: (error: null, response: object) => void) => {
+  const request = (
+    { reqOpts }: { reqOpts: { ackIds: string[] } },
+    done: (error: null, response: object) => void,
+  ) => {
     requests.push(reqOpts.ackIds.length);
     done(null, {});
   };
-  const letters = Array.from({ length: 2_001 }, (_, index): AckHandle => ({ ackId: `a${index}`, messageId: `${index}` }));
-  await deadLetterSubscription({ projectId: 'p', request } as unknown as PubSub, 'dead').release(letters);
+  const letters = Array.from(
+    { length: 2_001 },
+    (_, index): AckHandle => ({ ackId: `a${index}`, messageId: `${index}` }),
+  );
+  await deadLetterSubscription({ projectId: 'p', request } as unknown as PubSub, 'dead').release(
+    letters,
+  );
   expect(requests).toEqual([1_000, 1_000, 1]);
 });
 
@@ -20,6 +28,9 @@ test('of letters that are left no body is kept', async () => {
   await deliver(keyed('m1', 'old'));
   await deliver(keyed('m2', 'new'));
   const released: (readonly AckHandle[])[] = [];
-  await ask('keep-old', { messageIds: new Set(['none']), deadLetters: { ...letters, release: async (left) => void released.push(left) } });
+  await ask('keep-old', {
+    messageIds: new Set(['none']),
+    deadLetters: { ...letters, release: async (left) => void released.push(left) },
+  });
   expect(released).toEqual([[{ ackId: 'letter-1', messageId: 'letter-1' }]]);
 });

@@ -21,7 +21,11 @@ function setUp() {
   const system = manualSystem();
   const applied: string[] = [];
   const versioned = createVersioned<{ readonly last: string }>({
-    ...{ consumer: 'c', documents: memoryVersionedDocuments(), documentOf: () => 'account', system, log: silentLog },
+    consumer: 'c',
+    documents: memoryVersionedDocuments(),
+    documentOf: () => 'account',
+    system,
+    log: silentLog,
     options: { maxEvents: 1 },
   });
   const handle = versioned(({ data }) => {
@@ -30,17 +34,30 @@ function setUp() {
   });
   const deliver = async (message: Message) => {
     const verdict = await settled(system, handle(message, { signal }));
-    if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+    if (verdict.kind === 'deadLetter')
+      await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
     return verdict.reason;
   };
   /** An event that happens now. */
   const event = (data: string, more: Partial<Message> = {}) =>
-    deliver(testMessage({ data, attributes: { 'ptk-key': data }, publishTimeMs: system.clock.nowMs(), ...more }));
+    deliver(
+      testMessage({
+        data,
+        attributes: { 'ptk-key': data },
+        publishTimeMs: system.clock.nowMs(),
+        ...more,
+      }),
+    );
   const deliverPublished = async () => {
     const messages = publisher.published.splice(0);
     const reasons: string[] = [];
     for (const { message, messageId } of messages)
-      reasons.push(await event(Buffer.from(message.data).toString(), { messageId, attributes: message.attributes }));
+      reasons.push(
+        await event(Buffer.from(message.data).toString(), {
+          messageId,
+          attributes: message.attributes,
+        }),
+      );
     return reasons;
   };
   return {
@@ -79,7 +96,9 @@ test('what an operator accepted is applied to the versioned document that refuse
 test('a second copy of what an operator accepted is not applied again by a document that has forgotten the first', async () => {
   const { redrive, deliverPublished, applied, system, event, letters } = await withTooOld();
   await system.time.advance(1_000);
-  await expect(redrive({ deadLetters: { ...letters, ack: () => Promise.reject(new Error('killed')) } })).rejects.toThrow('killed');
+  await expect(
+    redrive({ deadLetters: { ...letters, ack: () => Promise.reject(new Error('killed')) } }),
+  ).rejects.toThrow('killed');
   expect(await deliverPublished()).toEqual(['processed']);
   await system.time.advance(1_000);
   await event('c');
@@ -96,7 +115,10 @@ test('of two operators who accept a letter at once one sends it, and the other o
     let pulls = 0;
     return { ...letters, pull: async () => (pulls++ === 0 ? given : []) };
   };
-  const counts = await Promise.all([redrive({ deadLetters: box() }), redrive({ deadLetters: box() })]);
+  const counts = await Promise.all([
+    redrive({ deadLetters: box() }),
+    redrive({ deadLetters: box() }),
+  ]);
   expect(counts.map(({ accepted }) => accepted).toSorted()).toEqual([0, 1]);
   expect([await deliverPublished(), applied]).toEqual([['processed'], ['a', 'b', 'late']]);
 });
@@ -106,34 +128,54 @@ test.each([
   ['the next consumer', 'has forgotten its time', 2],
   ['the same one', 'remembers the other one', 0],
   ['the same one', 'has forgotten its time', 2],
-])('what an operator accepted in place of another message changes the versioned document of %s, which %s', async (whose, _, later) => {
-  const { event, versioned, letters, ask, applied, system } = setUp();
-  const store = memoryRecordStore<DedupRecord>(system.clock);
-  const next = recordingPublisher();
-  const first = createDedup({ consumer: 'first', store, system, log: silentLog })(
-    whose === 'the next consumer' ? await createSink('topic:next', next, '.') : versioned,
-  );
-  const order = async (messageId: string, { data, attributes }: Pick<Message, 'data' | 'attributes'>) => {
-    const message = testMessage({ messageId, data, attributes, publishTimeMs: system.clock.nowMs() });
-    const verdict = await settled(system, first(message, { signal }));
-    if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
-    for (const sent of next.published.splice(0)) await settled(system, versioned({ ...message, ...sent.message }, { signal }));
-    return verdict.reason;
-  };
-  const attributes = { 'ptk-key': 'order' };
-  expect(await order('1', { data: Buffer.from('10 EUR'), attributes })).toBe('processed');
-  expect(await order('2', { data: Buffer.from('12 EUR'), attributes })).toBe('conflict');
-  await system.time.advance(day);
-  for (const data of ['a', 'b'].slice(0, later)) {
-    await event(data);
-    await system.time.advance(1);
-  }
-  const publisher = recordingPublisher();
-  expect(await ask('accept-new', { store, system, publisher })).toEqual({ accepted: 1, kept: 0, left: 0 });
-  const [sent] = publisher.published;
-  if (sent) expect(await order('3', { ...sent.message, data: Buffer.from(sent.message.data) })).toBe('processed');
-  expect([applied[0], applied.slice(later + 1)]).toEqual(['10 EUR', ['12 EUR']]);
-});
+])(
+  'what an operator accepted in place of another message changes the versioned document of %s, which %s',
+  async (whose, _, later) => {
+    const { event, versioned, letters, ask, applied, system } = setUp();
+    const store = memoryRecordStore<DedupRecord>(system.clock);
+    const next = recordingPublisher();
+    const first = createDedup({ consumer: 'first', store, system, log: silentLog })(
+      whose === 'the next consumer' ? await createSink('topic:next', next, '.') : versioned,
+    );
+    const order = async (
+      messageId: string,
+      { data, attributes }: Pick<Message, 'data' | 'attributes'>,
+    ) => {
+      const message = testMessage({
+        messageId,
+        data,
+        attributes,
+        publishTimeMs: system.clock.nowMs(),
+      });
+      const verdict = await settled(system, first(message, { signal }));
+      if (verdict.kind === 'deadLetter')
+        await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+      for (const sent of next.published.splice(0))
+        await settled(system, versioned({ ...message, ...sent.message }, { signal }));
+      return verdict.reason;
+    };
+    const attributes = { 'ptk-key': 'order' };
+    expect(await order('1', { data: Buffer.from('10 EUR'), attributes })).toBe('processed');
+    expect(await order('2', { data: Buffer.from('12 EUR'), attributes })).toBe('conflict');
+    await system.time.advance(day);
+    for (const data of ['a', 'b'].slice(0, later)) {
+      await event(data);
+      await system.time.advance(1);
+    }
+    const publisher = recordingPublisher();
+    expect(await ask('accept-new', { store, system, publisher })).toEqual({
+      accepted: 1,
+      kept: 0,
+      left: 0,
+    });
+    const [sent] = publisher.published;
+    if (sent)
+      expect(await order('3', { ...sent.message, data: Buffer.from(sent.message.data) })).toBe(
+        'processed',
+      );
+    expect([applied[0], applied.slice(later + 1)]).toEqual(['10 EUR', ['12 EUR']]);
+  },
+);
 
 test('a message that was delayed on purpose happens when it is released', async () => {
   const { event, applied, system } = setUp();
@@ -141,6 +183,13 @@ test('a message that was delayed on purpose happens when it is released', async 
   await event('b');
   const published = new Date(system.clock.nowMs() - 30 * day).toISOString();
   await system.time.advance(1);
-  const attributes = { 'ptk-key': 'reminder', 'ptk-origin-time': published, 'ptk-delay-count': '1' };
-  expect([await event('reminder', { attributes }), applied]).toEqual(['processed', ['a', 'b', 'reminder']]);
+  const attributes = {
+    'ptk-key': 'reminder',
+    'ptk-origin-time': published,
+    'ptk-delay-count': '1',
+  };
+  expect([await event('reminder', { attributes }), applied]).toEqual([
+    'processed',
+    ['a', 'b', 'reminder'],
+  ]);
 });

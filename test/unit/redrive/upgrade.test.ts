@@ -1,5 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { dataFingerprintOf, fingerprintOf, type Message } from '../../../src/shared/core/message.ts';
+import {
+  dataFingerprintOf,
+  fingerprintOf,
+  type Message,
+} from '../../../src/shared/core/message.ts';
 import type { DedupParts } from '../../../src/shared/dedup/dedup.ts';
 import { keyed, type RedrivingOptions, redriving } from '../../support/memory-redriving.ts';
 
@@ -20,7 +24,9 @@ const killed = () => Promise.reject(new Error('killed'));
 
 describe('a consumer that was upgraded', () => {
   test('runs again what its earlier version left half done, once an operator says so', async () => {
-    const { dieWith, deliver, upgrade, ask, deliverPublished, ran } = upgradable({ effects: 'external' });
+    const { dieWith, deliver, upgrade, ask, deliverPublished, ran } = upgradable({
+      effects: 'external',
+    });
     await dieWith(keyed('m1', 'a', own));
     upgrade();
     expect(await deliver(keyed('m1', 'a', own))).toBe('abandoned');
@@ -33,11 +39,16 @@ describe('a consumer that was upgraded', () => {
     await deliver(keyed('m1', 'old', own));
     await deliver(keyed('m2', 'new', own));
     upgrade();
-    await expect(ask('accept-new', { deadLetters: { ...letters, ack: killed } })).rejects.toThrow('killed');
+    await expect(ask('accept-new', { deadLetters: { ...letters, ack: killed } })).rejects.toThrow(
+      'killed',
+    );
     expect(await deliverPublished()).toEqual(['processed']);
     await ask('accept-new');
     expect([await deliverPublished(), ran]).toEqual([[], ['old', 'new']]);
-    expect([await deliver(keyed('m1', 'old', own)), await deliver(keyed('m3', 'new', own))]).toEqual(['duplicate', 'duplicate']);
+    expect([
+      await deliver(keyed('m1', 'old', own)),
+      await deliver(keyed('m3', 'new', own)),
+    ]).toEqual(['duplicate', 'duplicate']);
   });
 
   test('gives a message that runs in place of another one the idempotency key that it had before', async () => {
@@ -57,9 +68,15 @@ describe('a consumer that was upgraded', () => {
   });
 
   test('takes what its earlier version left half done for done, once reconcile has said so', async () => {
-    const { dieWith, deliver, upgrade } = upgradable({ effects: 'external', reconcile: async () => 'done' });
+    const { dieWith, deliver, upgrade } = upgradable({
+      effects: 'external',
+      reconcile: async () => 'done',
+    });
     await dieWith(keyed('m1', 'a', own));
     upgrade();
-    expect([await deliver(keyed('m1', 'a', own)), await deliver(keyed('m2', 'a', own))]).toEqual(['duplicate', 'duplicate']);
+    expect([await deliver(keyed('m1', 'a', own)), await deliver(keyed('m2', 'a', own))]).toEqual([
+      'duplicate',
+      'duplicate',
+    ]);
   });
 });

@@ -9,9 +9,16 @@ test("the retry of a stream's dead letter runs although the commit of its last a
   const handle = () => {
     if (++runs === 1) throw new Error('503');
   };
-  await settled(ptk.subscribe('crm', handle, { transaction: true, retry: { attempts: 1 }, fifo: { onPoison: 'deadLetter' } }));
+  await settled(
+    ptk.subscribe('crm', handle, {
+      transaction: true,
+      retry: { attempts: 1 },
+      fifo: { onPoison: 'deadLetter' },
+    }),
+  );
   const commit = Promise.withResolvers<void>();
-  process.afterCall = (what) => /^the (create|write) of ptk-dead-letters/.test(what) && commit.promise;
+  process.afterCall = (what) =>
+    /^the (create|write) of ptk-dead-letters/.test(what) && commit.promise;
   await settled(ptk.publish('crm', { key: 'a', text: 'a', stream: 's' }));
   await advance(500);
   expect([await settled(ptk.deadLetters.count()), unacked()]).toEqual([1, 1]);

@@ -7,7 +7,12 @@ import { fuzzing } from '../../emulator/fuzz-service.ts';
 
 test('the back-off doubles, has jitter also at its longest, and stays within its limits', () => {
   const policy = { attempts: 10, minMs: 1_000, maxMs: 10_000 };
-  expect([1, 2, 3, 4, 5, 1_000].map((failures) => [backOffAfter(policy, failures, 0), backOffAfter(policy, failures, 1)])).toEqual([
+  expect(
+    [1, 2, 3, 4, 5, 1_000].map((failures) => [
+      backOffAfter(policy, failures, 0),
+      backOffAfter(policy, failures, 1),
+    ]),
+  ).toEqual([
     [1_000, 1_250],
     [2_000, 2_500],
     [4_000, 5_000],
@@ -16,10 +21,20 @@ test('the back-off doubles, has jitter also at its longest, and stays within its
     [8_000, 10_000],
   ]);
   fc.assert(
-    fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1, max: 5_000 }), fc.nat(99), (minMs, more, failures, percent) => {
-      const ms = backOffAfter({ attempts: 0, minMs, maxMs: minMs + more }, failures, percent / 100);
-      return ms >= minMs && ms <= minMs + more;
-    }),
+    fc.property(
+      fc.nat(),
+      fc.nat(),
+      fc.integer({ min: 1, max: 5_000 }),
+      fc.nat(99),
+      (minMs, more, failures, percent) => {
+        const ms = backOffAfter(
+          { attempts: 0, minMs, maxMs: minMs + more },
+          failures,
+          percent / 100,
+        );
+        return ms >= minMs && ms <= minMs + more;
+      },
+    ),
     fuzzing(200),
   );
 });
@@ -37,5 +52,8 @@ test.each<[unknown, string]>([
   [{ deliverAt: new Date() }, 'Did you mean at?'],
 ])('retry refuses %j with an error that makes no dead letter', async (when, text) => {
   const error = await (async () => retry(when as never))().catch((thrown) => thrown);
-  expect([errorCodeOf(error), error.message]).toEqual(['INVALID_SETTINGS', expect.stringContaining(text)]);
+  expect([errorCodeOf(error), error.message]).toEqual([
+    'INVALID_SETTINGS',
+    expect.stringContaining(text),
+  ]);
 });

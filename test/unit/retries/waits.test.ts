@@ -25,7 +25,8 @@ test.each([false, true])(
     await advance(1_000);
     const next = start();
     // As if the write of the wait to the dedup record had been lost.
-    for (const { ref } of (await settled(next.firestore.collection('ptk-dedup').get())).docs) await settled(ref.delete());
+    for (const { ref } of (await settled(next.firestore.collection('ptk-dedup').get())).docs)
+      await settled(ref.delete());
     await settled(next.ptk.subscribe('crm', handle, { transaction } as never));
     redeliver();
     await advance(minute - 1_000);
@@ -39,39 +40,52 @@ test.each([false, true])(
 test.each([
   ['gives its claim back', 500, true],
   ['keeps its claim', 5_000, false],
-])('the wait that a batch asks for holds if a copy claims a key during the transaction, and %s', async (_, claimMs, isRecorded) => {
-  const { start, settled, advance, deliver, redeliver, pause, unacked } = virtualService({ callMs: 5, redeliverMs: 1_000 });
-  const [process, other] = [start(), start()];
-  const options = { transaction: true, retry: { attempts: 3 }, batch: { size: 2 }, consumer: 'crm' } as const;
-  const calls: string[][] = [];
-  const handle = async (messages: { text(): string }[]) => {
-    if (calls.push(messages.map((message) => message.text())) > 1) return undefined;
-    await deliver('copies', [keyed('a')]);
-    await pause(100);
-    return retry({ delayMs: minute });
-  };
-  await settled(process.ptk.subscribe('crm', handle, options));
-  const copies = await settled(other.ptk.subscribe('copies', handle, { ...options, batch: { size: 1 } }));
-  // The copy has claimed its key, and reaches the handler only after its subscription was paused.
-  other.afterCall = (what) => {
-    if (!what.startsWith('the commit of ptk-dedup')) return undefined;
-    other.afterCall = () => undefined;
-    copies.pause();
-    return pause(claimMs);
-  };
-  await deliver('crm', [keyed('a'), keyed('b')]);
-  await advance(10_000);
-  const resumeCopy = () => {
-    copies.resume();
-    return advance(1_000).then(redeliver);
-  };
-  // Only a wait that reached the dedup record holds for the copy too.
-  if (isRecorded) await resumeCopy();
-  await advance(minute - 12_000);
-  expect(calls).toEqual([['a', 'b']]);
-  await advance(5_000);
-  if (!isRecorded) await resumeCopy();
-  await advance(5_000);
-  // Both stored messages of a key are due at once, and the transaction that loses is repeated.
-  expect([new Set(calls.slice(1).flat()), unacked()]).toEqual([new Set(['a', 'b']), 0]);
-});
+])(
+  'the wait that a batch asks for holds if a copy claims a key during the transaction, and %s',
+  async (_, claimMs, isRecorded) => {
+    const { start, settled, advance, deliver, redeliver, pause, unacked } = virtualService({
+      callMs: 5,
+      redeliverMs: 1_000,
+    });
+    const [process, other] = [start(), start()];
+    const options = {
+      transaction: true,
+      retry: { attempts: 3 },
+      batch: { size: 2 },
+      consumer: 'crm',
+    } as const;
+    const calls: string[][] = [];
+    const handle = async (messages: { text(): string }[]) => {
+      if (calls.push(messages.map((message) => message.text())) > 1) return undefined;
+      await deliver('copies', [keyed('a')]);
+      await pause(100);
+      return retry({ delayMs: minute });
+    };
+    await settled(process.ptk.subscribe('crm', handle, options));
+    const copies = await settled(
+      other.ptk.subscribe('copies', handle, { ...options, batch: { size: 1 } }),
+    );
+    // The copy has claimed its key, and reaches the handler only after its subscription was paused.
+    other.afterCall = (what) => {
+      if (!what.startsWith('the commit of ptk-dedup')) return undefined;
+      other.afterCall = () => undefined;
+      copies.pause();
+      return pause(claimMs);
+    };
+    await deliver('crm', [keyed('a'), keyed('b')]);
+    await advance(10_000);
+    const resumeCopy = () => {
+      copies.resume();
+      return advance(1_000).then(redeliver);
+    };
+    // Only a wait that reached the dedup record holds for the copy too.
+    if (isRecorded) await resumeCopy();
+    await advance(minute - 12_000);
+    expect(calls).toEqual([['a', 'b']]);
+    await advance(5_000);
+    if (!isRecorded) await resumeCopy();
+    await advance(5_000);
+    // Both stored messages of a key are due at once, and the transaction that loses is repeated.
+    expect([new Set(calls.slice(1).flat()), unacked()]).toEqual([new Set(['a', 'b']), 0]);
+  },
+);

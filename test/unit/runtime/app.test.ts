@@ -23,7 +23,12 @@ type Given = {
 };
 
 /** An app on a free port whose release answers or fails so. */
-async function setUp({ outcome = { kind: 'published', messageId: '7' }, release: given, verify, isReady }: Given = {}) {
+async function setUp({
+  outcome = { kind: 'published', messageId: '7' },
+  release: given,
+  verify,
+  isReady,
+}: Given = {}) {
   const released: DispatchedTask[] = [];
   const forged: object[] = [];
   const warned: unknown[] = [];
@@ -33,10 +38,13 @@ async function setUp({ outcome = { kind: 'published', messageId: '7' }, release:
     if (outcome instanceof Error) throw outcome;
     return outcome;
   };
-  const meter = { record: (name: string, attributes: object) => void forged.push({ name, ...attributes }) };
+  const meter = {
+    record: (name: string, attributes: object) => void forged.push({ name, ...attributes }),
+  };
   const queues = ['projects/p/locations/l/queues/q', 'projects/p/locations/l/queues/r'];
   const failures: unknown[] = [];
-  const noted = (lines: unknown[]) => (fields: object, text: string) => void lines.push([text, fields]);
+  const noted = (lines: unknown[]) => (fields: object, text: string) =>
+    void lines.push([text, fields]);
   const log = { ...silentLog, warn: noted(warned), error: noted(failures) };
   const app = createApp({ release, queues, verify, ...(isReady && { isReady }), log, meter });
   server = await new Promise<Server>((resolve) => {
@@ -59,7 +67,11 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
     ['with a task’s name alone', { 'X-AppEngine-TaskName': 't1' }, 'header'],
     ['with the header of an HTTP target', { 'X-CloudTasks-QueueName': 'q' }, 'header'],
     ['of another queue', { ...task, 'X-AppEngine-QueueName': 'other' }, 'queue'],
-    ['of a queue whose full name is given', { ...task, 'X-AppEngine-QueueName': 'projects/p/locations/l/queues/q' }, 'queue'],
+    [
+      'of a queue whose full name is given',
+      { ...task, 'X-AppEngine-QueueName': 'projects/p/locations/l/queues/q' },
+      'queue',
+    ],
   ])('%s', async (_, headers, reason) => {
     const { released, forged, post } = await setUp();
     expect(await post('{"v":1}', headers)).toBe(403);
@@ -72,8 +84,16 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
   };
   test.each<[string, Record<string, string>, string]>([
     ['App Engine’s header, which nobody strips here', task, 'token'],
-    ['a token that is refused', { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer bad' }, 'token'],
-    ['a good token of another queue', { 'X-CloudTasks-QueueName': 'other', Authorization: 'Bearer good' }, 'queue'],
+    [
+      'a token that is refused',
+      { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer bad' },
+      'token',
+    ],
+    [
+      'a good token of another queue',
+      { 'X-CloudTasks-QueueName': 'other', Authorization: 'Bearer good' },
+      'queue',
+    ],
     ['a good token without a queue', { ...task, Authorization: 'Bearer good' }, 'header'],
   ])('where tokens count: %s', async (_, headers, reason) => {
     const { released, forged, post } = await setUp({ verify });
@@ -104,18 +124,25 @@ describe('a call that no queue of ours made is 403, releases nothing, and is cou
 
   test('where tokens count, a good one of our queue releases', async () => {
     const { released, post } = await setUp({ verify });
-    const headers = { 'X-CloudTasks-QueueName': 'r', 'X-CloudTasks-TaskName': 't2', Authorization: 'Bearer good' };
+    const headers = {
+      'X-CloudTasks-QueueName': 'r',
+      'X-CloudTasks-TaskName': 't2',
+      Authorization: 'Bearer good',
+    };
     expect(await post('{"v":1}', headers)).toBe(200);
     expect(released).toEqual([{ id: 't2', queue: 'r', body: '{"v":1}', attempt: 1 }]);
   });
 });
 
 describe('POST /tasks/release', () => {
-  test.each(['application/json', 'application/octet-stream', 'text/plain'])('hands on the text of a task, sent as %s', async (type) => {
-    const { released, post } = await setUp();
-    expect(await post('{"v":1,"é":[null]}', { ...task, 'Content-Type': type })).toBe(200);
-    expect(released).toEqual([{ id: 't1', queue: 'q', body: '{"v":1,"é":[null]}', attempt: 1 }]);
-  });
+  test.each(['application/json', 'application/octet-stream', 'text/plain'])(
+    'hands on the text of a task, sent as %s',
+    async (type) => {
+      const { released, post } = await setUp();
+      expect(await post('{"v":1,"é":[null]}', { ...task, 'Content-Type': type })).toBe(200);
+      expect(released).toEqual([{ id: 't1', queue: 'q', body: '{"v":1,"é":[null]}', attempt: 1 }]);
+    },
+  );
 
   test.each([
     ['x-appengine-queuename', 'x-appengine-taskname', 'x-appengine-taskretrycount'],
@@ -144,9 +171,21 @@ describe('POST /tasks/release', () => {
     ['a dead letter that is stored', { kind: 'deadLettered', reason: 'refused' }, 200],
     ['another dispatch at work', { kind: 'busy' }, 429],
     ['a service that is down', new ToolkitError('SERVICE_UNAVAILABLE', 'later'), 503],
-    ['a topic that is not there', new ToolkitError('SERVICE_UNAVAILABLE', 'later', { code: 5 }), 500],
-    ['a topic that it may not publish to', new ToolkitError('SERVICE_UNAVAILABLE', 'later', { code: 7 }), 500],
-    ['a store that it may not read', new ToolkitError('STORE_UNAVAILABLE', 'later', { code: 7 }), 503],
+    [
+      'a topic that is not there',
+      new ToolkitError('SERVICE_UNAVAILABLE', 'later', { code: 5 }),
+      500,
+    ],
+    [
+      'a topic that it may not publish to',
+      new ToolkitError('SERVICE_UNAVAILABLE', 'later', { code: 7 }),
+      500,
+    ],
+    [
+      'a store that it may not read',
+      new ToolkitError('STORE_UNAVAILABLE', 'later', { code: 7 }),
+      503,
+    ],
     ['a store that is down', new ToolkitError('STORE_UNAVAILABLE', 'later'), 503],
     ['anything else', new Error('boom'), 500],
   ])('answers %s', async (_, outcome, status) => {
@@ -156,18 +195,27 @@ describe('POST /tasks/release', () => {
 
   test('answers another dispatch at work by 409 where Cloud Tasks calls a URL: there 429 would slow the queue', async () => {
     const { post } = await setUp({ outcome: { kind: 'busy' }, verify: async () => {} });
-    expect(await post('{}', { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer good' })).toBe(409);
+    expect(await post('{}', { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer good' })).toBe(
+      409,
+    );
   });
 
   test.each([
     ['8', 'warn', 'not released'],
     ['9', 'error', 'still not released'],
-  ])('after %s retries that failed, another one is told at the level %s', async (retries, level, text) => {
-    const { post, warned, failures } = await setUp({ outcome: new ToolkitError('SERVICE_UNAVAILABLE', 'later') });
-    await post('{}', { ...task, 'X-AppEngine-TaskRetryCount': retries });
-    const line = [[text, { task: 't1', queue: 'q', attempt: Number(retries) + 1, reason: 'later' }]];
-    expect([warned, failures]).toEqual(level === 'warn' ? [line, []] : [[], line]);
-  });
+  ])(
+    'after %s retries that failed, another one is told at the level %s',
+    async (retries, level, text) => {
+      const { post, warned, failures } = await setUp({
+        outcome: new ToolkitError('SERVICE_UNAVAILABLE', 'later'),
+      });
+      await post('{}', { ...task, 'X-AppEngine-TaskRetryCount': retries });
+      const line = [
+        [text, { task: 't1', queue: 'q', attempt: Number(retries) + 1, reason: 'later' }],
+      ];
+      expect([warned, failures]).toEqual(level === 'warn' ? [line, []] : [[], line]);
+    },
+  );
 
   test('keeps no connection once the instance is to end', async () => {
     const { app, origin } = await setUp();
@@ -189,7 +237,11 @@ describe('POST /tasks/release', () => {
       return { kind: 'ended' };
     };
     const { app, origin } = await setUp({ release });
-    const answered = fetch(`${origin}/tasks/release`, { method: 'POST', body: '{}', headers: task });
+    const answered = fetch(`${origin}/tasks/release`, {
+      method: 'POST',
+      body: '{}',
+      headers: task,
+    });
     await atWork.opened;
     app.drain();
     done.open();
@@ -214,12 +266,20 @@ test.each([
   const { origin } = await setUp();
   const response = await fetch(origin + path);
   await response.text();
-  expect([response.status, (await fetch(origin + path, { method: 'HEAD' })).status]).toEqual([status, status]);
+  expect([response.status, (await fetch(origin + path, { method: 'HEAD' })).status]).toEqual([
+    status,
+    status,
+  ]);
   expect(response.headers.has('x-powered-by')).toBe(false);
 });
 
 test('an app whose stores do not answer is not ready, and healthy all the same', async () => {
   const { origin } = await setUp({ isReady: async () => false });
   const [ready, health] = await Promise.all([fetch(`${origin}/ready`), fetch(`${origin}/health`)]);
-  expect([ready.status, await ready.text(), health.status, await health.text()]).toEqual([503, 'Service Unavailable', 200, 'OK']);
+  expect([ready.status, await ready.text(), health.status, await health.text()]).toEqual([
+    503,
+    'Service Unavailable',
+    200,
+    'OK',
+  ]);
 });

@@ -13,7 +13,10 @@ afterEach(() => {
   server?.close();
 });
 
-/** A server that has room for one large body at a time; a request is answered when the gate of its path opens. */
+/**
+ * A server that has room for one large body at a time; a request is answered when the gate of its
+ * path opens.
+ */
 async function setUp() {
   const room = createByteLimiter(1_000_000);
   const came = new Map<string, ServerResponse>();
@@ -33,7 +36,13 @@ async function setUp() {
   await new Promise<void>((resolve) => listening.listen(0, '127.0.0.1', resolve));
   const origin = `http://127.0.0.1:${(listening.address() as AddressInfo).port}`;
   const post = async (path: string, body: string) =>
-    (await fetch(origin + path, { method: 'POST', body, headers: { 'content-type': 'text/plain' } })).status;
+    (
+      await fetch(origin + path, {
+        method: 'POST',
+        body,
+        headers: { 'content-type': 'text/plain' },
+      })
+    ).status;
   return { came, read, gates, post };
 }
 

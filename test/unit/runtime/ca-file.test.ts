@@ -6,10 +6,13 @@ import * as tls from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { readCaFile } from '../../../src/shared/redis/open.ts';
 
-const pem = (name: string) => readFileSync(new URL(`../../support/redis-tls/${name}.pem`, import.meta.url), 'utf8');
+const pem = (name: string) =>
+  readFileSync(new URL(`../../support/redis-tls/${name}.pem`, import.meta.url), 'utf8');
 const folder = mkdtempSync(join(tmpdir(), 'ptk-ca-'));
 const file = join(folder, 'ca.pem');
-const server = tls.createServer({ cert: pem('server'), key: pem('server-key') }, (socket) => socket.end());
+const server = tls.createServer({ cert: pem('server'), key: pem('server-key') }, (socket) =>
+  socket.end(),
+);
 beforeAll(() => new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve)));
 afterAll(() => {
   server.close();
@@ -20,10 +23,19 @@ afterAll(() => {
 function trusts(ca: string): Promise<boolean> {
   const { port } = server.address() as AddressInfo;
   return new Promise((resolve, reject) => {
-    const socket = tls.connect({ port, host: '127.0.0.1', ca, rejectUnauthorized: false, checkServerIdentity: () => undefined }, () => {
-      resolve(socket.authorized);
-      socket.destroy();
-    });
+    const socket = tls.connect(
+      {
+        port,
+        host: '127.0.0.1',
+        ca,
+        rejectUnauthorized: false,
+        checkServerIdentity: () => undefined,
+      },
+      () => {
+        resolve(socket.authorized);
+        socket.destroy();
+      },
+    );
     socket.once('error', reject);
   });
 }
@@ -32,9 +44,15 @@ describe('REDIS_CA_FILE', () => {
   test.each([
     ['as it was downloaded', Buffer.from(pem('ca'))],
     ['with a byte order mark', Buffer.from(`\ufeff${pem('ca')}`)],
-    ['as PowerShell writes it', Buffer.from(`\ufeff${pem('ca').replaceAll('\n', '\r\n')}`, 'utf16le')],
+    [
+      'as PowerShell writes it',
+      Buffer.from(`\ufeff${pem('ca').replaceAll('\n', '\r\n')}`, 'utf16le'),
+    ],
     ['in UTF-16 of the other byte order', Buffer.from(`\ufeff${pem('ca')}`, 'utf16le').swap16()],
-    ['behind another certificate and a remark', Buffer.from(`${pem('address')}# Zertifikat für Redis\n${pem('ca')}`)],
+    [
+      'behind another certificate and a remark',
+      Buffer.from(`${pem('address')}# Zertifikat für Redis\n${pem('ca')}`),
+    ],
   ])('is trusted %s', async (_, bytes) => {
     writeFileSync(file, bytes);
     expect(await trusts(readCaFile(file))).toBe(true);
@@ -52,11 +70,15 @@ describe('REDIS_CA_FILE', () => {
   ])('that holds %s is refused by name', (_, bytes) => {
     writeFileSync(file, bytes);
     const message = `REDIS_CA_FILE is "${file}", which holds no certificate; it must be a PEM file, with -----BEGIN CERTIFICATE-----`;
-    expect(() => readCaFile(file)).toThrow(expect.objectContaining({ code: 'INVALID_SETTINGS', message }));
+    expect(() => readCaFile(file)).toThrow(
+      expect.objectContaining({ code: 'INVALID_SETTINGS', message }),
+    );
   });
 
   test('that is not there is refused by name', () => {
     const none = join(folder, 'none.pem');
-    expect(() => readCaFile(none)).toThrow(`REDIS_CA_FILE is "${none}", which cannot be read: ENOENT`);
+    expect(() => readCaFile(none)).toThrow(
+      `REDIS_CA_FILE is "${none}", which cannot be read: ENOENT`,
+    );
   });
 });

@@ -16,5 +16,7 @@ test.each([
   ['a topic in another project', { projectId: 'other' }, /^s@projects\/shop\/topics\/mails~/],
   ['a long name', { source: 'ü'.repeat(200) }, /^forwarded-[\da-f]+$/],
 ])('derives a stream for %s', (_, given, stream) => {
-  expect(decideForward({ ...forward, ...given })).toEqual({ stream: expect.stringMatching(stream) });
+  expect(decideForward({ ...forward, ...given })).toEqual({
+    stream: expect.stringMatching(stream),
+  });
 });

@@ -22,7 +22,9 @@ function delivered(attributes: Record<string, string>) {
   const layers = vi.fn(async () => refusalIfEarly(clock, message) ?? verdictOf(await handler()));
   const stop = new AbortController();
   const message = { ...testMessage({ attributes }), publishTimeMs: startMs };
-  const verdict = waitUntilDue(clock, message, { signal: stop.signal }).then((refusal) => refusal ?? layers());
+  const verdict = waitUntilDue(clock, message, { signal: stop.signal }).then(
+    (refusal) => refusal ?? layers(),
+  );
   return { verdict, handler, layers, stop, fire: () => fire() };
 }
 
@@ -44,12 +46,18 @@ test.each([
   [{ 'ptk-delay-ms': '3600000' }, 'refused', 0],
   [{ 'ptk-deliver-at': 'tomorrow' }, 'malformed', 0],
   [{ ...dueIn(3_600_000), 'ptk-stream': 's' }, 'refused', 1],
-])('%j is a dead letter, and reaches the layers only in a stream', async (attributes, reason, calls) => {
-  const { verdict, handler, layers } = delivered(attributes);
-  expect(await verdict).toMatchObject({ kind: 'deadLetter', reason });
-  expect([handler.mock.calls.length, layers.mock.calls.length]).toEqual([0, calls]);
-});
+])(
+  '%j is a dead letter, and reaches the layers only in a stream',
+  async (attributes, reason, calls) => {
+    const { verdict, handler, layers } = delivered(attributes);
+    expect(await verdict).toMatchObject({ kind: 'deadLetter', reason });
+    expect([handler.mock.calls.length, layers.mock.calls.length]).toEqual([0, calls]);
+  },
+);
 
-test.each([dueIn(-1), { ...dueIn(3_600_000), 'ptk-dead-reason': 'refused' }])('%j runs at once', async (attributes) => {
-  expect(await delivered(attributes).verdict).toEqual(ack('processed'));
-});
+test.each([dueIn(-1), { ...dueIn(3_600_000), 'ptk-dead-reason': 'refused' }])(
+  '%j runs at once',
+  async (attributes) => {
+    expect(await delivered(attributes).verdict).toEqual(ack('processed'));
+  },
+);

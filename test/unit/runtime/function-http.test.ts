@@ -51,7 +51,10 @@ beforeEach(() => {
   asked = 0;
 });
 
-const metadata = { 'x-goog-pubsub-message-id': '5', 'x-goog-pubsub-subscription-name': 'projects/p/subscriptions/s' };
+const metadata = {
+  'x-goog-pubsub-message-id': '5',
+  'x-goog-pubsub-subscription-name': 'projects/p/subscriptions/s',
+};
 const posted = async (body: Buffer, headers: Record<string, string>) => {
   const response = await fetch(url, { method: 'POST', headers, body: new Uint8Array(body) });
   await response.text();
@@ -64,16 +67,24 @@ describe('a push without wrapper reaches its handler byte for byte,', () => {
     ['as JSON', { 'content-type': 'application/json' }, Buffer.from('{"id": 17}')],
     ['as JSON that is a text', { 'content-type': 'application/json' }, Buffer.from('"order-17"')],
     ['as JSON that is none', { 'content-type': 'application/json' }, Buffer.from('order-17')],
-    ['as text in a character set that nobody knows', { 'content-type': 'text/plain; charset=own' }, Buffer.from([0, 255])],
+    [
+      'as text in a character set that nobody knows',
+      { 'content-type': 'text/plain; charset=own' },
+      Buffer.from([0, 255]),
+    ],
     ['as a form', { 'content-type': 'application/x-www-form-urlencoded' }, Buffer.from('b=1&a=2')],
-    ['compressed by its publisher', { 'content-type': 'application/json', 'content-encoding': 'gzip' }, gzipSync('{"id": 17}')],
+    [
+      'compressed by its publisher',
+      { 'content-type': 'application/json', 'content-encoding': 'gzip' },
+      gzipSync('{"id": 17}'),
+    ],
     ['said to be compressed', { 'content-encoding': 'own' }, Buffer.from('x')],
     ['without data', {}, Buffer.of()],
   ])('%s', async (_, attributes, data) => {
     expect(await posted(data, { ...metadata, ...attributes })).toBe(204);
-    expect(handled.map((message) => [Buffer.from(message.data).toString('latin1'), message.messageId])).toEqual([
-      [data.toString('latin1'), '5'],
-    ]);
+    expect(
+      handled.map((message) => [Buffer.from(message.data).toString('latin1'), message.messageId]),
+    ).toEqual([[data.toString('latin1'), '5']]);
     expect(handled[0]?.attributes).toMatchObject(attributes);
   });
 
@@ -84,10 +95,17 @@ describe('a push without wrapper reaches its handler byte for byte,', () => {
 });
 
 test('a wrapped push is read as before, compressed as well', async () => {
-  const body = Buffer.from(JSON.stringify({ message: { messageId: '5', data: 'eA==' }, subscription: 's' }));
+  const body = Buffer.from(
+    JSON.stringify({ message: { messageId: '5', data: 'eA==' }, subscription: 's' }),
+  );
   const json = { 'content-type': 'application/json; charset=utf-8' };
-  expect([await posted(body, json), await posted(gzipSync(body), { ...json, 'content-encoding': 'gzip' })]).toEqual([204, 204]);
-  expect(handled.map(({ messageId, data }) => [messageId, data.toString()])).toEqual(Array(2).fill(['5', 'x']));
+  expect([
+    await posted(body, json),
+    await posted(gzipSync(body), { ...json, 'content-encoding': 'gzip' }),
+  ]).toEqual([204, 204]);
+  expect(handled.map(({ messageId, data }) => [messageId, data.toString()])).toEqual(
+    Array(2).fill(['5', 'x']),
+  );
 });
 
 test.each<[string, Buffer]>([
@@ -95,12 +113,16 @@ test.each<[string, Buffer]>([
   ['gzip', Buffer.from('no gzip')],
   ['zstd', Buffer.from([0, 255])],
 ])('a body that is no push is kept as it came, sent as %s', async (encoding, body) => {
-  expect(await posted(body, { 'content-type': 'application/json', 'content-encoding': encoding })).toBe(204);
+  expect(
+    await posted(body, { 'content-type': 'application/json', 'content-encoding': encoding }),
+  ).toBe(204);
   expect(strays.kept.map(({ message }) => [...message.data])).toEqual([[...body]]);
 });
 
 test('a body that is cut is kept as it came', async () => {
-  expect(await posted(Buffer.from('{"message":'), { 'content-type': 'application/json' })).toBe(204);
+  expect(await posted(Buffer.from('{"message":'), { 'content-type': 'application/json' })).toBe(
+    204,
+  );
   expect(strays.kept.map(({ message }) => message.data.toString())).toEqual(['{"message":']);
 });
 
@@ -110,26 +132,36 @@ describe('a probe', () => {
     return [response.status, await response.text()];
   };
 
-  test.each(['/', '/health', '/healthz', '/livez', '/_ah/warmup'])('of %s is answered without the stores', async (path) => {
-    isReady = false;
-    expect([await probed(path, 'GET'), await probed(path, 'HEAD')]).toEqual([
-      [200, 'ok'],
-      [200, ''],
-    ]);
-    expect([asked, handled]).toEqual([0, []]);
-  });
+  test.each(['/', '/health', '/healthz', '/livez', '/_ah/warmup'])(
+    'of %s is answered without the stores',
+    async (path) => {
+      isReady = false;
+      expect([await probed(path, 'GET'), await probed(path, 'HEAD')]).toEqual([
+        [200, 'ok'],
+        [200, ''],
+      ]);
+      expect([asked, handled]).toEqual([0, []]);
+    },
+  );
 
-  test.each(['/ready', '/readyz'])('of %s says whether the stores answer, and nothing else', async (path) => {
-    expect(await probed(path, 'GET')).toEqual([200, 'ok']);
-    isReady = false;
-    expect([await probed(path, 'GET'), await probed(path, 'HEAD')]).toEqual([
-      [503, 'a store gives no answer'],
-      [503, ''],
-    ]);
-  });
+  test.each(['/ready', '/readyz'])(
+    'of %s says whether the stores answer, and nothing else',
+    async (path) => {
+      expect(await probed(path, 'GET')).toEqual([200, 'ok']);
+      isReady = false;
+      expect([await probed(path, 'GET'), await probed(path, 'HEAD')]).toEqual([
+        [503, 'a store gives no answer'],
+        [503, ''],
+      ]);
+    },
+  );
 
   test('is not taken for a command: a schedule that asks by GET is refused', async () => {
-    expect([await probed('/sweep', 'GET'), await probed('/sweep', 'HEAD'), swept]).toEqual([[405, 'only POST is answered'], [405, ''], 0]);
+    expect([await probed('/sweep', 'GET'), await probed('/sweep', 'HEAD'), swept]).toEqual([
+      [405, 'only POST is answered'],
+      [405, ''],
+      0,
+    ]);
     expect(await probed('/sweep', 'POST')).toEqual([200, '{"run":1}']);
   });
 
@@ -139,9 +171,18 @@ describe('a probe', () => {
 });
 
 test('takes a request whose body is parsed already, as a test gives it to the result of getFunction', async () => {
-  const body = { message: { data: btoa('paid'), messageId: '9' }, subscription: 'projects/p/subscriptions/s' };
+  const body = {
+    message: { data: btoa('paid'), messageId: '9' },
+    subscription: 'projects/p/subscriptions/s',
+  };
   const response = { status: vi.fn().mockReturnThis(), send: vi.fn() };
-  await (getFunction('pushed') as (...args: object[]) => Promise<void>)({ method: 'POST', path: '/', headers: {}, body }, response);
-  expect([response.status.mock.calls, handled.map(({ data }) => String(data))]).toEqual([[[204]], ['paid']]);
+  await (getFunction('pushed') as (...args: object[]) => Promise<void>)(
+    { method: 'POST', path: '/', headers: {}, body },
+    response,
+  );
+  expect([response.status.mock.calls, handled.map(({ data }) => String(data))]).toEqual([
+    [[204]],
+    ['paid'],
+  ]);
   expect(response.send).toHaveBeenCalledOnce();
 });

@@ -4,7 +4,9 @@ import { testMessage } from '../../../src/testing/doubles.ts';
 import { guardedApp, serve } from '../../support/express-app.ts';
 import { gate } from '../../support/manual-system.ts';
 
-/** A service behind the middleware for the `Idempotency-Key` header, and a sink that posts to it. */
+/**
+ * A service behind the middleware for the `Idempotency-Key` header, and a sink that posts to it.
+ */
 async function service(key = 'k') {
   const app = guardedApp();
   const begun = gate();
@@ -22,7 +24,10 @@ async function service(key = 'k') {
   const sinkOf = (keyForm?: string) => createSink(url, { publish: async () => [] }, '.', keyForm);
   const [sink, quoting] = [await sinkOf(), await sinkOf('quoted')];
   const post = (deliveryAttempt: number, signal = new AbortController().signal, isQuoted = false) =>
-    (isQuoted ? quoting : sink)(testMessage({ data: 'x', deliveryAttempt }), { signal, idempotencyKey: key });
+    (isQuoted ? quoting : sink)(testMessage({ data: 'x', deliveryAttempt }), {
+      signal,
+      idempotencyKey: key,
+    });
   return { post, sink, begun, hold, attempts, runs: () => runs };
 }
 
@@ -46,7 +51,13 @@ describe('an HTTP sink in front of a service that heeds its idempotency key', ()
     const context = { signal: new AbortController().signal, idempotencyKey: 'k' };
     const sent = (messageId: string, data: string) =>
       sink(
-        testMessage({ messageId, data, attributes: { trace: messageId }, publishTimeMs: Number(messageId), deliveryAttempt: 1 }),
+        testMessage({
+          messageId,
+          data,
+          attributes: { trace: messageId },
+          publishTimeMs: Number(messageId),
+          deliveryAttempt: 1,
+        }),
         context,
       );
     await sent('1', 'x');

@@ -9,7 +9,11 @@ import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
-type Seen = { readonly method: string | undefined; readonly headers: IncomingMessage['headers']; readonly body: string };
+type Seen = {
+  readonly method: string | undefined;
+  readonly headers: IncomingMessage['headers'];
+  readonly body: string;
+};
 
 const context = { signal: new AbortController().signal };
 const seen: Seen[] = [];
@@ -19,7 +23,11 @@ let url = '';
 const server = createServer(async (request, response) => {
   const chunks: Buffer[] = [];
   for await (const chunk of request) chunks.push(chunk);
-  seen.push({ method: request.method, headers: request.headers, body: Buffer.concat(chunks).toString() });
+  seen.push({
+    method: request.method,
+    headers: request.headers,
+    body: Buffer.concat(chunks).toString(),
+  });
   response.writeHead(answer.status, answer.headers).end('said the sink');
 });
 
@@ -40,13 +48,18 @@ afterAll(async () => {
 const post = async (status: number, headers = {}, idempotencyKey = 'k', keyForm = 'plain') => {
   answer = { status, headers };
   const sink = await createSink(url, { publish: async () => [] }, '.', keyForm);
-  return sink(testMessage({ messageId: '5', data: 'x', attributes: { a: '1' } }), { ...context, idempotencyKey });
+  return sink(testMessage({ messageId: '5', data: 'x', attributes: { a: '1' } }), {
+    ...context,
+    idempotencyKey,
+  });
 };
 
 describe('an HTTP sink', () => {
   test('is posted the push envelope as it came, with the dedup key as its idempotency key', async () => {
     await post(200);
-    expect(seen).toMatchObject([{ method: 'POST', headers: { 'content-type': 'application/json', 'idempotency-key': 'k' } }]);
+    expect(seen).toMatchObject([
+      { method: 'POST', headers: { 'content-type': 'application/json', 'idempotency-key': 'k' } },
+    ]);
     expect(JSON.parse(seen[0]?.body ?? '')).toMatchObject({
       message: { messageId: '5', data: 'eA==', attributes: { a: '1' } },
       subscription: 'projects/test/subscriptions/test',
@@ -64,46 +77,70 @@ describe('an HTTP sink', () => {
     ['a "quoted" \\ key', '"a%20%22quoted%22%20%5C%20key"'],
     ['ö\n😀', '"%C3%B6%0A%F0%9F%98%80"'],
     ['k'.repeat(256), expect.stringMatching(/^"sha256:[0-9a-f]{64}"$/)],
-  ])('gets the key %j as the string that a strict server reads, where it is to be quoted', async (key, header) => {
-    await post(200, {}, key, 'quoted');
-    expect(seen[0]?.headers['idempotency-key']).toEqual(header);
-    expect(parseItem(String(seen[0]?.headers['idempotency-key']))[0]).toBeTypeOf('string');
-  });
+  ])(
+    'gets the key %j as the string that a strict server reads, where it is to be quoted',
+    async (key, header) => {
+      await post(200, {}, key, 'quoted');
+      expect(seen[0]?.headers['idempotency-key']).toEqual(header);
+      expect(parseItem(String(seen[0]?.headers['idempotency-key']))[0]).toBeTypeOf('string');
+    },
+  );
 
   test.each([200, 201, 202, 204])('that answers %d has handled the message', async (status) => {
     await expect(post(status)).resolves.toBeUndefined();
   });
 
-  test.each([400, 402, 405, 406, 410, 411, 412, 413, 414, 415, 422, 451])('that answers %d refuses it for good', async (status) => {
-    await expect(post(status)).rejects.toMatchObject({ code: 'REFUSED' });
-  });
+  test.each([400, 402, 405, 406, 410, 411, 412, 413, 414, 415, 422, 451])(
+    'that answers %d refuses it for good',
+    async (status) => {
+      await expect(post(status)).rejects.toMatchObject({ code: 'REFUSED' });
+    },
+  );
 
-  test.each([401, 403, 404, 407, 408, 409, 421, 423, 425, 429, 500, 502, 503, 504])('that answers %d may take it later', async (status) => {
-    await expect(post(status)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
-  });
+  test.each([401, 403, 404, 407, 408, 409, 421, 423, 425, 429, 500, 502, 503, 504])(
+    'that answers %d may take it later',
+    async (status) => {
+      await expect(post(status)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+    },
+  );
 
   test('that refuses it for now, and says when to ask again, may take it later', async () => {
-    await expect(post(422, { 'retry-after': '1' })).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+    await expect(post(422, { 'retry-after': '1' })).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+    });
   });
 
   test('that sends elsewhere is not followed, and has not handled it', async () => {
-    await expect(post(307, { location: '/other' })).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+    await expect(post(307, { location: '/other' })).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+    });
     expect(seen).toHaveLength(1);
   });
 
   test('is named by its origin in an error, without the rest of its URL', async () => {
     const error = await post(500).catch((reason: Error) => reason);
-    expect(error).toMatchObject({ message: expect.stringMatching(/^the sink http:\/\/127\.0\.0\.1:\d+ answered 500$/) });
+    expect(error).toMatchObject({
+      message: expect.stringMatching(/^the sink http:\/\/127\.0\.0\.1:\d+ answered 500$/),
+    });
   });
 
   test('that does not answer may take it later', async () => {
-    const sink = await createSink(`http://127.0.0.1:${await freePort()}/`, { publish: async () => [] }, '.');
-    await expect(sink(testMessage(), context)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE', cause: expect.anything() });
+    const sink = await createSink(
+      `http://127.0.0.1:${await freePort()}/`,
+      { publish: async () => [] },
+      '.',
+    );
+    await expect(sink(testMessage(), context)).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+      cause: expect.anything(),
+    });
   });
 
   test('is left alone once the run must stop', async () => {
     const sink = await createSink(url, { publish: async () => [] }, '.');
-    await expect(sink(testMessage(), { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+    await expect(sink(testMessage(), { signal: AbortSignal.abort() })).rejects.toMatchObject({
+      code: 'SERVICE_UNAVAILABLE',
+    });
     expect(seen).toEqual([]);
   });
 
@@ -111,12 +148,16 @@ describe('an HTTP sink', () => {
     const system = manualSystem();
     answer = { status: 409, headers: {} };
     const told: string[] = [];
-    const log = { ...silentLog, warn: (fields: object, text: string) => void told.push(`${text}: ${JSON.stringify(fields)}`) };
+    const log = {
+      ...silentLog,
+      warn: (fields: object, text: string) => void told.push(`${text}: ${JSON.stringify(fields)}`),
+    };
     const store = memoryRecordStore<DedupRecord>(system.clock);
     const dedup = createDedup({ consumer: 'c', store, system, log, options: { maxAttempts: 2 } });
     const handle = dedup(await createSink(url, { publish: async () => [] }, '.'));
     const kinds: string[] = [];
-    for (let delivery = 0; delivery < 3; delivery++) kinds.push((await handle(testMessage(), context)).kind);
+    for (let delivery = 0; delivery < 3; delivery++)
+      kinds.push((await handle(testMessage(), context)).kind);
     expect(kinds).toEqual(['nack', 'nack', 'deadLetter']);
     expect(told).toEqual(Array(2).fill(expect.stringMatching(/^handler failed: .*answered 409/)));
     expect(seen).toHaveLength(2);

@@ -5,7 +5,9 @@ import { virtualService } from '../../support/memory-runtimes.ts';
 const dayMs = 86_400_000;
 
 const subscribe = (ptk: Toolkit, count: number) =>
-  Promise.all(Array.from({ length: count }, (_, index) => ptk.subscribe(`orders-${index}`, () => {})));
+  Promise.all(
+    Array.from({ length: count }, (_, index) => ptk.subscribe(`orders-${index}`, () => {})),
+  );
 
 const subscribeAndDelay = async (ptk: Toolkit, stream?: string) => {
   await subscribe(ptk, 1);
@@ -14,7 +16,8 @@ const subscribeAndDelay = async (ptk: Toolkit, stream?: string) => {
 
 const parkBehindDelay = async (ptk: Toolkit, count: number) => {
   await subscribeAndDelay(ptk, 's');
-  for (let index = 0; index < count; index++) await ptk.publish('orders-0', { text: 'behind', stream: 's' });
+  for (let index = 0; index < count; index++)
+    await ptk.publish('orders-0', { text: 'behind', stream: 's' });
 };
 
 const uses: [string, number, (ptk: Toolkit) => Promise<unknown>][] = [

@@ -13,7 +13,9 @@ test.each([
   ['a run that has failed', { state: 'failed' }, 9_000, undefined],
 ] as const)('%s is noted as it should be', (_, changes, nowMs, renewedAtMs) => {
   const record = dedupRecord({ firstSeenAtMs: 10, leaseMs: 600, ...changes });
-  expect(markIfLong(record, nowMs, process)).toEqual(renewedAtMs === undefined ? record : { ...record, renewedAtMs, process });
+  expect(markIfLong(record, nowMs, process)).toEqual(
+    renewedAtMs === undefined ? record : { ...record, renewedAtMs, process },
+  );
 });
 
 test('a write that is sent again, as its answer was lost, is the same to the last field', async () => {

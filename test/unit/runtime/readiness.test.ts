@@ -18,7 +18,9 @@ function setUp(answer: () => Promise<unknown>) {
 
 test('the store is asked once in 5 s, however many probes there are', async () => {
   const { isReady, time, asked } = setUp(async () => undefined);
-  expect(await Promise.all(Array.from({ length: 1_000 }, isReady))).toEqual(Array(1_000).fill(true));
+  expect(await Promise.all(Array.from({ length: 1_000 }, isReady))).toEqual(
+    Array(1_000).fill(true),
+  );
   await time.advance(4_999);
   await isReady();
   expect(asked()).toBe(1);

@@ -18,9 +18,10 @@ test('a pass whose sweep fails still waits for its retries', async () => {
     await pause(system.clock, 1_000);
     return { done: events.push('retried'), failed: 0, more: false };
   };
-  const ticking = runSources([{ runDue: () => Promise.reject(new Error('no index')) }, { runDue: retries }]).catch((error: Error) =>
-    events.push(error.message),
-  );
+  const ticking = runSources([
+    { runDue: () => Promise.reject(new Error('no index')) },
+    { runDue: retries },
+  ]).catch((error: Error) => events.push(error.message));
   await system.time.advance(1_000);
   await ticking;
   expect(events).toEqual(['retried', 'no index']);

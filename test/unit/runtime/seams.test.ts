@@ -5,10 +5,15 @@ import type { Delivered } from '../../../src/runtime/context/message.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
 
 /** One process in virtual time, subscribed to `orders`. */
-async function subscribed<Input = Delivered>(handle: (input: Input) => unknown, options: AnySubscribeOptions = {}) {
+async function subscribed<Input = Delivered>(
+  handle: (input: Input) => unknown,
+  options: AnySubscribeOptions = {},
+) {
   const service = virtualService({ redeliverMs: 100 });
   const { ptk } = service.start();
-  const subscription = await service.settled(ptk.subscribe('orders', handle as never, options as never));
+  const subscription = await service.settled(
+    ptk.subscribe('orders', handle as never, options as never),
+  );
   return Object.assign(service, { ptk, subscription });
 }
 
@@ -29,35 +34,43 @@ describe.each([false, true])('transaction: %s', (transaction) => {
     expect(handled.toSorted()).toEqual([1, 2, 3]);
   });
 
-  test.each([undefined, 's'])('a retry gets the message as it was published, whatever the handler changed (stream: %s)', async (stream) => {
-    const seen: string[] = [];
-    const { ptk, settled, advance } = await subscribed(
-      ({ attributes, data, text }) => {
-        seen.push(`${text()} ${attributes.token}`);
-        Reflect.deleteProperty(attributes, 'token');
-        data.fill(120);
-        return seen.length === 1 ? retry({ delayMs: 2_000 }) : undefined;
-      },
-      { transaction },
-    );
-    await settled(ptk.publish('orders', { text: 'abc', attributes: { token: 't' }, stream }));
-    await advance(5_000);
-    expect(seen).toEqual(['abc t', 'abc t']);
-  });
+  test.each([undefined, 's'])(
+    'a retry gets the message as it was published, whatever the handler changed (stream: %s)',
+    async (stream) => {
+      const seen: string[] = [];
+      const { ptk, settled, advance } = await subscribed(
+        ({ attributes, data, text }) => {
+          seen.push(`${text()} ${attributes.token}`);
+          Reflect.deleteProperty(attributes, 'token');
+          data.fill(120);
+          return seen.length === 1 ? retry({ delayMs: 2_000 }) : undefined;
+        },
+        { transaction },
+      );
+      await settled(ptk.publish('orders', { text: 'abc', attributes: { token: 't' }, stream }));
+      await advance(5_000);
+      expect(seen).toEqual(['abc t', 'abc t']);
+    },
+  );
 
   test.each([
     ['waits', 1_000],
     ['is being claimed', 0],
   ])('a pause gives back a message that %s for its batch', async (_, pauseAfterMs) => {
     const calls: string[] = [];
-    const { start, deliver, settled, advance, subscription } = await subscribed(() => void calls.push('paused'), {
-      transaction,
-      batch: { waitMs: 600_000 },
-    });
+    const { start, deliver, settled, advance, subscription } = await subscribed(
+      () => void calls.push('paused'),
+      {
+        transaction,
+        batch: { waitMs: 600_000 },
+      },
+    );
     await deliver('orders', [{ data: Buffer.from('a'), attributes: {} }]);
     await advance(pauseAfterMs);
     subscription.pause();
-    await settled(start().ptk.subscribe('orders', () => void calls.push('other'), { transaction } as never));
+    await settled(
+      start().ptk.subscribe('orders', () => void calls.push('other'), { transaction } as never),
+    );
     await advance(5_000);
     expect(calls).toEqual(['other']);
   });
@@ -65,9 +78,12 @@ describe.each([false, true])('transaction: %s', (transaction) => {
 
 test('a batch fills again after a pause', async () => {
   const sizes: number[] = [];
-  const { ptk, settled, advance, subscription } = await subscribed(({ length }: Delivered[]) => void sizes.push(length), {
-    batch: { waitMs: 2_000 },
-  });
+  const { ptk, settled, advance, subscription } = await subscribed(
+    ({ length }: Delivered[]) => void sizes.push(length),
+    {
+      batch: { waitMs: 2_000 },
+    },
+  );
   subscription.pause();
   subscription.resume();
   for (const text of 'ab') await settled(ptk.publish('orders', { text })).then(() => advance(500));
@@ -80,7 +96,10 @@ test.each<[AnySubscribeOptions, string]>([
     { pull: { maxExtensionMs: 60_000 }, batch: { waitMs: 60_000 } },
     'batch.waitMs is 60000; it must be from 0 to 30000, half of pull.maxExtensionMs',
   ],
-  [{ dedup: { maxRunMs: 1_000 }, timeoutMs: 1_001 }, 'timeoutMs is 1001, but dedup.maxRunMs ends a handler after 1000'],
+  [
+    { dedup: { maxRunMs: 1_000 }, timeoutMs: 1_001 },
+    'timeoutMs is 1001, but dedup.maxRunMs ends a handler after 1000',
+  ],
 ])('a time limit that another one would cut short is rejected: %j', async (options, text) => {
   await expect(subscribed(() => {}, options)).rejects.toThrow(text);
 });

@@ -1,12 +1,20 @@
 import { describe, expect, test } from 'vitest';
-import { consumerNameWarning, type Deployable, readSettings } from '../../../src/runtime/config/settings.ts';
+import {
+  consumerNameWarning,
+  type Deployable,
+  readSettings,
+} from '../../../src/runtime/config/settings.ts';
 
 const queue = 'projects/p/locations/l/queues/q';
 const dedup = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'topic:out' };
 const delay = { GOOGLE_CLOUD_PROJECT: 'p', TASK_QUEUES: queue, FINAL_TOPIC: 'final' };
 const release = { ...delay, RELEASE_ACCOUNT: 'caller@p.iam.gserviceaccount.com' };
-const needed = { dedup, fifo: dedup, delay, appengine: delay, release } satisfies Record<Deployable, object>;
-const invalid = (reason: RegExp) => expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(reason) });
+const needed = { dedup, fifo: dedup, delay, appengine: delay, release } satisfies Record<
+  Deployable,
+  object
+>;
+const invalid = (reason: RegExp) =>
+  expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(reason) });
 
 /** The sentence with which the settings are refused. */
 function refusal(deployable: Deployable, environment: Record<string, string>): string {
@@ -25,8 +33,12 @@ describe('readSettings', () => {
       expect(readSettings(deployable, environment)).toMatchObject(environment);
       for (const name of Object.keys(environment)) {
         const { [name]: _, ...less } = environment;
-        expect(() => readSettings(deployable, less)).toThrow(invalid(new RegExp(`^${name} is not set; ${deployable} needs it`)));
-        expect(() => readSettings(deployable, { ...less, [name]: '' })).toThrow(invalid(new RegExp(`^${name} is not set`)));
+        expect(() => readSettings(deployable, less)).toThrow(
+          invalid(new RegExp(`^${name} is not set; ${deployable} needs it`)),
+        );
+        expect(() => readSettings(deployable, { ...less, [name]: '' })).toThrow(
+          invalid(new RegExp(`^${name} is not set`)),
+        );
       }
     },
   );
@@ -93,7 +105,9 @@ describe('readSettings', () => {
     ['DELAY_MODE', 'handlerless', 'handler, handler-less'],
     ['LOG_LEVEL', 'trace', 'debug, info, warn, error'],
   ])('%s=%s is refused with what it may be', (name, value, allowed) => {
-    expect(refusal('dedup', { ...dedup, [name]: value })).toBe(`${name} is "${value}"; it must be one of ${allowed}`);
+    expect(refusal('dedup', { ...dedup, [name]: value })).toBe(
+      `${name} is "${value}"; it must be one of ${allowed}`,
+    );
   });
 
   test.each([
@@ -142,7 +156,9 @@ describe('readSettings', () => {
     ['REDIS_URL', 'http://h'],
     ['REDIS_URL', 'redis://'],
   ])('%s=%s is refused for its form', (name, value) => {
-    expect(refusal('delay', { ...delay, [name]: value })).toContain(`${name} is "${value}", which has an invalid format.`);
+    expect(refusal('delay', { ...delay, [name]: value })).toContain(
+      `${name} is "${value}", which has an invalid format.`,
+    );
   });
 
   test.each([
@@ -182,7 +198,9 @@ describe('readSettings', () => {
   );
 
   test('a consumer whose name has something around it is doubted', () => {
-    expect(consumerNameWarning({ CONSUMER: 'billing\r' })).toMatch(/^CONSUMER is "billing\\r", white space and quotes included: /);
+    expect(consumerNameWarning({ CONSUMER: 'billing\r' })).toMatch(
+      /^CONSUMER is "billing\\r", white space and quotes included: /,
+    );
     expect(consumerNameWarning({ CONSUMER: 'billing of Bob' })).toBeUndefined();
   });
 
@@ -197,18 +215,28 @@ describe('readSettings', () => {
     );
   });
 
-  test.each(["payload:$['order #']", 'attribute:order#,id'])('DEDUP_KEY=%s has no remark', (DEDUP_KEY) => {
-    expect(readSettings('dedup', { ...dedup, DEDUP_KEY })).toMatchObject({ DEDUP_KEY });
-  });
-
-  const account = { RELEASE_ACCOUNT: 'tasks@p.iam.gserviceaccount.com' };
-  test.each(['https://h', 'https://release.example.com:8443', 'http://localhost', 'http://127.0.0.1:8080', 'http://[::1]:8080'])(
-    'tasks may call the release at %s, in the name of an account',
-    (url) => {
-      expect(readSettings('delay', { ...delay, ...account, RELEASE_URL: url })).toMatchObject({ RELEASE_URL: url });
-      expect(refusal('appengine', { ...delay, RELEASE_URL: url })).toBe(`RELEASE_ACCOUNT is not set; RELEASE_URL=${url} needs it`);
+  test.each(["payload:$['order #']", 'attribute:order#,id'])(
+    'DEDUP_KEY=%s has no remark',
+    (DEDUP_KEY) => {
+      expect(readSettings('dedup', { ...dedup, DEDUP_KEY })).toMatchObject({ DEDUP_KEY });
     },
   );
+
+  const account = { RELEASE_ACCOUNT: 'tasks@p.iam.gserviceaccount.com' };
+  test.each([
+    'https://h',
+    'https://release.example.com:8443',
+    'http://localhost',
+    'http://127.0.0.1:8080',
+    'http://[::1]:8080',
+  ])('tasks may call the release at %s, in the name of an account', (url) => {
+    expect(readSettings('delay', { ...delay, ...account, RELEASE_URL: url })).toMatchObject({
+      RELEASE_URL: url,
+    });
+    expect(refusal('appengine', { ...delay, RELEASE_URL: url })).toBe(
+      `RELEASE_ACCOUNT is not set; RELEASE_URL=${url} needs it`,
+    );
+  });
 
   test.each([
     'h',
@@ -222,36 +250,57 @@ describe('readSettings', () => {
     'https://h:x',
     'http://127.0.0.10',
   ])('tasks cannot call a release at %s', (url) => {
-    expect(refusal('delay', { ...delay, ...account, RELEASE_URL: url })).toContain(`RELEASE_URL is "${url}", which has an invalid format.`);
+    expect(refusal('delay', { ...delay, ...account, RELEASE_URL: url })).toContain(
+      `RELEASE_URL is "${url}", which has an invalid format.`,
+    );
   });
 
   test('tasks that publish by themselves need an account, and know no ledger', () => {
     const handlerless = { ...delay, DELAY_MODE: 'handler-less' };
-    expect(refusal('delay', handlerless)).toBe('RELEASE_ACCOUNT is not set; DELAY_MODE=handler-less needs it');
-    expect(refusal('delay', { ...handlerless, ...account, DELAY_LEDGER: 'all' })).toMatch(/^DELAY_LEDGER=all needs DELAY_MODE=handler: /);
+    expect(refusal('delay', handlerless)).toBe(
+      'RELEASE_ACCOUNT is not set; DELAY_MODE=handler-less needs it',
+    );
+    expect(refusal('delay', { ...handlerless, ...account, DELAY_LEDGER: 'all' })).toMatch(
+      /^DELAY_LEDGER=all needs DELAY_MODE=handler: /,
+    );
     expect(readSettings('delay', { ...handlerless, ...account })).toMatchObject(account);
   });
 
-  test.each(['http://user:secret@h', 'redis:user:secret@h', 'user:secret@h', 'redis//:se/secret@h', 'x://a:secret@b@h'])(
-    'a refused REDIS_URL shows no password: %s',
-    (url) => {
-      expect(refusal('dedup', { ...dedup, REDIS_URL: url })).toMatch(/^REDIS_URL is "…@h", which has an invalid format/);
-    },
-  );
+  test.each([
+    'http://user:secret@h',
+    'redis:user:secret@h',
+    'user:secret@h',
+    'redis//:se/secret@h',
+    'x://a:secret@b@h',
+  ])('a refused REDIS_URL shows no password: %s', (url) => {
+    expect(refusal('dedup', { ...dedup, REDIS_URL: url })).toMatch(
+      /^REDIS_URL is "…@h", which has an invalid format/,
+    );
+  });
 
   test('a lane needs its topic', () => {
-    expect(refusal('fifo', { ...dedup, FIFO_ON_POISON: 'divert' })).toBe('FIFO_LANE_TOPIC is not set; FIFO_ON_POISON=divert needs it');
-    expect(readSettings('fifo', { ...dedup, FIFO_ON_POISON: 'divert', FIFO_LANE_TOPIC: 'lane' })).toMatchObject({
+    expect(refusal('fifo', { ...dedup, FIFO_ON_POISON: 'divert' })).toBe(
+      'FIFO_LANE_TOPIC is not set; FIFO_ON_POISON=divert needs it',
+    );
+    expect(
+      readSettings('fifo', { ...dedup, FIFO_ON_POISON: 'divert', FIFO_LANE_TOPIC: 'lane' }),
+    ).toMatchObject({
       FIFO_ON_POISON: 'divert',
     });
   });
 
   test('Redis needs its URL, and cannot commit in the transaction of an inbox', () => {
-    expect(refusal('dedup', { ...dedup, STORE: 'redis' })).toBe('REDIS_URL is not set; STORE=redis needs it');
-    expect(refusal('dedup', { ...dedup, STORE: 'two-tier' })).toBe('REDIS_URL is not set; STORE=two-tier needs it');
+    expect(refusal('dedup', { ...dedup, STORE: 'redis' })).toBe(
+      'REDIS_URL is not set; STORE=redis needs it',
+    );
+    expect(refusal('dedup', { ...dedup, STORE: 'two-tier' })).toBe(
+      'REDIS_URL is not set; STORE=two-tier needs it',
+    );
     const redis = { ...dedup, STORE: 'redis', REDIS_URL: 'redis://h' };
     expect(readSettings('dedup', redis)).toMatchObject({ STORE: 'redis' });
-    expect(refusal('dedup', { ...redis, DEDUP_MODE: 'inbox' })).toMatch(/^DEDUP_MODE=inbox needs STORE=firestore/);
+    expect(refusal('dedup', { ...redis, DEDUP_MODE: 'inbox' })).toMatch(
+      /^DEDUP_MODE=inbox needs STORE=firestore/,
+    );
   });
 
   test.each([
@@ -259,6 +308,8 @@ describe('readSettings', () => {
     ['DEDUP_ON_OUTAGE', 'open'],
     ['DEDUP_MISSING_KEY', 'run'],
   ])('%s=%s has no meaning in an inbox', (name, value) => {
-    expect(refusal('dedup', { ...dedup, DEDUP_MODE: 'inbox', [name]: value })).toMatch(`${name}=${value} needs DEDUP_MODE=lease`);
+    expect(refusal('dedup', { ...dedup, DEDUP_MODE: 'inbox', [name]: value })).toMatch(
+      `${name}=${value} needs DEDUP_MODE=lease`,
+    );
   });
 });

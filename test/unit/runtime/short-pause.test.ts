@@ -12,7 +12,12 @@ test.each([false, true])(
       if (isBroken) throw new Error('503');
       handled.push(text());
     };
-    const options = { transaction, rate: { perSecond: 1 }, fifo: { maxAttempts: 1, holdMs: 0 }, pull: { sweepEveryMs: 3_600_000 } };
+    const options = {
+      transaction,
+      rate: { perSecond: 1 },
+      fifo: { maxAttempts: 1, holdMs: 0 },
+      pull: { sweepEveryMs: 3_600_000 },
+    };
     const subscription = await settled(ptk.subscribe('orders', handle, options as never));
     for (const text of 'abc') await settled(ptk.publish('orders', { text, stream: 's' }));
     await advance(10_000);

@@ -9,7 +9,10 @@ import { testMessage } from '../../../src/testing/doubles.ts';
 
 const context = { signal: new AbortController().signal };
 const noPublisher = { publish: () => Promise.reject(new Error('not asked')) };
-const invalid = (reason: RegExp) => ({ code: 'INVALID_SETTINGS', message: expect.stringMatching(reason) });
+const invalid = (reason: RegExp) => ({
+  code: 'INVALID_SETTINGS',
+  message: expect.stringMatching(reason),
+});
 
 describe('createSink refuses', () => {
   test.each([
@@ -20,11 +23,20 @@ describe('createSink refuses', () => {
     ['', /^SINK is ""; it must be/],
     ['ftp://user:secret@h', /^SINK is "…@h"; it must be/],
     ['https://', /^SINK is "https:\/\/"; it must be a valid URL/],
-    ['https://user:secret@h/x', /^SINK is "…@h\/x"; it must be a valid URL without user name and password$/],
+    [
+      'https://user:secret@h/x',
+      /^SINK is "…@h\/x"; it must be a valid URL without user name and password$/,
+    ],
     ['https://user@h', /^SINK is "…@h"; it must be a valid URL without/],
-    ['http://h/hook?token=secret', /^SINK is "http:\/\/h\/hook\?token=…"; http:\/\/ is allowed for loopback only$/],
+    [
+      'http://h/hook?token=secret',
+      /^SINK is "http:\/\/h\/hook\?token=…"; http:\/\/ is allowed for loopback only$/,
+    ],
     ['htps://h/hook?token=secret', /^SINK is "htps:\/\/h\/hook\?token=…"; it must be/],
-    ['http://example.com/', /^SINK is "http:\/\/example.com\/"; http:\/\/ is allowed for loopback only$/],
+    [
+      'http://example.com/',
+      /^SINK is "http:\/\/example.com\/"; http:\/\/ is allowed for loopback only$/,
+    ],
     ['http://localhost.example.com/', /loopback only/],
     ['http://10.0.0.1/', /loopback only/],
   ])('%s', async (sink, reason) => {
@@ -32,7 +44,12 @@ describe('createSink refuses', () => {
   });
 });
 
-test.each(['https://example.com/x', 'http://localhost:1/x', 'http://127.0.0.1:1/x', 'http://[::1]:1/x'])('%s is taken', async (sink) => {
+test.each([
+  'https://example.com/x',
+  'http://localhost:1/x',
+  'http://127.0.0.1:1/x',
+  'http://[::1]:1/x',
+])('%s is taken', async (sink) => {
   await expect(createSink(sink, noPublisher, '.')).resolves.toBeTypeOf('function');
 });
 
@@ -49,8 +66,14 @@ describe('a topic', () => {
     await sink(testMessage({ messageId: '5', data: 'x' }), { ...context, idempotencyKey: 'k' });
     await sink(testMessage({ messageId: '5', data: 'x' }), context);
     expect(published).toMatchObject([
-      ['projects/p/topics/out', [{ data: Buffer.from('x'), attributes: { 'ptk-key': 'k', 'ptk-origin-id': '5' } }]],
-      ['projects/p/topics/out', [{ attributes: { 'ptk-key': 'projects/test/subscriptions/test/5' } }]],
+      [
+        'projects/p/topics/out',
+        [{ data: Buffer.from('x'), attributes: { 'ptk-key': 'k', 'ptk-origin-id': '5' } }],
+      ],
+      [
+        'projects/p/topics/out',
+        [{ attributes: { 'ptk-key': 'projects/test/subscriptions/test/5' } }],
+      ],
     ]);
   });
 
@@ -64,10 +87,19 @@ describe('a module', () => {
   let folder = '';
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'sink-'));
-    await writeFile(join(folder, 'good.mjs'), 'export default async (message) => message.messageId;');
+    await writeFile(
+      join(folder, 'good.mjs'),
+      'export default async (message) => message.messageId;',
+    );
     await writeFile(join(folder, 'named.mjs'), 'export const handle = async () => {};');
-    await writeFile(join(folder, 'reconciling.mjs'), "export default () => {}; export const reconcile = async () => 'done';");
-    await writeFile(join(folder, 'odd.mjs'), "export default () => {}; export const reconcile = 'done';");
+    await writeFile(
+      join(folder, 'reconciling.mjs'),
+      "export default () => {}; export const reconcile = async () => 'done';",
+    );
+    await writeFile(
+      join(folder, 'odd.mjs'),
+      "export default () => {}; export const reconcile = 'done';",
+    );
     await writeFile(join(folder, 'object.mjs'), 'export default { handle: async () => {} };');
   });
   afterAll(() => rm(folder, { recursive: true }));
@@ -79,7 +111,10 @@ describe('a module', () => {
 
   test.each([
     ['module:./none.mjs', /names the module .\/none.mjs, which is not in the deployable's folder/],
-    ['module:./named.mjs', /names the module .\/named.mjs, whose default export is not a handler function/],
+    [
+      'module:./named.mjs',
+      /names the module .\/named.mjs, whose default export is not a handler function/,
+    ],
     ['module:./object.mjs', /whose default export is not a handler function/],
   ])('%s is refused', async (sink, reason) => {
     await expect(createSink(sink, noPublisher, folder)).rejects.toMatchObject(invalid(reason));
@@ -88,7 +123,12 @@ describe('a module', () => {
   test('may export what reconciles a run that died', async () => {
     const record = {} as DedupRecord;
     expect(await (await sinkReconcile('module:./reconciling.mjs', folder))?.(record)).toBe('done');
-    expect([await sinkReconcile('module:./good.mjs', folder), await sinkReconcile('topic:out', folder)]).toEqual([undefined, undefined]);
-    await expect(sinkReconcile('module:./odd.mjs', folder)).rejects.toMatchObject(invalid(/whose export reconcile is not a function/));
+    expect([
+      await sinkReconcile('module:./good.mjs', folder),
+      await sinkReconcile('topic:out', folder),
+    ]).toEqual([undefined, undefined]);
+    await expect(sinkReconcile('module:./odd.mjs', folder)).rejects.toMatchObject(
+      invalid(/whose export reconcile is not a function/),
+    );
   });
 });

@@ -15,7 +15,8 @@ test('an idle consumer is swept twice an hour, and one with a parked message eve
   const { sweep } = skippingIdleSweeps({ store, system }, 'billing', sweepAll);
   const sweepsIn = async (minutes: number) => {
     sweepAll.mockClear();
-    for (let minute = 0; minute < minutes; minute++) await system.time.advance(60_000).then(() => sweep());
+    for (let minute = 0; minute < minutes; minute++)
+      await system.time.advance(60_000).then(() => sweep());
     return sweepAll.mock.calls.length;
   };
   await sweep();

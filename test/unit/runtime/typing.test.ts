@@ -3,28 +3,59 @@ import type { type } from 'arktype';
 import type * as v from 'valibot';
 import { expectTypeOf, test } from 'vitest';
 import type { z } from 'zod';
-import type { Delivered, deadLetter, Published, SubscribeOptions, Toolkit, Topic, TransactionHandler } from '../../../src/entry/index.ts';
+import type {
+  Delivered,
+  deadLetter,
+  Published,
+  SubscribeOptions,
+  Toolkit,
+  Topic,
+  TransactionHandler,
+} from '../../../src/entry/index.ts';
 
 // `npm run types` checks these; the functions are never called.
 
 type In = { id: string; at: string };
 type Out = { id: string; at: Date };
-type Schemas = { zod: z.ZodType<Out, In>; valibot: v.GenericSchemaAsync<In, Out>; ark: type<{ id: string }> };
+type Schemas = {
+  zod: z.ZodType<Out, In>;
+  valibot: v.GenericSchemaAsync<In, Out>;
+  ark: type<{ id: string }>;
+};
 
 test('a schema types the value of subscribe', () => {
   expectTypeOf(
-    (ptk: Toolkit, { zod, valibot, ark }: Schemas, options: SubscribeOptions & { transaction: true }, old: TransactionHandler) => {
-      void ptk.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>(), { schema: zod });
-      void ptk.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>(), { schema: valibot });
-      void ptk.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<{ id: string }>(), { schema: ark });
+    (
+      ptk: Toolkit,
+      { zod, valibot, ark }: Schemas,
+      options: SubscribeOptions & { transaction: true },
+      old: TransactionHandler,
+    ) => {
+      void ptk.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>(), {
+        schema: zod,
+      });
+      void ptk.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>(), {
+        schema: valibot,
+      });
+      void ptk.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<{ id: string }>(), {
+        schema: ark,
+      });
       void ptk.subscribe(
         'a',
-        ({ value }, { transaction }) => expectTypeOf({ value, transaction }).toEqualTypeOf<{ value: Out; transaction: Transaction }>(),
+        ({ value }, { transaction }) =>
+          expectTypeOf({ value, transaction }).toEqualTypeOf<{
+            value: Out;
+            transaction: Transaction;
+          }>(),
         { schema: zod, transaction: true },
       );
       void ptk.subscribe('a', ({ value, key, stream, sequence }) => {
         expectTypeOf(value).toBeAny();
-        expectTypeOf({ key, stream, sequence }).toEqualTypeOf<{ key: string; stream: string | undefined; sequence: number | undefined }>();
+        expectTypeOf({ key, stream, sequence }).toEqualTypeOf<{
+          key: string;
+          stream: string | undefined;
+          sequence: number | undefined;
+        }>();
       });
       void ptk.subscribe('a', (_: Delivered<Out>) => {});
       void ptk.subscribe('a', old, options);
@@ -37,40 +68,60 @@ test('a schema types the value of subscribe', () => {
 });
 
 test('a topic publishes the input of its schema, and its functions and handlers get the output', () => {
-  expectTypeOf((ptk: Toolkit, { zod }: Schemas, input: In, output: Out, transaction: Transaction) => {
-    const topic = ptk.topic('t', { schema: zod, key: ({ at }) => at.toISOString(), stream: ({ id }) => id });
-    expectTypeOf(topic).toEqualTypeOf<Topic<In, Out>>();
-    expectTypeOf(topic.publish(input, { delayMs: 1, id: 'i', transaction })).toEqualTypeOf<Promise<Published>>();
-    expectTypeOf(topic.publish([input])).toEqualTypeOf<Promise<Published[]>>();
-    void topic.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>());
-    void topic.subscribe('a', ({ value }, { send }) => send({ topic: 'u', json: value.at.getTime() }), { transaction: true });
-    // @ts-expect-error: the output is no input
-    void topic.publish(output);
-    // @ts-expect-error: a list has no one key
-    void topic.publish([input], { key: 'k' });
-    // @ts-expect-error: the handler gets the output
-    void topic.subscribe('a', (_: Delivered<In>) => {});
-    // @ts-expect-error: the topic has the schema
-    void topic.subscribe('a', () => {}, { schema: zod });
-    // @ts-expect-error: a key is a string
-    ptk.topic('t', { schema: zod, key: ({ at }) => at });
-  }).toBeFunction();
+  expectTypeOf(
+    (ptk: Toolkit, { zod }: Schemas, input: In, output: Out, transaction: Transaction) => {
+      const topic = ptk.topic('t', {
+        schema: zod,
+        key: ({ at }) => at.toISOString(),
+        stream: ({ id }) => id,
+      });
+      expectTypeOf(topic).toEqualTypeOf<Topic<In, Out>>();
+      expectTypeOf(topic.publish(input, { delayMs: 1, id: 'i', transaction })).toEqualTypeOf<
+        Promise<Published>
+      >();
+      expectTypeOf(topic.publish([input])).toEqualTypeOf<Promise<Published[]>>();
+      void topic.subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>());
+      void topic.subscribe(
+        'a',
+        ({ value }, { send }) => send({ topic: 'u', json: value.at.getTime() }),
+        { transaction: true },
+      );
+      // @ts-expect-error: the output is no input
+      void topic.publish(output);
+      // @ts-expect-error: a list has no one key
+      void topic.publish([input], { key: 'k' });
+      // @ts-expect-error: the handler gets the output
+      void topic.subscribe('a', (_: Delivered<In>) => {});
+      // @ts-expect-error: the topic has the schema
+      void topic.subscribe('a', () => {}, { schema: zod });
+      // @ts-expect-error: a key is a string
+      ptk.topic('t', { schema: zod, key: ({ at }) => at });
+    },
+  ).toBeFunction();
 });
 
 test('a topic without a schema has the type that it is given, and an array is always a list', () => {
   expectTypeOf((ptk: Toolkit) => {
     expectTypeOf(ptk.topic('t').publish({ any: 1 })).toEqualTypeOf<Promise<Published>>();
     expectTypeOf(ptk.topic('t').publish([1])).toEqualTypeOf<Promise<Published[]>>();
-    void ptk.topic<In>('t', { key: ({ id }) => id }).subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<In>());
+    void ptk
+      .topic<In>('t', { key: ({ id }) => id })
+      .subscribe('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<In>());
     void ptk.topic<number[]>('t').publish([[1, 2]]);
     // @ts-expect-error: two messages, neither of which is an array
     void ptk.topic<number[]>('t').publish([1, 2]);
   }).toBeFunction();
 });
 
-declare function wrap<M, C>(handle: (message: M, context: C) => unknown): (message: M, context: C) => unknown;
-declare function wrapAll<Args extends unknown[], R>(handle: (...args: Args) => R): (...args: Args) => Promise<R>;
-declare function wrapKeyed<M extends { key: string }, C, R>(handle: (message: M, context: C) => R): (message: M, context: C) => R;
+declare function wrap<M, C>(
+  handle: (message: M, context: C) => unknown,
+): (message: M, context: C) => unknown;
+declare function wrapAll<Args extends unknown[], R>(
+  handle: (...args: Args) => R,
+): (...args: Args) => Promise<R>;
+declare function wrapKeyed<M extends { key: string }, C, R>(
+  handle: (message: M, context: C) => R,
+): (message: M, context: C) => R;
 declare function wrapSame<H extends (...args: never[]) => unknown>(handle: H): H;
 
 test('a generic wrapper keeps the types of a handler without a schema', () => {
@@ -87,7 +138,9 @@ test('a generic wrapper keeps the types of a handler without a schema', () => {
     void ptk.subscribe(
       'a',
       wrapAll((message, context) =>
-        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<readonly [Delivered, Transaction]>(),
+        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<
+          readonly [Delivered, Transaction]
+        >(),
       ),
       { transaction: true },
     );
@@ -99,7 +152,9 @@ test('a generic wrapper keeps the types of a handler without a schema', () => {
     void ptk.subscribe(
       'a',
       wrap((messages, context) =>
-        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<readonly [Delivered[], Transaction]>(),
+        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<
+          readonly [Delivered[], Transaction]
+        >(),
       ),
       { batch: {}, transaction: true },
     );
@@ -125,7 +180,9 @@ test('a generic wrapper keeps the types of a handler with a schema', () => {
     void ptk.subscribe(
       'a',
       wrapAll((message, context) =>
-        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>, Transaction]>(),
+        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<
+          readonly [Delivered<Out>, Transaction]
+        >(),
       ),
       { schema, transaction: true },
     );
@@ -137,7 +194,9 @@ test('a generic wrapper keeps the types of a handler with a schema', () => {
     void ptk.subscribe(
       'a',
       wrap((messages, context) =>
-        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>[], Transaction]>(),
+        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<
+          readonly [Delivered<Out>[], Transaction]
+        >(),
       ),
       { schema, batch: {}, transaction: true },
     );
@@ -158,7 +217,9 @@ test('a generic wrapper keeps the types of a handler of a typed topic', () => {
     void topic.subscribe(
       'a',
       wrapAll((message, context) =>
-        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>, Transaction]>(),
+        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<
+          readonly [Delivered<Out>, Transaction]
+        >(),
       ),
       { transaction: true },
     );
@@ -170,7 +231,9 @@ test('a generic wrapper keeps the types of a handler of a typed topic', () => {
     void topic.subscribe(
       'a',
       wrap((messages, context) =>
-        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>[], Transaction]>(),
+        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<
+          readonly [Delivered<Out>[], Transaction]
+        >(),
       ),
       { batch: {}, transaction: true },
     );
@@ -182,13 +245,20 @@ test('a generic wrapper keeps the types of a handler of a typed topic', () => {
 });
 
 test('the value has the type of an explicit type argument, or of a generic schema', () => {
-  expectTypeOf(<T>(ptk: Toolkit, options: SubscribeOptions<T>, topic: Topic<T>, handle: (message: Delivered<T>) => void) => {
-    void ptk.subscribe<Out>('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>());
-    void ptk.subscribe('a', handle, options);
-    void topic.subscribe('a', wrap(handle));
-    // @ts-expect-error: unknown option
-    void ptk.subscribe('a', wrap(handle), { topic: 't', transactional: true });
-  }).toBeFunction();
+  expectTypeOf(
+    <T>(
+      ptk: Toolkit,
+      options: SubscribeOptions<T>,
+      topic: Topic<T>,
+      handle: (message: Delivered<T>) => void,
+    ) => {
+      void ptk.subscribe<Out>('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>());
+      void ptk.subscribe('a', handle, options);
+      void topic.subscribe('a', wrap(handle));
+      // @ts-expect-error: unknown option
+      void ptk.subscribe('a', wrap(handle), { topic: 't', transactional: true });
+    },
+  ).toBeFunction();
 });
 
 test('an application can create, select and recognize dead letters with its own reason', () => {

@@ -10,14 +10,30 @@ import { toDelivered } from '../../../src/runtime/context/message.ts';
 import { failureOf } from '../../../src/shared/core/errors.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
-const pathsAt = async (schema: StandardSchema, value: unknown) => Reflect.get(await validated(schema, value), 'paths');
+const pathsAt = async (schema: StandardSchema, value: unknown) =>
+  Reflect.get(await validated(schema, value), 'paths');
 
 describe('the paths of a value that does not fit', () => {
-  const value = { items: [{ price: 1 }, { price: 'secret' }], accounts: { alice: { limit: 'secret' }, 4711: { limit: 'secret' } } };
+  const value = {
+    items: [{ price: 1 }, { price: 'secret' }],
+    accounts: { alice: { limit: 'secret' }, 4711: { limit: 'secret' } },
+  };
 
   test.each<[string, StandardSchema]>([
-    ['Zod', z.object({ items: z.array(z.object({ price: z.number() })), accounts: z.record(z.string(), z.object({ limit: z.number() })) })],
-    ['Zod 3', z3.object({ items: z3.array(z3.object({ price: z3.number() })), accounts: z3.record(z3.object({ limit: z3.number() })) })],
+    [
+      'Zod',
+      z.object({
+        items: z.array(z.object({ price: z.number() })),
+        accounts: z.record(z.string(), z.object({ limit: z.number() })),
+      }),
+    ],
+    [
+      'Zod 3',
+      z3.object({
+        items: z3.array(z3.object({ price: z3.number() })),
+        accounts: z3.record(z3.object({ limit: z3.number() })),
+      }),
+    ],
     [
       'Zod Mini',
       mini.object({
@@ -27,11 +43,23 @@ describe('the paths of a value that does not fit', () => {
     ],
     [
       'Valibot',
-      v.object({ items: v.array(v.object({ price: v.number() })), accounts: v.record(v.string(), v.object({ limit: v.number() })) }),
+      v.object({
+        items: v.array(v.object({ price: v.number() })),
+        accounts: v.record(v.string(), v.object({ limit: v.number() })),
+      }),
     ],
-    ['ArkType', type({ items: type({ price: 'number' }).array(), accounts: { '[string]': { limit: 'number' } } })],
+    [
+      'ArkType',
+      type({
+        items: type({ price: 'number' }).array(),
+        accounts: { '[string]': { limit: 'number' } },
+      }),
+    ],
   ])('have the names that a schema of %s declares, and no key of a record', async (_, schema) => {
-    expect((await pathsAt(schema, value)).split(', ').sort()).toEqual(['$.accounts.*.limit', '$.items[1].price']);
+    expect((await pathsAt(schema, value)).split(', ').sort()).toEqual([
+      '$.accounts.*.limit',
+      '$.items[1].price',
+    ]);
   });
 
   test.each<[string, StandardSchema]>([
@@ -42,26 +70,46 @@ describe('the paths of a value that does not fit', () => {
     expect(await pathsAt(schema, { alice: 1 })).toBe('$.*');
   });
 
-  const zodTree: z.ZodType = z.object({ next: z.lazy(() => z.object({ leaf: z.number(), tree: zodTree.optional() })) });
+  const zodTree: z.ZodType = z.object({
+    next: z.lazy(() => z.object({ leaf: z.number(), tree: zodTree.optional() })),
+  });
   const valibotTree = (): v.GenericSchema =>
-    v.object({ next: v.lazy(() => v.object({ leaf: v.number(), tree: v.optional(valibotTree()) })) });
+    v.object({
+      next: v.lazy(() => v.object({ leaf: v.number(), tree: v.optional(valibotTree()) })),
+    });
   test.each<[string, StandardSchema]>([
     ['Zod', zodTree],
     ['Valibot', valibotTree()],
-    ['ArkType', scope({ tree: { next: 'node' }, node: { leaf: 'number', 'tree?': 'tree' } }).export().tree],
+    [
+      'ArkType',
+      scope({ tree: { next: 'node' }, node: { leaf: 'number', 'tree?': 'tree' } }).export().tree,
+    ],
   ])('follow a recursive schema of %s', async (_, schema) => {
-    expect(await pathsAt(schema, { next: { leaf: 1, tree: { next: {} } } })).toBe('$.next.tree.next.leaf');
+    expect(await pathsAt(schema, { next: { leaf: 1, tree: { next: {} } } })).toBe(
+      '$.next.tree.next.leaf',
+    );
   });
 
   test('follow unions, pipes, and fields that are named like the parts of a schema', async () => {
     const inner = v.pipe(v.object({ entries: v.object({ 'a b': v.number() }) }), v.readonly());
-    expect(await pathsAt(v.variant('key', [v.object({ key: v.literal(1), shape: inner })]), { key: 1, shape: { entries: {} } })).toBe(
-      '$.shape.entries["a b"]',
-    );
+    expect(
+      await pathsAt(v.variant('key', [v.object({ key: v.literal(1), shape: inner })]), {
+        key: 1,
+        shape: { entries: {} },
+      }),
+    ).toBe('$.shape.entries["a b"]');
   });
 
   test('of another library have plain words, and no ids or addresses; five at most', async () => {
-    const paths = [['customer', { key: 'email' }], ['by', 'a@example.com'], ['ids', 4711], ['cards', 'c4111'], [], ['f'], ['g']];
+    const paths = [
+      ['customer', { key: 'email' }],
+      ['by', 'a@example.com'],
+      ['ids', 4711],
+      ['cards', 'c4111'],
+      [],
+      ['f'],
+      ['g'],
+    ];
     const validate = () => ({ issues: paths.map((path) => ({ message: 'secret', path })) });
     expect(await pathsAt({ '~standard': { version: 1, vendor: 'own', validate } }, {})).toBe(
       '$.customer.email, $.by.*, $.ids.*, $.cards.*, $ and 2 more',
@@ -78,7 +126,9 @@ describe('a schema that throws', () => {
     ['Zod 3', z3.string().refine(fail)],
     ['Valibot', v.pipeAsync(v.string(), v.checkAsync(fail))],
   ])('is a failure that does not quote the error, with %s', async (_, schema) => {
-    const error = await withValue(schema, toDelivered(testMessage({ data: '"a"' }))).catch((thrown: unknown) => thrown);
+    const error = await withValue(schema, toDelivered(testMessage({ data: '"a"' }))).catch(
+      (thrown: unknown) => thrown,
+    );
     expect(failureOf(error).reason).toBe('the schema threw TypeError');
     expect(JSON.stringify(failureOf(error))).not.toContain('secret');
   });
@@ -96,6 +146,8 @@ describe('a message', () => {
   });
 
   test('with broken stream attributes has no stream', () => {
-    expect(toDelivered(testMessage({ attributes: { 'ptk-stream': 's', 'ptk-seq': 'x' } }))).toMatchObject({ stream: undefined });
+    expect(
+      toDelivered(testMessage({ attributes: { 'ptk-stream': 's', 'ptk-seq': 'x' } })),
+    ).toMatchObject({ stream: undefined });
   });
 });

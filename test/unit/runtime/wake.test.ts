@@ -4,7 +4,13 @@ import { createCommitPublisher } from '../../../src/runtime/publish/commit-publi
 import { beforeKill } from '../../../src/runtime/shutdown.ts';
 import { createRate } from '../../../src/shared/execution/rate.ts';
 import { createPushSlots } from '../../../src/shared/transports/push-slots.ts';
-import { checkTimeOf, nextPassOf, wakeBodyOf, wakeTimeOf, wakeUpOf } from '../../../src/shared/wake/decide.ts';
+import {
+  checkTimeOf,
+  nextPassOf,
+  wakeBodyOf,
+  wakeTimeOf,
+  wakeUpOf,
+} from '../../../src/shared/wake/decide.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { verdictOf } from '../../serverless/verdict.ts';
 import { manualSystem } from '../../support/manual-system.ts';
@@ -28,7 +34,9 @@ test('the next pass is at the earliest due time; for work that a whole pass coul
 
 test('only the body of a wake-up names a subscription', () => {
   expect(
-    [wakeBodyOf({ subscription: 'a', atMs: 1 }), '{"ptkWake":', '{"v":1}', '{"ptkWake":1}'].map((body) => wakeUpOf(body)?.subscription),
+    [wakeBodyOf({ subscription: 'a', atMs: 1 }), '{"ptkWake":', '{"v":1}', '{"ptkWake":1}'].map(
+      (body) => wakeUpOf(body)?.subscription,
+    ),
   ).toEqual(['a', undefined, undefined, undefined]);
 });
 
@@ -40,8 +48,12 @@ test('closing aborts a handler that hangs, skips work that waits, and ends befor
     signal.addEventListener('abort', () => events.push('aborted'));
     return inPlace(() => new Promise(() => {}));
   });
-  void slots.inRequest(({ inPlace }) => inPlace(async () => events.push('began'))).then(() => events.push('skipped'));
-  const hanging = slots.close(5_000).then((left) => new Promise<void>(() => events.push(`${left} left`)));
+  void slots
+    .inRequest(({ inPlace }) => inPlace(async () => events.push('began')))
+    .then(() => events.push('skipped'));
+  const hanging = slots
+    .close(5_000)
+    .then((left) => new Promise<void>(() => events.push(`${left} left`)));
   void beforeKill(system.clock, silentLog, hanging).then(() => events.push('closed'));
   await system.time.advance(8_999);
   expect(events).toEqual(['skipped', 'aborted', '1 left']);
@@ -51,12 +63,24 @@ test('closing aborts a handler that hangs, skips work that waits, and ends befor
 
 test('the check of a serverless run counts each kind of fault', () => {
   const planned = ['lost', 'twice', 'second', 'early', 'retried', 'unsent'].map((key) => ({
-    ...{ key, position: 1, sends: key === 'unsent', deliverAt: key === 'early' ? 10 : 0 },
+    key,
+    position: 1,
+    sends: key === 'unsent',
+    deliverAt: key === 'early' ? 10 : 0,
     ...(key === 'second' && { stream: 's' }),
   }));
-  const effects = ['twice', 'twice', 'second', 'early', 'retried', 'unsent'].map((key) => ({ key, position: 0, atMs: 5 }));
+  const effects = ['twice', 'twice', 'second', 'early', 'retried', 'unsent'].map((key) => ({
+    key,
+    position: 0,
+    atMs: 5,
+  }));
   const runs = [1, 2].map((attempt) => ({ run: 'retried', attempt, atMs: attempt }));
-  expect(verdictOf(planned, effects, runs, new Set())).toEqual({ lost: 2, duplicated: 1, outOfOrder: 1, early: 2 });
+  expect(verdictOf(planned, effects, runs, new Set())).toEqual({
+    lost: 2,
+    duplicated: 1,
+    outOfOrder: 1,
+    early: 2,
+  });
 });
 
 test('with a rate, requests wait before they have a place, and are skipped after 30 s', async () => {
@@ -68,7 +92,9 @@ test('with a rate, requests wait before they have a place, and are skipped after
     slots.inRequest(({ inPlace }) =>
       inPlace(() => {
         const placedAtMs = clock.monotonicMs();
-        return new Promise((resolve) => rate.acquire(() => resolve(waits.push(clock.monotonicMs() - placedAtMs))));
+        return new Promise((resolve) =>
+          rate.acquire(() => resolve(waits.push(clock.monotonicMs() - placedAtMs))),
+        );
       }),
     );
   const requests = Promise.all(Array.from({ length: 80 }, request));
@@ -81,7 +107,11 @@ test('with a rate, requests wait before they have a place, and are skipped after
 test('the wait after a commit ends after 5 s, whatever progress the publishing makes', async () => {
   const system = manualSystem();
   let afterCommit = async () => {};
-  const store = { current: () => ({ afterCommit: (_: unknown, work: typeof afterCommit) => (afterCommit = work) }) };
+  const store = {
+    current: () => ({
+      afterCommit: (_: unknown, work: typeof afterCommit) => (afterCommit = work),
+    }),
+  };
   const context = { system, log: silentLog, ownWrites: createOwnWrites(), store };
   createCommitPublisher(context as never, {
     finish: () => new Promise(() => {}),

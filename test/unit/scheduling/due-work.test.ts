@@ -19,7 +19,9 @@ function workers(handle: (name: string) => unknown) {
     async add(options = {}) {
       const worker = start();
       const record = ({ key }: { key: string }) => calls.push(key) && handle(key);
-      const subscription = await settled(worker.ptk.subscribe('orders', record, { ...options, pull: { sweepEveryMs: 3_600_000 } }));
+      const subscription = await settled(
+        worker.ptk.subscribe('orders', record, { ...options, pull: { sweepEveryMs: 3_600_000 } }),
+      );
       return Object.assign(worker, { subscription });
     },
     async publish(count: number, order: object) {
@@ -35,7 +37,9 @@ function workers(handle: (name: string) => unknown) {
 
 describe('a backlog behind the retry of a stream', () => {
   async function started() {
-    const all = workers((): unknown => (all.calls.length === 1 ? retry({ delayMs: 20_000 }) : all.pause(10_000)));
+    const all = workers((): unknown =>
+      all.calls.length === 1 ? retry({ delayMs: 20_000 }) : all.pause(10_000),
+    );
     const first = await all.add();
     await all.publish(6, { stream: 's' });
     await all.advance(25_000);
@@ -50,7 +54,9 @@ describe('a backlog behind the retry of a stream', () => {
   });
 
   test('lets other messages have the only slot', async () => {
-    const all = workers((): unknown => (all.calls.length === 1 ? retry({ delayMs: 20_000 }) : all.pause(10_000)));
+    const all = workers((): unknown =>
+      all.calls.length === 1 ? retry({ delayMs: 20_000 }) : all.pause(10_000),
+    );
     await all.add({ concurrency: 1 });
     await all.publish(12, { stream: 's' });
     await all.advance(25_000);
@@ -59,15 +65,18 @@ describe('a backlog behind the retry of a stream', () => {
     expect(all.calls).toContain('other');
   });
 
-  test.each(['close', 'pause'] as const)('stops at %s, and another worker continues at once', async (stop) => {
-    const { advance, calls, first, add } = await started();
-    void first.subscription[stop]();
-    await advance(10_000);
-    expect(calls).toEqual(['m1', 'm1']);
-    await add();
-    await advance(1_000);
-    expect(calls).toEqual(['m1', 'm1', 'm2']);
-  });
+  test.each(['close', 'pause'] as const)(
+    'stops at %s, and another worker continues at once',
+    async (stop) => {
+      const { advance, calls, first, add } = await started();
+      void first.subscription[stop]();
+      await advance(10_000);
+      expect(calls).toEqual(['m1', 'm1']);
+      await add();
+      await advance(1_000);
+      expect(calls).toEqual(['m1', 'm1', 'm2']);
+    },
+  );
 
   test('continues when the lease of a crashed worker expires', async () => {
     const { advance, calls, first, add } = await started();
@@ -84,7 +93,9 @@ test.each([
   ['a dead letter', {}],
 ])('repeated immediate retries of %s back off, with one warning', async (kind, order) => {
   const isLetter = kind === 'a dead letter';
-  const all = workers((): unknown => (isLetter && all.calls.length === 1 ? deadLetter('refused', 'no') : retry({ delayMs: 0 })));
+  const all = workers((): unknown =>
+    isLetter && all.calls.length === 1 ? deadLetter('refused', 'no') : retry({ delayMs: 0 }),
+  );
   await all.add();
   await all.publish(1, order);
   await all.advance(1_000);
@@ -103,21 +114,28 @@ describe('retried dead letters', () => {
     await all.advance(60_000);
     expect(all.calls.splice(0)).toHaveLength(count);
     isFixed = true;
-    return { ...all, first, retryAll: () => all.settled(all.ptk.deadLetters.retry({ consumer: 'orders' })) };
+    return {
+      ...all,
+      first,
+      retryAll: () => all.settled(all.ptk.deadLetters.retry({ consumer: 'orders' })),
+    };
   }
 
-  test.each([{ stream: 's' }, { orderingKey: 'k' }])('of %o run one at a time and in order on two workers', async (order) => {
-    const events: string[] = [];
-    const all = await dead(110, order, async (name): Promise<void> => {
-      events.push(name);
-      await all.pause(300);
-      events.push(name);
-    });
-    await all.add();
-    await all.retryAll();
-    await all.advance(60_000);
-    expect(events).toEqual(names(110).flatMap((name) => [name, name]));
-  });
+  test.each([{ stream: 's' }, { orderingKey: 'k' }])(
+    'of %o run one at a time and in order on two workers',
+    async (order) => {
+      const events: string[] = [];
+      const all = await dead(110, order, async (name): Promise<void> => {
+        events.push(name);
+        await all.pause(300);
+        events.push(name);
+      });
+      await all.add();
+      await all.retryAll();
+      await all.advance(60_000);
+      expect(events).toEqual(names(110).flatMap((name) => [name, name]));
+    },
+  );
 
   test('wait behind one that asks for a delay, and continue after one that fails', async () => {
     const verdicts = [retry({ delayMs: 600_000 }), deadLetter('refused', 'no')];

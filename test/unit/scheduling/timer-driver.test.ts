@@ -9,7 +9,11 @@ function started(pass: (count: number) => boolean = () => false) {
   const { clock, time } = manualSystem();
   const startMs = clock.nowMs();
   const passesAtMs: number[] = [];
-  const watches: { isOpen: boolean; onNext: Parameters<DueWork['watch']>[1]; onError: (error: unknown) => void }[] = [];
+  const watches: {
+    isOpen: boolean;
+    onNext: Parameters<DueWork['watch']>[1];
+    onError: (error: unknown) => void;
+  }[] = [];
   const work = startDueWork({
     name: 'the work',
     pass: async () => pass(passesAtMs.push(clock.nowMs() - startMs)),
@@ -31,7 +35,10 @@ function started(pass: (count: number) => boolean = () => false) {
 test('idle work keeps one watch across its polls, and closes it when it stops', async () => {
   const { work, time, passesAtMs, watches } = started();
   await time.advance(3 * pollMs);
-  expect([passesAtMs, watches]).toMatchObject([[0, pollMs, 2 * pollMs, 3 * pollMs], [{ isOpen: true }]]);
+  expect([passesAtMs, watches]).toMatchObject([
+    [0, pollMs, 2 * pollMs, 3 * pollMs],
+    [{ isOpen: true }],
+  ]);
   await work.stop();
   expect(watches).toMatchObject([{ isOpen: false }]);
 });

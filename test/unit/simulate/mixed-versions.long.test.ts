@@ -12,7 +12,9 @@ import { simulate as simulateTeams } from '../../../simulate/teams/world.ts';
 
 const old = released('0.3.0');
 const seedsOf = (name: ScenarioName) =>
-  Array.from({ length: 200 }, (_, index) => index + 1).filter((seed) => scenarioNameOf(seed) === name);
+  Array.from({ length: 200 }, (_, index) => index + 1).filter(
+    (seed) => scenarioNameOf(seed) === name,
+  );
 
 test('version 0.3.0 has every function that a machine needs, and loads from its own commit', () => {
   expect(Object.keys(old)).toEqual(expect.arrayContaining(Object.keys(currentLibrary)));
@@ -21,19 +23,25 @@ test('version 0.3.0 has every function that a machine needs, and loads from its 
   );
 });
 
-test.for(scenarioNames)('mixed runs of %s start runtimes of both versions, and keep every guarantee', async (name) => {
-  const [oldStarts, currentStarts] = [vi.spyOn(old, 'createRuntime'), vi.spyOn(currentLibrary, 'createRuntime')];
-  onTestFinished(() => void vi.restoreAllMocks());
-  for (const seed of seedsOf(name).slice(0, 3)) {
-    const { checks } = await scenarios[name].run(seed, false, true);
-    expect(
-      checks.flatMap(({ broken }) => broken),
-      `seed ${seed}`,
-    ).toEqual([]);
-  }
-  expect(oldStarts).toHaveReturned();
-  expect(currentStarts).toHaveReturned();
-});
+test.for(scenarioNames)(
+  'mixed runs of %s start runtimes of both versions, and keep every guarantee',
+  async (name) => {
+    const [oldStarts, currentStarts] = [
+      vi.spyOn(old, 'createRuntime'),
+      vi.spyOn(currentLibrary, 'createRuntime'),
+    ];
+    onTestFinished(() => void vi.restoreAllMocks());
+    for (const seed of seedsOf(name).slice(0, 3)) {
+      const { checks } = await scenarios[name].run(seed, false, true);
+      expect(
+        checks.flatMap(({ broken }) => broken),
+        `seed ${seed}`,
+      ).toEqual([]);
+    }
+    expect(oldStarts).toHaveReturned();
+    expect(currentStarts).toHaveReturned();
+  },
+);
 
 type Handled = { readonly machine: Machine };
 type Handover = { readonly run: Handled | undefined; readonly next: Handled };
@@ -46,7 +54,10 @@ const waits = (inStream: boolean) => async (seed: number) =>
 async function streamSteps(seed: number): Promise<Handover[]> {
   const { effects } = await simulateTeams({ ...teamsPlanOf(seed), isMixed: true });
   return effects.map((next) => ({
-    run: effects.find(({ subscriber, stream, seq }) => subscriber === next.subscriber && stream === next.stream && seq === next.seq - 1),
+    run: effects.find(
+      ({ subscriber, stream, seq }) =>
+        subscriber === next.subscriber && stream === next.stream && seq === next.seq - 1,
+    ),
     next,
   }));
 }
@@ -56,7 +67,10 @@ async function retriedDeadLetters(seed: number): Promise<Handover[]> {
   return effects
     .filter(({ retry }) => retry > 0)
     .map((next) => ({
-      run: runs.findLast(({ subscriber, id, retry }) => subscriber === next.subscriber && id === next.id && retry < next.retry),
+      run: runs.findLast(
+        ({ subscriber, id, retry }) =>
+          subscriber === next.subscriber && id === next.id && retry < next.retry,
+      ),
       next,
     }));
 }
@@ -66,12 +80,17 @@ test.for([
   ['a retry in a stream', 'retries', waits(true)],
   ['a stream', 'teams', streamSteps],
   ['a dead letter', 'teams', retriedDeadLetters],
-] as const)('each version takes over %s from the other', { timeout: 90_000 }, async ([, name, handoversIn]) => {
-  const versionOf = ({ machine }: Handled) => (machine.library === old ? '0.3.0' : 'current');
-  const missing = new Set(['0.3.0 to current', 'current to 0.3.0']);
-  for (const seed of seedsOf(name)) {
-    for (const { run, next } of await handoversIn(seed)) if (run) missing.delete(`${versionOf(run)} to ${versionOf(next)}`);
-    if (missing.size === 0) break;
-  }
-  expect([...missing]).toEqual([]);
-});
+] as const)(
+  'each version takes over %s from the other',
+  { timeout: 90_000 },
+  async ([, name, handoversIn]) => {
+    const versionOf = ({ machine }: Handled) => (machine.library === old ? '0.3.0' : 'current');
+    const missing = new Set(['0.3.0 to current', 'current to 0.3.0']);
+    for (const seed of seedsOf(name)) {
+      for (const { run, next } of await handoversIn(seed))
+        if (run) missing.delete(`${versionOf(run)} to ${versionOf(next)}`);
+      if (missing.size === 0) break;
+    }
+    expect([...missing]).toEqual([]);
+  },
+);

@@ -1,5 +1,13 @@
 import { expect, test } from 'vitest';
-import { emptyBody, force, type Mutation, remove, rewrite, setValue, skipAwait } from '../../../simulate/planting/mutations.ts';
+import {
+  emptyBody,
+  force,
+  type Mutation,
+  remove,
+  rewrite,
+  setValue,
+  skipAwait,
+} from '../../../simulate/planting/mutations.ts';
 import { plant } from '../../../simulate/planting/plant.ts';
 
 const marker = '// Protection: it is safe.\n';
@@ -27,7 +35,9 @@ test.for([
   ['no code follows the marker', '', remove],
   ['it is safe.", found 2', `a();\n${marker}b();`, remove],
   ['cannot remove "it is safe" from a.ts', 'return a;', setValue('a;')],
-] as const)('a bug that does not apply is an error: %s', ([message, code, bug]) => expect(() => planted(code, bug)).toThrow(message));
+] as const)('a bug that does not apply is an error: %s', ([message, code, bug]) =>
+  expect(() => planted(code, bug)).toThrow(message),
+);
 
 test('two sites in one file are both changed', () => {
   const protection = { name: 'a', bug: remove, also: { name: 'b', bug: remove } };

@@ -10,23 +10,37 @@ import { protections } from '../../../simulate/protections.ts';
 import { nodesOf } from '../../rules/source.ts';
 
 const sources = readMarkedSources();
-const withoutLayout = (files: Sources) => [...files.values()].map((text) => text.replaceAll(/[\s(),;|&]/g, ''));
+const withoutLayout = (files: Sources) =>
+  [...files.values()].map((text) => text.replaceAll(/[\s(),;|&]/g, ''));
 
-test('every planted bug makes the same change after its file is moved and reformatted', { timeout: 90_000 }, () => {
+test('every planted bug makes the same change after its file is moved and reformatted', {
+  timeout: 90_000,
+}, () => {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-moved-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  for (const [index, text] of [...sources.values()].entries()) writeFileSync(join(folder, `${index}.ts`), text);
+  for (const [index, text] of [...sources.values()].entries())
+    writeFileSync(join(folder, `${index}.ts`), text);
   const biome = createRequire(import.meta.url).resolve('@biomejs/biome/bin/biome');
-  const style = ['--line-width=100', '--indent-style=tab', '--javascript-formatter-quote-style=single'];
-  execFileSync(process.execPath, [biome, 'format', '--write', ...style, '.'], { cwd: folder, stdio: 'pipe' });
+  const style = [
+    '--line-width=100',
+    '--indent-style=tab',
+    '--javascript-formatter-quote-style=single',
+  ];
+  execFileSync(process.execPath, [biome, 'format', '--write', ...style, '.'], {
+    cwd: folder,
+    stdio: 'pipe',
+  });
   const moved = readMarkedSources(folder);
 
   expect(new Set(moved.values())).not.toEqual(new Set(sources.values()));
-  for (const one of protections) expect(withoutLayout(plant(one, moved)), one.name).toEqual(withoutLayout(plant(one, sources)));
+  for (const one of protections)
+    expect(withoutLayout(plant(one, moved)), one.name).toEqual(withoutLayout(plant(one, sources)));
 });
 
 function withRenamedVariables(text: string): string {
-  const shorthands = new Set(nodesOf(text).flatMap(({ shorthand, start }) => (shorthand ? [start] : [])));
+  const shorthands = new Set(
+    nodesOf(text).flatMap(({ shorthand, start }) => (shorthand ? [start] : [])),
+  );
   const names = new Map(
     parse(text)
       .flatMap(variablesIn)
@@ -36,12 +50,15 @@ function withRenamedVariables(text: string): string {
     .filter(([, name]) => !(name in globalThis))
     .toSorted(([a], [b]) => b - a)
     .reduce(
-      (result, [start, name]) => `${result.slice(0, start)}${shorthands.has(start) ? `${name}: ` : ''}renamed_${result.slice(start)}`,
+      (result, [start, name]) =>
+        `${result.slice(0, start)}${shorthands.has(start) ? `${name}: ` : ''}renamed_${result.slice(start)}`,
       text,
     );
 }
 
-test('renaming variables affects only the few bugs that insert one, and they report its name', { timeout: 90_000 }, () => {
+test('renaming variables affects only the few bugs that insert one, and they report its name', {
+  timeout: 90_000,
+}, () => {
   const renamed = new Map([...sources].map(([path, text]) => [path, withRenamedVariables(text)]));
   const errors: string[] = [];
   for (const protection of protections) {

@@ -9,40 +9,50 @@ import { situations as serverlessSituations } from '../../../simulate/serverless
 import { situations as teamsSituations } from '../../../simulate/teams/situations.ts';
 import { simulate } from '../../../simulate/world.ts';
 
-const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
+const seeds = (from: number, count: number) =>
+  Array.from({ length: count }, (_, index) => from + index);
 
 /**
- * Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message that follows its own tombstone.
- * 15553, 24489: a transaction that has lost its claim runs again beyond the attempt limit.
+ * Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message
+ * that follows its own tombstone. 15553, 24489: a transaction that has lost its claim runs again
+ * beyond the attempt limit.
  * 17820: a delayed message whose task was not created gets no wake-up.
  * 1974674881: a redelivery asks for a shorter wait than its stored message has.
  * 1974676413: a copy holds the key when the wait of a batch is to be recorded.
  * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
  * 3259022506: a delayed message that was due after the subscription existed is delivered late.
- * 3259026362: a new subscription receives a late duplicate, but not the message after it. 1798392218866: the outbox marks are late too.
- * 679830524: the dead letter of a stream message cannot be published after its last attempt.
+ * 3259026362: a new subscription receives a late duplicate, but not the message after it.
+ * 1798392218866: the outbox marks are late too. 679830524: the dead letter of a stream message
+ * cannot be published after its last attempt.
  * 679834301: a pull pauses and resumes while a batch of one ordering key is in transit.
- * 679834109, 679834169, 1798392212406: a late lease renewal fails the commit of a failure or a retry.
+ * 679834109, 679834169, 1798392212406: a late lease renewal fails the commit of a failure or a
+ * retry.
  * 1798392226782: an outdated resume shortens a back-off, which the check must allow.
  * 1798393200426: so does a failure in a process that lost its lease while frozen.
- * 1798393190134: two transactions start the same stream, and the loser's epoch hides the winner's messages from flush.
- * 1639635754: a delayed message is diagnosed between its publish and the update of the ledger.
+ * 1798393190134: two transactions start the same stream, and the loser's epoch hides the winner's
+ * messages from flush. 1639635754: a delayed message is diagnosed between its publish and the
+ * update of the ledger.
  * 2100005433: a process loses its stream while it claims the dedup key.
  * 2100016183: a takeover joins the failing handler call of its own process, which counts twice.
- * 2104319180: a transaction outlasts both its claim and the retry of its dead letter, which the check must see.
+ * 2104319180: a transaction outlasts both its claim and the retry of its dead letter, which the
+ * check must see.
  * 2322904864: a message crashes one process after another, and no single attempt looks overdue.
  */
 const rare = [
-  664, 9_171, 15_553, 17_820, 24_489, 679_830_524, 679_834_109, 679_834_169, 679_834_301, 1_639_635_754, 1_974_674_881, 1_974_676_413,
-  1_974_677_481, 2_100_005_433, 2_100_016_183, 2_104_319_180, 2_322_904_864, 3_259_022_506, 3_259_026_362, 1_798_392_212_406,
-  1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
+  664, 9_171, 15_553, 17_820, 24_489, 679_830_524, 679_834_109, 679_834_169, 679_834_301,
+  1_639_635_754, 1_974_674_881, 1_974_676_413, 1_974_677_481, 2_100_005_433, 2_100_016_183,
+  2_104_319_180, 2_322_904_864, 3_259_022_506, 3_259_026_362, 1_798_392_212_406, 1_798_392_218_866,
+  1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
 ];
 
-test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
+test('the runs that break a promise without one of the protections break none with all of them', {
+  timeout: 90_000,
+}, async () => {
   const broken: string[] = [];
   for (const seed of new Set([...Object.values(recorded), ...rare])) {
     const { checks } = await scenarioOf(seed).run(seed);
-    for (const { row, broken: found } of checks) for (const what of found) broken.push(`seed ${seed}: ${row}: ${what}`);
+    for (const { row, broken: found } of checks)
+      for (const what of found) broken.push(`seed ${seed}: ${row}: ${what}`);
   }
   expect(broken).toEqual([]);
 });
@@ -65,10 +75,13 @@ test('each program runs, under the preset of connect or of functions, and some r
     if (plan.setup.hasFirstRelease) continue;
     const { story } = await simulate(plan, true);
     const lines = story.join('\n');
-    for (const [, subscription, route] of lines.matchAll(/ from ([\w-]+) by (push|pull) ends with ack \((?:processed|scheduled)\)/g))
+    for (const [, subscription, route] of lines.matchAll(
+      / from ([\w-]+) by (push|pull) ends with ack \((?:processed|scheduled)\)/g,
+    ))
       deployments.add(`${subscription} by ${route}`);
     const { billedBy, releasedBy } = plan.setup;
-    if (/ bills later-/.test(lines)) deployments.add(`released by ${releasedBy}, billed by ${billedBy}`);
+    if (/ bills later-/.test(lines))
+      deployments.add(`released by ${releasedBy}, billed by ${billedBy}`);
   }
   expect([...deployments].toSorted()).toEqual([
     'billing by pull',
@@ -98,7 +111,8 @@ test.for([
         report.checks.flatMap(({ broken }) => broken),
         `seed ${seed}`,
       ).toEqual([]);
-      for (const [situation, times] of Object.entries(report.situations)) if (times > 0) missing.delete(situation);
+      for (const [situation, times] of Object.entries(report.situations))
+        if (times > 0) missing.delete(situation);
       for (const { row, tests } of report.checks) if (tests > 0) missing.delete(row);
       if (missing.size === 0) break;
     }
@@ -108,7 +122,10 @@ test.for([
 
 test('a seed is the same run again, to the last event', async () => {
   for (const seed of seeds(1, 8)) {
-    const [first, again] = [await scenarioOf(seed).run(seed, true), await scenarioOf(seed).run(seed, true)];
+    const [first, again] = [
+      await scenarioOf(seed).run(seed, true),
+      await scenarioOf(seed).run(seed, true),
+    ];
     expect(first.story.length).toBeGreaterThan(10);
     expect(again.story).toEqual(first.story);
   }

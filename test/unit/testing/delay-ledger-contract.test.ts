@@ -26,17 +26,35 @@ const broken: Broken<DelayLedger>[] = [
   [
     'the bytes of a message are kept as text',
     'an entry with a message comes back as it was',
-    writing(({ message }) => ({ message: message && { ...message, data: Buffer.from(`${message.data}`) } })),
+    writing(({ message }) => ({
+      message: message && { ...message, data: Buffer.from(`${message.data}`) },
+    })),
   ],
   [
     'a message without data is none',
     'an entry whose message has no data, attributes or key comes back as it was',
     writing(({ message }) => ({ message: message?.data.length ? message : null })),
   ],
-  ['a payload is not kept', 'an entry with a payload comes back as it was', writing(() => ({ payload: null }))],
-  ['a recurrence is not kept', 'an entry with a pattern comes back as it was', writing(() => ({ recurrence: null }))],
-  ['owed numbers are not kept', 'an entry that owes numbers and has seen others comes back as it was', writing(() => ({ owed: [] }))],
-  ['the lease of a run is not kept', 'an entry that runs comes back as it was', writing(() => ({ leaseMs: 0 }))],
+  [
+    'a payload is not kept',
+    'an entry with a payload comes back as it was',
+    writing(() => ({ payload: null })),
+  ],
+  [
+    'a recurrence is not kept',
+    'an entry with a pattern comes back as it was',
+    writing(() => ({ recurrence: null })),
+  ],
+  [
+    'owed numbers are not kept',
+    'an entry that owes numbers and has seen others comes back as it was',
+    writing(() => ({ owed: [] })),
+  ],
+  [
+    'the lease of a run is not kept',
+    'an entry that runs comes back as it was',
+    writing(() => ({ leaseMs: 0 })),
+  ],
   ...(
     [
       ['dots, slashes and blanks in its name', (name) => name.includes('/')],
@@ -76,25 +94,40 @@ const broken: Broken<DelayLedger>[] = [
   [
     'entries come in the order of their keys',
     pages,
-    ({ inState }) => ({ inState: async (...args) => (await inState(...args)).toSorted((a, b) => (a.key < b.key ? -1 : 1)) }),
+    ({ inState }) => ({
+      inState: async (...args) =>
+        (await inState(...args)).toSorted((a, b) => (a.key < b.key ? -1 : 1)),
+    }),
   ],
   [
     'a page begins behind all entries that are due with its last',
     pages,
-    ({ inState }) => ({ inState: (state, limit, after) => inState(state, limit, after && { ...after, key: '~' }) }),
+    ({ inState }) => ({
+      inState: (state, limit, after) => inState(state, limit, after && { ...after, key: '~' }),
+    }),
   ],
   [
     'a list tells versions of its own',
     'a listed entry is stored as it is read by its key',
     ({ inState }) => ({
-      inState: async (...args) => (await inState(...args)).map(({ key, stored }) => ({ key, stored: { ...stored, version: 'listed' } })),
+      inState: async (...args) =>
+        (await inState(...args)).map(({ key, stored }) => ({
+          key,
+          stored: { ...stored, version: 'listed' },
+        })),
     }),
   ],
   [
     'an entry that is due at the instant counts as due before it',
     'counts entries by state, and those that are due before an instant',
-    ({ count }) => ({ count: (state, beforeMs) => (beforeMs === undefined ? count(state) : count(state, beforeMs + 1)) }),
+    ({ count }) => ({
+      count: (state, beforeMs) =>
+        beforeMs === undefined ? count(state) : count(state, beforeMs + 1),
+    }),
   ],
 ];
 
-findsBrokenStores(delayLedgerContract, () => memoryDelayLedger(system.clock), [...brokenRecordStores<DelayLedger>(), ...broken]);
+findsBrokenStores(delayLedgerContract, () => memoryDelayLedger(system.clock), [
+  ...brokenRecordStores<DelayLedger>(),
+  ...broken,
+]);

@@ -9,7 +9,13 @@ const broken: Broken<FifoStore>[] = [
   [
     'the bytes of a parked message are kept as text',
     'a parked message comes back as it was, beside the cursor',
-    ({ park }) => ({ park: (parked) => park({ ...parked, message: { ...parked.message, data: Buffer.from(`${parked.message.data}`) } }) }),
+    ({ park }) => ({
+      park: (parked) =>
+        park({
+          ...parked,
+          message: { ...parked.message, data: Buffer.from(`${parked.message.data}`) },
+        }),
+    }),
   ],
   [
     'an attribute is lost whose name objects have for themselves',
@@ -17,7 +23,8 @@ const broken: Broken<FifoStore>[] = [
     ({ park }) => ({
       park(parked) {
         const attributes: Record<string, string> = {};
-        for (const [name, value] of Object.entries(parked.message.attributes)) attributes[name] = value;
+        for (const [name, value] of Object.entries(parked.message.attributes))
+          attributes[name] = value;
         return park({ ...parked, message: { ...parked.message, attributes } });
       },
     }),
@@ -66,21 +73,33 @@ const broken: Broken<FifoStore>[] = [
     ({ ahead }) => ({
       async ahead(place, limit) {
         const found = await ahead(place, limit);
-        return [...found, ...(await ahead({ ...place, seq: place.seq + found.length + 1 }, limit - found.length))];
+        return [
+          ...found,
+          ...(await ahead({ ...place, seq: place.seq + found.length + 1 }, limit - found.length)),
+        ];
       },
     }),
   ],
   [
     'one message is taken out beside a write',
     'many messages are taken out beside one write',
-    ({ beside }) => ({ beside: (change) => beside({ ...change, unpark: change.unpark.slice(0, 1) }) }),
+    ({ beside }) => ({
+      beside: (change) => beside({ ...change, unpark: change.unpark.slice(0, 1) }),
+    }),
   ],
-  ['no stream stands still', 'tells the streams of a consumer that stand still', () => ({ blockedStreams: async () => [] })],
+  [
+    'no stream stands still',
+    'tells the streams of a consumer that stand still',
+    () => ({ blockedStreams: async () => [] }),
+  ],
   [
     'the streams of all consumers are told',
     'tells the streams of a consumer that stand still',
     ({ blockedStreams }) => ({
-      blockedStreams: async (consumer) => [...(await blockedStreams(consumer)), ...(await blockedStreams(`${consumer}-d`))],
+      blockedStreams: async (consumer) => [
+        ...(await blockedStreams(consumer)),
+        ...(await blockedStreams(`${consumer}-d`)),
+      ],
     }),
   ],
   [
@@ -143,4 +162,7 @@ const broken: Broken<FifoStore>[] = [
   ],
 ];
 
-findsBrokenStores(fifoStoreContract, () => memoryFifoStore(system.clock), [...brokenRecordStores<FifoStore>(), ...broken]);
+findsBrokenStores(fifoStoreContract, () => memoryFifoStore(system.clock), [
+  ...brokenRecordStores<FifoStore>(),
+  ...broken,
+]);

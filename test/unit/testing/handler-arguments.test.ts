@@ -4,8 +4,17 @@ import { testContext, testMessage } from '../../../src/testing/doubles.ts';
 
 test('testMessage builds what a subscribe handler receives', () => {
   const message = testMessage({ key: 'paid', stream: 'order-17', sequence: 3, json: { cents: 5 } });
-  expect({ ...message }).toMatchObject({ key: 'paid', stream: 'order-17', sequence: 3, attributes: { 'ptk-key': 'paid', 'ptk-seq': '3' } });
-  expect([message.value, message.json(), message.text()]).toEqual([{ cents: 5 }, { cents: 5 }, '{"cents":5}']);
+  expect({ ...message }).toMatchObject({
+    key: 'paid',
+    stream: 'order-17',
+    sequence: 3,
+    attributes: { 'ptk-key': 'paid', 'ptk-seq': '3' },
+  });
+  expect([message.value, message.json(), message.text()]).toEqual([
+    { cents: 5 },
+    { cents: 5 },
+    '{"cents":5}',
+  ]);
   expect(testMessage({ text: '0', value: new Date(0) }).value.getTime()).toBe(0);
   expect(testMessage({ ...message, data: 'other' }).text()).toBe('other');
 });
@@ -21,7 +30,8 @@ test('testMessage rejects contradictory fields', () => {
   expect(() => testMessage({ sequence: 2 })).toThrow('needs a stream');
 });
 
-const invoice: TransactionHandler = async (_, { send, attempt }) => (await send({ topic: 'invoices', json: attempt })).key;
+const invoice: TransactionHandler = async (_, { send, attempt }) =>
+  (await send({ topic: 'invoices', json: attempt })).key;
 
 test('testContext records what a transaction handler sends', async () => {
   const context = testContext({ attempt: 2, idempotencyKey: 'paid' });
@@ -30,7 +40,11 @@ test('testContext records what a transaction handler sends', async () => {
 });
 
 test('testContext completes an InboxContext', async () => {
-  const old: InboxContext<never> = { signal: AbortSignal.abort(), transaction: {} as never, send: async () => ({ key: 'own' }) };
+  const old: InboxContext<never> = {
+    signal: AbortSignal.abort(),
+    transaction: {} as never,
+    send: async () => ({ key: 'own' }),
+  };
   expect(await invoice(testMessage(), testContext(old))).toBe('own');
 });
 

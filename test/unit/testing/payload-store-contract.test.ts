@@ -4,7 +4,9 @@ import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { type Broken, findsBrokenStores } from '../../support/broken-stores.ts';
 
 /** Without a check of what is read. */
-const unchecked = (fits: (ref: PayloadRef, bytes: Uint8Array, put: PayloadRef) => boolean): Partial<PayloadStore> => {
+const unchecked = (
+  fits: (ref: PayloadRef, bytes: Uint8Array, put: PayloadRef) => boolean,
+): Partial<PayloadStore> => {
   const payloads = new Map<string, readonly [PayloadRef, Uint8Array]>();
   return {
     put: async (ref, bytes) => void payloads.set(ref.id, [ref, Uint8Array.from(bytes)]),
@@ -73,7 +75,10 @@ const broken: Broken<PayloadStore>[] = [
     'what is changed after a put, or after a get, is not changed in the store',
     () => {
       const payloads = new Map<string, Uint8Array>();
-      return { put: async ({ id }, bytes) => void payloads.set(id, bytes), get: async ({ id }) => payloads.get(id) };
+      return {
+        put: async ({ id }, bytes) => void payloads.set(id, bytes),
+        get: async ({ id }) => payloads.get(id),
+      };
     },
   ],
   [
@@ -104,7 +109,11 @@ const broken: Broken<PayloadStore>[] = [
       };
     },
   ],
-  ['the length alone is compared', 'a reference that tells as many other bytes under the id gets none', onlyLength],
+  [
+    'the length alone is compared',
+    'a reference that tells as many other bytes under the id gets none',
+    onlyLength,
+  ],
   ...['fewer bytes', 'one byte more', 'a megabyte more', 'no bytes'].map(
     (others): Broken<PayloadStore> => [
       `the id alone is compared, where there are ${others}`,
@@ -129,7 +138,11 @@ const broken: Broken<PayloadStore>[] = [
       };
     },
   ],
-  ['nothing is removed', 'what is removed is there no more, and that of other ids is', () => ({ remove: async () => {} })],
+  [
+    'nothing is removed',
+    'what is removed is there no more, and that of other ids is',
+    () => ({ remove: async () => {} }),
+  ],
   [
     'what is not there cannot be removed',
     'what is not there is removed without harm, and may be put again',

@@ -7,7 +7,10 @@ import { manualSystem } from '../../support/manual-system.ts';
 describe('FifoTransactions whose steps are synchronous and have no discard, as in 0.2.0', () =>
   fifoTransactionsContract<string[]>({ test }, () => {
     const store = memoryFifoStore(manualSystem().clock);
-    let committed = { effects: [] as string[], markers: new Map<string, Parameters<Step<unknown>['mark']>[1]>() };
+    let committed = {
+      effects: [] as string[],
+      markers: new Map<string, Parameters<Step<unknown>['mark']>[1]>(),
+    };
     const transactions: FifoTransactions<string[]> = {
       async transact(key, work) {
         const kept = structuredClone(committed);
@@ -28,10 +31,16 @@ describe('FifoTransactions whose steps are synchronous and have no discard, as i
           };
         };
         const { cursor, expected, ...change } = await work({ begin });
-        if ('conflict' in (await store.beside(change).put(key, cursor, expected, 'forever'))) return 'contended';
+        if ('conflict' in (await store.beside(change).put(key, cursor, expected, 'forever')))
+          return 'contended';
         committed = kept;
         return 'committed';
       },
     };
-    return { store, transactions, write: (effects, id) => effects.push(id), isWritten: async (id) => committed.effects.includes(id) };
+    return {
+      store,
+      transactions,
+      write: (effects, id) => effects.push(id),
+      isWritten: async (id) => committed.effects.includes(id),
+    };
   }));

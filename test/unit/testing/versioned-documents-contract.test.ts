@@ -1,5 +1,8 @@
 import type { VersionedDocuments } from '../../../src/documents/versioned.ts';
-import { type AnyDocument, versionedDocumentsContract } from '../../../src/testing/contracts/versioned-documents.ts';
+import {
+  type AnyDocument,
+  versionedDocumentsContract,
+} from '../../../src/testing/contracts/versioned-documents.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';
 import { type Broken, findsBrokenStores } from '../../support/broken-stores.ts';
 
@@ -18,7 +21,11 @@ const versioned =
       load: seen,
       async save(id, data, expected) {
         const [loaded, known] = [await load(id), await seen(id)];
-        const result = await save(id, data, known?.version === expected ? (loaded?.version ?? expected) : expected);
+        const result = await save(
+          id,
+          data,
+          known?.version === expected ? (loaded?.version ?? expected) : expected,
+        );
         if (result === 'saved') saves.set(id, (saves.get(id) ?? 0) + 1);
         return result;
       },
@@ -46,12 +53,17 @@ const broken: Broken<Documents>[] = [
   [
     'a save replaces whatever is there',
     'a save where something is stored is a conflict, and changes nothing',
-    ({ load, save }) => ({ save: async (id, data) => save(id, data, (await load(id))?.version ?? 'absent') }),
+    ({ load, save }) => ({
+      save: async (id, data) => save(id, data, (await load(id))?.version ?? 'absent'),
+    }),
   ],
   [
     'a save keeps the fields that it does not name',
     'a save with the version that was loaded replaces the whole document',
-    ({ load, save }) => ({ save: async (id, data, expected) => save(id, { ...(await load(id))?.data, ...data }, expected) }),
+    ({ load, save }) => ({
+      save: async (id, data, expected) =>
+        save(id, { ...(await load(id))?.data, ...data }, expected),
+    }),
   ],
   [
     'a version is a digest of the document',
@@ -61,7 +73,9 @@ const broken: Broken<Documents>[] = [
   [
     'a save with a version inserts what is not there',
     'a save with a version where nothing is stored is a conflict, and stores nothing',
-    ({ load, save }) => ({ save: async (id, data, expected) => save(id, data, (await load(id)) ? expected : 'absent') }),
+    ({ load, save }) => ({
+      save: async (id, data, expected) => save(id, data, (await load(id)) ? expected : 'absent'),
+    }),
   ],
   [
     'versions are counted from 1 for each document',

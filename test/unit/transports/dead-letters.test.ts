@@ -1,11 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { checkPublish } from '../../../src/emulator/pubsub/messages.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import { dataFingerprintOf, hash, type Message, type OutgoingMessage } from '../../../src/shared/core/message.ts';
+import {
+  dataFingerprintOf,
+  hash,
+  type Message,
+  type OutgoingMessage,
+} from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { Evidence } from '../../../src/shared/dedup/outcomes.ts';
-import { deadLetterTopic, rejectedDeadLetters } from '../../../src/shared/transports/dead-letters.ts';
+import {
+  deadLetterTopic,
+  rejectedDeadLetters,
+} from '../../../src/shared/transports/dead-letters.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
@@ -17,7 +25,13 @@ function setUp(isRefused: (message: OutgoingMessage) => boolean = () => false) {
   const published: OutgoingMessage[] = [];
   const publisher = {
     publish: async (_topic: string, messages: readonly OutgoingMessage[]) => {
-      checkPublish(messages.map((message) => ({ orderingKey: '', ...message, data: Buffer.from(message.data) })));
+      checkPublish(
+        messages.map((message) => ({
+          orderingKey: '',
+          ...message,
+          data: Buffer.from(message.data),
+        })),
+      );
       if (messages.some(isRefused)) throw new ToolkitError('REFUSED', 'no');
       published.push(...messages);
       return messages.map(() => '1');
@@ -29,10 +43,16 @@ function setUp(isRefused: (message: OutgoingMessage) => boolean = () => false) {
 describe('a dead letter on a topic', () => {
   test.each([94, 95, 100])('of %i attributes keeps within 100, with its reason', async (count) => {
     const { published, letters } = setUp();
-    const attributes = Object.fromEntries(Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']));
+    const attributes = Object.fromEntries(
+      Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']),
+    );
     await letters.publish(testMessage({ attributes }), why);
     expect(Object.keys(published[0]?.attributes ?? {})).toHaveLength(100);
-    expect(published[0]?.attributes).toMatchObject({ 'own-0': 'x', 'own-93': 'x', 'ptk-dead-reason': 'malformed' });
+    expect(published[0]?.attributes).toMatchObject({
+      'own-0': 'x',
+      'own-93': 'x',
+      'ptk-dead-reason': 'malformed',
+    });
   });
 
   test.each([
@@ -40,7 +60,9 @@ describe('a dead letter on a topic', () => {
     [95, 'cut, as the letter has no room for them: attributes; ptk-seq is "1e3"'],
   ])('of %i attributes tells whether some had to stay behind', async (count, detail) => {
     const { published, letters } = setUp();
-    const attributes = Object.fromEntries(Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']));
+    const attributes = Object.fromEntries(
+      Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']),
+    );
     await letters.publish(testMessage({ attributes }), why);
     expect(published[0]?.attributes['ptk-dead-detail']).toBe(detail);
   });
@@ -48,7 +70,15 @@ describe('a dead letter on a topic', () => {
   test('is the message as it came, with why and from where', async () => {
     const { published, letters } = setUp();
     const data = Buffer.from([0x00, 0xff]);
-    await letters.publish(testMessage({ messageId: '5', data, attributes: { 'ptk-key': 'k', a: '1' }, orderingKey: 'o' }), why);
+    await letters.publish(
+      testMessage({
+        messageId: '5',
+        data,
+        attributes: { 'ptk-key': 'k', a: '1' },
+        orderingKey: 'o',
+      }),
+      why,
+    );
     expect(published).toEqual([
       {
         data,
@@ -69,13 +99,18 @@ describe('a dead letter on a topic', () => {
   test.each([
     [93, '4'],
     [94, undefined],
-  ])('of %i attributes says how often its message was delivered, where there is room: %s', async (count, attempts) => {
-    const { published, letters } = setUp();
-    const attributes = Object.fromEntries(Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']));
-    await letters.publish(testMessage({ attributes, deliveryAttempt: 4 }), why);
-    expect(published[0]?.attributes).toMatchObject(attributes);
-    expect(published[0]?.attributes['ptk-dead-attempts']).toBe(attempts);
-  });
+  ])(
+    'of %i attributes says how often its message was delivered, where there is room: %s',
+    async (count, attempts) => {
+      const { published, letters } = setUp();
+      const attributes = Object.fromEntries(
+        Array.from({ length: count }, (_, index) => [`own-${index}`, 'x']),
+      );
+      await letters.publish(testMessage({ attributes, deliveryAttempt: 4 }), why);
+      expect(published[0]?.attributes).toMatchObject(attributes);
+      expect(published[0]?.attributes['ptk-dead-attempts']).toBe(attempts);
+    },
+  );
 
   test('says why it died this time where it died before', async () => {
     const { published, letters } = setUp();
@@ -101,17 +136,23 @@ describe('a dead letter on a topic', () => {
     ['😀', 257, 256],
   ])('keeps of %j × %i the first %i, in detail and source', async (char, count, kept) => {
     const { published, letters } = setUp();
-    await letters.publish(testMessage({ subscription: char.repeat(count) }), { ...why, detail: char.repeat(count) });
+    await letters.publish(testMessage({ subscription: char.repeat(count) }), {
+      ...why,
+      detail: char.repeat(count),
+    });
     const { 'ptk-dead-detail': detail, 'ptk-dead-source': source } = published[0]?.attributes ?? {};
     expect([detail, source]).toEqual([char.repeat(kept), char.repeat(kept)]);
   });
 
-  test.each([1, 2, 3])('never cuts through a character that begins %i bytes before the end', async (bytes) => {
-    const { published, letters } = setUp();
-    const whole = 'a'.repeat(1_024 - bytes);
-    await letters.publish(testMessage(), { ...why, detail: `${whole}😀` });
-    expect(published[0]?.attributes['ptk-dead-detail']).toBe(whole);
-  });
+  test.each([1, 2, 3])(
+    'never cuts through a character that begins %i bytes before the end',
+    async (bytes) => {
+      const { published, letters } = setUp();
+      const whole = 'a'.repeat(1_024 - bytes);
+      await letters.publish(testMessage(), { ...why, detail: `${whole}😀` });
+      expect(published[0]?.attributes['ptk-dead-detail']).toBe(whole);
+    },
+  );
 
   test.each(['c'.repeat(256), '\u0001'.repeat(85), 'é'.repeat(42)])(
     'of a conflict keeps its evidence whole, for the consumer %j',
@@ -121,7 +162,8 @@ describe('a dead letter on a topic', () => {
       const store = memoryRecordStore<DedupRecord>(system.clock);
       const deliver = createDedup({ consumer, store, system, log: silentLog })(async () => {});
       const context = { signal: new AbortController().signal };
-      const copy = (data: string) => testMessage({ data, attributes: { 'ptk-key': 'k', own: 'secret-attribute' } });
+      const copy = (data: string) =>
+        testMessage({ data, attributes: { 'ptk-key': 'k', own: 'secret-attribute' } });
       await deliver(copy('first'), context);
       const verdict = await deliver(copy('secret-payload'), context);
       if (verdict.kind !== 'deadLetter') throw new Error(`the verdict is ${verdict.kind}`);
@@ -141,7 +183,11 @@ describe('a dead letter on a topic', () => {
   );
 
   const source = 'projects/test/subscriptions/test';
-  const [reason, key, from] = [{ 'ptk-dead-reason': 'malformed' }, { 'ptk-key': `${source}/1` }, { 'ptk-dead-source': source }];
+  const [reason, key, from] = [
+    { 'ptk-dead-reason': 'malformed' },
+    { 'ptk-key': `${source}/1` },
+    { 'ptk-dead-source': source },
+  ];
   const [id, time] = [{ 'ptk-origin-id': '1' }, { 'ptk-origin-time': '2026-01-01T00:00:00.000Z' }];
   const detail = { 'ptk-dead-detail': 'ptk-seq is "1e3"' };
   test.each<[number, string, Record<string, string>]>([
@@ -153,41 +199,96 @@ describe('a dead letter on a topic', () => {
     [9_999_934, '', { ...reason, ...key }],
     [9_999_935, '', { ...reason, ...id }],
     [9_999_999, '', {}],
-  ])('of %i bytes of data with the ordering key "%s" keeps within 10 MB, whole', async (bytes, orderingKey, fits) => {
-    const { published, letters } = setUp();
-    const data = Buffer.alloc(bytes);
-    await letters.publish(testMessage({ data, attributes: { a: '' }, orderingKey }), why);
-    expect(published).toHaveLength(1);
-    expect(published[0]?.data).toBe(data);
-    expect(published[0]?.attributes).toEqual({ a: '', ...fits });
-  });
+  ])(
+    'of %i bytes of data with the ordering key "%s" keeps within 10 MB, whole',
+    async (bytes, orderingKey, fits) => {
+      const { published, letters } = setUp();
+      const data = Buffer.alloc(bytes);
+      await letters.publish(testMessage({ data, attributes: { a: '' }, orderingKey }), why);
+      expect(published).toHaveLength(1);
+      expect(published[0]?.data).toBe(data);
+      expect(published[0]?.attributes).toEqual({ a: '', ...fits });
+    },
+  );
 
-  const names = (count: number, prefix: string) => Object.fromEntries(Array.from({ length: count }, (_, index) => [prefix + index, 'x']));
+  const names = (count: number, prefix: string) =>
+    Object.fromEntries(Array.from({ length: count }, (_, index) => [prefix + index, 'x']));
   test.each<[string, Partial<Message>, string, Partial<OutgoingMessage>]>([
-    ['a name of 257 bytes', { attributes: { ['é'.repeat(129)]: 'x' } }, 'attribute names', { attributes: { ['é'.repeat(128)]: 'x' } }],
-    ['an empty name', { attributes: { '': 'x', a: 'b' } }, 'attribute names', { attributes: { a: 'b' } }],
-    ['a value of 1,025 bytes', { attributes: { a: 'x'.repeat(1_025) } }, 'attribute values', { attributes: { a: 'x'.repeat(1_024) } }],
-    ['half a character', { attributes: { 'a\ud800': 'x' } }, 'attribute names', { attributes: { 'a\ufffd': 'x' } }],
-    ['101 attributes', { attributes: names(101, 'a') }, 'attributes', { attributes: { a0: 'x', a93: 'x' } }],
-    ['101 attributes of ours', { attributes: names(101, 'ptk-') }, 'attributes', { attributes: { 'ptk-100': 'x' } }],
-    ['an ordering key of 1,025 bytes', { orderingKey: 'o'.repeat(1_025) }, 'the ordering key', { orderingKey: 'o'.repeat(1_024) }],
-  ])('of a message with %s, which no topic takes, is stored, and tells what was cut', async (_, message, cut, stored) => {
-    const { published, letters } = setUp();
-    await letters.publish(testMessage(message), why);
-    const detail = `cut, as no topic takes it: ${cut}; ptk-seq is "1e3"`;
-    expect(published).toMatchObject([{ ...stored, attributes: { ...stored.attributes, 'ptk-dead-detail': detail } }]);
-  });
+    [
+      'a name of 257 bytes',
+      { attributes: { ['é'.repeat(129)]: 'x' } },
+      'attribute names',
+      { attributes: { ['é'.repeat(128)]: 'x' } },
+    ],
+    [
+      'an empty name',
+      { attributes: { '': 'x', a: 'b' } },
+      'attribute names',
+      { attributes: { a: 'b' } },
+    ],
+    [
+      'a value of 1,025 bytes',
+      { attributes: { a: 'x'.repeat(1_025) } },
+      'attribute values',
+      { attributes: { a: 'x'.repeat(1_024) } },
+    ],
+    [
+      'half a character',
+      { attributes: { 'a\ud800': 'x' } },
+      'attribute names',
+      { attributes: { 'a\ufffd': 'x' } },
+    ],
+    [
+      '101 attributes',
+      { attributes: names(101, 'a') },
+      'attributes',
+      { attributes: { a0: 'x', a93: 'x' } },
+    ],
+    [
+      '101 attributes of ours',
+      { attributes: names(101, 'ptk-') },
+      'attributes',
+      { attributes: { 'ptk-100': 'x' } },
+    ],
+    [
+      'an ordering key of 1,025 bytes',
+      { orderingKey: 'o'.repeat(1_025) },
+      'the ordering key',
+      { orderingKey: 'o'.repeat(1_024) },
+    ],
+  ])(
+    'of a message with %s, which no topic takes, is stored, and tells what was cut',
+    async (_, message, cut, stored) => {
+      const { published, letters } = setUp();
+      await letters.publish(testMessage(message), why);
+      const detail = `cut, as no topic takes it: ${cut}; ptk-seq is "1e3"`;
+      expect(published).toMatchObject([
+        { ...stored, attributes: { ...stored.attributes, 'ptk-dead-detail': detail } },
+      ]);
+    },
+  );
 
   test('is stored without attributes of its own where they are refused for a reason that is not known here', async () => {
     const { published, letters } = setUp((message) => 'refused-a' in message.attributes);
-    await letters.publish(testMessage({ attributes: { 'refused-a': 'x', 'ptk-key': 'k' }, orderingKey: 'o' }), why);
+    await letters.publish(
+      testMessage({ attributes: { 'refused-a': 'x', 'ptk-key': 'k' }, orderingKey: 'o' }),
+      why,
+    );
     const detail = 'cut, as it was refused: own attributes, the ordering key; ptk-seq is "1e3"';
-    expect(published).toMatchObject([{ attributes: { 'ptk-key': 'k', 'ptk-dead-detail': detail } }]);
-    expect([published[0]?.orderingKey, published[0]?.attributes['refused-a']]).toEqual([undefined, undefined]);
+    expect(published).toMatchObject([
+      { attributes: { 'ptk-key': 'k', 'ptk-dead-detail': detail } },
+    ]);
+    expect([published[0]?.orderingKey, published[0]?.attributes['refused-a']]).toEqual([
+      undefined,
+      undefined,
+    ]);
   });
 
   test('is not done before the topic has it', async () => {
-    const letters = deadLetterTopic({ publish: () => Promise.reject(new Error('no topic')) }, 'dead');
+    const letters = deadLetterTopic(
+      { publish: () => Promise.reject(new Error('no topic')) },
+      'dead',
+    );
     await expect(letters.publish(testMessage(), why)).rejects.toThrow('no topic');
   });
 });
@@ -197,6 +298,11 @@ test('without a topic a dead letter ends as an error in the log, without its pay
   const log = { ...silentLog, error: (fields: object) => void logged.push(fields) };
   await rejectedDeadLetters(log).publish(testMessage({ messageId: '5', data: 'secret' }), why);
   expect(logged).toEqual([
-    { messageId: '5', subscription: 'projects/test/subscriptions/test', reason: 'malformed', detail: 'ptk-seq is "1e3"' },
+    {
+      messageId: '5',
+      subscription: 'projects/test/subscriptions/test',
+      reason: 'malformed',
+      detail: 'ptk-seq is "1e3"',
+    },
   ]);
 });

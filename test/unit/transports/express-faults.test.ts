@@ -18,12 +18,16 @@ beforeEach(() => {
 });
 
 const records = () => memoryRecordStore<DedupRecord>(system.clock);
-const withStore = (store: RecordStore<DedupRecord>, options = {}): GuardOptions => ({ over: { store, system, options } });
+const withStore = (store: RecordStore<DedupRecord>, options = {}): GuardOptions => ({
+  over: { store, system, options },
+});
 
 /** A call fails, and the time in which it may be retried passes. */
 function down(): Promise<never> {
   void system.time.advance(100);
-  return Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'Redis: connect ECONNREFUSED 10.0.0.3:6379'));
+  return Promise.reject(
+    new ToolkitError('STORE_UNAVAILABLE', 'Redis: connect ECONNREFUSED 10.0.0.3:6379'),
+  );
 }
 
 /** A route that begins, tells, and waits until it may answer. */
@@ -46,7 +50,15 @@ async function waiting(options?: GuardOptions) {
 /** Sends a request whose connection ends before the answer comes, once `until` is over. */
 async function hangUp({ url }: Served, until: Promise<void>): Promise<void> {
   const socket = connect(Number(new URL(url).port), '127.0.0.1');
-  const lines = ['POST / HTTP/1.1', 'Host: a', 'Idempotency-Key: "k"', 'Content-Type: application/json', 'Content-Length: 2', '', '{}'];
+  const lines = [
+    'POST / HTTP/1.1',
+    'Host: a',
+    'Idempotency-Key: "k"',
+    'Content-Type: application/json',
+    'Content-Length: 2',
+    '',
+    '{}',
+  ];
   socket.write(lines.join('\r\n'));
   await until;
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
@@ -128,7 +140,11 @@ describe('a client that hangs up', () => {
     });
     const served = await serve(app);
     await hangUp(served, begun.opened);
-    expect(await settled(served)).toMatchObject({ status: 200, text: 'first second', isReplay: true });
+    expect(await settled(served)).toMatchObject({
+      status: 200,
+      text: 'first second',
+      isReplay: true,
+    });
     expect(runs).toBe(1);
   });
 });
@@ -137,7 +153,10 @@ describe('a handler that destroys its response', () => {
   test('frees the key', async () => {
     const app = guardedApp();
     let runs = 0;
-    app.post('/', (_request, response) => void (++runs === 1 ? response.destroy() : response.send('ok')));
+    app.post(
+      '/',
+      (_request, response) => void (++runs === 1 ? response.destroy() : response.send('ok')),
+    );
     const served = await serve(app);
     await expect(served.post('/')).rejects.toThrow();
     expect(await settled(served)).toMatchObject({ status: 200, text: 'ok', isReplay: false });
@@ -146,7 +165,9 @@ describe('a handler that destroys its response', () => {
 
 describe('a store that is down', () => {
   test('is told as 503 without its address, and nothing runs', async () => {
-    const { post, runs } = await waiting(withStore({ get: down, put: down }, { storeTimeoutMs: 100 }));
+    const { post, runs } = await waiting(
+      withStore({ get: down, put: down }, { storeTimeoutMs: 100 }),
+    );
     const answer = await post('/');
     expect(answer.status).toBe(503);
     expect(answer.headers.get('content-type')).toBe('application/problem+json');
@@ -158,7 +179,8 @@ describe('a store that is down', () => {
     const store = records();
     const ends: RecordStore<DedupRecord> = {
       get: store.get,
-      put: (key, record, expected, keepMs) => (record.state === 'done' ? down() : store.put(key, record, expected, keepMs)),
+      put: (key, record, expected, keepMs) =>
+        record.state === 'done' ? down() : store.put(key, record, expected, keepMs),
     };
     const logged: object[] = [];
     const log = { ...silentLog, error: (fields: object) => void logged.push(fields) };
@@ -172,7 +194,8 @@ describe('a store that is down', () => {
     const store = records();
     const frees: RecordStore<DedupRecord> = {
       get: store.get,
-      put: (key, record, expected, keepMs) => (record.state === 'failed' ? down() : store.put(key, record, expected, keepMs)),
+      put: (key, record, expected, keepMs) =>
+        record.state === 'failed' ? down() : store.put(key, record, expected, keepMs),
     };
     const app = guardedApp(withStore(frees, { storeTimeoutMs: 100 }));
     app.post('/', (_request, response) => void response.status(500).send('mine'));
@@ -182,7 +205,9 @@ describe('a store that is down', () => {
 
 test('a run that another one outlived is told by its signal, and answers 409', async () => {
   const store = records();
-  const { post, hold, begun, context } = await waiting(withStore(store, { leaseMs: 300, ttlSeconds: 60 }));
+  const { post, hold, begun, context } = await waiting(
+    withStore(store, { leaseMs: 300, ttlSeconds: 60 }),
+  );
   const answer = post('/');
   await begun.opened;
   const aborted = new Promise((resolve) => context()?.signal.addEventListener('abort', resolve));
@@ -192,7 +217,12 @@ test('a run that another one outlived is told by its signal, and answers 409', a
   const id = documentId('orders', hash(key));
   const current = await store.get(id);
   if (!current) throw new Error('nothing is claimed');
-  await store.put(id, { ...current.record, rev: current.record.rev + 1, runId: 'other' }, current.version, 'forever');
+  await store.put(
+    id,
+    { ...current.record, rev: current.record.rev + 1, runId: 'other' },
+    current.version,
+    'forever',
+  );
   await system.time.advance(100);
   await aborted;
   hold.open();

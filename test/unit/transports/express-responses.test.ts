@@ -7,7 +7,11 @@ import { guardedApp, serve } from '../../support/express-app.ts';
 type Handle = (request: Request, response: Response, next: NextFunction) => unknown;
 
 /** One guarded route, asked as often as the test asks. */
-async function route(handle: Handle, options?: Parameters<typeof guardedApp>[0], extend: (app: Express) => void = () => {}) {
+async function route(
+  handle: Handle,
+  options?: Parameters<typeof guardedApp>[0],
+  extend: (app: Express) => void = () => {},
+) {
   const app = guardedApp(options);
   let runs = 0;
   app.post('/', (request, response, next) => {
@@ -26,9 +30,24 @@ const ways: readonly (readonly [string, Handle, number, string])[] = [
   ['sendStatus', (_, response) => response.sendStatus(202), 202, 'Accepted'],
   ['end without a body', (_, response) => response.status(204).end(), 204, ''],
   ['end with a callback', (_, response) => response.end('e', () => {}), 200, 'e'],
-  ['redirect', (_, response) => response.redirect('/elsewhere'), 302, 'Found. Redirecting to /elsewhere'],
-  ['writeHead', (_, response) => response.writeHead(203, 'Mine', { 'Content-Type': 'text/plain' }).end('w'), 203, 'w'],
-  ['writeHead with a list', (_, response) => response.writeHead(203, ['Content-Type', 'text/plain']).end('w'), 203, 'w'],
+  [
+    'redirect',
+    (_, response) => response.redirect('/elsewhere'),
+    302,
+    'Found. Redirecting to /elsewhere',
+  ],
+  [
+    'writeHead',
+    (_, response) => response.writeHead(203, 'Mine', { 'Content-Type': 'text/plain' }).end('w'),
+    203,
+    'w',
+  ],
+  [
+    'writeHead with a list',
+    (_, response) => response.writeHead(203, ['Content-Type', 'text/plain']).end('w'),
+    203,
+    'w',
+  ],
   [
     'writes',
     (_, response) => {
@@ -41,7 +60,12 @@ const ways: readonly (readonly [string, Handle, number, string])[] = [
     'two',
   ],
   ['a pipe', (_, response) => Readable.from(['p', 'q', 'r']).pipe(response), 200, 'pqr'],
-  ['a pipeline', (_, response) => pipeline(Readable.from([Buffer.from('p'), Buffer.from('q')]), response), 200, 'pq'],
+  [
+    'a pipeline',
+    (_, response) => pipeline(Readable.from([Buffer.from('p'), Buffer.from('q')]), response),
+    200,
+    'pq',
+  ],
   ['a refusal', (_, response) => response.status(404).json({ no: 1 }), 404, '{"no":1}'],
   ['a conflict of its own', (_, response) => response.status(409).json({ no: 1 }), 409, '{"no":1}'],
 ];
@@ -53,13 +77,16 @@ describe('a response', () => {
     const second = await ask();
     expect([first.status, first.text, first.isReplay]).toEqual([status, text, false]);
     expect([second.status, second.text, second.isReplay]).toEqual([status, text, true]);
-    for (const name of ['content-type', 'location', 'etag']) expect(second.headers.get(name)).toBe(first.headers.get(name));
+    for (const name of ['content-type', 'location', 'etag'])
+      expect(second.headers.get(name)).toBe(first.headers.get(name));
     expect(runs()).toBe(1);
   });
 
   test('is replayed with the headers of its content, and without cookies and those of the connection', async () => {
     const { ask } = await route((_, response) => {
-      response.cookie('session', 'secret').set({ Location: '/o/1', 'Content-Language': 'de', 'X-Own': '1', Connection: 'close' });
+      response
+        .cookie('session', 'secret')
+        .set({ Location: '/o/1', 'Content-Language': 'de', 'X-Own': '1', Connection: 'close' });
       response.status(201).json({});
     });
     expect((await ask()).headers.get('set-cookie')).toContain('secret');
@@ -99,7 +126,9 @@ describe('a response', () => {
   });
 
   test.each([500, 503, 408, 425, 429])('of %i frees the key', async (status) => {
-    const { ask, runs } = await route((_, response) => response.status(runs() === 1 ? status : 200).json({ run: runs() }));
+    const { ask, runs } = await route((_, response) =>
+      response.status(runs() === 1 ? status : 200).json({ run: runs() }),
+    );
     const first = await ask();
     expect(first).toMatchObject({ status, text: '{"run":1}', isReplay: false });
     expect(first.headers.get('content-type')).toBe('application/json; charset=utf-8');
@@ -118,7 +147,9 @@ describe('a response', () => {
       },
     ],
   ])('of a handler that %s is the error handler’s, and the key is free', async (_, fails) => {
-    const { ask, runs } = await route((request, response, next) => (runs() === 1 ? fails(request, response, next) : response.send('ok')));
+    const { ask, runs } = await route((request, response, next) =>
+      runs() === 1 ? fails(request, response, next) : response.send('ok'),
+    );
     const first = await ask();
     expect([first.status, first.text.startsWith('<!DOCTYPE html>')]).toEqual([500, true]);
     expect(await ask()).toMatchObject({ status: 200, text: 'ok', isReplay: false });
@@ -134,7 +165,12 @@ describe('a response', () => {
         });
       },
     );
-    for (const isReplay of [false, true]) expect(await ask()).toMatchObject({ status: 422, text: '{"error":"no such order"}', isReplay });
+    for (const isReplay of [false, true])
+      expect(await ask()).toMatchObject({
+        status: 422,
+        text: '{"error":"no such order"}',
+        isReplay,
+      });
     expect(runs()).toBe(1);
   });
 
@@ -156,10 +192,18 @@ describe('a body', () => {
     [100, true],
     [101, false],
   ])('of %i bytes, where 100 are kept, is kept: %s', async (bytes, isKept) => {
-    const { ask } = await route((_, response) => response.location('/o/1').status(201).send('x'.repeat(bytes)), { maxBodyBytes: 100 });
+    const { ask } = await route(
+      (_, response) => response.location('/o/1').status(201).send('x'.repeat(bytes)),
+      { maxBodyBytes: 100 },
+    );
     expect((await ask()).text).toHaveLength(bytes);
     const { status, text, headers, isReplay } = await ask();
-    expect([status, text.length, headers.get('location'), isReplay]).toEqual([201, isKept ? bytes : 0, '/o/1', true]);
+    expect([status, text.length, headers.get('location'), isReplay]).toEqual([
+      201,
+      isKept ? bytes : 0,
+      '/o/1',
+      true,
+    ]);
     expect(headers.get('idempotency-body')).toBe(isKept ? null : 'not-kept');
     expect(headers.get('content-type')).toBe(isKept ? 'text/html; charset=utf-8' : null);
   });

@@ -18,8 +18,16 @@ describe('the header Idempotency-Key', () => {
     const { post, runs } = await counted();
     const first = await post('/orders', '"a"');
     expect(first).toMatchObject({ status: 201, text: '{"run":1}', isReplay: false });
-    expect(await post('/orders', '"a"')).toMatchObject({ status: 201, text: '{"run":1}', isReplay: true });
-    expect(await post('/orders', '"b"')).toMatchObject({ status: 201, text: '{"run":2}', isReplay: false });
+    expect(await post('/orders', '"a"')).toMatchObject({
+      status: 201,
+      text: '{"run":1}',
+      isReplay: true,
+    });
+    expect(await post('/orders', '"b"')).toMatchObject({
+      status: 201,
+      text: '{"run":2}',
+      isReplay: false,
+    });
     expect(runs()).toBe(2);
   });
 
@@ -41,14 +49,21 @@ describe('the header Idempotency-Key', () => {
     const answer = await post('/orders', key);
     expect(answer.status).toBe(400);
     expect(answer.headers.get('content-type')).toBe('application/problem+json');
-    expect(JSON.parse(answer.text)).toEqual({ title, status: 400, detail: expect.stringMatching(/\.$/) });
+    expect(JSON.parse(answer.text)).toEqual({
+      title,
+      status: 400,
+      detail: expect.stringMatching(/\.$/),
+    });
     expect(runs()).toBe(0);
   });
 
   test('that is sent twice is answered 400', async () => {
     const { url, runs } = await counted();
     const status = await new Promise((resolve) => {
-      const twice = request(`${url}/orders`, { method: 'POST', headers: { 'idempotency-key': ['a', 'b'] } });
+      const twice = request(`${url}/orders`, {
+        method: 'POST',
+        headers: { 'idempotency-key': ['a', 'b'] },
+      });
       twice.on('response', (response) => resolve(response.resume().statusCode)).end();
     });
     expect([status, runs()]).toEqual([400, 0]);
@@ -72,7 +87,10 @@ describe('the header Idempotency-Key', () => {
     const { send, runs } = await counted();
     for (const method of ['GET', 'PUT', 'DELETE', 'OPTIONS']) {
       for (const repeated of [1, 2])
-        expect([repeated, (await send('/o', { method, headers: { 'idempotency-key': 'k' } })).status]).toEqual([repeated, 201]);
+        expect([
+          repeated,
+          (await send('/o', { method, headers: { 'idempotency-key': 'k' } })).status,
+        ]).toEqual([repeated, 201]);
     }
     expect(runs()).toBe(8);
     expect((await send('/o', { method: 'PATCH' })).status).toBe(400);
@@ -88,7 +106,9 @@ describe('the header Idempotency-Key', () => {
 
 describe('a key', () => {
   test('belongs to its method, its route and its scope', async () => {
-    const { send, runs } = await counted({ scopeOf: ({ headers }) => String(headers['x-tenant'] ?? 'none') });
+    const { send, runs } = await counted({
+      scopeOf: ({ headers }) => String(headers['x-tenant'] ?? 'none'),
+    });
     const ask = (method: string, path: string, tenant = '1') =>
       send(path, { method, headers: { 'idempotency-key': 'k', 'x-tenant': tenant } });
     const answers = [
@@ -105,7 +125,12 @@ describe('a key', () => {
   test('of a guarded route is used for another path of it: 422', async () => {
     const app = express();
     const router = express.Router();
-    router.post('/orders/:id', express.json(), guard(), ({ params }, response) => void response.json(params));
+    router.post(
+      '/orders/:id',
+      express.json(),
+      guard(),
+      ({ params }, response) => void response.json(params),
+    );
     app.use('/v1', router);
     const { post } = await serve(app);
     expect((await post('/v1/orders/1')).text).toBe('{"id":"1"}');
@@ -118,20 +143,40 @@ describe('a key', () => {
     ['other nested members', '/o', { a: { b: [1, 2] } }, '/o', { a: { b: [2, 1] } }, 422],
     ['another query', '/o?x=1', { a: 1 }, '/o?x=2', { a: 1 }, 422],
     ['a member more', '/o', {}, '/o', JSON.parse('{"__proto__":1}'), 422],
-    ['members in another order', '/o', { a: 1, b: { c: 2, d: 3 } }, '/o', { b: { d: 3, c: 2 }, a: 1 }, 201],
-  ])('that comes with %s is judged by its content', async (_, path, body, otherPath, otherBody, status) => {
-    const { post, runs } = await counted();
-    await post(path, 'k', body);
-    const second = await post(otherPath, 'k', otherBody);
-    expect([second.status, second.isReplay]).toEqual([status, status === 201]);
-    if (status === 422) expect(JSON.parse(second.text).title).toBe('Idempotency-Key is already used');
-    expect(runs()).toBe(1);
-  });
+    [
+      'members in another order',
+      '/o',
+      { a: 1, b: { c: 2, d: 3 } },
+      '/o',
+      { b: { d: 3, c: 2 }, a: 1 },
+      201,
+    ],
+  ])(
+    'that comes with %s is judged by its content',
+    async (_, path, body, otherPath, otherBody, status) => {
+      const { post, runs } = await counted();
+      await post(path, 'k', body);
+      const second = await post(otherPath, 'k', otherBody);
+      expect([second.status, second.isReplay]).toEqual([status, status === 201]);
+      if (status === 422)
+        expect(JSON.parse(second.text).title).toBe('Idempotency-Key is already used');
+      expect(runs()).toBe(1);
+    },
+  );
 
   test.each(['text/plain', 'application/octet-stream'])('covers a body of %s', async (type) => {
     const { send } = await counted();
-    const ask = (body: string) => send('/o', { method: 'POST', body, headers: { 'idempotency-key': 'k', 'content-type': type } });
-    expect([(await ask('a')).status, (await ask('a')).isReplay, (await ask('b')).status]).toEqual([201, true, 422]);
+    const ask = (body: string) =>
+      send('/o', {
+        method: 'POST',
+        body,
+        headers: { 'idempotency-key': 'k', 'content-type': type },
+      });
+    expect([(await ask('a')).status, (await ask('a')).isReplay, (await ask('b')).status]).toEqual([
+      201,
+      true,
+      422,
+    ]);
   });
 
   test('cannot guard a body that no parser reads: 415', async () => {
@@ -163,6 +208,10 @@ test.each<[object, RegExp]>([
   [{ requiredOn: ['post'] }, /^requiredOn has "post"; it must be an upper-case method/],
 ])('settings %j are refused', (parts, message) => {
   const make = () =>
-    idempotencyKey({ idempotent: async () => undefined, log: silentLog, ...parts } as Parameters<typeof idempotencyKey>[0]);
-  expect(make).toThrow(expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) }));
+    idempotencyKey({ idempotent: async () => undefined, log: silentLog, ...parts } as Parameters<
+      typeof idempotencyKey
+    >[0]);
+  expect(make).toThrow(
+    expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) }),
+  );
 });

@@ -76,7 +76,9 @@ describe('close', () => {
     await system.time.advance(timeoutMs - 1);
     expect(signals[0]?.aborted).toBe(false);
     await system.time.advance(1);
-    expect(signals[0]?.reason).toMatchObject({ message: `the pull is closing, and its ${timeoutMs} ms timeout has expired` });
+    expect(signals[0]?.reason).toMatchObject({
+      message: `the pull is closing, and its ${timeoutMs} ms timeout has expired`,
+    });
     hold.open();
     await closed;
     expect(fake.done).toEqual([...closing, 'ack 1']);
@@ -132,7 +134,12 @@ test('a handler that stops when it is told to frees its key at once', async () =
     },
   };
   const dedup = createDedup({ consumer: 'c', store, system, log: silentLog });
-  const handle = dedup((_, { signal }) => new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(signal.reason))));
+  const handle = dedup(
+    (_, { signal }) =>
+      new Promise((_resolve, reject) =>
+        signal.addEventListener('abort', () => reject(signal.reason)),
+      ),
+  );
   const pulled = fakePull(handle);
   pulled.fake.deliver('1');
   await pulled.system.time.settled();

@@ -26,7 +26,9 @@ describe('concurrency', () => {
     await system.time.advance(500);
     expect(most).toBe(2);
     expect(started).toEqual(ids(10));
-    expect(fake.done.toSorted()).toEqual([...ids(10).map((id) => (id === '3' ? 'nack 3' : `ack ${id}`))].toSorted());
+    expect(fake.done.toSorted()).toEqual(
+      [...ids(10).map((id) => (id === '3' ? 'nack 3' : `ack ${id}`))].toSorted(),
+    );
   });
 
   test('a place is free again however its handler ends', async () => {
@@ -38,9 +40,12 @@ describe('concurrency', () => {
       },
       () => ack('processed'),
     ];
-    const { fake, system } = fakePull(async ({ messageId }) => ends[Number(messageId) - 1]?.() ?? ack('processed'), {
-      options: { concurrency: 1 },
-    });
+    const { fake, system } = fakePull(
+      async ({ messageId }) => ends[Number(messageId) - 1]?.() ?? ack('processed'),
+      {
+        options: { concurrency: 1 },
+      },
+    );
     for (const id of ids(4)) fake.deliver(id);
     await system.time.settled();
     expect(fake.done).toEqual(['nack 1', 'nack 3', 'ack 4']);
@@ -63,14 +68,17 @@ describe('a delivery that is in progress elsewhere', () => {
     [400, 300],
     [1_000, 750],
     [60_000, 750],
-  ])('and is to come again in %d ms is given back after %d ms, where the dice fall in the middle', async (retryAfterMs, heldMs) => {
-    const { fake, system } = fakePull(async () => nack('inProgress', retryAfterMs));
-    fake.deliver('1');
-    await system.time.advance(Math.max(heldMs - 1, 0));
-    expect(fake.done).toEqual(heldMs === 0 ? ['nack 1'] : []);
-    await system.time.advance(1);
-    expect(fake.done).toEqual(['nack 1']);
-  });
+  ])(
+    'and is to come again in %d ms is given back after %d ms, where the dice fall in the middle',
+    async (retryAfterMs, heldMs) => {
+      const { fake, system } = fakePull(async () => nack('inProgress', retryAfterMs));
+      fake.deliver('1');
+      await system.time.advance(Math.max(heldMs - 1, 0));
+      expect(fake.done).toEqual(heldMs === 0 ? ['nack 1'] : []);
+      await system.time.advance(1);
+      expect(fake.done).toEqual(['nack 1']);
+    },
+  );
 
   test('comes less than 5 times a second, and lets another one through', async () => {
     let busyTimes = 0;

@@ -12,7 +12,10 @@ describe('rate', () => {
     '%d a second is reached and never exceeded, also with late timers and after a rest',
     async (perSecond) => {
       const { clock, time } = manualSystem();
-      const rate = createRate({ ...clock, after: (delayMs, run) => clock.after(delayMs + 2, run) }, perSecond);
+      const rate = createRate(
+        { ...clock, after: (delayMs, run) => clock.after(delayMs + 2, run) },
+        perSecond,
+      );
       await time.advance(60_000);
       const count = Math.ceil(perSecond);
       const starts: number[] = [];
@@ -77,14 +80,21 @@ describe('rate', () => {
 describe('pause', () => {
   test('closes the stream before it nacks, lets the running handler end, and holds other work for hours', async () => {
     const { handle, started, end } = heldHandler();
-    const { fake, streams, controls, pull, advance } = sharedPull(handle, { options: { concurrency: 1 } });
+    const { fake, streams, controls, pull, advance } = sharedPull(handle, {
+      options: { concurrency: 1 },
+    });
     for (const id of ids(2)) fake.deliver(id);
     controls.pause();
     void pull.slots.inPlace(async () => started.push('stored'));
     end('0');
     await advance(5 * 3_600_000);
     expect(fake.done.filter((one) => one !== 'ack 0')).toEqual(['closed', 'nack 1']);
-    expect([started, pull.isPaused(), pull.isIdle(), streams.length]).toEqual([['0'], true, true, 1]);
+    expect([started, pull.isPaused(), pull.isIdle(), streams.length]).toEqual([
+      ['0'],
+      true,
+      true,
+      1,
+    ]);
     controls.resume();
     streams[1]?.deliver('1');
     await advance();
@@ -131,7 +141,8 @@ describe('health', () => {
     [2, 'disconnected'],
   ])('status %i is %s, until a new stream has lasted', async (code, state) => {
     const { fake, controls, advance } = sharedPull(async () => {});
-    const fail = () => fake.emit('error', Object.assign(new Error('no'), { code })) && fake.emit('close');
+    const fail = () =>
+      fake.emit('error', Object.assign(new Error('no'), { code })) && fake.emit('close');
     fail();
     while (!fake.done.includes('opened')) await advance(100);
     expect(controls.health()).toMatchObject({ ok: false, state });

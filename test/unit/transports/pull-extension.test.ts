@@ -62,18 +62,21 @@ describe('when the client extends a delivery no more', () => {
     expect(signals[0]?.reason).toMatchObject({ message: timeIsOver });
   });
 
-  test.each([ack('processed'), ack('duplicate'), nack('failed'), nack('inProgress', 1_000), deadLetter('conflict', 'why')])(
-    'the later verdict %o becomes a nack, and no dead letter',
-    async (verdict) => {
-      const { fake, system, hold, deadLetters } = waitingPull(verdict);
-      fake.deliver('1');
-      await system.time.advance(5_000);
-      hold.open();
-      await system.time.advance(1_000);
-      expect(fake.done).toEqual(['nack 1']);
-      expect(deadLetters.kept).toEqual([]);
-    },
-  );
+  test.each([
+    ack('processed'),
+    ack('duplicate'),
+    nack('failed'),
+    nack('inProgress', 1_000),
+    deadLetter('conflict', 'why'),
+  ])('the later verdict %o becomes a nack, and no dead letter', async (verdict) => {
+    const { fake, system, hold, deadLetters } = waitingPull(verdict);
+    fake.deliver('1');
+    await system.time.advance(5_000);
+    hold.open();
+    await system.time.advance(1_000);
+    expect(fake.done).toEqual(['nack 1']);
+    expect(deadLetters.kept).toEqual([]);
+  });
 
   test('while its dead letter is stored, it is not acked', async () => {
     const stored = gate();

@@ -8,7 +8,8 @@ import { heldHandler, sharedPull } from '../../support/shared-pull.ts';
 function ordered(given: Parameters<typeof sharedPull>[1] = {}) {
   const handler = heldHandler();
   const world = sharedPull(handler.handle, { ordering: true, ...given });
-  const deliver = (...ids: string[]) => ids.map((id) => world.fake.deliver(id, { orderingKey: id[0] }));
+  const deliver = (...ids: string[]) =>
+    ids.map((id) => world.fake.deliver(id, { orderingKey: id[0] }));
   const end = async (id: string, returned?: unknown) => {
     handler.end(id, returned);
     await world.advance();
@@ -51,15 +52,18 @@ test('if another worker has handled the failed message, the next one is nacked o
 test.each([
   ['the failed message', ['a1', 'a2', 'a3'], ['a1', 'a1']],
   ['one that was nacked with it', ['a2', 'a3'], ['a1']],
-])('a late delivery that was nacked does not pass %s when both come again', async (_, again, expected) => {
-  const { deliver, end, started, advance } = ordered();
-  deliver('a1', 'a2');
-  await end('a1', nack('failed'));
-  deliver('a3');
-  await advance(inTransitMs);
-  deliver(...again);
-  expect(started).toEqual(expected);
-});
+])(
+  'a late delivery that was nacked does not pass %s when both come again',
+  async (_, again, expected) => {
+    const { deliver, end, started, advance } = ordered();
+    deliver('a1', 'a2');
+    await end('a1', nack('failed'));
+    deliver('a3');
+    await advance(inTransitMs);
+    deliver(...again);
+    expect(started).toEqual(expected);
+  },
+);
 
 test('nothing passes a message whose nack is held back', async () => {
   const { deliver, end, started, fake, advance } = ordered();
@@ -70,7 +74,9 @@ test('nothing passes a message whose nack is held back', async () => {
 });
 
 test('nothing passes a queued delivery that was lost', async () => {
-  const { deliver, end, started, fake, advance, clock } = ordered({ options: { maxExtensionMs: 10_000 } });
+  const { deliver, end, started, fake, advance, clock } = ordered({
+    options: { maxExtensionMs: 10_000 },
+  });
   deliver('a1');
   fake.deliver('a2', { orderingKey: 'a', received: clock.nowMs() - 9_000 });
   deliver('a3');
@@ -87,15 +93,18 @@ test('the redelivery of a lost message does not run beside its first run', async
   expect(started).toEqual(['a1']);
 });
 
-test.each(['pause', 'close'])('on %s the queue is nacked only once its head has ended', async (how) => {
-  const { deliver, end, started, fake, advance, controls, close } = ordered();
-  deliver('a1', 'a2', 'a3');
-  void (how === 'pause' ? controls.pause() : close());
-  await advance();
-  expect(fake.done).toEqual(['closed']);
-  await end('a1');
-  expect([started, fake.done]).toEqual([['a1'], ['closed', 'ack a1', 'nack a2', 'nack a3']]);
-});
+test.each(['pause', 'close'])(
+  'on %s the queue is nacked only once its head has ended',
+  async (how) => {
+    const { deliver, end, started, fake, advance, controls, close } = ordered();
+    deliver('a1', 'a2', 'a3');
+    void (how === 'pause' ? controls.pause() : close());
+    await advance();
+    expect(fake.done).toEqual(['closed']);
+    await end('a1');
+    expect([started, fake.done]).toEqual([['a1'], ['closed', 'ack a1', 'nack a2', 'nack a3']]);
+  },
+);
 
 test('a long queue opens the second stream, for the other keys', () => {
   const { deliver, streams } = ordered({ options: { concurrency: 1 } });
@@ -106,7 +115,8 @@ test('a long queue opens the second stream, for the other keys', () => {
 test('messages without a key, and those whose key is their stream, do not queue', () => {
   const { fake, started } = ordered();
   for (const id of ['1', '2']) fake.deliver(id);
-  for (const id of ['3', '4']) fake.deliver(id, { orderingKey: 's', attributes: { 'ptk-stream': 's' } });
+  for (const id of ['3', '4'])
+    fake.deliver(id, { orderingKey: 's', attributes: { 'ptk-stream': 's' } });
   expect(started).toHaveLength(4);
 });
 
@@ -115,12 +125,15 @@ test.each([
   ['unknown', undefined, 1],
   ['unknown', true, 1],
   ['unknown', false, 2],
-] as const)('with ordering %s, and %s on the stream, %i of two messages start', (ordering, messageOrderingEnabled, count) => {
-  const { fake, deliver, started, pull } = ordered({ ordering });
-  Object.assign(fake, { _subscriber: { subscriptionProperties: { messageOrderingEnabled } } });
-  deliver('a1', 'a2');
-  expect([started.length, pull.isOrdered()]).toEqual([count, count === 1]);
-});
+] as const)(
+  'with ordering %s, and %s on the stream, %i of two messages start',
+  (ordering, messageOrderingEnabled, count) => {
+    const { fake, deliver, started, pull } = ordered({ ordering });
+    Object.assign(fake, { _subscriber: { subscriptionProperties: { messageOrderingEnabled } } });
+    deliver('a1', 'a2');
+    expect([started.length, pull.isOrdered()]).toEqual([count, count === 1]);
+  },
+);
 
 test('startPull ignores ordering keys', () => {
   const { started, handle } = heldHandler();

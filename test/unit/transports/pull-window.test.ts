@@ -10,16 +10,33 @@ test('the second stream is open while many deliveries wait, and closes 30 s afte
   const extraStream = () => {
     const events = new EventEmitter();
     streams.push(events);
-    return Object.assign(events, { name: 's', open() {}, setOptions() {}, close: async () => events.emit('close') }) as never;
+    return Object.assign(events, {
+      name: 's',
+      open() {},
+      setOptions() {},
+      close: async () => events.emit('close'),
+    }) as never;
   };
-  const parts = { extraStream, receive() {}, concurrency: 1, maxExtensionMs: 60_000, clock, log: silentLog };
+  const parts = {
+    extraStream,
+    receive() {},
+    concurrency: 1,
+    maxExtensionMs: 60_000,
+    clock,
+    log: silentLog,
+  };
   const window = createWindow({ ...parts, subscription: extraStream() });
   const openAfter = async (waiting: number, ms: number) => {
     window.adjust({ aside: waiting });
     await time.advance(ms);
     return streams.filter((stream) => stream.listenerCount('message') > 0).length;
   };
-  expect([await openAfter(4, 0), await openAfter(5, 0), await openAfter(4, 29_000), await openAfter(9, 60_000)]).toEqual([0, 1, 1, 1]);
+  expect([
+    await openAfter(4, 0),
+    await openAfter(5, 0),
+    await openAfter(4, 29_000),
+    await openAfter(9, 60_000),
+  ]).toEqual([0, 1, 1, 1]);
   expect([await openAfter(0, 30_000), await openAfter(5, 0)]).toEqual([0, 1]);
   window.close(0);
   expect(await openAfter(9, 0)).toBe(0);

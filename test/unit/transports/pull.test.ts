@@ -22,7 +22,11 @@ describe('a delivery is settled once', () => {
     ['nack', 'rejects with nothing', () => Promise.reject(undefined)],
     ['nack', 'throws at once', throwing(new Error('boom'))],
     ['nack', 'throws no error', throwing(null)],
-    ['ack', 'is a bare one, which answers nothing', (async () => undefined) as unknown as VerdictHandler],
+    [
+      'ack',
+      'is a bare one, which answers nothing',
+      (async () => undefined) as unknown as VerdictHandler,
+    ],
     ['ack', 'says dead letter', async () => deadLetter('malformed', 'why')],
   ])('by %s where the handler %s', async (settled, _, handle) => {
     const { fake, system, pull } = fakePull(handle);
@@ -35,10 +39,14 @@ describe('a delivery is settled once', () => {
 
   test('and a dead letter is stored before, and told of with its detail', async () => {
     const deadLetters = keptDeadLetters();
-    const { fake, pull, logged } = fakePull(async () => deadLetter('malformed', 'why'), { deadLetters });
+    const { fake, pull, logged } = fakePull(async () => deadLetter('malformed', 'why'), {
+      deadLetters,
+    });
     fake.deliver('1');
     await pull.close();
-    expect(deadLetters.kept).toMatchObject([{ message: { messageId: '1' }, reason: 'malformed', detail: 'why' }]);
+    expect(deadLetters.kept).toMatchObject([
+      { message: { messageId: '1' }, reason: 'malformed', detail: 'why' },
+    ]);
     expect(logged).toEqual([
       'warn: dead letter {"key":"projects/p/subscriptions/s/1","messageId":"1","reason":"malformed","detail":"why"}',
     ]);
@@ -46,11 +54,17 @@ describe('a delivery is settled once', () => {
 
   test('by nack where its dead letter cannot be stored', async () => {
     const deadLetters = { publish: () => Promise.reject(new Error('no topic')) };
-    const { fake, system, logged } = fakePull(async () => deadLetter('malformed', 'why'), { deadLetters });
+    const { fake, system, logged } = fakePull(async () => deadLetter('malformed', 'why'), {
+      deadLetters,
+    });
     fake.deliver('1');
     await system.time.settled();
     expect(fake.done).toEqual(['nack 1']);
-    expect(logged).toEqual([expect.stringMatching(/^error: delivery failed .*"reason":"no topic","error":"Error","stack_trace":/)]);
+    expect(logged).toEqual([
+      expect.stringMatching(
+        /^error: delivery failed .*"reason":"no topic","error":"Error","stack_trace":/,
+      ),
+    ]);
   });
 
   test('by nack at the end of closing where the handler never ends', async () => {
@@ -74,7 +88,9 @@ describe('an ack that Pub/Sub refuses', () => {
     const { fake, system, logged, counted } = fakePull(async () => ack('processed'));
     fake.deliver('1', { ackWithResponse });
     await system.time.settled();
-    expect(logged).toEqual([`error: ack rejected; the message will be redelivered {"messageId":"1","reason":"${reason}"}`]);
+    expect(logged).toEqual([
+      `error: ack rejected; the message will be redelivered {"messageId":"1","reason":"${reason}"}`,
+    ]);
     expect(counted).toEqual(['ptk.pull.ack_failed']);
     expect(fake.done).toEqual([]);
   });
@@ -89,10 +105,26 @@ test('the handler sees the message that the client received', async () => {
   fake.deliver('1', { orderingKey: 'o', deliveryAttempt: 2 });
   fake.deliver('2', { publishTime: new Date(0), deliveryAttempt: 0 });
   await pull.close();
-  const both = { data: Buffer.from('x'), attributes: { a: '1' }, subscription: 'projects/p/subscriptions/s' };
+  const both = {
+    data: Buffer.from('x'),
+    attributes: { a: '1' },
+    subscription: 'projects/p/subscriptions/s',
+  };
   expect(seen).toEqual([
-    { ...both, messageId: '1', orderingKey: 'o', publishTimeMs: 1_767_225_600_500, deliveryAttempt: 2 },
-    { ...both, messageId: '2', orderingKey: '', publishTimeMs: undefined, deliveryAttempt: undefined },
+    {
+      ...both,
+      messageId: '1',
+      orderingKey: 'o',
+      publishTimeMs: 1_767_225_600_500,
+      deliveryAttempt: 2,
+    },
+    {
+      ...both,
+      messageId: '2',
+      orderingKey: '',
+      publishTimeMs: undefined,
+      deliveryAttempt: undefined,
+    },
   ]);
 });
 
@@ -108,7 +140,8 @@ describe('a subscription that its client closes', () => {
       await system.time.advance(1);
       expect(fake.done).toEqual(Array(time).fill('opened'));
     }
-    const line = 'error: subscription closed by an error {"subscription":"projects/p/subscriptions/s","reason":"PERMISSION_DENIED"}';
+    const line =
+      'error: subscription closed by an error {"subscription":"projects/p/subscriptions/s","reason":"PERMISSION_DENIED"}';
     expect(logged).toEqual([line, line]);
     fake.emit('error', new Error('PERMISSION_DENIED'));
     fake.emit('close');
@@ -127,7 +160,10 @@ describe('a subscription that its client closes', () => {
 test.each([
   [{ concurrency: 0 }, 'concurrency is 0; it must be a whole number from 1 to 10000'],
   [{ concurrency: 10_001 }, 'concurrency is 10001; it must be a whole number from 1 to 10000'],
-  [{ maxExtensionMs: 999 }, 'maxExtensionMs is 999; it must be a whole number from 1000 to 86400000'],
+  [
+    { maxExtensionMs: 999 },
+    'maxExtensionMs is 999; it must be a whole number from 1000 to 86400000',
+  ],
   [{ closeTimeoutMs: -1 }, 'closeTimeoutMs is -1; it must be a whole number from 0 to 3600000'],
 ])('the options %o are refused at start', (options, message) => {
   expect(() => fakePull(async () => ack('processed'), { options })).toThrow(message);

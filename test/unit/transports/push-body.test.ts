@@ -3,8 +3,18 @@ import { envelopeOf, messageOf } from '../../../src/shared/transports/push.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const json = { 'content-type': 'application/json' };
-const pushed = { messageId: '5', data: 'AP8=', attributes: { a: '1' }, orderingKey: 'o', publishTime: '2026-01-01T00:00:00.5Z' };
-const envelope = { message: pushed, subscription: 'projects/p/subscriptions/s', deliveryAttempt: 3 };
+const pushed = {
+  messageId: '5',
+  data: 'AP8=',
+  attributes: { a: '1' },
+  orderingKey: 'o',
+  publishTime: '2026-01-01T00:00:00.5Z',
+};
+const envelope = {
+  message: pushed,
+  subscription: 'projects/p/subscriptions/s',
+  deliveryAttempt: 3,
+};
 const message = {
   messageId: '5',
   data: Buffer.from([0x00, 0xff]),
@@ -14,8 +24,10 @@ const message = {
   subscription: 'projects/p/subscriptions/s',
   deliveryAttempt: 3,
 };
-const read = (change: object) => messageOf({ headers: json, body: { ...envelope, message: { ...pushed, ...change } } });
-const malformed = (reason: RegExp) => expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
+const read = (change: object) =>
+  messageOf({ headers: json, body: { ...envelope, message: { ...pushed, ...change } } });
+const malformed = (reason: RegExp) =>
+  expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
 describe('messageOf reads', () => {
   test('a raw push body', () => {
@@ -31,9 +43,16 @@ describe('messageOf reads', () => {
   });
 
   test('a CloudEvent in binary mode, whose body is the push body', () => {
-    const headers = { ...json, 'ce-id': '5', 'ce-source': '//pubsub/t', 'ce-type': 'google.cloud.pubsub.topic.v1.messagePublished' };
+    const headers = {
+      ...json,
+      'ce-id': '5',
+      'ce-source': '//pubsub/t',
+      'ce-type': 'google.cloud.pubsub.topic.v1.messagePublished',
+    };
     expect(messageOf({ headers, body: envelope })).toEqual(message);
-    expect(messageOf({ headers, body: { message: { data: 'AP8=' }, subscription: 's' } }).messageId).toBe('5');
+    expect(
+      messageOf({ headers, body: { message: { data: 'AP8=' }, subscription: 's' } }).messageId,
+    ).toBe('5');
   });
 
   test.each(['application/cloudevents+json', 'Application/CloudEvents+JSON; charset=utf-8'])(
@@ -46,19 +65,27 @@ describe('messageOf reads', () => {
 
   test('names with underscores, which older senders use alone', () => {
     const older = { message_id: '6', publish_time: '2026-01-01T00:00:00Z', data: '' };
-    expect(messageOf({ headers: json, body: { message: older, subscription: 's' } })).toMatchObject({
-      messageId: '6',
-      publishTimeMs: 1_767_225_600_000,
-    });
+    expect(messageOf({ headers: json, body: { message: older, subscription: 's' } })).toMatchObject(
+      {
+        messageId: '6',
+        publishTimeMs: 1_767_225_600_000,
+      },
+    );
   });
 
-  test.each([{ data: undefined }, { data: null }, { data: '' }])('a message of attributes alone: %o', (change) => {
-    expect(read(change)).toEqual({ ...message, data: Buffer.of() });
-  });
+  test.each([{ data: undefined }, { data: null }, { data: '' }])(
+    'a message of attributes alone: %o',
+    (change) => {
+      expect(read(change)).toEqual({ ...message, data: Buffer.of() });
+    },
+  );
 
-  test.each([{ attributes: undefined }, { attributes: null }, { attributes: {} }])('a message of data alone: %o', (change) => {
-    expect(read(change)).toEqual({ ...message, attributes: {} });
-  });
+  test.each([{ attributes: undefined }, { attributes: null }, { attributes: {} }])(
+    'a message of data alone: %o',
+    (change) => {
+      expect(read(change)).toEqual({ ...message, attributes: {} });
+    },
+  );
 
   test('an attribute that is empty', () => {
     expect(read({ attributes: { a: '' } }).attributes).toEqual({ a: '' });
@@ -80,53 +107,89 @@ describe('messageOf reads', () => {
     ['soon', undefined],
     [undefined, undefined],
     [7, undefined],
-  ])('the publish time %s as %s: what is no time is none, not a very old one', (publishTime, atMs) => {
-    expect(read({ publishTime }).publishTimeMs).toBe(atMs);
-  });
+  ])(
+    'the publish time %s as %s: what is no time is none, not a very old one',
+    (publishTime, atMs) => {
+      expect(read({ publishTime }).publishTimeMs).toBe(atMs);
+    },
+  );
 
   test('no delivery attempt where the subscription counts none', () => {
-    expect(messageOf({ headers: json, body: { ...envelope, deliveryAttempt: undefined } }).deliveryAttempt).toBeUndefined();
+    expect(
+      messageOf({ headers: json, body: { ...envelope, deliveryAttempt: undefined } })
+        .deliveryAttempt,
+    ).toBeUndefined();
   });
 });
 
 describe('messageOf refuses', () => {
   test.each([undefined, null, '', 'text', 7, [], Buffer.from('text')])('the body %o', (body) => {
-    expect(() => messageOf({ headers: json, body })).toThrow(malformed(/^the push body is missing or not an object$/));
+    expect(() => messageOf({ headers: json, body })).toThrow(
+      malformed(/^the push body is missing or not an object$/),
+    );
   });
 
   test.each([undefined, null, 'text', []])('the message %o', (value) => {
-    expect(() => messageOf({ headers: json, body: { message: value, subscription: 's' } })).toThrow(malformed(/^message is missing/));
+    expect(() => messageOf({ headers: json, body: { message: value, subscription: 's' } })).toThrow(
+      malformed(/^message is missing/),
+    );
   });
 
   test.each([undefined, null, 'text', {}])('a structured CloudEvent with the data %o', (data) => {
     const headers = { 'content-type': 'application/cloudevents+json' };
-    expect(() => messageOf({ headers, body: { id: '5', data } })).toThrow(malformed(/(push body|message) is missing/));
+    expect(() => messageOf({ headers, body: { id: '5', data } })).toThrow(
+      malformed(/(push body|message) is missing/),
+    );
   });
 
   test.each<[string, object, RegExp]>([
     ['no message id', { messageId: undefined }, /^message.messageId is missing/],
     ['an empty message id', { messageId: '' }, /^message.messageId is missing/],
-    ['a message id that is a number', { messageId: 5 }, /^message.messageId is missing or not a string/],
+    [
+      'a message id that is a number',
+      { messageId: 5 },
+      /^message.messageId is missing or not a string/,
+    ],
     ['data that is not a string', { data: { a: 1 } }, /^message.data is not base64/],
     ['data that is no base64', { data: '%%%' }, /^message.data is not base64/],
     ['data with a space', { data: 'AP 8=' }, /^message.data is not base64/],
     ['data that ends half way', { data: 'AAAAA' }, /^message.data is not base64/],
-    ['attributes that are a list', { attributes: ['a'] }, /^message.attributes is missing or not an object/],
-    ['attributes that are text', { attributes: 'a' }, /^message.attributes is missing or not an object/],
-    ['an attribute that is a number', { attributes: { a: 1 } }, /^message.attributes.a is missing or not a string/],
-    ['an attribute that is null', { attributes: { a: null } }, /^message.attributes.a is missing or not a string/],
+    [
+      'attributes that are a list',
+      { attributes: ['a'] },
+      /^message.attributes is missing or not an object/,
+    ],
+    [
+      'attributes that are text',
+      { attributes: 'a' },
+      /^message.attributes is missing or not an object/,
+    ],
+    [
+      'an attribute that is a number',
+      { attributes: { a: 1 } },
+      /^message.attributes.a is missing or not a string/,
+    ],
+    [
+      'an attribute that is null',
+      { attributes: { a: null } },
+      /^message.attributes.a is missing or not a string/,
+    ],
   ])('%s', (_, change, reason) => {
     expect(() => read(change)).toThrow(malformed(reason));
   });
 
   test('a subscription that is not a string', () => {
-    expect(() => messageOf({ headers: json, body: { ...envelope, subscription: 7 } })).toThrow(malformed(/^subscription is missing/));
+    expect(() => messageOf({ headers: json, body: { ...envelope, subscription: 7 } })).toThrow(
+      malformed(/^subscription is missing/),
+    );
   });
 });
 
 describe('envelopeOf', () => {
   test('is what messageOf reads back', () => {
-    expect(messageOf({ headers: json, body: JSON.parse(JSON.stringify(envelopeOf(message))) })).toEqual(message);
+    expect(
+      messageOf({ headers: json, body: JSON.parse(JSON.stringify(envelopeOf(message))) }),
+    ).toEqual(message);
   });
 
   test('carries id and time under both names, as Pub/Sub does', () => {

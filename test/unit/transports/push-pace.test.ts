@@ -29,7 +29,9 @@ test('each nack after a pause doubles it, up to a minute', async () => {
   const { wokenAtMs, time } = await paced(22);
   await time.advance(60_000);
   const pauses = wokenAtMs.map((atMs, index) => atMs - (wokenAtMs[index - 1] ?? 0));
-  expect(pauses).toEqual([100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000, 60_000, 60_000]);
+  expect(pauses).toEqual([
+    100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000, 60_000, 60_000,
+  ]);
 });
 
 test('nacks of what was under way when the pause began do not lengthen it, and an ack ends the row', async () => {

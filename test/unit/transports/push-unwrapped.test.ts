@@ -17,11 +17,18 @@ const metadata = {
 };
 const order = Buffer.from('{"id": 17, "amount": 12345678901234567890}');
 const wrapped = (messageId: string, data: Uint8Array = order) => ({
-  message: { messageId, data: Buffer.from(data).toString('base64'), publishTime: '2026-01-01T00:00:00.5Z' },
+  message: {
+    messageId,
+    data: Buffer.from(data).toString('base64'),
+    publishTime: '2026-01-01T00:00:00.5Z',
+  },
   subscription,
 });
 
-/** What becomes of requests at a handler that takes every message, of a function that knows its subscription. */
+/**
+ * What becomes of requests at a handler that takes every message, of a function that knows its
+ * subscription.
+ */
 function setUp() {
   const handled: Message[] = [];
   const lines: string[] = [];
@@ -33,7 +40,11 @@ function setUp() {
       return ack('processed');
     },
     deadLetters: keptDeadLetters(),
-    log: { ...silentLog, warn: (_, text) => void lines.push(text), error: (_, text) => void lines.push(text) },
+    log: {
+      ...silentLog,
+      warn: (_, text) => void lines.push(text),
+      error: (_, text) => void lines.push(text),
+    },
     strays,
     subscription,
     system: { randomId: () => String(++ids) },
@@ -50,7 +61,11 @@ describe('a push without wrapper, whose metadata are headers,', () => {
 
   test('is the same message in an app of the web kind, whose requests have Headers', () => {
     const headers = new Headers({ ...metadata, 'ptk-key': 'order-17', 'content-length': '42' });
-    expect(messageOf({ headers, rawBody: order })).toMatchObject({ messageId: '5', subscription, attributes: { 'ptk-key': 'order-17' } });
+    expect(messageOf({ headers, rawBody: order })).toMatchObject({
+      messageId: '5',
+      subscription,
+      attributes: { 'ptk-key': 'order-17' },
+    });
     expect(() => messageOf({ headers })).toThrow(/give its bytes as rawBody/);
   });
 
@@ -63,8 +78,15 @@ describe('a push without wrapper, whose metadata are headers,', () => {
   });
 
   test('has its ordering key and its delivery attempt, where it has them', () => {
-    const headers = { ...metadata, 'x-goog-pubsub-ordering-key': 'customer-1', 'x-goog-pubsub-delivery-attempt': '3' };
-    expect(messageOf({ headers, rawBody: order })).toMatchObject({ orderingKey: 'customer-1', deliveryAttempt: 3 });
+    const headers = {
+      ...metadata,
+      'x-goog-pubsub-ordering-key': 'customer-1',
+      'x-goog-pubsub-delivery-attempt': '3',
+    };
+    expect(messageOf({ headers, rawBody: order })).toMatchObject({
+      orderingKey: 'customer-1',
+      deliveryAttempt: 3,
+    });
   });
 
   test('has every attribute that a publisher gave it, and nothing of the request: no token, no address', () => {
@@ -93,14 +115,18 @@ describe('a push without wrapper, whose metadata are headers,', () => {
       'x-serverless-authorization': 'Bearer secret',
       connection: undefined,
     };
-    expect(messageOf({ headers: { ...metadata, ...ofTheRequest, ...own }, rawBody: order }).attributes).toEqual(own);
+    expect(
+      messageOf({ headers: { ...metadata, ...ofTheRequest, ...own }, rawBody: order }).attributes,
+    ).toEqual(own);
   });
 
   test.each([
     ['as UTF-8', Buffer.from('Müller 😀').toString('latin1'), 'Müller 😀'],
     ['as one byte a character', 'Müller', 'Müller'],
   ])('has a text beyond ASCII as it was, sent %s', (_, sent, name) => {
-    expect(messageOf({ headers: { ...metadata, name: sent }, rawBody: order }).attributes).toEqual({ name });
+    expect(messageOf({ headers: { ...metadata, name: sent }, rawBody: order }).attributes).toEqual({
+      name,
+    });
   });
 
   test.each<[string, Uint8Array]>([
@@ -121,12 +147,17 @@ describe('a push without wrapper, whose metadata are headers,', () => {
     ['by a JSON parser', { body: JSON.parse(order.toString()) }],
     ['by nobody', { headers: { ...metadata, 'content-length': '42' } }],
     ['by nobody, in chunks', { headers: { ...metadata, 'transfer-encoding': 'chunked' } }],
-  ])('is given back, and the log says what is missing, where its bytes were read %s', async (_, request) => {
-    const { push, handled, strays, lines } = setUp();
-    expect(await push({ headers: metadata, ...request })).toEqual({ status: 500 });
-    expect([handled, strays, lines]).toEqual([[], [], ['push request rejected']]);
-    expect(() => messageOf({ headers: metadata, ...request })).toThrow(/give its bytes as rawBody/);
-  });
+  ])(
+    'is given back, and the log says what is missing, where its bytes were read %s',
+    async (_, request) => {
+      const { push, handled, strays, lines } = setUp();
+      expect(await push({ headers: metadata, ...request })).toEqual({ status: 500 });
+      expect([handled, strays, lines]).toEqual([[], [], ['push request rejected']]);
+      expect(() => messageOf({ headers: metadata, ...request })).toThrow(
+        /give its bytes as rawBody/,
+      );
+    },
+  );
 });
 
 describe('a push without wrapper and without metadata', () => {
@@ -155,13 +186,23 @@ describe('a push without wrapper and without metadata', () => {
   test('runs once where its key is in its data', async () => {
     const system = manualSystem();
     const store = memoryRecordStore<DedupRecord>(system.clock);
-    const dedup = createDedup({ consumer: 'c', store, system, log: silentLog, keyOf: payloadKey('$.id') });
+    const dedup = createDedup({
+      consumer: 'c',
+      store,
+      system,
+      log: silentLog,
+      keyOf: payloadKey('$.id'),
+    });
     let runs = 0;
     const handle = dedup(async () => {
       runs += 1;
     });
     const push = createPush({ handle, deadLetters: keptDeadLetters(), log: silentLog, system });
-    expect([await push(equal), await push(equal), runs]).toEqual([{ status: 204 }, { status: 204 }, 1]);
+    expect([await push(equal), await push(equal), runs]).toEqual([
+      { status: 204 },
+      { status: 204 },
+      1,
+    ]);
   });
 
   test('is none where there is no body at all', async () => {
@@ -182,27 +223,48 @@ describe('a push without wrapper and without metadata', () => {
 });
 
 describe('the event of a background function', () => {
-  const context = { eventId: '5', timestamp: '2026-01-01T00:00:00.5Z', eventType: 'google.pubsub.topic.publish', resource: {} };
-  const data = { '@type': 'type.googleapis.com/google.pubsub.v1.PubsubMessage', data: order.toString('base64'), attributes: { a: '1' } };
+  const context = {
+    eventId: '5',
+    timestamp: '2026-01-01T00:00:00.5Z',
+    eventType: 'google.pubsub.topic.publish',
+    resource: {},
+  };
+  const data = {
+    '@type': 'type.googleapis.com/google.pubsub.v1.PubsubMessage',
+    data: order.toString('base64'),
+    attributes: { a: '1' },
+  };
 
   test.each([
     ['with its context', { context, data }],
     ['with its context beside its data', { ...context, data }],
-    ['with a context of an id alone', { context: { eventId: '5', timestamp: context.timestamp }, data }],
+    [
+      'with a context of an id alone',
+      { context: { eventId: '5', timestamp: context.timestamp }, data },
+    ],
   ])('is the same message as its push, and has the same key: %s', async (_, body) => {
     const { push, handled } = setUp();
     const { message } = wrapped('5');
     await push({ headers: {}, body });
-    await push({ headers: {}, body: { subscription, message: { ...message, attributes: { a: '1' } } } });
+    await push({
+      headers: {},
+      body: { subscription, message: { ...message, attributes: { a: '1' } } },
+    });
     expect(handled[0]).toEqual(handled[1]);
     expect(handled.map((each) => dedupKeyOf(each))).toEqual(Array(2).fill(`${subscription}/5`));
   });
 
   test('of another service is no message', async () => {
     const { push, handled, strays } = setUp();
-    const body = { context: { ...context, eventType: 'google.storage.object.finalize' }, data: { bucket: 'b' } };
+    const body = {
+      context: { ...context, eventType: 'google.storage.object.finalize' },
+      data: { bucket: 'b' },
+    };
     await push({ headers: { 'content-type': 'application/json' }, body });
-    expect([handled, strays.map(({ message }) => JSON.parse(message.data.toString()))]).toEqual([[], [body]]);
+    expect([handled, strays.map(({ message }) => JSON.parse(message.data.toString()))]).toEqual([
+      [],
+      [body],
+    ]);
   });
 });
 
@@ -223,7 +285,10 @@ describe('a body that is no push is kept byte for byte as a stray dead letter:',
 
   test('bytes that a parser left as they are', async () => {
     const { push, strays } = setUp();
-    await push({ headers: { 'content-type': 'application/x-protobuf' }, body: Buffer.from([0, 255]) });
+    await push({
+      headers: { 'content-type': 'application/x-protobuf' },
+      body: Buffer.from([0, 255]),
+    });
     expect(strays.map(({ message }) => message.data)).toEqual([Buffer.from([0, 255])]);
   });
 

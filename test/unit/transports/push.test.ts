@@ -2,7 +2,14 @@ import { once } from 'node:events';
 import { createServer, request as send } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { ack, deadLetter, type Handler, nack, type Verdict, type VerdictHandler } from '../../../src/shared/core/delivery.ts';
+import {
+  ack,
+  deadLetter,
+  type Handler,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+} from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { DeadLetters } from '../../../src/shared/core/ports.ts';
@@ -13,11 +20,17 @@ import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';
 
-const request = { headers: {}, body: { message: { messageId: '5', data: 'eA==' }, subscription: 'projects/p/subscriptions/s' } };
+const request = {
+  headers: {},
+  body: { message: { messageId: '5', data: 'eA==' }, subscription: 'projects/p/subscriptions/s' },
+};
 
 function setUp(handle: VerdictHandler, deadLetters: DeadLetters = keptDeadLetters()) {
   const logged: string[] = [];
-  const log = { ...silentLog, error: (fields: object, text: string) => void logged.push(`${text}: ${JSON.stringify(fields)}`) };
+  const log = {
+    ...silentLog,
+    error: (fields: object, text: string) => void logged.push(`${text}: ${JSON.stringify(fields)}`),
+  };
   return { logged, push: createPush({ handle, deadLetters, log }) };
 }
 
@@ -49,23 +62,30 @@ describe('push', () => {
       return ack('processed');
     });
     await push(request);
-    expect(handled).toMatchObject([{ messageId: '5', data: Buffer.from('x'), subscription: 'projects/p/subscriptions/s' }]);
+    expect(handled).toMatchObject([
+      { messageId: '5', data: Buffer.from('x'), subscription: 'projects/p/subscriptions/s' },
+    ]);
   });
 
-  test.each([undefined, '', 'text', [], {}, { message: {} }, { message: { messageId: '5', data: '%' } }])(
-    'answers 400 for the body %o, says why, and handles nothing',
-    async (body) => {
-      let runs = 0;
-      const { push, logged } = setUp(async () => {
-        runs += 1;
-        return ack('processed');
-      });
-      const { status, text } = await push({ headers: {}, body });
-      expect([status, runs]).toEqual([400, 0]);
-      expect(text).toMatch(/is missing|is not base64/);
-      expect(logged).toEqual([expect.stringContaining('push request rejected')]);
-    },
-  );
+  test.each([
+    undefined,
+    '',
+    'text',
+    [],
+    {},
+    { message: {} },
+    { message: { messageId: '5', data: '%' } },
+  ])('answers 400 for the body %o, says why, and handles nothing', async (body) => {
+    let runs = 0;
+    const { push, logged } = setUp(async () => {
+      runs += 1;
+      return ack('processed');
+    });
+    const { status, text } = await push({ headers: {}, body });
+    expect([status, runs]).toEqual([400, 0]);
+    expect(text).toMatch(/is missing|is not base64/);
+    expect(logged).toEqual([expect.stringContaining('push request rejected')]);
+  });
 
   test('answers a dead letter only once it is stored', async () => {
     const stored = gate();
@@ -86,23 +106,40 @@ describe('push', () => {
   test('keeps message and reason of a dead letter', async () => {
     const deadLetters = keptDeadLetters();
     await setUp(async () => deadLetter('conflict', 'two bodies'), deadLetters).push(request);
-    expect(deadLetters.kept).toMatchObject([{ message: { messageId: '5' }, reason: 'conflict', detail: 'two bodies' }]);
+    expect(deadLetters.kept).toMatchObject([
+      { message: { messageId: '5' }, reason: 'conflict', detail: 'two bodies' },
+    ]);
   });
 
   test('tells of a dead letter as a warning, with its detail and without its payload', async () => {
     const warned: object[] = [];
-    const log = { ...silentLog, warn: (fields: object, text: string) => void warned.push([text, fields]) };
-    await createPush({ handle: async () => deadLetter('conflict', 'two bodies'), deadLetters: keptDeadLetters(), log })(request);
+    const log = {
+      ...silentLog,
+      warn: (fields: object, text: string) => void warned.push([text, fields]),
+    };
+    await createPush({
+      handle: async () => deadLetter('conflict', 'two bodies'),
+      deadLetters: keptDeadLetters(),
+      log,
+    })(request);
     expect(warned).toEqual([
       [
         'dead letter',
-        { key: 'projects/p/subscriptions/s/5', messageId: '5', traceId: undefined, reason: 'conflict', detail: 'two bodies' },
+        {
+          key: 'projects/p/subscriptions/s/5',
+          messageId: '5',
+          traceId: undefined,
+          reason: 'conflict',
+          detail: 'two bodies',
+        },
       ],
     ]);
   });
 
   test('does not ack a dead letter that could not be stored', async () => {
-    const deadLetters = { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'no topic')) };
+    const deadLetters = {
+      publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'no topic')),
+    };
     const { push, logged } = setUp(async () => deadLetter('malformed', 'why'), deadLetters);
     expect(await push(request)).toEqual({ status: 500 });
     expect(logged).toEqual([expect.stringContaining('no topic')]);
@@ -117,7 +154,11 @@ describe('push', () => {
 
 test('a verdict that was written down by hand is one, and a bare handler that returns nothing is done', async () => {
   const push = (handle: unknown) =>
-    createPush({ handle: handle as VerdictHandler, deadLetters: keptDeadLetters(), log: silentLog })({ headers: {}, body: request.body });
+    createPush({
+      handle: handle as VerdictHandler,
+      deadLetters: keptDeadLetters(),
+      log: silentLog,
+    })({ headers: {}, body: request.body });
   expect(await push(async () => ({ kind: 'nack', reason: 'failed' }))).toEqual({ status: 500 });
   expect(await push(async () => undefined)).toEqual({ status: 204 });
 });
@@ -128,19 +169,31 @@ test('log lines say of which trace the message is', async () => {
   const log = { ...silentLog, debug: write, error: write };
   const traced = { traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01' };
   const body = { ...request.body, message: { ...request.body.message, attributes: traced } };
-  const push = (handle: VerdictHandler) => createPush({ handle, deadLetters: keptDeadLetters(), log })({ headers: {}, body });
+  const push = (handle: VerdictHandler) =>
+    createPush({ handle, deadLetters: keptDeadLetters(), log })({ headers: {}, body });
   await push(async () => ack('processed'));
   await push(() => Promise.reject(new Error('boom')));
   expect(lines).toMatchObject([
     { messageId: '5', traceId: '4bf92f3577b34da6a3ce929d0e0e4736', reason: 'processed' },
-    { messageId: '5', traceId: '4bf92f3577b34da6a3ce929d0e0e4736', reason: 'boom', error: 'Error', code: undefined },
+    {
+      messageId: '5',
+      traceId: '4bf92f3577b34da6a3ce929d0e0e4736',
+      reason: 'boom',
+      error: 'Error',
+      code: undefined,
+    },
   ]);
 });
 
 describe('a handler that takes longer than the push deadline', () => {
   const deduped = (handler: Handler) => {
     const system = manualSystem();
-    const dedup = createDedup({ consumer: 'c', store: memoryRecordStore<DedupRecord>(system.clock), system, log: silentLog });
+    const dedup = createDedup({
+      consumer: 'c',
+      store: memoryRecordStore<DedupRecord>(system.clock),
+      system,
+      log: silentLog,
+    });
     return setUp(dedup(handler)).push;
   };
 

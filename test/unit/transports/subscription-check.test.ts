@@ -1,6 +1,10 @@
 import type { Subscription } from '@google-cloud/pubsub';
 import { describe, expect, test } from 'vitest';
-import { checkedSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
+import {
+  checkedSubscription,
+  checkSubscription,
+  type SubscriptionFacts,
+} from '../../../src/shared/transports/subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 
 /** A pull subscription that fits the defaults: a lease of 60 s, records of 8 days. */
@@ -18,7 +22,9 @@ const fitting: SubscriptionFacts = {
 const defaults = { leaseMs: 60_000, ttlSeconds: 691_200 };
 
 const found = (facts: Partial<SubscriptionFacts>, settings: Partial<typeof defaults> = {}) =>
-  checkSubscription({ ...fitting, ...facts }, { ...defaults, ...settings }).map(({ level, text }) => `${level}: ${text}`);
+  checkSubscription({ ...fitting, ...facts }, { ...defaults, ...settings }).map(
+    ({ level, text }) => `${level}: ${text}`,
+  );
 
 test('a subscription with the defaults of Pub/Sub and a retry policy fits the defaults of dedup', () => {
   expect(found({})).toEqual([]);
@@ -31,7 +37,11 @@ describe('the lease', () => {
     ['a pull subscription', 10_000, {}],
     ['a pull subscription whose deadline was never read', 10_000, { ackDeadlineSeconds: 0 }],
     ['a slow pull subscription', 600_000, { ackDeadlineSeconds: 600 }],
-    ['exactly-once delivery, for which the client asks for a minute', 60_000, { exactlyOnce: true }],
+    [
+      'exactly-once delivery, for which the client asks for a minute',
+      60_000,
+      { exactlyOnce: true },
+    ],
     ['slow exactly-once delivery', 61_000, { exactlyOnce: true, ackDeadlineSeconds: 61 }],
     ['push, which has no exactly-once delivery', 10_000, { isPush: true, exactlyOnce: true }],
   ])('for %s must be %d ms at least', (_, leastMs, facts) => {
@@ -48,17 +58,24 @@ describe('a dead-letter policy', () => {
     [5, { minimumSeconds: 10, maximumSeconds: 600 }, 150_000],
     [5, { minimumSeconds: 10, maximumSeconds: 25 }, 80_000],
     [6, { minimumSeconds: 2, maximumSeconds: 600 }, 62_000],
-  ])('after %i attempts, with waits of %o, leaves a lease of %i ms the time to run out', (maxDeliveryAttempts, retryPolicy, leaseMs) => {
-    const facts = { maxDeliveryAttempts, retryPolicy };
-    expect(found(facts, { ttlSeconds, leaseMs })).toEqual([]);
-    expect(found(facts, { ttlSeconds, leaseMs: leaseMs + 1 })).toEqual([
-      `warn: leaseMs is ${leaseMs + 1}; the dead-letter policy may take a message after ${leaseMs} ms, while the lease of a crashed run still blocks it`,
-    ]);
-  });
+  ])(
+    'after %i attempts, with waits of %o, leaves a lease of %i ms the time to run out',
+    (maxDeliveryAttempts, retryPolicy, leaseMs) => {
+      const facts = { maxDeliveryAttempts, retryPolicy };
+      expect(found(facts, { ttlSeconds, leaseMs })).toEqual([]);
+      expect(found(facts, { ttlSeconds, leaseMs: leaseMs + 1 })).toEqual([
+        `warn: leaseMs is ${leaseMs + 1}; the dead-letter policy may take a message after ${leaseMs} ms, while the lease of a crashed run still blocks it`,
+      ]);
+    },
+  );
 
   test('without a retry policy may take it at once', () => {
-    expect(found({ maxDeliveryAttempts: 100, retryPolicy: undefined }, { ttlSeconds })).toContainEqual(
-      expect.stringMatching(/^warn: leaseMs is 60000; the dead-letter policy may take a message after 0 ms/),
+    expect(
+      found({ maxDeliveryAttempts: 100, retryPolicy: undefined }, { ttlSeconds }),
+    ).toContainEqual(
+      expect.stringMatching(
+        /^warn: leaseMs is 60000; the dead-letter policy may take a message after 0 ms/,
+      ),
     );
   });
 });
@@ -104,9 +121,18 @@ test('a subscription without a retry policy is warned about', () => {
 describe('the check at start', () => {
   const check = async (getMetadata: () => Promise<unknown>, options: object = {}) => {
     const warned: string[] = [];
-    const log = { ...silentLog, warn: (fields: object, text: string) => void warned.push(`${text}: ${JSON.stringify(fields)}`) };
-    const subscription = { name: 'projects/p/subscriptions/s', getMetadata } as unknown as Subscription;
-    const outcome = await checkedSubscription(subscription, { options, log }).catch((error: unknown) => error);
+    const log = {
+      ...silentLog,
+      warn: (fields: object, text: string) =>
+        void warned.push(`${text}: ${JSON.stringify(fields)}`),
+    };
+    const subscription = {
+      name: 'projects/p/subscriptions/s',
+      getMetadata,
+    } as unknown as Subscription;
+    const outcome = await checkedSubscription(subscription, { options, log }).catch(
+      (error: unknown) => error,
+    );
     return { outcome, warned };
   };
 
@@ -117,7 +143,10 @@ describe('the check at start', () => {
   });
 
   test('throws every refusal in one message, and logs the warnings', async () => {
-    const metadata = { ackDeadlineSeconds: 20, messageRetentionDuration: { seconds: '1209600', nanos: 0 } };
+    const metadata = {
+      ackDeadlineSeconds: 20,
+      messageRetentionDuration: { seconds: '1209600', nanos: 0 },
+    };
     const { outcome, warned } = await check(async () => [metadata], { leaseMs: 19_999 });
     expect(outcome).toMatchObject({
       code: 'INVALID_SETTINGS',
@@ -129,7 +158,10 @@ describe('the check at start', () => {
   });
 
   test('lets a subscription pass that it may not read, and says so', async () => {
-    const { outcome, warned } = await check(() => Promise.reject(new Error('7 PERMISSION_DENIED')), { leaseMs: 100 });
+    const { outcome, warned } = await check(
+      () => Promise.reject(new Error('7 PERMISSION_DENIED')),
+      { leaseMs: 100 },
+    );
     expect(outcome).toBeUndefined();
     expect(warned).toEqual([
       'could not read the subscription; its settings were not checked for dedup: ' +
@@ -138,6 +170,8 @@ describe('the check at start', () => {
   });
 
   test('refuses options that dedup would refuse', async () => {
-    expect((await check(async () => [{}], { leaseMs: 99 })).outcome).toMatchObject({ code: 'INVALID_SETTINGS' });
+    expect((await check(async () => [{}], { leaseMs: 99 })).outcome).toMatchObject({
+      code: 'INVALID_SETTINGS',
+    });
   });
 });

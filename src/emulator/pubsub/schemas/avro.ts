@@ -3,16 +3,22 @@ import type { Type, types } from 'avsc';
 import { isObject, type Language, misfit } from './language.ts';
 
 /**
- * avsc reads definitions and single values, and compares revisions. Records, unions and collections are walked here: avsc would fill in
- * fields that JSON lacks, and allocate as many items as a few wrong bytes announce.
+ * avsc reads definitions and single values, and compares revisions. Records, unions and collections
+ * are walked here: avsc would fill in fields that JSON lacks, and allocate as many items as a few
+ * wrong bytes announce.
  */
 export const avro: Language<Type> = {
   parse(definition) {
     // Most runs have no schema and never load it.
     const avsc: typeof import('avsc') = createRequire(import.meta.url)('avsc');
     const long = avsc.types.LongType.__with(wideLong);
-    const typeHook = (schema: unknown) => ((isObject(schema) ? schema.type : schema) === 'long' ? long : undefined);
-    return avsc.Type.forSchema(JSON.parse(definition), { noAnonymousTypes: true, wrapUnions: true, typeHook });
+    const typeHook = (schema: unknown) =>
+      (isObject(schema) ? schema.type : schema) === 'long' ? long : undefined;
+    return avsc.Type.forSchema(JSON.parse(definition), {
+      noAnonymousTypes: true,
+      wrapUnions: true,
+      typeHook,
+    });
   },
   checkJson: (type, text) => checkJson(type, JSON.parse(text), 'message'),
   checkBinary,
@@ -37,7 +43,8 @@ const wideLong = {
   compare: (left: number, right: number) => Math.sign(left - right),
 };
 
-const isRecord = (type: Type): type is types.RecordType => type.typeName === 'record' || type.typeName === 'error';
+const isRecord = (type: Type): type is types.RecordType =>
+  type.typeName === 'record' || type.typeName === 'error';
 const isUnion = (type: Type): type is types.WrappedUnionType => type.typeName === 'union:wrapped';
 const isArray = (type: Type): type is types.ArrayType => type.typeName === 'array';
 const isMap = (type: Type): type is types.MapType => type.typeName === 'map';
@@ -45,12 +52,16 @@ const isMap = (type: Type): type is types.MapType => type.typeName === 'map';
 function checkJson(type: Type, value: unknown, path: string): void {
   if (isUnion(type)) checkBranch(type, value, path);
   else if (isRecord(type) && isObject(value)) {
-    for (const field of type.fields) checkJson(field.type, value[field.name], `${path}.${field.name}`);
+    for (const field of type.fields)
+      checkJson(field.type, value[field.name], `${path}.${field.name}`);
   } else if (isArray(type) && Array.isArray(value)) {
-    for (const [index, item] of value.entries()) checkJson(type.itemsType, item, `${path}[${index}]`);
+    for (const [index, item] of value.entries())
+      checkJson(type.itemsType, item, `${path}[${index}]`);
   } else if (isMap(type) && isObject(value)) {
-    for (const [key, item] of Object.entries(value)) checkJson(type.valuesType, item, `${path}.${key}`);
-  } else if (isRecord(type) || !isSingleValue(type, value)) throw misfit(path, value, `of type ${type.branchName}`);
+    for (const [key, item] of Object.entries(value))
+      checkJson(type.valuesType, item, `${path}.${key}`);
+  } else if (isRecord(type) || !isSingleValue(type, value))
+    throw misfit(path, value, `of type ${type.branchName}`);
 }
 
 function isSingleValue(type: Type, value: unknown): boolean {
@@ -60,11 +71,17 @@ function isSingleValue(type: Type, value: unknown): boolean {
 }
 
 /** A value of a union names its branch, as `{"string":"a"}`; null stands alone. */
-function checkBranch({ types: branches }: types.WrappedUnionType, value: unknown, path: string): void {
+function checkBranch(
+  { types: branches }: types.WrappedUnionType,
+  value: unknown,
+  path: string,
+): void {
   const [named, ...more] = Object.entries(isObject(value) ? value : { null: value });
   const branch = branches.find(({ branchName }) => branchName === named?.[0]);
   if (!branch || more.length > 0 || (value !== null && !isObject(value))) {
-    const forms = branches.map(({ branchName }) => (branchName === 'null' ? 'null' : `{"${branchName}": VALUE}`));
+    const forms = branches.map(({ branchName }) =>
+      branchName === 'null' ? 'null' : `{"${branchName}": VALUE}`,
+    );
     throw misfit(path, value, forms.join(' or '));
   }
   checkJson(branch, named?.[1], path);

@@ -12,24 +12,37 @@ const mostBytes = 300 * 1_024;
 export function checkDefinition(schema: Definition | null | undefined): Definition {
   if (!schema) throw invalidArgument('schema is missing');
   const bytes = Buffer.byteLength(schema.definition);
-  if (bytes > mostBytes) throw invalidArgument(`the schema definition takes ${bytes} bytes; at most ${mostBytes} are allowed`);
+  if (bytes > mostBytes)
+    throw invalidArgument(
+      `the schema definition takes ${bytes} bytes; at most ${mostBytes} are allowed`,
+    );
   const reason = reasonsFor(schema).definition(schema);
-  if (reason !== undefined) throw invalidArgument(`the schema definition is not valid ${schema.type}: ${reason}`);
+  if (reason !== undefined)
+    throw invalidArgument(`the schema definition is not valid ${schema.type}: ${reason}`);
   return schema;
 }
 
 /** @throws INVALID_ARGUMENT where publishers or subscribers of the one would break by the other */
 export function checkCompatible(before: Definition, next: Definition): void {
-  const reason = before.type === next.type ? reasonsFor(next).revision(before, next) : `it is ${next.type}, not ${before.type}`;
-  if (reason !== undefined) throw invalidArgument(`the revision is incompatible with the one before: ${reason}`);
+  const reason =
+    before.type === next.type
+      ? reasonsFor(next).revision(before, next)
+      : `it is ${next.type}, not ${before.type}`;
+  if (reason !== undefined)
+    throw invalidArgument(`the revision is incompatible with the one before: ${reason}`);
 }
 
 export function checkEncoding(encoding: string): void {
-  if (encoding !== 'JSON' && encoding !== 'BINARY') throw invalidArgument(`the encoding is ${encoding}; it must be JSON or BINARY`);
+  if (encoding !== 'JSON' && encoding !== 'BINARY')
+    throw invalidArgument(`the encoding is ${encoding}; it must be JSON or BINARY`);
 }
 
 /** @throws INVALID_ARGUMENT where the data fits none of them, with the reason of the first */
-export function firstFitting<Schema extends Definition>(schemas: readonly Schema[], encoding: string, data: Buffer): Schema {
+export function firstFitting<Schema extends Definition>(
+  schemas: readonly Schema[],
+  encoding: string,
+  data: Buffer,
+): Schema {
   let first: string | undefined;
   for (const schema of schemas) {
     const reason = reasonsFor(schema).message(schema, encoding, data);
@@ -39,7 +52,10 @@ export function firstFitting<Schema extends Definition>(schemas: readonly Schema
   throw invalidArgument(`Message failed schema validation as ${encoding}: ${first}`);
 }
 
-/** Each says why something is refused, or undefined. A definition is parsed once, when it is first needed. */
+/**
+ * Each says why something is refused, or undefined. A definition is parsed once, when it is first
+ * needed.
+ */
 function reasonsOf<Parsed>(language: Language<Parsed>) {
   const known = new WeakMap<Definition, Parsed>();
   const parsed = (schema: Definition) => {
@@ -49,9 +65,14 @@ function reasonsOf<Parsed>(language: Language<Parsed>) {
   };
   return {
     definition: (schema: Definition) => thrownBy(() => parsed(schema)),
-    revision: (before: Definition, next: Definition) => thrownBy(() => language.checkRevision(parsed(before), parsed(next))),
+    revision: (before: Definition, next: Definition) =>
+      thrownBy(() => language.checkRevision(parsed(before), parsed(next))),
     message: (schema: Definition, encoding: string, data: Buffer) =>
-      thrownBy(() => (encoding === 'JSON' ? language.checkJson(parsed(schema), textIn(data)) : language.checkBinary(parsed(schema), data))),
+      thrownBy(() =>
+        encoding === 'JSON'
+          ? language.checkJson(parsed(schema), textIn(data))
+          : language.checkBinary(parsed(schema), data),
+      ),
   };
 }
 
@@ -62,7 +83,8 @@ const languages = new Map([
 
 function reasonsFor({ type }: Definition) {
   const reasons = languages.get(type);
-  if (!reasons) throw invalidArgument(`the schema type is ${type}; it must be AVRO or PROTOCOL_BUFFER`);
+  if (!reasons)
+    throw invalidArgument(`the schema type is ${type}; it must be AVRO or PROTOCOL_BUFFER`);
   return reasons;
 }
 

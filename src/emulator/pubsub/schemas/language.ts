@@ -10,4 +10,6 @@ export const isObject = (value: unknown): value is Readonly<Record<string, unkno
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
 export const misfit = (path: string, value: unknown, wanted: string): Error =>
-  new Error(`${path} is ${JSON.stringify(value)?.slice(0, 100) ?? 'missing'}; it must be ${wanted}`);
+  new Error(
+    `${path} is ${JSON.stringify(value)?.slice(0, 100) ?? 'missing'}; it must be ${wanted}`,
+  );

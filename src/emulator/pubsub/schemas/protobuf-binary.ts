@@ -14,7 +14,10 @@ export function checkBinary(type: protobuf.Type, data: Uint8Array): void {
   if (missing) throw new Error(`the required field ${missing.name} is missing`);
 }
 
-/** Returns the numbers of the known fields. A field of another wire type counts as unknown, and unknown ones are passed over. */
+/**
+ * Returns the numbers of the known fields. A field of another wire type counts as unknown, and
+ * unknown ones are passed over.
+ */
 function readFields(slots: Readonly<Record<number, Slot>>, data: Uint8Array): Set<number> {
   const present = new Set<number>();
   for (const reader = protobuf.Reader.create(data); reader.pos < reader.len; ) {
@@ -31,16 +34,26 @@ function readFields(slots: Readonly<Record<number, Slot>>, data: Uint8Array): Se
 
 function wireOf(slot: Slot): number {
   if (slot.resolvedType instanceof protobuf.Enum) return wire.varint;
-  return scalarWire[slot.type] ?? (slot instanceof protobuf.Field && slot.delimited ? wire.group : wire.sized);
+  return (
+    scalarWire[slot.type] ??
+    (slot instanceof protobuf.Field && slot.delimited ? wire.group : wire.sized)
+  );
 }
 
 function checkSized(slot: Slot, bytes: Uint8Array): void {
   const { name, type, resolvedType, repeated } = slot;
   if (slot instanceof protobuf.MapField) {
-    readFields({ 1: { name, type: slot.keyType, resolvedType: null, repeated }, 2: { name, type, resolvedType, repeated } }, bytes);
+    readFields(
+      {
+        1: { name, type: slot.keyType, resolvedType: null, repeated },
+        2: { name, type, resolvedType, repeated },
+      },
+      bytes,
+    );
   } else if (resolvedType instanceof protobuf.Type) checkBinary(resolvedType, bytes);
   else if (type === 'string' && !isUtf8(bytes)) throw new Error(`field ${name} is not UTF-8`);
   else if (repeated && wireOf(slot) !== wire.sized) {
-    for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len; ) packed.skipType(wireOf(slot));
+    for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len; )
+      packed.skipType(wireOf(slot));
   }
 }

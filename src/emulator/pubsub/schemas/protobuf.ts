@@ -3,7 +3,10 @@ import { messageIn, parseExactly } from '../../core/proto-json.ts';
 import type { Language } from './language.ts';
 import { checkBinary } from './protobuf-binary.ts';
 
-/** protobufjs reads definitions and the wire. Its conversions take nearly anything, so messages are held against their fields here. */
+/**
+ * protobufjs reads definitions and the wire. Its conversions take nearly anything, so messages are
+ * held against their fields here.
+ */
 export const protocolBuffers: Language<protobuf.Type> = {
   parse(definition) {
     const { root, imports, weakImports } = protobuf.parse(definition, { keepCase: true });
@@ -11,7 +14,10 @@ export const protocolBuffers: Language<protobuf.Type> = {
     root.resolveAll();
     const types = messagesIn(root);
     const [type] = types;
-    if (!type || types.length > 1) throw new Error(`it has ${types.length} top-level messages; it must have one, with others nested in it`);
+    if (!type || types.length > 1)
+      throw new Error(
+        `it has ${types.length} top-level messages; it must have one, with others nested in it`,
+      );
     checkNumbers(type);
     return type;
   },
@@ -27,7 +33,9 @@ const messagesIn = ({ nestedArray }: protobuf.NamespaceBase): protobuf.Type[] =>
   });
 
 function checkNumbers(type: protobuf.Type): void {
-  const wrong = type.fieldsArray.find(({ id }) => id < 1 || id >= 2 ** 29 || (id >= 19_000 && id < 20_000));
+  const wrong = type.fieldsArray.find(
+    ({ id }) => id < 1 || id >= 2 ** 29 || (id >= 19_000 && id < 20_000),
+  );
   if (wrong) throw new Error(`field ${wrong.name} cannot have the number ${wrong.id}`);
   for (const nested of messagesIn(type)) checkNumbers(nested);
 }
@@ -52,6 +60,7 @@ function checkRevision(before: protobuf.Type, next: protobuf.Type, seen: Set<pro
       if (was.resolvedType instanceof protobuf.Type && is.resolvedType instanceof protobuf.Type)
         checkRevision(was.resolvedType, is.resolvedType, seen);
     } else if (required) throw new Error(`the required field ${name} is added or removed`);
-    else if (Object.hasOwn(before.fields, name) && Object.hasOwn(next.fields, name)) throw new Error(`field ${name} has another number`);
+    else if (Object.hasOwn(before.fields, name) && Object.hasOwn(next.fields, name))
+      throw new Error(`field ${name} has another number`);
   }
 }

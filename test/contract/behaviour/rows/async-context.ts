@@ -5,7 +5,8 @@ import { abc, fail, type Row, second, threeAttempts } from '../row.ts';
 
 export const contextRows: readonly Row[] = [
   {
-    title: 'a handler has the async context of its subscription or its own request, never that of another caller',
+    title:
+      'a handler has the async context of its subscription or its own request, never that of another caller',
     async run({ start, publish, advance, calls, cell, ptk, subscription, endBackOff }) {
       const seen: unknown[] = [];
       const subscribed = await caller.run('subscriber', () =>
@@ -38,7 +39,8 @@ export const contextRows: readonly Row[] = [
       await caller.run('subscriber', () =>
         start(({ names }) => {
           const allowed = cell.batch ? ['subscriber'] : ['subscriber', `request ${names[0]}`];
-          if (!allowed.includes(String(caller.getStore()))) foreign.push([names, caller.getStore()]);
+          if (!allowed.includes(String(caller.getStore())))
+            foreign.push([names, caller.getStore()]);
         }),
       );
       await publish(...abc, 'd');

@@ -1,6 +1,14 @@
 import { expect } from 'vitest';
 import { ack, deadLetter, retry } from '../../../../src/entry/index.ts';
-import { abc, fullBatchesOf, minute, namesIn, oneGroupFillsBatch, type Row, second } from '../row.ts';
+import {
+  abc,
+  fullBatchesOf,
+  minute,
+  namesIn,
+  oneGroupFillsBatch,
+  type Row,
+  second,
+} from '../row.ts';
 
 export const batchRows: readonly Row[] = [
   {
@@ -23,7 +31,8 @@ export const batchRows: readonly Row[] = [
     },
   },
   {
-    title: 'in a transaction, the rest of a stream waits for a message whose verdict in the batch is retry()',
+    title:
+      'in a transaction, the rest of a stream waits for a message whose verdict in the batch is retry()',
     where: ({ batch, order, transaction }) => batch && transaction && order === 'stream',
     async run({ start, publish, advance, expectResult, calls, cell }) {
       const verdicts: Record<string, unknown> = { b: retry({ delayMs: minute }) };
@@ -41,8 +50,13 @@ export const batchRows: readonly Row[] = [
     title: 'a single retry() postpones a whole batch without splitting it',
     where: ({ batch }) => batch,
     async run({ start, publish, advance, expectResult, calls, cell }) {
-      await start(() => (calls.length === 1 ? retry({ delayMs: minute }) : undefined), fullBatchesOf(3));
-      await publish(...abc.map((name) => (oneGroupFillsBatch(cell) ? name : { name, group: name })));
+      await start(
+        () => (calls.length === 1 ? retry({ delayMs: minute }) : undefined),
+        fullBatchesOf(3),
+      );
+      await publish(
+        ...abc.map((name) => (oneGroupFillsBatch(cell) ? name : { name, group: name })),
+      );
       await expect.poll(() => calls[0]?.names).toHaveLength(3);
       await advance(15 * second);
       await expectResult([]);
@@ -52,7 +66,8 @@ export const batchRows: readonly Row[] = [
   },
   {
     title: 'the backlog of an ordering key does not wait waitMs for each message',
-    where: ({ batch, order, transport }) => batch && order === 'orderingKey' && transport === 'pull',
+    where: ({ batch, order, transport }) =>
+      batch && order === 'orderingKey' && transport === 'pull',
     async run({ start, publish, expectResult, calls, emulator }) {
       await publish(...abc, 'd', 'e', 'f');
       await emulator.time.advance(10 * minute);

@@ -1,8 +1,20 @@
 import { expect } from 'vitest';
 import type { Cell } from '../cells.ts';
-import { abc, batchesOf, countingOverlap, deadAfter, fail, minute, oneHandlerPool, type Row, unrelated, usesPool } from '../row.ts';
+import {
+  abc,
+  batchesOf,
+  countingOverlap,
+  deadAfter,
+  fail,
+  minute,
+  oneHandlerPool,
+  type Row,
+  unrelated,
+  usesPool,
+} from '../row.ts';
 
-const givenUp = (names: readonly string[]) => Object.fromEntries(names.map((name) => [name, 'attempts']));
+const givenUp = (names: readonly string[]) =>
+  Object.fromEntries(names.map((name) => [name, 'attempts']));
 
 /** Limits under which only one handler starts. */
 const waits = [
@@ -43,7 +55,8 @@ export const crashRows: readonly Row[] = [
     },
   },
   {
-    title: 'a message that crashes alone on every attempt is given up, also without the retry option',
+    title:
+      'a message that crashes alone on every attempt is given up, also without the retry option',
     tier: 'nightly',
     async run({ start, publish, advance, expectResult, crash }) {
       const options = { dedup: { maxAttempts: 2 } };
@@ -89,7 +102,11 @@ export const crashRows: readonly Row[] = [
       where,
       tier: 'nightly',
       async run({ start, advance, expectResult, cell, crash }) {
-        const started = await crash(1, { ...deadAfter(1), ...batchesOf(1, cell), ...options }, unrelated(...abc));
+        const started = await crash(
+          1,
+          { ...deadAfter(1), ...batchesOf(1, cell), ...options },
+          unrelated(...abc),
+        );
         expect(started).toHaveLength(1);
         await start(undefined, deadAfter(1));
         await advance(2 * minute);

@@ -26,11 +26,14 @@ export const deadLetterRows: readonly Row[] = [
       await advance(minute);
       await expectResult(['a', 'c'], { b: 'attempts' });
       expect(attemptsOf('b')).toEqual([1, 2, 3]);
-      expect(await deadLetters()).toMatchObject([{ key: 'b', attempts: 3, error: { name: 'RangeError' } }]);
+      expect(await deadLetters()).toMatchObject([
+        { key: 'b', attempts: 3, error: { name: 'RangeError' } },
+      ]);
     },
   },
   {
-    title: 'deadLetter() gives up on that message at once, and each retry of the dead letter runs it once',
+    title:
+      'deadLetter() gives up on that message at once, and each retry of the dead letter runs it once',
     async run({ start, publish, advance, expectResult, runsOf, deadLetters, ptk, subscription }) {
       let handle: Handle = () => deadLetter('refused', 'no such customer');
       await start(
@@ -55,7 +58,11 @@ export const deadLetterRows: readonly Row[] = [
     title: 'deadLetter() also gives up on a stored retry',
     tier: 'long',
     async run({ start, publish, advance, expectResult, calls }) {
-      await start(() => (calls.length === 1 ? retry({ delayMs: 0 }) : deadLetter('refused', 'no such customer')), threeAttempts);
+      await start(
+        () =>
+          calls.length === 1 ? retry({ delayMs: 0 }) : deadLetter('refused', 'no such customer'),
+        threeAttempts,
+      );
       await publish('a');
       await advance(minute);
       await expectResult([], { a: 'refused' });
@@ -72,14 +79,20 @@ export const deadLetterRows: readonly Row[] = [
     },
   },
   {
-    title: 'a body that violates the schema becomes a dead letter, and the handler gets the output for the others',
+    title:
+      'a body that violates the schema becomes a dead letter, and the handler gets the output for the others',
     async run({ start, publish, expectResult, calls }) {
-      const validate = async (value: unknown) => (value === 'b' ? { issues: [{ message: 'invalid' }] } : { value: `valid ${value}` });
-      const schema: StandardSchema<unknown, string> = { '~standard': { version: 1, vendor: 'test', validate } };
+      const validate = async (value: unknown) =>
+        value === 'b' ? { issues: [{ message: 'invalid' }] } : { value: `valid ${value}` };
+      const schema: StandardSchema<unknown, string> = {
+        '~standard': { version: 1, vendor: 'test', validate },
+      };
       await start(undefined, { schema });
       await publish(...abc);
       await expectResult(['a', 'c'], { b: 'malformed' });
-      expect(new Set(calls.flatMap(({ messages }) => messages.map(({ value }) => value)))).toEqual(new Set(['valid a', 'valid c']));
+      expect(new Set(calls.flatMap(({ messages }) => messages.map(({ value }) => value)))).toEqual(
+        new Set(['valid a', 'valid c']),
+      );
     },
   },
   {
@@ -94,7 +107,8 @@ export const deadLetterRows: readonly Row[] = [
     },
   },
   {
-    title: "deadLetter() may be thrown, and may have the application's reason, an error or no argument",
+    title:
+      "deadLetter() may be thrown, and may have the application's reason, an error or no argument",
     async run({ start, publish, expectResult, calls, cell }) {
       const untyped = deadLetter as (reason?: unknown) => unknown;
       const handlers: Record<string, () => unknown> = {
@@ -102,7 +116,10 @@ export const deadLetterRows: readonly Row[] = [
         b: () => untyped(new RangeError('no such customer')),
         c: () => untyped(),
       };
-      await start(({ names }) => handlers[String(names[0])]?.(), { ...threeAttempts, ...batchesOf(1, cell) });
+      await start(({ names }) => handlers[String(names[0])]?.(), {
+        ...threeAttempts,
+        ...batchesOf(1, cell),
+      });
       await publish(...abc);
       await expectResult([], { a: 'no-customer', b: 'refused', c: 'refused' });
       expect(calls).toHaveLength(3);
@@ -114,8 +131,13 @@ export const deadLetterRows: readonly Row[] = [
       await start(() => deadLetter('refused', 'no such customer'), { schema: anyJson });
       await publish('a', { name: 'b', text: '{' });
       await expectResult([], { a: 'refused', b: 'malformed' });
-      expect(Object.fromEntries((await deadLetters()).map(({ name, attempts }) => [name, attempts]))).toEqual({ a: 1, b: 0 });
-      expect(await ptk.retryNow(subscription, 'a')).toMatchObject({ outcome: 'refused', reason: 'dead-letter' });
+      expect(
+        Object.fromEntries((await deadLetters()).map(({ name, attempts }) => [name, attempts])),
+      ).toEqual({ a: 1, b: 0 });
+      expect(await ptk.retryNow(subscription, 'a')).toMatchObject({
+        outcome: 'refused',
+        reason: 'dead-letter',
+      });
     },
   },
   {
@@ -170,13 +192,18 @@ export const deadLetterRows: readonly Row[] = [
     },
   },
   {
-    title: "a rejected message keeps the subscription's back-off while its dead letter cannot be published",
+    title:
+      "a rejected message keeps the subscription's back-off while its dead letter cannot be published",
     tier: 'long',
     async run({ start, publish, advance, calls, ptk, subscription, newWorker, untilCalls }) {
       const deadLetterTopic = `${subscription}-dead`;
       const [topic] = await ptk.pubsub.createTopic(deadLetterTopic);
       await topic.createSubscription(deadLetterTopic);
-      await start(() => deadLetter('refused', ''), { retry: { attempts: 1 } }, await newWorker({ deadLetterTopic, create: false }));
+      await start(
+        () => deadLetter('refused', ''),
+        { retry: { attempts: 1 } },
+        await newWorker({ deadLetterTopic, create: false }),
+      );
       await topic.delete();
       await publish('b');
       await untilCalls(1);

@@ -1,5 +1,15 @@
 import { expect } from 'vitest';
-import { abc, fail, minute, namesIn, onB, type Row, second, threeAttempts, unrelated } from '../row.ts';
+import {
+  abc,
+  fail,
+  minute,
+  namesIn,
+  onB,
+  type Row,
+  second,
+  threeAttempts,
+  unrelated,
+} from '../row.ts';
 
 export const deliveryRows: readonly Row[] = [
   {
@@ -24,7 +34,8 @@ export const deliveryRows: readonly Row[] = [
     },
   },
   {
-    title: 'a key that is reused with other data becomes a dead letter, whose retry has a new idempotency key',
+    title:
+      'a key that is reused with other data becomes a dead letter, whose retry has a new idempotency key',
     async run({ start, publish, advance, expectResult, deadLetters, calls, ptk, subscription }) {
       await start();
       await publish('a');
@@ -35,14 +46,20 @@ export const deliveryRows: readonly Row[] = [
       expect(await ptk.deadLetters.retry({ consumer: subscription, reason: 'conflict' })).toBe(1);
       await advance(2 * second);
       await expectResult(['a', 'c', 'b']);
-      expect(calls.flatMap(({ idempotencyKeys }) => idempotencyKeys)).toEqual(['a', 'c', expect.stringMatching(/^a~/)]);
+      expect(calls.flatMap(({ idempotencyKeys }) => idempotencyKeys)).toEqual([
+        'a',
+        'c',
+        expect.stringMatching(/^a~/),
+      ]);
     },
   },
   {
     title: 'a slow handler does not hold up other messages',
     async run({ start, publish, expectResult, calls }) {
       const otherStarted = Promise.withResolvers<void>();
-      await start(({ names }) => (names.includes('b') ? otherStarted.promise : otherStarted.resolve()));
+      await start(({ names }) =>
+        names.includes('b') ? otherStarted.promise : otherStarted.resolve(),
+      );
       await publish('b');
       await expect.poll(() => calls.length).toBe(1);
       await publish({ name: 'x', group: 'other' });
@@ -65,15 +82,33 @@ export const deliveryRows: readonly Row[] = [
     title: 'redeliveries of a message whose handler hangs leave the other slots free',
     where: ({ transport }) => transport === 'push',
     tier: 'nightly',
-    async run({ start, publish, advance, expectResult, calls, ptk, subscription, hang, release, untilCalls, emulator }) {
+    async run({
+      start,
+      publish,
+      advance,
+      expectResult,
+      calls,
+      ptk,
+      subscription,
+      hang,
+      release,
+      untilCalls,
+      emulator,
+    }) {
       await ptk.pubsub.subscription(subscription).setMetadata({ ackDeadlineSeconds: 10 });
-      await start(onB(hang), { concurrency: 2, dedup: { leaseMs: 60 * minute }, fifo: { leaseMs: 60 * minute } });
+      await start(onB(hang), {
+        concurrency: 2,
+        dedup: { leaseMs: 60 * minute },
+        fifo: { leaseMs: 60 * minute },
+      });
       await publish('b');
       await untilCalls(1);
       await emulator.time.advance(25 * second);
       await publish(...unrelated('x'));
       // A push that finds no free slot is nacked, and returns after the subscription's back-off.
-      await expect.poll(() => emulator.time.advance(second).then(() => namesIn(calls))).toContain('x');
+      await expect
+        .poll(() => emulator.time.advance(second).then(() => namesIn(calls)))
+        .toContain('x');
       release();
       await advance(minute);
       await expectResult(['b', 'x']);

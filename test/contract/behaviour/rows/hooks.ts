@@ -1,15 +1,29 @@
 import { expect, vi } from 'vitest';
 import { type ConnectOptions, type Delivered, deadLetter } from '../../../../src/entry/index.ts';
-import { anyJson, batchesOf, deadAfter, fail, fullBatchesOf, inTransaction, namesIn, onB, type Row, second, unrelated } from '../row.ts';
+import {
+  anyJson,
+  batchesOf,
+  deadAfter,
+  fail,
+  fullBatchesOf,
+  inTransaction,
+  namesIn,
+  onB,
+  type Row,
+  second,
+  unrelated,
+} from '../row.ts';
 
 type Hooks = Pick<ConnectOptions, 'middleware' | 'onError' | 'onDeadLetter'>;
 type OnError = NonNullable<Hooks['onError']>;
 
-const keysOf = ({ messages }: { readonly messages: readonly Delivered[] }) => messages.map(({ key }) => key).sort();
+const keysOf = ({ messages }: { readonly messages: readonly Delivered[] }) =>
+  messages.map(({ key }) => key).sort();
 
 export const hookRows: readonly Row[] = [
   {
-    title: "the hooks of connect run before the subscription's, and middleware surrounds every attempt",
+    title:
+      "the hooks of connect run before the subscription's, and middleware surrounds every attempt",
     async run({ start, publish, advance, expectResult, subscription, newWorker }) {
       const events: string[] = [];
       const seen: unknown[] = [];
@@ -39,13 +53,22 @@ export const hookRows: readonly Row[] = [
       await publish('a');
       await advance(30 * second);
       await expectResult([], { a: 'attempts' });
-      const attempt = ['connect before', 'own before', 'handler', 'own after', 'connect after', 'connect onError', 'own onError'];
+      const attempt = [
+        'connect before',
+        'own before',
+        'handler',
+        'own after',
+        'connect after',
+        'connect onError',
+        'own onError',
+      ];
       expect(events).toEqual([...attempt, ...attempt, 'connect onDeadLetter', 'own onDeadLetter']);
       expect(seen).toEqual([1, 1, 2, 2].map((number) => [subscription, ['a'], number, false]));
     },
   },
   {
-    title: "the handler's outcome stands unless a middleware throws or returns a verdict, and a middleware must not just skip it",
+    title:
+      "the handler's outcome stands unless a middleware throws or returns a verdict, and a middleware must not just skip it",
     async run({ start, publish, expectResult, calls, cell }) {
       const cases: Record<string, (next: () => Promise<unknown>) => Promise<unknown>> = {
         throws: fail,
@@ -55,11 +78,15 @@ export const hookRows: readonly Row[] = [
         replaces: (next) => next().catch(() => deadLetter('replaced', 'by the middleware')),
         forgets: async (next) => void (await next()),
       };
-      await start(({ names }) => (names.includes('forgets') ? deadLetter('refused', 'by the handler') : fail()), {
-        ...deadAfter(1),
-        ...batchesOf(1, cell),
-        middleware: [async (call, next) => cases[keysOf(call).join()]?.(next)],
-      });
+      await start(
+        ({ names }) =>
+          names.includes('forgets') ? deadLetter('refused', 'by the handler') : fail(),
+        {
+          ...deadAfter(1),
+          ...batchesOf(1, cell),
+          middleware: [async (call, next) => cases[keysOf(call).join()]?.(next)],
+        },
+      );
       await publish(...unrelated(...Object.keys(cases)));
       await expectResult([], {
         throws: 'attempts',
@@ -81,7 +108,9 @@ export const hookRows: readonly Row[] = [
       await publish('a');
       await advance(30 * second);
       await ptk.settled();
-      expect(onError.mock.calls.map(([given, { messages }]) => [given === error, messages[0]?.json()])).toEqual([
+      expect(
+        onError.mock.calls.map(([given, { messages }]) => [given === error, messages[0]?.json()]),
+      ).toEqual([
         [true, 'a'],
         [true, 'a'],
       ]);
@@ -99,7 +128,9 @@ export const hookRows: readonly Row[] = [
       await start(rejectCommit, { ...deadAfter(1), onError });
       await publish('a');
       await ptk.settled();
-      expect(onError.mock.calls).toMatchObject([[{ code: cell.store === 'postgres' ? '23505' : 5 }, { attempt: 1, next: 'deadLetter' }]]);
+      expect(onError.mock.calls).toMatchObject([
+        [{ code: cell.store === 'postgres' ? '23505' : 5 }, { attempt: 1, next: 'deadLetter' }],
+      ]);
     },
   },
   {
@@ -110,7 +141,9 @@ export const hookRows: readonly Row[] = [
       await start(hang, { ...deadAfter(1), timeoutMs: 1, onError });
       await publish('a');
       await ptk.settled();
-      expect(onError.mock.calls).toMatchObject([[{ name: 'TimeoutError' }, { attempt: 1, next: 'deadLetter' }]]);
+      expect(onError.mock.calls).toMatchObject([
+        [{ name: 'TimeoutError' }, { attempt: 1, next: 'deadLetter' }],
+      ]);
     },
   },
   {
@@ -129,7 +162,8 @@ export const hookRows: readonly Row[] = [
     },
   },
   {
-    title: 'onDeadLetter runs after a verdict, a conflict or an invalid body is stored, and onError does not',
+    title:
+      'onDeadLetter runs after a verdict, a conflict or an invalid body is stored, and onError does not',
     async run({ start, publish, deadLetters, ptk, subscription }) {
       const onError = vi.fn<OnError>();
       const seen: unknown[] = [];
@@ -140,7 +174,12 @@ export const hookRows: readonly Row[] = [
           onError,
           async onDeadLetter(letter) {
             const isStored = (await deadLetters()).some(({ reason }) => reason === letter.reason);
-            seen.push([letter.message.attributes.name, letter.reason, letter.subscription, isStored]);
+            seen.push([
+              letter.message.attributes.name,
+              letter.reason,
+              letter.subscription,
+              isStored,
+            ]);
           },
         },
       );
@@ -157,14 +196,19 @@ export const hookRows: readonly Row[] = [
     },
   },
   {
-    title: 'errors of onError and onDeadLetter are logged and change nothing, and settled waits for both',
+    title:
+      'errors of onError and onDeadLetter are logged and change nothing, and settled waits for both',
     tier: 'long',
     async run({ start, publish, expectResult, attemptsOf, ptk, logged, roundTrip }) {
       const failing = (text: string) => async () => {
         for (let count = 0; count < 10; count++) await roundTrip();
         throw new Error(text);
       };
-      await start(onB(fail), { ...deadAfter(1), onError: failing('tracker is down'), onDeadLetter: failing('pager is down') });
+      await start(onB(fail), {
+        ...deadAfter(1),
+        onError: failing('tracker is down'),
+        onDeadLetter: failing('pager is down'),
+      });
       await publish('b');
       await ptk.settled();
       expect([logged('tracker is down').length, logged('pager is down').length]).toEqual([1, 1]);

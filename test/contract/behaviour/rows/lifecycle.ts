@@ -38,7 +38,8 @@ export const lifecycleRows: readonly Row[] = [
     title: 'close aborts a handler that outlasts its timeout, and another worker continues',
     tier: 'long',
     async run({ start, publish, advance, expectResult, newWorker, calls }) {
-      const untilAborted = ({ context: { signal } }: Call) => (signal.aborted ? fail() : once(signal, 'abort').then(fail));
+      const untilAborted = ({ context: { signal } }: Call) =>
+        signal.aborted ? fail() : once(signal, 'abort').then(fail);
       const first = await start(untilAborted, { ...threeAttempts, closeTimeoutMs: 1 });
       await publish('a');
       await expect.poll(() => calls.length).toBe(1);
@@ -56,7 +57,10 @@ export const lifecycleRows: readonly Row[] = [
       where: isOrdered,
       tier: 'long',
       async run({ start, publish, advance, expectResult, calls, cell, newWorker, endBackOff }) {
-        const options = { retry: { minMs: 60 * minute, maxMs: 60 * minute }, ...batchesOf(1, cell) };
+        const options = {
+          retry: { minMs: 60 * minute, maxMs: 60 * minute },
+          ...batchesOf(1, cell),
+        };
         let stopped: unknown;
         const first = await start(async ({ names }) => {
           if (calls.length === 1) await fail();
@@ -80,9 +84,26 @@ export const lifecycleRows: readonly Row[] = [
     (stop): Row => ({
       title: `after ${stop}, a message that waits for a slot or a connection does not start, and keeps its attempt`,
       tier: 'nightly',
-      async run({ start, publish, advance, expectResult, calls, cell, ptk, newWorker, hang, release, untilCalls, emulator }) {
+      async run({
+        start,
+        publish,
+        advance,
+        expectResult,
+        calls,
+        cell,
+        ptk,
+        newWorker,
+        hang,
+        release,
+        untilCalls,
+        emulator,
+      }) {
         const options = { ...deadAfter(1), ...batchesOf(1, cell) };
-        const first = await start(hang, { ...options, concurrency: usesPool(cell) ? 10 : 1 }, await newWorker({}, oneHandlerPool));
+        const first = await start(
+          hang,
+          { ...options, concurrency: usesPool(cell) ? 10 : 1 },
+          await newWorker({}, oneHandlerPool),
+        );
         await publish('a', 'b', ...unrelated('x'));
         await untilCalls(1);
         // Returns once the other messages have arrived and only wait for the handler.

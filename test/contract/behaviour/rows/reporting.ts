@@ -3,13 +3,16 @@ import { newProjectId } from '../../../support/unique-names.ts';
 import { deadAfter, minute, type Row, second } from '../row.ts';
 
 function failWithCause(): never {
-  const cause = Object.assign(new Error('violates the constraint positive_total'), { code: '23514' });
+  const cause = Object.assign(new Error('violates the constraint positive_total'), {
+    code: '23514',
+  });
   throw new Error('query failed', { cause });
 }
 
 export const reportingRows: readonly Row[] = [
   {
-    title: 'a failure is logged once with its key, stream, attempt and causes, and each attempt is counted',
+    title:
+      'a failure is logged once with its key, stream, attempt and causes, and each attempt is counted',
     async run({ start, publish, advance, expectResult, calls, cell, stream, logged, metrics }) {
       await start(() => (calls.length === 1 ? failWithCause() : undefined));
       await publish('a');
@@ -20,7 +23,9 @@ export const reportingRows: readonly Row[] = [
       expect(logged('23514')).toEqual(logged('handler failed'));
       expect(logged('positive_total')).toEqual([]);
       const outcomes = metrics('ptk.dedup.handled').map(({ outcome }) => outcome);
-      expect(outcomes.filter((outcome) => outcome === 'failed' || outcome === 'processed')).toEqual(['failed', 'processed']);
+      expect(outcomes.filter((outcome) => outcome === 'failed' || outcome === 'processed')).toEqual(
+        ['failed', 'processed'],
+      );
     },
   },
   {
@@ -30,12 +35,15 @@ export const reportingRows: readonly Row[] = [
       await publish('a');
       await expectResult([], { a: 'attempts' });
       expect(logged('positive_total').map(({ text }) => text)).toContain('handler failed');
-      expect(await deadLetters()).toMatchObject([{ error: { stack: expect.stringContaining('positive_total') } }]);
+      expect(await deadLetters()).toMatchObject([
+        { error: { stack: expect.stringContaining('positive_total') } },
+      ]);
     },
   },
   {
     title: 'a tick without a queue counts a due message that it could not publish',
-    where: ({ transport, order, transaction, batch }) => transport === 'pull' && order === 'plain' && !transaction && !batch,
+    where: ({ transport, order, transaction, batch }) =>
+      transport === 'pull' && order === 'plain' && !transaction && !batch,
     tier: 'nightly',
     async run({ subscription, newWorker, emulator }) {
       const { CLOUD_TASKS_EMULATOR_HOST: _, ...env } = emulator.env;
@@ -48,7 +56,11 @@ export const reportingRows: readonly Row[] = [
         relay: false,
       });
       await worker.publish(subscription, { key: 'a', text: 'a', delayMs: minute });
-      const endOutage = emulator.faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish', resource: subscription });
+      const endOutage = emulator.faults.add({
+        kind: 'fail-before',
+        rpc: 'Publisher.Publish',
+        resource: subscription,
+      });
       onTestFinished(endOutage);
       await emulator.time.advance(minute);
       expect(await worker.tick()).toMatchObject({ published: 0, failed: 1 });

@@ -1,7 +1,19 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import { nack, retry } from '../../../../src/entry/index.ts';
 import { system } from '../../../../src/shared/core/time.ts';
-import { abc, batchesOf, fail, isOrdered, minute, onB, type Row, second, threeAttempts, waitsBetween, whileBWaits } from '../row.ts';
+import {
+  abc,
+  batchesOf,
+  fail,
+  isOrdered,
+  minute,
+  onB,
+  type Row,
+  second,
+  threeAttempts,
+  waitsBetween,
+  whileBWaits,
+} from '../row.ts';
 
 export const retryRows: readonly Row[] = [
   {
@@ -16,9 +28,11 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title: 'an error and a nack each count as an attempt of that message alone, and back off exponentially',
+    title:
+      'an error and a nack each count as an attempt of that message alone, and back off exponentially',
     async run({ start, publish, advance, expectResult, runsOf, attemptsOf, calls, cell }) {
-      const handle = () => (runsOf('b').length < 2 ? fail() : runsOf('b').length === 2 ? nack('failed') : undefined);
+      const handle = () =>
+        runsOf('b').length < 2 ? fail() : runsOf('b').length === 2 ? nack('failed') : undefined;
       await start(onB(handle), { retry: { minMs: 20 * second } });
       await publish(...abc);
       await advance(15 * second);
@@ -29,11 +43,14 @@ export const retryRows: readonly Row[] = [
       const [firstWaitMs, secondWaitMs] = waitsBetween(runsOf('b'));
       expect(firstWaitMs).toBeGreaterThanOrEqual(20 * second);
       expect(secondWaitMs).toBeGreaterThanOrEqual(40 * second);
-      expect(calls.filter(({ names, context }) => !names.includes('b') && context.attempt > 1)).toEqual([]);
+      expect(
+        calls.filter(({ names, context }) => !names.includes('b') && context.attempt > 1),
+      ).toEqual([]);
     },
   },
   {
-    title: 'a stream is blocked after the last attempt until it is resumed, and other streams continue',
+    title:
+      'a stream is blocked after the last attempt until it is resumed, and other streams continue',
     where: ({ order }) => order === 'stream',
     async run({ start, publish, advance, expectResult, runsOf, ptk, subscription, stream }) {
       await start(
@@ -58,9 +75,12 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title: 'retry() postpones a message without using an attempt, and only its stream or ordering key waits',
+    title:
+      'retry() postpones a message without using an attempt, and only its stream or ordering key waits',
     async run({ start, publish, advance, expectResult, calls, cell, ptk }) {
-      await start(() => (calls.length === 1 ? retry({ delayMs: minute }) : undefined), { retry: { attempts: 1 } });
+      await start(() => (calls.length === 1 ? retry({ delayMs: minute }) : undefined), {
+        retry: { attempts: 1 },
+      });
       await publish('b');
       await ptk.settled();
       await publish('c', { name: 'x', group: 'other' });
@@ -68,7 +88,9 @@ export const retryRows: readonly Row[] = [
       await expectResult(cell.order === 'plain' ? ['c', 'x'] : ['x']);
       await advance(2 * second);
       await expectResult(['b', 'c', 'x']);
-      expect(calls.filter(({ names }) => names.includes('b')).map(({ context }) => context.attempt)).toEqual([1, 1]);
+      expect(
+        calls.filter(({ names }) => names.includes('b')).map(({ context }) => context.attempt),
+      ).toEqual([1, 1]);
     },
   },
   {
@@ -113,18 +135,27 @@ export const retryRows: readonly Row[] = [
       else expect(await worker.retryNow(subscription, 'b')).toMatchObject({ outcome: 'requested' });
       await advance(2 * second);
       await expectResult(abc);
-      expect(await worker.retryNow(subscription, 'b')).toMatchObject({ outcome: 'refused', reason: 'done' });
+      expect(await worker.retryNow(subscription, 'b')).toMatchObject({
+        outcome: 'refused',
+        reason: 'done',
+      });
     },
   },
   {
-    title: "the subscription's dead-letter policy also limits a message that returned retry() or waited behind one",
+    title:
+      "the subscription's dead-letter policy also limits a message that returned retry() or waited behind one",
     where: ({ order }) => order !== 'stream',
     tier: 'nightly',
     async run({ start, publish, advance, calls, attemptsOf, cell, ptk, subscription, downstream }) {
       const dead = await downstream();
       const deadLetterTopic = `projects/${ptk.projectId}/topics/${dead.subscription}`;
-      await ptk.pubsub.subscription(subscription).setMetadata({ deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
-      await start(() => (calls.length === 1 ? retry({ delayMs: 15 * second }) : fail()), batchesOf(1, cell));
+      await ptk.pubsub
+        .subscription(subscription)
+        .setMetadata({ deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
+      await start(
+        () => (calls.length === 1 ? retry({ delayMs: 15 * second }) : fail()),
+        batchesOf(1, cell),
+      );
       await publish('a');
       await ptk.settled();
       await publish('b');
@@ -138,7 +169,10 @@ export const retryRows: readonly Row[] = [
     tier: 'nightly',
     async run({ start, publish, advance, expectResult, calls, attemptsOf }) {
       let isReady = false;
-      await start(() => (isReady || calls.length > 25 ? undefined : retry({ delayMs: 0 })), threeAttempts);
+      await start(
+        () => (isReady || calls.length > 25 ? undefined : retry({ delayMs: 0 })),
+        threeAttempts,
+      );
       await publish('a');
       await advance(2 * second);
       await expectResult([]);
@@ -160,7 +194,8 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title: "without retry, a failed message keeps the subscription's back-off when later messages arrive",
+    title:
+      "without retry, a failed message keeps the subscription's back-off when later messages arrive",
     tier: 'long',
     async run({ start, publish, advance, attemptsOf, ptk }) {
       await start(onB(fail), { fifo: { holdMs: 0 } });
@@ -176,9 +211,9 @@ export const retryRows: readonly Row[] = [
     title: 'streams.resume runs a failed message at once, however short its back-off',
     where: ({ order }) => order === 'stream',
     async run({ start, publish, advance, expectResult, calls, ptk, subscription, stream }) {
-      await ptk.pubsub
-        .subscription(subscription)
-        .setMetadata({ retryPolicy: { minimumBackoff: { seconds: 5 }, maximumBackoff: { seconds: 5 } } });
+      await ptk.pubsub.subscription(subscription).setMetadata({
+        retryPolicy: { minimumBackoff: { seconds: 5 }, maximumBackoff: { seconds: 5 } },
+      });
       await start(() => (calls.length === 1 ? fail() : undefined));
       await publish('a');
       await ptk.settled();
@@ -190,15 +225,32 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title: 'a backlog behind a retry runs without a break, even if it takes longer than a request may',
+    title:
+      'a backlog behind a retry runs without a break, even if it takes longer than a request may',
     where: (cell) => isOrdered(cell) && cell.transport === 'pull',
     tier: 'nightly',
-    async run({ start, publish, advance, expectResult, calls, cell, newWorker, untilCalls, endBackOff }) {
+    async run({
+      start,
+      publish,
+      advance,
+      expectResult,
+      calls,
+      cell,
+      newWorker,
+      untilCalls,
+      endBackOff,
+    }) {
       const { monotonicMs } = system.clock;
-      const clock = vi.spyOn(system.clock, 'monotonicMs').mockImplementation(() => monotonicMs() + (calls.length > 2 ? 31 * second : 0));
+      const clock = vi
+        .spyOn(system.clock, 'monotonicMs')
+        .mockImplementation(() => monotonicMs() + (calls.length > 2 ? 31 * second : 0));
       onTestFinished(() => clock.mockRestore());
       const worker = await newWorker();
-      const options = { ...threeAttempts, ...batchesOf(1, cell), pull: { sweepEveryMs: 10 * minute } };
+      const options = {
+        ...threeAttempts,
+        ...batchesOf(1, cell),
+        pull: { sweepEveryMs: 10 * minute },
+      };
       await start(() => (calls.length === 1 ? fail() : undefined), options, worker);
       await publish(...abc, 'd');
       await advance(15 * second);

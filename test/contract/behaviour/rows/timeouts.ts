@@ -19,13 +19,17 @@ import {
   usesPool,
 } from '../row.ts';
 
-/** Real time. A call that does not hang returns before any timer can fire, so a busy machine changes nothing. */
+/**
+ * Real time. A call that does not hang returns before any timer can fire, so a busy machine changes
+ * nothing.
+ */
 const timeoutMs = 10;
 const abortReason = ({ context }: Call): unknown => context.signal.reason?.name;
 
 export const timeoutRows: readonly Row[] = [
   {
-    title: 'timeoutMs aborts a first delivery and its stored retry, and each is a failed attempt that frees its slot',
+    title:
+      'timeoutMs aborts a first delivery and its stored retry, and each is a failed attempt that frees its slot',
     async run({ start, publish, advance, expectResult, runsOf, attemptsOf, deadLetters, hang }) {
       await start(onB(hang), { ...deadAfter(2), timeoutMs, concurrency: 1 });
       await publish('b');
@@ -59,7 +63,11 @@ export const timeoutRows: readonly Row[] = [
     where: isOrdered,
     tier: 'nightly',
     async run({ start, publish, advance, expectResult, calls, runsOf, ptk, hang }) {
-      await start((call) => (calls.length === 1 ? fail() : onB(hang)(call)), { ...deadAfter(2), timeoutMs, concurrency: 1 });
+      await start((call) => (calls.length === 1 ? fail() : onB(hang)(call)), {
+        ...deadAfter(2),
+        timeoutMs,
+        concurrency: 1,
+      });
       await publish('a');
       await ptk.settled();
       await publish('b', 'c');
@@ -71,7 +79,17 @@ export const timeoutRows: readonly Row[] = [
   {
     title: 'timeoutMs applies to the retry of a dead letter',
     tier: 'long',
-    async run({ start, publish, advance, expectResult, calls, deadLetters, ptk, subscription, hang }) {
+    async run({
+      start,
+      publish,
+      advance,
+      expectResult,
+      calls,
+      deadLetters,
+      ptk,
+      subscription,
+      hang,
+    }) {
       await start(
         onB(() => (calls.length === 1 ? fail() : hang())),
         { ...deadAfter(1), timeoutMs, concurrency: 1 },
@@ -115,13 +133,22 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
-    title: 'after a timeout, external effects are reconciled instead of repeated, and reconcile times out too',
+    title:
+      'after a timeout, external effects are reconciled instead of repeated, and reconcile times out too',
     where: ({ transaction }) => !transaction,
     tier: 'long',
     async run({ start, publish, advance, expectResult, calls, cell, hang }) {
-      const reconcile = vi.fn(async () => 'done' as const).mockReturnValueOnce(new Promise(() => {}));
+      const reconcile = vi
+        .fn(async () => 'done' as const)
+        .mockReturnValueOnce(new Promise(() => {}));
       const attempts = cell.order === 'stream' ? 2 : 1;
-      await start(hang, { ...deadAfter(attempts), ...batchesOf(2, cell), timeoutMs, effects: 'external', reconcile });
+      await start(hang, {
+        ...deadAfter(attempts),
+        ...batchesOf(2, cell),
+        timeoutMs,
+        effects: 'external',
+        reconcile,
+      });
       await publish(...unrelated('a', 'b'));
       await expect.poll(() => namesIn(calls).length).toBeGreaterThanOrEqual(2);
       await advance(30 * minute);
@@ -145,10 +172,13 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
-    title: 'a subscription is hung while the calls for as many messages as it has slots ignore their timeout, until a call returns',
+    title:
+      'a subscription is hung while the calls for as many messages as it has slots ignore their timeout, until a call returns',
     tier: 'long',
     async run({ start, publish, advance, ptk, hang }) {
-      const schema = { '~standard': { ...anyJson['~standard'], validate: async (value: unknown) => ({ value }) } };
+      const schema = {
+        '~standard': { ...anyJson['~standard'], validate: async (value: unknown) => ({ value }) },
+      };
       const options = { ...deadAfter(2), timeoutMs, concurrency: 2, schema };
       await start(({ names }) => (names.includes('c') ? undefined : hang()), options);
       for (const [name, state] of Object.entries({ a: 'running', b: 'hung', c: 'running' })) {

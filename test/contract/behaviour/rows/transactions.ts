@@ -25,7 +25,12 @@ export const transactionRows: readonly Row[] = [
       await next.start();
       await start(async ({ messages, names, context }) => {
         for (const message of messages) {
-          const sent = { topic: next.subscription, stream: next.stream, text: 'receipt', attributes: { name: message.json() } };
+          const sent = {
+            topic: next.subscription,
+            stream: next.stream,
+            text: 'receipt',
+            attributes: { name: message.json() },
+          };
           await context.send(sent, message);
         }
         if (names.includes('b') && runsOf('b').length < 2) await fail();
@@ -38,7 +43,8 @@ export const transactionRows: readonly Row[] = [
     },
   },
   {
-    title: 'a failed attempt is not repeated because the write of the message before it was rejected',
+    title:
+      'a failed attempt is not repeated because the write of the message before it was rejected',
     where: inTransaction,
     tier: 'long',
     async run({ start, publish, expectResult, attemptsOf, rejectCommit }) {
@@ -59,14 +65,20 @@ export const transactionRows: readonly Row[] = [
       await advance(15 * second);
       await expectResult([], { a: 'attempts' });
       expect(attemptsOf('a')).toEqual([1, 2]);
-      expect(await deadLetters()).toMatchObject([{ attempts: 2, error: { name: expect.any(String) } }]);
+      expect(await deadLetters()).toMatchObject([
+        { attempts: 2, error: { name: expect.any(String) } },
+      ]);
     },
   },
   {
-    title: "another service's error counts as an attempt, even with the code of Firestore's contention",
+    title:
+      "another service's error counts as an attempt, even with the code of Firestore's contention",
     where: inTransaction,
     async run({ start, publish, expectResult, calls }) {
-      await start(() => Promise.reject(Object.assign(new Error('aborted by another service'), { code: 10 })), deadAfter(1));
+      await start(
+        () => Promise.reject(Object.assign(new Error('aborted by another service'), { code: 10 })),
+        deadAfter(1),
+      );
       await publish('a');
       await expectResult([], { a: 'attempts' });
       expect(calls).toHaveLength(1);
@@ -76,9 +88,23 @@ export const transactionRows: readonly Row[] = [
     title: 'a handler that outlasts its Firestore transaction uses an attempt',
     where: ({ store, transaction }) => transaction && store !== 'postgres',
     tier: 'nightly',
-    async run({ start, publish, advance, expectResult, calls, hang, release, untilCalls, emulator }) {
+    async run({
+      start,
+      publish,
+      advance,
+      expectResult,
+      calls,
+      hang,
+      release,
+      untilCalls,
+      emulator,
+    }) {
       const leaseMs = 60 * minute;
-      await start(hang, { ...deadAfter(1), dedup: { leaseMs }, fifo: { leaseMs, onPoison: 'deadLetter' } });
+      await start(hang, {
+        ...deadAfter(1),
+        dedup: { leaseMs },
+        fifo: { leaseMs, onPoison: 'deadLetter' },
+      });
       await publish('a');
       await untilCalls(1);
       await emulator.time.advance(61 * second);
@@ -89,12 +115,15 @@ export const transactionRows: readonly Row[] = [
     },
   },
   {
-    title: 'the signal aborts when Postgres ends the connection of a handler, and the attempt counts',
+    title:
+      'the signal aborts when Postgres ends the connection of a handler, and the attempt counts',
     where: usesPool,
     tier: 'long',
     async run({ start, publish, expectResult, calls, hang, release }) {
       await start(async ({ context }) => {
-        await (context.transaction as PoolClient).query('set local idle_in_transaction_session_timeout = 1');
+        await (context.transaction as PoolClient).query(
+          'set local idle_in_transaction_session_timeout = 1',
+        );
         await hang();
       }, deadAfter(1));
       await publish('a');
@@ -107,7 +136,19 @@ export const transactionRows: readonly Row[] = [
     title: 'subscriptions that share a pool take turns',
     where: usesPool,
     tier: 'long',
-    async run({ start, publish, expectResult, calls, cell, newWorker, downstream, hang, release, untilCalls, emulator }) {
+    async run({
+      start,
+      publish,
+      expectResult,
+      calls,
+      cell,
+      newWorker,
+      downstream,
+      hang,
+      release,
+      untilCalls,
+      emulator,
+    }) {
       const worker = await newWorker({}, oneHandlerPool);
       const other = await downstream({ transaction: true });
       const backlog = Array.from({ length: 20 }, (_, index) => `m${index}`);
