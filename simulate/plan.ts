@@ -331,6 +331,7 @@ function eventsOf(seed: number): Events {
   if (percent < 48) return withHungStream(plan);
   if (percent < 50) return withSharedTransactions(plan);
   if (percent < 53) return withUnansweredWrites(plan);
+  if (percent < 55) return withLostResponses(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
 
@@ -432,6 +433,15 @@ const withUnansweredWrites = (plan: Events): Events => ({
   disasters: [],
   calls: { refused: 0.08, lost: 0.08, late: 0.12, slow: 0.12, frozen: 0 },
   handler: { ...plan.handler, fails: 0.5, killed: 0, frozen: 0, failover: 0 },
+});
+
+/** Messages use up their attempts, while too few responses are lost to excuse a missing run. */
+const withLostResponses = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, maxAttempts: 3, leaseMs: 10_000, storeTimeoutMs: 1_000 },
+  disasters: [],
+  calls: { refused: 0, lost: 0.1, late: 0, slow: 0, frozen: 0 },
+  handler: { ...plan.handler, fails: 0.9, slow: 0, killed: 0, frozen: 0, failover: 0 },
 });
 
 /**

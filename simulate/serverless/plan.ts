@@ -41,6 +41,8 @@ export type Plan = Omit<retries.Plan, 'setup' | 'items'> & {
   readonly crashes: { readonly collections: readonly string[]; readonly chance: number };
   /** Of a call to Cloud Tasks or Pub/Sub: that it fails while the database works. */
   readonly failures: { readonly tasks: number; readonly pubsub: number };
+  /** Stream timers vanish, as when 0.3.0 deletes one and dies. Only a sweep then ends the wait. */
+  readonly losesTimers: boolean;
 };
 
 const storedWork = [
@@ -93,6 +95,7 @@ export function planOf(seed: number): Plan {
     setup,
     items,
     pauses: [],
+    losesTimers: isSparse && !isCalm(plan) && choicesOf(seed, 'timers').isBelow(0.15),
     struckRequests: pick(0, 0.05, isSparse ? 0.6 : 0.25),
     crashes: {
       collections: storedWork.filter(() => isBelow(0.5)),

@@ -20,7 +20,18 @@ export function servicesOf(
     throw new ToolkitError('SERVICE_UNAVAILABLE', 'no answer');
   };
   return {
-    documents,
+    documents: {
+      ...documents,
+      commit(writes) {
+        const times = documents.commit(writes);
+        for (const { ref, fields } of plan.losesTimers && isTroubled() ? writes : [])
+          if (ref.parent === 'ptk-retries' && fields.stream && !fields.runId) {
+            tell(() => `the timer of stream ${fields.stream} is lost`);
+            documents.commit([{ kind: 'delete', ref, fields: {}, only: {} }]);
+          }
+        return times;
+      },
+    },
     redis,
     broker,
     publisher: {
