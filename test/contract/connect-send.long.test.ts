@@ -215,7 +215,7 @@ describe('send', () => {
         ]);
       await expect.poll(entries).toContainEqual(['k>0', '']);
       expect(warn.mock.calls).toContainEqual([
-        { subscription: 'orders' },
+        { consumer: 'orders', subscription: 'orders' },
         expect.stringContaining('pass queues to connect'),
       ]);
       await ptk.close();

@@ -19,12 +19,12 @@ import {
   type SubscribeOptions,
   type Toolkit,
 } from '../../src/entry/index.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createExecutor } from '../../src/shared/execution/executor.ts';
 import { pubsubSettings } from '../../src/shared/google/broker.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { numberings } from '../support/database-under-test.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { userData } from '../support/user-data.ts';
 

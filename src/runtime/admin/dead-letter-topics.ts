@@ -21,7 +21,11 @@ import {
 import type { SubscriptionSetup } from '../../shared/redrive/subscription.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { type DeadLetterContext, deadLetterPartsOf } from '../context/dead-letters.ts';
+import {
+  type DeadLetterContext,
+  deadLetterPartsOf,
+  namedDeadLetterTopic,
+} from '../context/dead-letters.ts';
 import { defaultDeadLetterTopic } from '../context/resources.ts';
 import { registrationOf } from './dead-letter-commands.ts';
 
@@ -45,7 +49,7 @@ const registryOf = async (runtime: TopicContext): Promise<Registered> =>
 
 /** `DEAD_LETTER_TOPIC` overrides the default, and not the topics of other services. */
 const knownTopicsOf = ({ config }: TopicContext, registry: Registered): string[] => [
-  fullTopicName(config.deadLetterTopic ?? defaultDeadLetterTopic, config.projectId),
+  fullTopicName(namedDeadLetterTopic(config) ?? defaultDeadLetterTopic, config.projectId),
   ...registry.deadLetterTopics,
 ];
 

@@ -304,3 +304,7 @@ export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLett
     logDeadLetter({ log, deadLetters }, message, verdict);
   },
 });
+
+/** The topic set by an option, a variable or a flag. */
+export const namedDeadLetterTopic = (config: DeadLetterContext['config']): string | undefined =>
+  config.deadLetterTopic;

@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { system } from '../../../src/entry/index.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { longestWaitMs } from '../../../src/shared/core/wait.ts';
@@ -56,7 +56,9 @@ test('a middleware of a batch can return one verdict for each message', async ()
 });
 
 test('a handler that blocks the event loop beyond its timeout fails', async () => {
-  const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  const now = vi.spyOn(system.clock, 'monotonicMs').mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  const block = () => void now.mockReturnValue(5);
   const outcome = await execute(block, { limit: { ms: 1, graceMs: 0, option: 'timeoutMs' } });
   expect(outcome?.thrown?.failure.name).toBe('TimeoutError');
 });
