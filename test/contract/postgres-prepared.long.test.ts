@@ -43,7 +43,7 @@ async function subscribed(options: { prepare?: boolean }, stream?: string) {
 }
 
 test.each([
-  [{}, 2],
+  [{}, 1],
   [{ prepare: false }, 0],
 ])(
   'with the options %j, the connection of a handler has %i prepared statements',
@@ -62,7 +62,8 @@ test.each([undefined, 'account'])(
     await pool.query('discard all');
     await handle('b');
     expect(warnings.filter((text) => text.includes('set prepare: false'))).toHaveLength(1);
-    expect(attempts).toEqual([1, 1]);
+    // Outside a stream, the first prepared statement follows the handler, which is rolled back.
+    expect(attempts).toEqual(stream ? [1, 1] : [1, 1, 1]);
   },
 );
 

@@ -600,12 +600,8 @@ test('a message that gets no connection of the pool in time uses up no attempt',
     retry: twice,
     dedup: { storeTimeoutMs: 3_000 },
   });
-  // The application takes the connection once the attempt has been counted on it.
-  const taken = new Promise<pg.PoolClient>((resolve) =>
-    pool.once('acquire', () => resolve(pool.connect())),
-  );
+  const client = await pool.connect();
   await ptk.publish('orders', { key: 'a', text: '' });
-  const client = await taken;
   try {
     await expect
       .poll(() => warn.mock.calls.map(([, text]) => text))

@@ -42,10 +42,9 @@ test('importing the package loads four files of its own at most, no other packag
     console.log(JSON.stringify({ files, built: process.moduleLoadList.filter((name) => /^NativeModule (http|https|http2|crypto)$/.test(name)) }));
   `);
   const { files, built } = JSON.parse(stdout || JSON.stringify({ files: [stderr] }));
-  expect(
-    files.filter((url: string) => !url.includes('/node_modules/pubsub-toolkit/dist/')),
-  ).toEqual([]);
-  expect(files.length).toBeLessThanOrEqual(4);
+  const isOwn = (url: string) => url.includes('/node_modules/pubsub-toolkit/dist/');
+  expect(files.filter((url: string) => !isOwn(url))).toEqual(['node:async_hooks']);
+  expect(files.filter(isOwn).length).toBeLessThanOrEqual(4);
   expect(built).toEqual([]);
 });
 

@@ -293,7 +293,8 @@ export function transactionalFifoWith<Transaction>(
     // If the version has changed, a late lease renewal failed the commit, and no handler is at
     // fault.
     if (typeof answer !== 'object' || state === 'changed') return 'contended';
-    const [first, second] = performed.filter(({ job, outcome }) => job && outcome?.kind === 'done');
+    const writers = unsuccessful ? performed.slice(0, -1) : performed;
+    const [first = last, second] = writers.filter(({ job }) => job);
     if (!first?.job) throw answer.error;
     const [failure = notStarted] = executor.commitFailed([first.job], answer.error);
     // The database does not say whose write it rejected.

@@ -141,7 +141,8 @@ export const timeoutRows: readonly Row[] = [
       const reconcile = vi
         .fn(async () => 'done' as const)
         .mockReturnValueOnce(new Promise(() => {}));
-      const attempts = cell.order === 'stream' ? 2 : 1;
+      // A stream counts the timeout and the failed `reconcile`, as it would after a crash.
+      const attempts = cell.order === 'stream' ? 3 : 1;
       await start(hang, {
         ...deadAfter(attempts),
         ...batchesOf(2, cell),

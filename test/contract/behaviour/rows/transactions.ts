@@ -47,9 +47,10 @@ export const transactionRows: readonly Row[] = [
       'a failed attempt is not repeated because the write of the message before it was rejected',
     where: inTransaction,
     tier: 'long',
-    async run({ start, publish, expectResult, attemptsOf, rejectCommit }) {
+    async run({ start, publish, advance, expectResult, attemptsOf, rejectCommit }) {
       await publish('a', 'b');
       await start((call) => (call.names.includes('a') ? rejectCommit(call) : fail()), deadAfter(1));
+      await advance(15 * second);
       await expectResult([], { a: 'attempts', b: 'attempts' });
       expect(['a', 'b'].map(attemptsOf)).toEqual([[1], [1]]);
     },
