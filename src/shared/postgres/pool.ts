@@ -4,6 +4,7 @@ import { ToolkitError, textOf, unknownCommit } from '../core/errors.ts';
 import { withTimeout } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
+import { type Backend, createCanceller } from './cancel.ts';
 import { commitStatusOf, identifyTransaction } from './commit-status.ts';
 import { isContention, isOutage, postgresStoreError, sqlState, sqlStateOf } from './decide.ts';
 import type { Driver, Row, Session, Statement } from './driver.ts';
@@ -22,20 +23,6 @@ const ownTimeoutMs = 15_000;
 const sessionTimeoutMs = 75_000;
 const rollbackTimeoutMs = 5_000;
 const closeTimeoutMs = 2_000;
-/**
- * A rollback that takes longer is probably queued behind a statement of a handler that has timed
- * out.
- */
-const cancelAfterMs = 100;
-
-/**
- * The server's process id is needed, not a pooler's. The start time keeps a late cancellation away
- * from the next transaction.
- */
-const identifyBackend =
-  'SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS started';
-const cancelStatement =
-  'SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = $1 AND extract(epoch FROM xact_start)::text = $2';
 
 /**
  * Session settings for the toolkit's own connections. A queue is usually analyzed while it is
@@ -71,6 +58,7 @@ export function poolDriver(
     .setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1)
     .on('error', onIdleError);
   const execute = createPreparedStatements(clock, log, settings.prepare);
+  const canceller = createCanceller(own, clock, log);
   const tuned = new WeakSet<PoolClient>();
   let listener: ReturnType<typeof startListener> | undefined;
   // A transaction may need a second connection, for a payload.
@@ -125,31 +113,6 @@ export function poolDriver(
   };
 
   /**
-   * Closing the connection is not enough: the server would continue the statement, and keep its
-   * locks.
-   */
-  async function cancellingIfSlow(
-    backend: Row | undefined,
-    rollback: Promise<unknown>,
-  ): Promise<unknown> {
-    if (!backend) return rollback;
-    const cancel = () =>
-      withTimeout(
-        clock,
-        rollbackTimeoutMs,
-        'STORE_UNAVAILABLE',
-        'Postgres',
-        own.query(cancelStatement, [backend.pid, backend.started]),
-      );
-    await withTimeout(clock, cancelAfterMs, 'STORE_UNAVAILABLE', 'Postgres', rollback)
-      .catch(cancel)
-      .catch((error: unknown) =>
-        log.warn({ reason: textOf(error) }, 'could not cancel the running statement of a handler'),
-      );
-    return rollback;
-  }
-
-  /**
    * @param isHandler whether to stop waiting for `work` once the connection is lost, and to cancel
    * a statement that `work` leaves running
    */
@@ -161,6 +124,7 @@ export function poolDriver(
   ) {
     /** Why the connection cannot be used any more. */
     let loss: unknown;
+    let isReusable = true;
     const onError = (error: unknown) => {
       loss ??= error;
       // At once: `work` may be waiting for another connection of a full pool.
@@ -174,7 +138,7 @@ export function poolDriver(
       release = () => {};
       // A lost connection may report a second error, so it keeps the listener.
       if (!loss) client.off('error', onError);
-      client.release(loss !== undefined);
+      client.release(loss !== undefined || !isReusable);
     };
     const send = async (statement: Statement | string, timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
@@ -189,10 +153,10 @@ export function poolDriver(
     };
     const script = async (text: string) => void (await send(text));
     let phase: 'begin' | 'work' | 'commit' = 'begin';
-    let backend: Row | undefined;
+    let backend: Backend | undefined;
     try {
-      const results = await send(isHandler ? `${beginning}; ${identifyBackend}` : beginning);
-      if (isHandler) backend = [results].flat().at(-1)?.rows[0];
+      if (isHandler) backend = await canceller.begin(client, beginning, send);
+      else await script(beginning);
       phase = 'work';
       const result = await new Promise<T>((resolve, reject) => {
         if (isHandler) stop = reject;
@@ -206,7 +170,9 @@ export function poolDriver(
       await script('SELECT 1; COMMIT');
       return result;
     } catch (error) {
-      await cancellingIfSlow(backend, send('ROLLBACK', rollbackTimeoutMs).catch(onError));
+      const rollback = send('ROLLBACK', rollbackTimeoutMs).catch(onError);
+      if (backend) isReusable = await canceller.cancelIfSlow(backend, rollback);
+      await rollback;
       if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
       if (phase === 'commit' && loss)
         throw new ToolkitError(

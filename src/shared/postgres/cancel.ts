@@ -1,0 +1,54 @@
+import type { Pool, PoolClient } from 'pg';
+import { textOf } from '../core/errors.ts';
+import type { Clock, Log } from '../core/ports.ts';
+import { withTimeout } from '../core/time.ts';
+import type { Row } from './driver.ts';
+
+/** A rollback that takes longer is probably queued behind a statement of its handler. */
+const cancelAfterMs = 100;
+const cancelTimeoutMs = 5_000;
+
+const identify = 'SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS started';
+const cancel = `SELECT pg_cancel_backend(pid) FROM pg_stat_activity
+  WHERE pid = $1 AND ($2::text IS NULL OR extract(epoch FROM xact_start)::text = $2)`;
+
+/** A server process. Behind a pooler, `started` tells this transaction from the next client's. */
+export type Backend = { readonly pid?: unknown; readonly started?: unknown };
+
+/**
+ * Cancels the statement that a handler leaves running when it times out. Closing the connection is
+ * not enough: the server would continue the statement, and keep its locks.
+ */
+export function createCanceller(own: Pool, clock: Clock, log: Log) {
+  /** A connection without a pooler keeps its server process, so it is identified only once. */
+  const direct = new WeakMap<PoolClient, Backend>();
+  const within = (ms: number, work: Promise<unknown>) =>
+    withTimeout(clock, ms, 'STORE_UNAVAILABLE', 'Postgres', work);
+  return {
+    /** Sends the script that begins a transaction. */
+    async begin(
+      client: PoolClient,
+      script: string,
+      send: (text: string) => Promise<{ readonly rows: readonly Row[] }>,
+    ): Promise<Backend | undefined> {
+      const known = direct.get(client);
+      const results = await send(known ? script : `${script}; ${identify}`);
+      if (known) return known;
+      const found = [results].flat().at(-1)?.rows[0];
+      if (found?.pid === String(Object(client).processID)) direct.set(client, { pid: found.pid });
+      return found;
+    },
+    /** @returns false if a cancellation may still arrive, so the connection must not be reused */
+    async cancelIfSlow({ pid, started }: Backend, rollback: Promise<unknown>): Promise<boolean> {
+      try {
+        await within(cancelAfterMs, rollback).catch(() =>
+          within(cancelTimeoutMs, own.query(cancel, [pid, started])),
+        );
+        return true;
+      } catch (error) {
+        log.warn({ reason: textOf(error) }, 'could not cancel the running statement of a handler');
+        return false;
+      }
+    },
+  };
+}
