@@ -138,6 +138,27 @@ describe('checkRedis', () => {
     await server.kill();
   });
 
+  test('succeeds if the probe of an earlier process expires during the check', async () => {
+    const [client, prefix] = [await connect(), newKeyPrefix()];
+    await checkRedis(client, prefix);
+    const evalSha = client.evalSha.bind(client);
+    let deleted = 0;
+    const expiring: typeof evalSha = async (...call) => {
+      const reply = await evalSha(...call);
+      deleted ||= await client.del(`${prefix}probe`);
+      return reply;
+    };
+    const watched = {
+      isOpen: true,
+      isReady: true,
+      isPubSubActive: false,
+      evalSha: expiring,
+      eval: client.eval.bind(client),
+    };
+    expect([await checkRedis(watched, prefix), deleted]).toEqual(['noeviction', 1]);
+    await client.close();
+  });
+
   test('refuses a key that has no time to live', async () => {
     const client = await connect();
     const prefix = newKeyPrefix();

@@ -130,11 +130,21 @@ export function redisDoneCache<R extends DedupRecord = DedupRecord>(
  */
 export async function checkRedis(client: RedisClient, prefix: string): Promise<string | undefined> {
   const keepMs = 60_000;
-  await redisRecordStore(client, prefix).put('probe', { rev: 1, runId: 'probe' }, 'absent', keepMs);
-  const [ttlMs, policy] = (
-    await scriptsOn(client, 'checkRedis').run(probeScript, `${prefix}probe`, [])
-  ).split(' ');
-  if (!(Number(ttlMs) > 0 && Number(ttlMs) <= keepMs))
+  const probe = async () => {
+    await redisRecordStore(client, prefix).put(
+      'probe',
+      { rev: 1, runId: 'probe' },
+      'absent',
+      keepMs,
+    );
+    return (await scriptsOn(client, 'checkRedis').run(probeScript, `${prefix}probe`, [])).split(
+      ' ',
+    );
+  };
+  const first = await probe();
+  // The probe of an earlier process may have expired between the two calls.
+  const [ttlMs, policy] = first[0] === '-2' ? await probe() : first;
+  if (!(Number(ttlMs) >= 0 && Number(ttlMs) <= keepMs))
     throw invalid(
       `Redis keeps ${prefix}probe with a time to live of ${ttlMs} ms; it was asked for ${keepMs}`,
     );
