@@ -286,7 +286,7 @@ test.each([
     ];
     for await (const letter of ptk.deadLetters.list()) failures.push(letter.error);
     const details = isStored && {
-      message: 's3cret\uFFFD\uFFFD\ncaused by AggregateError',
+      message: 's3cret\uFFFD\uFFFD',
       stack: expect.stringContaining('connect-failure-records.long.test.ts'),
     };
     expect(failures).toMatchObject(

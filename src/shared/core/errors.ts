@@ -252,6 +252,7 @@ function detailsOf(error: unknown): Pick<Failure, 'message' | 'stack'> {
   const { message, stack } = Object(error);
   const text = typeof message === 'string' ? message : textOf(error);
   const causes = causesOf(error)
+    .filter(({ message }) => message)
     .map((cause) => `\n${cut(causeLine(cause, true), longest.inLine)}`)
     .join('');
   // A long message must leave room for the causes and the stack frames.
