@@ -201,6 +201,18 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 
+/** `decideClaim` for a run that writes no claim, whose crashes only its stream has counted. */
+export function decideClaimInStream(
+  current: Stored<DedupRecord> | undefined,
+  claim: Claim,
+  attempts: number,
+): ClaimDecision {
+  const decision = decideClaim(current, claim);
+  return decision.kind === 'run' && claim.maxAttempts > 0 && attempts >= claim.maxAttempts
+    ? { kind: 'exhausted', record: { ...decision.write, attempts } }
+    : decision;
+}
+
 function waitingIn(
   current: Stored<DedupRecord>,
 ): Extract<ClaimDecision, { kind: 'waiting' }> | undefined {

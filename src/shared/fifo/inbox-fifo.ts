@@ -13,7 +13,12 @@ import type { RecordStore } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
 import { contentionPauseMs, contentionTries } from '../dedup/commit.ts';
-import { type DedupRecord, decideClaim, effectKeyOf, releasedRecord } from '../dedup/decide.ts';
+import {
+  type DedupRecord,
+  decideClaimInStream,
+  effectKeyOf,
+  releasedRecord,
+} from '../dedup/decide.ts';
 import {
   claimedBy,
   isNumberedOnce,
@@ -162,7 +167,7 @@ export function transactionalFifoWith<Transaction>(
     const marker = await step.marker(documentId, () =>
       Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),
     );
-    const decision = decideClaim(marker, claim);
+    const decision = decideClaimInStream(marker, claim, (context.attempt ?? 1) - 1);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
     if (decision.kind === 'claimed' || decision.kind === 'abandoned') return notStarted;
     if (decision.kind !== 'run' && !(parts.shadow && isCaught(decision)))

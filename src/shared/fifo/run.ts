@@ -119,8 +119,14 @@ async function checkLease(lease: Lease<Cursor>): Promise<void> {
   }
 }
 
-export const phaseOfNextRun = ({ dedup, maxAttempts }: FifoLayer) =>
-  dedup.executor.phaseOfClaim(maxAttempts === 1);
+export const phaseOfNextRun = (layer: FifoLayer) =>
+  layer.dedup.executor.phaseOfClaim(crashLimitOf(layer) === 1);
+
+/** Without claims on keys, the cursor counts crashes towards `dedup.maxAttempts` too. */
+export function crashLimitOf({ fencesByCursor, maxAttempts, dedup }: FifoLayer): number {
+  const ofKey = (fencesByCursor && dedup.rules.options?.maxAttempts) || maxAttempts;
+  return Math.min(ofKey, maxAttempts || ofKey);
+}
 
 /**
  * A cursor that provides fences keeps up with the clock, from which the fences of dedup records
@@ -452,7 +458,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     try {
       for (;;) {
         begun = 0;
-        hold = holdOn(lease, recordsStart, attempts + 1 === maxAttempts);
+        hold = holdOn(lease, recordsStart, attempts + 1 === crashLimitOf(layer));
         const end = await commit({
           lease,
           attempts,

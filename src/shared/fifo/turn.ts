@@ -27,7 +27,7 @@ import {
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
-import { phaseOfNextRun, withClockRevision } from './run.ts';
+import { crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
 import { parkedFor, type StreamPosition } from './store.ts';
 import type { Guard } from './waiting.ts';
 
@@ -136,7 +136,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       by,
       nowMs: clock.nowMs(),
       backOffMs: layer.backOffMs,
-      maxAttempts: layer.maxAttempts,
+      maxAttempts: crashLimitOf(layer),
     };
     let current = seen
       ? seen.cursor
