@@ -8,6 +8,10 @@ import type { World } from './world.ts';
 
 const collection = 'ptk-dead-letters';
 
+/** With keys in Redis, 0.3.0 rejects the request, so dead letters wait for the end of a rollout. */
+export const retriesDeadLetters = ({ plan }: World): boolean =>
+  !plan.isMixed || plan.setup.store !== 'redis';
+
 /**
  * An operator removes the cause of each stored dead letter, and asks the service to retry it until
  * a call succeeds.
@@ -38,7 +42,7 @@ export function retryDeadLetters(world: World, front: Front): void {
     for (const [id, { fields }] of documents.collections.get(collection) ?? [])
       if (fields.state === 'dead' && !asking.has(id)) void ask(id, fields as DeadLetterRecord);
   };
-  documents.onCommit(collection, look);
+  if (retriesDeadLetters(world)) documents.onCommit(collection, look);
 }
 
 /** Longer than any freeze or late call that may follow the warning. */
