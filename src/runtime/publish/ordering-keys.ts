@@ -1,4 +1,4 @@
-import { lazy } from '../../shared/core/lazy.ts';
+import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { withStoreTimeouts, withTimeout } from '../../shared/core/time.ts';
 import {
   type Entry,
@@ -22,7 +22,12 @@ export type OrderingKeys = ReturnType<typeof createOrderingKeys>;
  */
 export function createOrderingKeys<Transaction>(context: RuntimeContext<Transaction>) {
   const { publisher, ownWrites, system, log } = context;
-  const warned = new Set<string>();
+  const warnOnce = memoized((topic: string, which: string) =>
+    log.warn(
+      { topic },
+      `orderingKey does not order ${which}; give the messages that must stay in order the same stream`,
+    ),
+  );
   let last = { epoch: 0, seq: 0 };
 
   const streamFlush = lazy(async () => {
@@ -76,15 +81,9 @@ export function createOrderingKeys<Transaction>(context: RuntimeContext<Transact
     ): void {
       if (message.orderingKey === undefined || message.orderingKey === stream || isForwarded)
         return;
-      const which = delay
-        ? 'delayed messages'
-        : isInTransaction && stream !== '' && 'messages of different streams in a transaction';
-      if (!which || warned.has(`${topic} ${which}`)) return;
-      warned.add(`${topic} ${which}`);
-      log.warn(
-        { topic },
-        `orderingKey does not order ${which}; give the messages that must stay in order the same stream`,
-      );
+      if (delay) warnOnce(topic, 'delayed messages');
+      else if (isInTransaction && stream !== '')
+        warnOnce(topic, 'messages of different streams in a transaction');
     },
 
     /**

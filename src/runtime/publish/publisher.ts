@@ -1,14 +1,13 @@
-import { bisect } from '../../shared/core/bisect.ts';
 import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullTopicName, keyHashOf } from '../../shared/core/message.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
-import { createBatchPublisher } from '../../shared/outbox/batch-publisher.ts';
+import { createBatchPublisher, sendInOrder } from '../../shared/outbox/batch-publisher.ts';
 import { createCallOrder, type PublishRun } from '../../shared/outbox/call-order.ts';
 import { createLimiter } from '../../shared/outbox/limiter.ts';
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
-import { createRuntimeSequencer, type SequencerParts } from '../../shared/outbox/sequencer.ts';
+import { createRuntimeSequencer } from '../../shared/outbox/sequencer.ts';
 import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { keyedByData } from '../context/decide-forwarding.ts';
@@ -39,36 +38,26 @@ export function createPublishing<Transaction>(
   delays: () => Promise<DelaysWithin<Transaction>>,
   onWritten: (transaction: Transaction) => void,
 ) {
-  const {
-    config: { numbering: mode, projectId },
-    publisher,
-    resources,
-    system,
-    log,
-    tracing,
-  } = context;
+  const { publisher, resources, system, log, tracing } = context;
+  const { numbering: mode, projectId } = context.config;
   const { clock } = system;
   const publishAtOnce = createBatchPublisher(publisher, clock);
   let leftCount = 0;
   const outbox = lazy(async () => {
     const store = await context.store();
     await startRelay();
-    const onLeft: SequencerParts['onLeft'] = (entries) => {
-      leftCount += 1;
-      context.ownWrites.left(entries, mode === 'compact');
-    };
-    return {
-      store,
-      sequencer: createRuntimeSequencer({
-        streams: store.streams,
-        leases: store.relayLeases,
-        publisher: sharedPublisher(publisher, clock),
-        system,
-        log,
-        mode,
-        onLeft,
-      }),
-    };
+    const sequencer = createRuntimeSequencer({
+      streams: store.streams,
+      publisher: sharedPublisher(publisher, clock),
+      system,
+      log,
+      mode,
+      onLeft(entries) {
+        leftCount += 1;
+        context.ownWrites.left(entries, mode === 'compact');
+      },
+    });
+    return { store, sequencer };
   });
   const orderingKeys = createOrderingKeys(context);
   const checkSchema = createSchemaCheck(context);
@@ -116,32 +105,6 @@ export function createPublishing<Transaction>(
   };
 
   /**
-   * A transaction that is rejected permanently is bisected, so that only the message at fault
-   * fails.
-   */
-  const publishLater = async (
-    group: readonly Prepared[],
-    calledAtMs: number,
-  ): Promise<Outcome[]> => {
-    const outcomes: Outcome[] = [];
-    await bisect(group, async (part) => {
-      try {
-        for (const value of await limited(() => commitDelayed(part, calledAtMs)))
-          outcomes.push({ status: 'fulfilled', value });
-      } catch (reason) {
-        if (!isPermanentPublishError(reason)) {
-          while (outcomes.length < group.length) outcomes.push({ status: 'rejected', reason });
-          return 'stop';
-        }
-        if (part.length > 1) return 'split';
-        outcomes.push({ status: 'rejected', reason });
-      }
-      return 'done';
-    });
-    return outcomes;
-  };
-
-  /**
    * A message without a stream blocks no other message, and the schema may change before it is due.
    * So it is accepted, with a warning.
    */
@@ -181,13 +144,14 @@ export function createPublishing<Transaction>(
     },
     async later(group, calledAtMs) {
       const refusals = await refusalsOfDelayed(group);
-      const rest = group.filter(({ unnumbered }) => !refusals.has(unnumbered));
       return () => {
-        const outcomes = rest.length === 0 ? [] : publishLater(rest, calledAtMs);
-        return group.map(async (one) => {
-          if (refusals.has(one.unnumbered)) throw refusals.get(one.unnumbered);
-          return publishedOf((await outcomes)[rest.indexOf(one)]);
-        });
+        const calls = group.map((one) => ({ ...one, ...Promise.withResolvers<Published>() }));
+        const rest = calls.filter(({ unnumbered }) => !refusals.has(unnumbered));
+        if (rest.length > 0)
+          void sendInOrder(rest, (part) => limited(() => commitDelayed(part, calledAtMs)));
+        return calls.map(({ unnumbered, promise }) =>
+          refusals.has(unnumbered) ? Promise.reject(refusals.get(unnumbered)) : promise,
+        );
       };
     },
   };
@@ -223,7 +187,7 @@ export function createPublishing<Transaction>(
     if (!one.delay || hasWarnedOfCopy || !context.forwarding.isHandling(key, topic)) return one;
     hasWarnedOfCopy = true;
     const fix = 'to run it again later, return retry({ delayMs }) from the handler';
-    context.log.warn(
+    log.warn(
       { key, topic },
       `a message that is being handled was delayed again under its key, so the copy will be a duplicate; ${fix}`,
     );

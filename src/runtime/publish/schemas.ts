@@ -30,12 +30,12 @@ export type SchemaCheck = ReturnType<typeof createSchemaCheck>;
  * @returns the error of each message that does not fit. All must be of one topic, which
  * `resources.topic` has looked up.
  */
-export function createSchemaCheck({
+export function createSchemaCheck<Transaction>({
   broker,
   resources,
   system,
   log,
-}: Pick<RuntimeContext, 'broker' | 'resources' | 'system' | 'log'>) {
+}: RuntimeContext<Transaction>) {
   const { clock } = system;
   const accepted = new Map<string, Promise<Accepted>>();
   const pausedUntilMs = new Map<string, number>();
@@ -59,11 +59,6 @@ export function createSchemaCheck({
       encoding: settings.encoding,
       revisions: allowedRevisions(await ask(() => schemas.revisions(settings.schema)), settings),
     };
-  };
-  const acceptedBy = (topic: string): Promise<Accepted> => {
-    const known = accepted.get(topic) ?? lookUp(topic);
-    accepted.set(topic, known);
-    return known;
   };
 
   /** The newest revision's error, if every revision rejects the data. */
@@ -90,7 +85,8 @@ export function createSchemaCheck({
     data: Uint8Array,
     old: Promise<Accepted> | undefined,
   ): Promise<ToolkitError | undefined> => {
-    const known = acceptedBy(topic);
+    const known = accepted.get(topic) ?? lookUp(topic);
+    accepted.set(topic, known);
     const fault = await faultOf(await known, data);
     if (fault === undefined) return undefined;
     if (known !== old)

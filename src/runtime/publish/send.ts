@@ -5,7 +5,7 @@ import { shortName } from '../../shared/core/names.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import type { SendSource } from '../../shared/execution/sends.ts';
-import { type Counter, withSender } from '../../shared/outbox/decide.ts';
+import { type Counter, withAttributes, withSender } from '../../shared/outbox/decide.ts';
 import { type RuntimeContext, releasesWithoutQueue } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
 import { type Prepared, prepareMessage } from '../context/prepare.ts';
@@ -73,10 +73,10 @@ export function createSentMessages(
       true,
     );
     const dueAt = new Date(dueTimestampOf(delay.when, context.system.clock.nowMs(), delay.name));
-    return withAttributes(now, {
-      ...now.unnumbered.message.attributes,
+    const due = withAttributes(now.unnumbered.message, {
       [attribute.deliverAt]: dueAt.toISOString(),
     });
+    return { ...now, unnumbered: { ...now.unnumbered, message: due } };
   };
 
   return (
@@ -91,14 +91,6 @@ export function createSentMessages(
   };
 }
 
-const withAttributes = (
-  { unnumbered, ...one }: Prepared,
-  attributes: Readonly<Record<string, string>>,
-): Prepared => ({
-  ...one,
-  unnumbered: { ...unnumbered, message: { ...unnumbered.message, attributes } },
-});
-
 /**
  * Adapts a sent message to a stream that has rejected it, if possible. Handlers may rely on two
  * things that `publish` does not offer: a stream that began without sequence numbers continues
@@ -108,17 +100,11 @@ export function fittedTo(counter: Counter, one: Prepared): Prepared | undefined 
   const { unnumbered, delay } = one;
   if (counter.isPlain) {
     const { [attribute.numberedOnce]: _, ...attributes } = unnumbered.message.attributes;
-    return withAttributes(
-      { ...one, unnumbered: { ...unnumbered, plain: true, ...(delay && { stream: '' }) } },
-      attributes,
-    );
+    const message = { ...unnumbered.message, attributes };
+    const stream = delay ? '' : unnumbered.stream;
+    return { ...one, unnumbered: { ...unnumbered, plain: true, stream, message } };
   }
   if (!counter.bySend || counter.topic === unnumbered.topic) return undefined;
-  return {
-    ...one,
-    unnumbered: {
-      ...unnumbered,
-      stream: fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`),
-    },
-  };
+  const stream = fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`);
+  return { ...one, unnumbered: { ...unnumbered, stream } };
 }

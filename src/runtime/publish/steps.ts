@@ -46,14 +46,13 @@ export function publishStepsOf(messages: readonly Prepared[]): PublishStep[] {
   );
 }
 
-const streamQueueOf = ({ unnumbered: { stream } }: Prepared): string[] =>
-  stream === '' ? [] : [`stream ${stream}`];
-
 /** The first is the message's pipeline. An ordering key does not order delayed messages. */
-const queuesOf = (one: Prepared): string[] =>
-  one.delay || one.unnumbered.message.orderingKey === undefined
-    ? streamQueueOf(one)
-    : [...streamQueueOf(one), `ordering key ${destinationOf(one.unnumbered)}`];
+function queuesOf({ unnumbered, delay }: Prepared): string[] {
+  const queues = unnumbered.stream === '' ? [] : [`stream ${unnumbered.stream}`];
+  if (!delay && unnumbered.message.orderingKey !== undefined)
+    queues.push(`ordering key ${destinationOf(unnumbered)}`);
+  return queues;
+}
 
 /** A message joins the last step of its pipeline, unless a later step has its ordering key. */
 function immediateSteps(messages: readonly Prepared[]): PublishStep[] {

@@ -9,6 +9,7 @@ import {
   keyedBy,
   numbered,
   type Unnumbered,
+  unorderedEntry,
 } from '../../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../../shared/outbox/outbox.ts';
 import { delayedIdOf } from '../../shared/outbox/store.ts';
@@ -33,15 +34,11 @@ const keptEntryOf = (
   { epoch, sequence: seq }: SequenceRef,
   nowMs: number,
 ): Entry => ({
-  ...unnumbered,
-  v: 1,
+  ...unorderedEntry(unnumbered, nowMs),
   state: 'published',
   epoch,
   seq,
   message: null,
-  messageId: null,
-  attempts: 0,
-  nextAttemptAtMs: nowMs,
   attributes: keptAttributesOf(unnumbered) ?? {},
 });
 
@@ -77,17 +74,12 @@ export function createTransactionWriter<Transaction>(
     const collection = collectedIn(transaction, { streams, system }, sender);
     const ids = delayed.map(({ id }) => id);
     const looked = (await later?.look(transaction, ids)) ?? [];
-    const lookedUp = new Map(delayed.map((delay, index) => [delay, looked[index]]));
     const planned = group.map(({ unnumbered, delay }) => {
-      const found = delay && lookedUp.get(delay);
+      const found = delay && looked[delayed.indexOf(delay)];
       if (!delay || !found) return { unnumbered };
       const { key, topic: target, stream, message } = unnumbered;
-      const request = {
-        id: delay.id,
-        dueAtMs: dueTimestampOf(delay.when, found.nowMs, delay.name),
-        target,
-        key,
-      };
+      const dueAtMs = dueTimestampOf(delay.when, found.nowMs, delay.name);
+      const request = { id: delay.id, dueAtMs, target, key };
       // Protection: a delayed message that is published again keeps its sequence number.
       return {
         unnumbered,
@@ -104,7 +96,7 @@ export function createTransactionWriter<Transaction>(
     await collection.add(inOutbox.filter((one) => !ordered.has(one)));
     checkOwn?.(looked);
     const entries = await collection.write();
-    context.ownWrites.found(transaction, collection.foundPending());
+    context.ownWrites.found(transaction, collection.foundPending);
     const published: Published[] = [];
     const written: WrittenEntry[] = [];
     for (const { unnumbered: given, found, request, kept } of planned) {
@@ -195,25 +187,20 @@ export function createTransactionWriter<Transaction>(
     one: Prepared,
   ): Promise<Published> => {
     const { topic, stream, key } = one.unnumbered;
-    const writeOne = one.unnumbered.sender === undefined ? writeForwarding : write;
-    const [published = { key }] = await writeOne(transaction, topic, [one], sender).catch(
-      async (error: unknown) => {
-        // In a replayed stream, the handler may derive the same key for other data.
-        if (errorCodeOf(error) === 'KEY_CONFLICT' && one.unnumbered.sender !== undefined)
-          return write(
-            transaction,
-            topic,
-            [{ ...one, unnumbered: keyedBy(sender, one.unnumbered) }],
-            sender,
-          );
-        if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
-        const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
-        const fitted = 'counter' in state && fittedTo(state.counter, one);
-        if (!fitted) throw error;
-        const written = await write(transaction, topic, [fitted], sender);
-        return fitted.unnumbered.plain ? written.map(({ sequence: _, ...rest }) => rest) : written;
-      },
-    );
+    const isDerived = one.unnumbered.sender !== undefined;
+    const writeInstead = (other: Prepared) => write(transaction, topic, [other], sender);
+    const writing = (isDerived ? write : writeForwarding)(transaction, topic, [one], sender);
+    const [published = { key }] = await writing.catch(async (error: unknown) => {
+      // In a replayed stream, the handler may derive the same key for other data.
+      if (errorCodeOf(error) === 'KEY_CONFLICT' && isDerived)
+        return writeInstead({ ...one, unnumbered: keyedBy(sender, one.unnumbered) });
+      if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
+      const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
+      const fitted = 'counter' in state && fittedTo(state.counter, one);
+      if (!fitted) throw error;
+      const written = await writeInstead(fitted);
+      return fitted.unnumbered.plain ? written.map(({ sequence: _, ...rest }) => rest) : written;
+    });
     return published;
   };
 

@@ -14,9 +14,32 @@ type Published = { readonly key: string; readonly messageId: string };
 type Queued = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
 
 /**
+ * Sends calls as one request, and settles each. A request is rejected as a whole, without naming
+ * the bad message, so it is bisected until only that call fails. A retryable error fails all
+ * remaining calls, and takes those `behind` from their queue to fail them too.
+ */
+export const sendInOrder = <Call, Result>(
+  calls: readonly (Call & PromiseWithResolvers<Result>)[],
+  send: (part: readonly Call[]) => Promise<readonly Result[]>,
+  behind: PromiseWithResolvers<Result>[] = [],
+) =>
+  bisect(calls, async (part) => {
+    try {
+      for (const [index, result] of (await send(part)).entries()) part[index]?.resolve(result);
+    } catch (error) {
+      if (!isPermanentPublishError(error)) {
+        for (const { reject } of [...calls, ...behind.splice(0)]) reject(error);
+        return 'stop';
+      }
+      if (part.length > 1) return 'split';
+      part[0]?.reject(error);
+    }
+    return 'done';
+  });
+
+/**
  * Publishes messages that have no stream, batching those of one event loop turn up to the request
- * limits. Pub/Sub rejects a request as a whole without naming the bad message, so a rejected
- * request is bisected until that message is isolated.
+ * limits.
  *
  * The requests of an ordering key are sent one at a time. When one fails, so do the messages that
  * wait behind it; the next message is sent as usual.
@@ -29,41 +52,21 @@ export function createBatchPublisher(
   /** By topic and ordering key. */
   const queues = new Map<string, Queued[]>();
 
-  const send = async (request: readonly Queued[]): Promise<void> => {
+  const send = async (request: readonly Queued[]): Promise<Published[]> => {
     const messageIds = await publishRequest(publisher, request);
-    request.forEach(
-      ({ entry: { key }, resolve }, index) =>
-        void resolve({ key, messageId: messageIds[index] ?? '' }),
-    );
+    return request.map(({ entry: { key } }, index) => ({
+      key,
+      messageId: messageIds[index] ?? '',
+    }));
   };
 
   /** Empties the queue, which may grow meanwhile. */
   const publishOrdered = async (place: string, queue: Queued[]): Promise<void> => {
     while (queue.length > 0) {
       const count = countThatFits(queue, ({ entry }) => entry.message);
-      const request = queue.splice(0, count);
-      await bisect(request, async (part) => {
-        try {
-          await send(part);
-        } catch (error) {
-          if (!isPermanentPublishError(error)) {
-            for (const { reject } of [...request, ...queue.splice(0)]) reject(error);
-            return 'stop';
-          }
-          if (part.length > 1) return 'split';
-          part[0]?.reject(error);
-        }
-        return 'done';
-      });
+      await sendInOrder(queue.splice(0, count), send, queue);
     }
     queues.delete(place);
-  };
-
-  const open = (place: string): Queued[] => {
-    const queue: Queued[] = [];
-    queues.set(place, queue);
-    queueMicrotask(() => void publishOrdered(place, queue));
-    return queue;
   };
 
   return async (entry) => {
@@ -73,7 +76,10 @@ export function createBatchPublisher(
     }
     const queued = { ...Promise.withResolvers<Published>(), entry };
     const place = destinationOf(entry);
-    (queues.get(place) ?? open(place)).push(queued);
+    const queue = queues.get(place) ?? [];
+    if (!queues.has(place)) queueMicrotask(() => void publishOrdered(place, queue));
+    queues.set(place, queue);
+    queue.push(queued);
     return await queued.promise;
   };
 }

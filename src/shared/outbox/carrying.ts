@@ -2,7 +2,7 @@ import { invalid, textOf } from '../core/errors.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import { forEachConcurrently } from '../core/time.ts';
 import type { Entry } from './decide.ts';
-import type { Carrying, Numberer } from './numbering.ts';
+import type { Carrying } from './numbering.ts';
 import type { StreamStore } from './store.ts';
 
 type CarryingParts = {
@@ -22,9 +22,10 @@ type Spent = { readonly entries: readonly Entry[]; readonly untilMs: number; wak
  * @throws INVALID_SETTINGS
  */
 export function createCarrier(
-  parts: CarryingParts & Pick<Numberer, 'drop'> & Pick<Carrying, 'keepMs'>,
+  { streams, clock, log, handoffMs }: CarryingParts,
+  keepMs: number,
+  drop: (stream: string, published: readonly Entry[]) => Promise<void>,
 ) {
-  const { streams, clock, log, handoffMs, drop, keepMs } = parts;
   if (!streams.dueCounters || !streams.unload)
     throw invalid('mode "compact" needs a stream store that implements dueCounters and unload');
   const spent = new Map<string, Spent>();

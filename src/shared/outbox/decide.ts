@@ -135,8 +135,6 @@ export type Numbering = {
 const counterOf = (state: CounterState | undefined): Counter | undefined =>
   state && 'counter' in state ? state.counter : undefined;
 
-const pending = { v: 1, state: 'pending', attempts: 0, messageId: null } as const;
-
 /**
  * Assigns a stream's next sequence numbers to a group (protocol 3.3). A new counter starts at 1.
  * Its epoch is the time of the read that found no counter, so a recreated counter never reuses an
@@ -162,25 +160,20 @@ export function planNumbers(
     const seq = before.next + index;
     const message = plain ? unnumbered.message : numbered(unnumbered, { epoch, seq }, nowMs);
     const state = unnumbered.dueAtMs === undefined ? 'pending' : 'published';
-    return {
-      ...unnumbered,
-      ...pending,
-      state,
-      epoch,
-      seq,
-      message,
-      nextAttemptAtMs: nowMs + handoffMs,
-    };
+    return { ...unorderedEntry(unnumbered, nowMs + handoffMs), state, epoch, seq, message };
   });
   const topic = topicOf(state, group);
-  const kind = {
+  const isPlain = group.every(({ plain }) => plain);
+  const bySend = 'counter' in state ? before.bySend : isSent && !isPlain;
+  const counter: Counter = {
+    v: 1,
+    next,
+    epoch,
+    rev: before.rev + 1,
     ...(topic !== undefined && { topic }),
-    ...(group.every(({ plain }) => plain) && { isPlain: true as const }),
+    ...(isPlain && { isPlain }),
+    ...(bySend && { bySend: true }),
   };
-  const origin = ('counter' in state ? before.bySend : isSent && !kind.isPlain) && {
-    bySend: true as const,
-  };
-  const counter: Counter = { v: 1, next, epoch, rev: before.rev + 1, ...kind, ...origin };
   return { counter, expected: 'version' in state ? state.version : 'absent', entries };
 }
 
@@ -225,40 +218,41 @@ export function planCarrying(
   };
 }
 
+export type Position = Pick<Entry, 'epoch' | 'seq'>;
+
 /** Whether an entry comes later in its stream than another. */
-export const isAfter = (
-  entry: Pick<Entry, 'epoch' | 'seq'>,
-  other: Pick<Entry, 'epoch' | 'seq'>,
-): boolean => entry.epoch > other.epoch || (entry.epoch === other.epoch && entry.seq > other.seq);
+export const isAfter = (entry: Position, other: Position): boolean =>
+  entry.epoch > other.epoch || (entry.epoch === other.epoch && entry.seq > other.seq);
 
 /** Adds the stream, epoch and sequence number attributes to a message. */
 export function numbered(
   { message, stream }: Pick<Unnumbered, 'message' | 'stream'>,
-  { epoch, seq }: Pick<Entry, 'epoch' | 'seq'>,
+  { epoch, seq }: Position,
   nowMs: number,
 ): OutgoingMessage {
-  const place = {
+  const attributes = {
+    [attribute.originTime]: new Date(nowMs).toISOString(),
+    ...message.attributes,
     [attribute.stream]: stream,
     [attribute.sequence]: String(seq),
     [attribute.epoch]: String(epoch),
   };
-  return {
-    ...message,
-    attributes: {
-      [attribute.originTime]: new Date(nowMs).toISOString(),
-      ...message.attributes,
-      ...place,
-    },
-  };
+  return { ...message, attributes };
 }
 
-/** An entry without a stream, which is unordered and due immediately. */
-export const unorderedEntry = ({ plain: _, ...unnumbered }: Unnumbered, nowMs: number): Entry => ({
+/** A pending entry without a sequence number. */
+export const unorderedEntry = (
+  { plain: _, ...unnumbered }: Unnumbered,
+  nextAttemptAtMs: number,
+): Entry => ({
   ...unnumbered,
-  ...pending,
+  v: 1,
+  state: 'pending',
+  attempts: 0,
+  messageId: null,
   epoch: 0,
   seq: 0,
-  nextAttemptAtMs: nowMs,
+  nextAttemptAtMs,
 });
 
 /**
@@ -276,11 +270,7 @@ export const orderingStreamOf = ({
  * would make all transactions of the key contend.
  * @param last the entry that this process made before, under any ordering key
  */
-export const orderedEntry = (
-  unnumbered: Unnumbered,
-  last: Pick<Entry, 'epoch' | 'seq'>,
-  nowMs: number,
-): Entry => ({
+export const orderedEntry = (unnumbered: Unnumbered, last: Position, nowMs: number): Entry => ({
   ...unorderedEntry(unnumbered, Math.floor(nowMs)),
   stream: orderingStreamOf(unnumbered) ?? '',
   epoch: Math.max(last.epoch, Math.round(nowMs * 1_000)),
@@ -468,22 +458,26 @@ export const isDerivedKeyTaken = (
     ? keyConflictOf(first, message) !== undefined
     : first.sender !== message.sender);
 
-const withAttribute = (message: OutgoingMessage, name: string, value: string): OutgoingMessage => ({
-  ...message,
-  attributes: { ...message.attributes, [name]: value },
-});
+export const withAttributes = (
+  message: OutgoingMessage,
+  added: OutgoingMessage['attributes'],
+): OutgoingMessage => ({ ...message, attributes: { ...message.attributes, ...added } });
 
 /** Names the consumer that derived the message's key. */
 export const withSender = (unnumbered: Unnumbered, sender: string): Unnumbered => ({
   ...unnumbered,
   sender,
-  message: withAttribute(unnumbered.message, attribute.sender, sender),
+  message: withAttributes(unnumbered.message, { [attribute.sender]: sender }),
 });
 
 /** The message under a key that only this consumer derives. */
 export function keyedBy(consumer: string, unnumbered: Unnumbered): Unnumbered {
   const key = fittingKey(`${consumer}/${unnumbered.key}`);
-  return { ...unnumbered, key, message: withAttribute(unnumbered.message, attribute.key, key) };
+  return {
+    ...unnumbered,
+    key,
+    message: withAttributes(unnumbered.message, { [attribute.key]: key }),
+  };
 }
 
 /**

@@ -1,16 +1,14 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
-import { readOptions } from '../core/options.ts';
-import { forEachConcurrently, pause, withStoreClock, withStoreTimeouts } from '../core/time.ts';
-import { type Entry, isAfter } from './decide.ts';
-import { outboxOptions } from './options.ts';
-import { createMarker, publisherWithTopicBackOff } from './publishing.ts';
+import { forEachConcurrently, pause } from '../core/time.ts';
+import { type Entry, isAfter, type Position } from './decide.ts';
 import {
   createStreamRelay,
-  createUnorderedPublisher,
   emptyTurn,
+  publishClaimed,
   type RelayParts,
   type RelayTurn,
+  resolveRelayParts,
 } from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
 
@@ -26,7 +24,7 @@ export type OwnEntries = {
   /** Whether the process may have an entry in a stream; `''` means entries without a stream. */
   mayHave(stream: string): boolean;
   /** The highest sequence number that it wrote in a stream, if it remembers one. */
-  lastOf(stream: string): Pick<Entry, 'epoch' | 'seq'> | undefined;
+  lastOf(stream: string): Position | undefined;
   /** Whether it may have written an entry of a stream that it does not remember. */
   mayBeForgotten(entry: Entry): boolean;
   hasUnordered(pending: PendingEntry): boolean;
@@ -50,22 +48,10 @@ const claimWaitMs = 5_000;
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic permanently rejected a message
  */
 export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
-  const system = withStoreClock(given.streams, given.system);
-  const { clock } = system;
-  const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(
-    outboxOptions,
-    given.options,
-  );
-  const streams = withStoreTimeouts(given.streams, clock, storeTimeoutMs);
-  const mark = createMarker(streams, stubTtlSeconds * 1000);
-  const parts = {
-    ...given,
-    streams,
-    system,
-    publisher: publisherWithTopicBackOff(given.publisher, system),
-  };
-  const relayStream = createStreamRelay(parts, mark, true);
-  const publishClaimed = createUnorderedPublisher(parts, mark);
+  const parts = resolveRelayParts(given);
+  const { streams, relayLeaseMs } = parts;
+  const { clock } = parts.system;
+  const relayStream = createStreamRelay(parts, true);
   const backOff = (waits: number) => pause(clock, exponentialBackOff(waits, 20, 500));
 
   /** The last entry of a stream that must be published, given its lowest pending one. */
@@ -81,7 +67,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
    * A transaction that would have started the stream, and did not commit, leaves a target in an
    * epoch that the stream never reaches.
    */
-  const reachable = async (stream: string, last: Pick<Entry, 'epoch' | 'seq'>) => {
+  const reachable = async (stream: string, last: Position) => {
     const { state } = await streams.look(stream, []);
     return 'counter' in state && state.counter.epoch < last.epoch
       ? { epoch: state.counter.epoch, seq: state.counter.next - 1 }
@@ -90,15 +76,16 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
 
   const flushStream = async (
     stream: string,
-    { signal, failures, onProgress }: PublishRun,
+    { signal, turns, onProgress }: Flush,
   ): Promise<void> => {
     const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
     let lowest = await lowestPending();
     let last = lowest && (await targetOf(stream, lowest));
     for (let waits = 0; last && lowest && !isAfter(lowest, last) && !signal.aborted; ) {
       const turn = await relayStream(stream, signal);
-      if (!turn) await backOff(waits++);
-      else if (!failures.add(turn)) return;
+      if (turn) turns.push(turn);
+      else await backOff(waits++);
+      if (turn?.failed) return;
       const before: Entry = lowest;
       lowest = await lowestPending();
       if (lowest && !isAfter(lowest, before)) continue;
@@ -107,7 +94,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
     }
   };
 
-  const flushUnordered = async ({ signal, failures, onProgress }: PublishRun): Promise<void> => {
+  const flushUnordered = async ({ signal, turns, onProgress }: Flush): Promise<void> => {
     const startMs = clock.monotonicMs();
     const listed = streams.pendingUnordered && own.listed?.()?.unorderedIds;
     const pendingOf = async (accepts: (pending: PendingEntry) => boolean, limit: number) =>
@@ -137,8 +124,8 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       if (!claimed || claimed.length === 0) await backOff(waits++);
       else {
         const turn = emptyTurn();
-        await publishClaimed(claimed, due, turn);
-        failures.add(turn);
+        await publishClaimed(parts, claimed, due, turn);
+        turns.push(turn);
         for (const { id } of claimed) ids.delete(id);
         if (turn.failed === 0) onProgress();
       }
@@ -146,17 +133,17 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
   };
 
   const one = async (stream: string, signal: AbortSignal): Promise<void> => {
-    const failures = createFailures();
-    await flushStream(stream, { signal, failures, onProgress: () => {} });
-    failures.throwFirst();
+    const turns: RelayTurn[] = [];
+    await flushStream(stream, { signal, turns, onProgress: () => {} });
+    throwFirstFailure(turns);
   };
 
   const all = async (signal: AbortSignal, onProgress: () => void): Promise<void> => {
-    const failures = createFailures();
+    const turns: RelayTurn[] = [];
     const mayContinue = () => !signal.aborted;
     const flush = async (stream: string) => {
       if (!own.mayHave(stream)) return;
-      const run = { signal, failures, onProgress };
+      const run = { signal, turns, onProgress };
       await (stream === '' ? flushUnordered(run) : flushStream(stream, run));
     };
     const unload = async (stream: string) => {
@@ -172,45 +159,31 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       flush,
       mayContinue,
     );
-    failures.throwFirst();
+    throwFirstFailure(turns);
   };
   return { one, all };
 }
 
 /** What the parts of one flush share. */
-type PublishRun = {
+type Flush = {
   readonly signal: AbortSignal;
-  readonly failures: Failures;
+  readonly turns: RelayTurn[];
   readonly onProgress: () => void;
 };
 
-type Failures = ReturnType<typeof createFailures>;
-
 /** Every entry is tried before the first failure is thrown. */
-function createFailures() {
-  let first: ToolkitError | undefined;
-  return {
-    /** @returns whether the turn's stream can continue */
-    add({ failed, dead, error }: RelayTurn): boolean {
-      const reason = error instanceof Error ? error.message : 'see the log';
-      // An error that asks for a retry comes first: after REFUSED the caller may assume that the
-      // rest was published.
-      if (failed > 0 && first?.code !== 'SERVICE_UNAVAILABLE')
-        first = new ToolkitError(
-          'SERVICE_UNAVAILABLE',
-          `a message stays in the outbox, for a relay: ${reason}`,
-          error,
-        );
-      else if (dead > 0)
-        first ??= new ToolkitError(
-          'REFUSED',
-          `an outbox message can never be published: ${reason}`,
-          error,
-        );
-      return failed === 0;
-    },
-    throwFirst(): void {
-      if (first) throw first;
-    },
-  };
+function throwFirstFailure(turns: readonly RelayTurn[]): void {
+  // An error that asks for a retry comes first: after REFUSED the caller may assume that the rest
+  // was published.
+  const turn = turns.find(({ failed }) => failed > 0) ?? turns.find(({ dead }) => dead > 0);
+  if (!turn) return;
+  const { failed, error } = turn;
+  const reason = error instanceof Error ? error.message : 'see the log';
+  throw failed > 0
+    ? new ToolkitError(
+        'SERVICE_UNAVAILABLE',
+        `a message stays in the outbox, for a relay: ${reason}`,
+        error,
+      )
+    : new ToolkitError('REFUSED', `an outbox message can never be published: ${reason}`, error);
 }

@@ -42,16 +42,6 @@ export type NumberedGroup = {
  */
 export type Carrying = { readonly published: readonly Entry[]; readonly keepMs: number };
 
-/**
- * Make one call at a time per stream.
- * @throws STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE
- */
-export type Numberer = {
-  number(stream: string, group: readonly Unnumbered[], carrying?: Carrying): Promise<NumberedGroup>;
-  /** Removes a published group from the counter, if the counter still carries it. */
-  drop(stream: string, published: readonly Entry[]): Promise<void>;
-};
-
 const commitTries = 20;
 const longestPauseMs = 1_000;
 const fullLookEvery = 3;
@@ -60,10 +50,10 @@ const rememberedCounters = 10_000;
 
 /** A publisher remembers which group a counter carries, and not its messages. */
 function withoutBodies(state: CounterState): CounterState {
-  if (!('counter' in state && state.counter.carried)) return state;
-  const { counter } = state;
-  const entries = state.counter.carried.entries.map((entry) => ({ ...entry, message: null }));
-  return { ...state, counter: { ...counter, carried: { ...state.counter.carried, entries } } };
+  const carried = carriedBy(state);
+  if (!carried || !('counter' in state)) return state;
+  const entries = carried.entries.map((entry) => ({ ...entry, message: null }));
+  return { ...state, counter: { ...state.counter, carried: { ...carried, entries } } };
 }
 
 /**
@@ -73,8 +63,11 @@ function withoutBodies(state: CounterState): CounterState {
  * A commit is rejected if another publisher won the race, or a key in the group is already
  * numbered. Its response may also be lost. In each case, the counter and the entries are read in
  * one snapshot: existing entries keep their sequence numbers, and the rest are retried.
+ *
+ * Make one call at a time per stream.
+ * @throws STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE
  */
-export function createNumbering(parts: NumberingParts): Numberer {
+export function createNumbering(parts: NumberingParts) {
   const { handoffMs, storeTimeoutMs, isDirect } = parts;
   const system = withStoreClock(parts.streams, parts.system);
   const { clock } = system;
@@ -122,7 +115,8 @@ export function createNumbering(parts: NumberingParts): Numberer {
       `stream ${stream}: ${commitTries} commits lost to other publishers or an open transaction`,
     );
 
-  const drop: Numberer['drop'] = async (stream, published) => {
+  /** Removes a published group from the counter, if the counter still carries it. */
+  const drop = async (stream: string, published: readonly Entry[]): Promise<void> => {
     let state = counters.get(stream);
     for (let tries = 1; tries <= commitTries; tries++, state = undefined) {
       state ??= (await look(stream, [])).state;
@@ -138,7 +132,7 @@ export function createNumbering(parts: NumberingParts): Numberer {
     throw contended(stream);
   };
 
-  const number: Numberer['number'] = async (stream, group, carrying) => {
+  const number = async (stream: string, group: readonly Unnumbered[], carrying?: Carrying) => {
     const untilMs = clock.monotonicMs() + storeTimeoutMs;
     let nowMs = 0;
     const runId = isDirect ? system.randomId() : '';
@@ -150,17 +144,12 @@ export function createNumbering(parts: NumberingParts): Numberer {
     };
     const refused = new Map<string, ToolkitError>();
     const old: Entry[] = [];
-    const ended = (fresh: readonly Entry[], others: readonly Entry[]): NumberedGroup => ({
+    const ended = (fresh: readonly Entry[]): NumberedGroup => ({
       fresh,
-      old: others,
+      old: old.filter((entry) => !fresh.includes(entry)),
       refused,
       isCarried: carries(counters.get(stream), fresh),
     });
-    const done = () =>
-      ended(
-        old.filter(isOwn),
-        old.filter((entry) => !isOwn(entry)),
-      );
     let rest = group;
     let planned: Numbering | undefined;
     let failure: unknown;
@@ -172,7 +161,7 @@ export function createNumbering(parts: NumberingParts): Numberer {
           if (conflict !== undefined) refused.set(one.key, malformed(conflict));
         }
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
-        if (rest.length === 0) return done();
+        if (rest.length === 0) return ended(old.filter(isOwn));
         // A retry on the same version is identical. On a new version it gets a new timestamp, so
         // timestamps increase with sequence numbers.
         if (planned?.expected !== ('version' in state ? state.version : 'absent'))
@@ -191,7 +180,7 @@ export function createNumbering(parts: NumberingParts): Numberer {
               ...counter,
               counter: { carried: carriedBy(state) ?? null, ...counter.counter },
             });
-            return ended(planned.entries, old);
+            return ended(planned.entries);
           }
         } catch (error) {
           if (clock.monotonicMs() >= untilMs) throw error;
@@ -203,23 +192,19 @@ export function createNumbering(parts: NumberingParts): Numberer {
         const tookMs = Math.max(clock.monotonicMs() - sentAtMs, 10);
         await pause(clock, jittered(system, Math.min(tookMs * tries, longestPauseMs)));
       }
-      const seen = await lookAfter(
-        stream,
-        rest,
-        state,
-        failure === undefined && tries % fullLookEvery !== 0,
-      );
+      const isRace = failure === undefined && tries % fullLookEvery !== 0;
+      const seen = await lookAfter(stream, rest, state, isRace);
       if (isDirect) {
         // The counter shows the last commit of this call. Those before it can no longer be applied:
         // they started from an older version.
         const isApplied = 'counter' in seen.state && seen.state.counter.runId === runId;
-        if (planned && isApplied) return ended(planned.entries, old);
+        if (planned && isApplied) return ended(planned.entries);
         continue;
       }
       // Protection: a key keeps its sequence number.
       old.push(...seen.entries.filter((entry) => entry !== undefined));
       rest = rest.filter((_, index) => !seen.entries[index]);
-      if (rest.length === 0) return done();
+      if (rest.length === 0) return ended(old.filter(isOwn));
     }
     throw failure ?? contended(stream);
   };

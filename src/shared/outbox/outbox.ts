@@ -18,6 +18,7 @@ import {
   streamConflict,
   type Unnumbered,
   unorderedEntry,
+  withAttributes,
   withSender,
 } from './decide.ts';
 import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store.ts';
@@ -119,10 +120,8 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
       return {
         async send(draft) {
           const name: string | undefined = Reflect.get(draft, derivedBy);
-          const unnumbered =
-            name === undefined
-              ? prepareUnsequenced(draft, parts)
-              : withSender(prepareUnsequenced(draft, parts), name);
+          const prepared = prepareUnsequenced(draft, parts);
+          const unnumbered = name === undefined ? prepared : withSender(prepared, name);
           await calls().run(() => collection.add([unnumbered]));
           return { key: collection.stored(unnumbered).key };
         },
@@ -192,10 +191,8 @@ export function prepareSequenced(
   documentId(encodeName(checkedText(stream, 'stream'), attribute.stream));
   // The stream name must fit the usual attribute limits.
   const unnumbered = outgoing(draft, parts, { [attribute.stream]: stream });
-  const once = parts.mode === 'compact' && {
-    attributes: { ...unnumbered.message.attributes, [attribute.numberedOnce]: 'true' },
-  };
-  const message = { ...unnumbered.message, ...once };
+  const once = parts.mode === 'compact' ? { [attribute.numberedOnce]: 'true' } : {};
+  const message = withAttributes(unnumbered.message, once);
   const fingerprint = dataFingerprintOf(message);
   return {
     ...unnumbered,
@@ -229,7 +226,7 @@ function outgoing(
   warnOfIgnored('a draft', draft, log);
   const message = drafted(draft, system);
   refuseUnpublishable({ attributes: more });
-  refuseTooLarge({ ...message, attributes: { ...message.attributes, ...more } }, mostBytes);
+  refuseTooLarge(withAttributes(message, more), mostBytes);
   return {
     key: message.attributes[attribute.key] ?? '',
     topic,
@@ -273,12 +270,6 @@ type Collected = {
  */
 const counterWrites = new WeakMap<object, Map<string, number>>();
 
-function counterWritesOf(transaction: unknown): Map<string, number> {
-  const writes = counterWrites.get(Object(transaction)) ?? new Map<string, number>();
-  counterWrites.set(Object(transaction), writes);
-  return writes;
-}
-
 /**
  * What one transaction sends. `add` reads counters and keys, and `write` writes all entries. Run
  * both through the transaction's `callsIn`.
@@ -291,32 +282,27 @@ export function collectedIn<Transaction>(
   sender = '',
 ) {
   const { clock } = withStoreClock(streams, system);
-  const writes = counterWritesOf(transaction);
+  const writes = counterWrites.get(Object(transaction)) ?? new Map<string, number>();
+  counterWrites.set(Object(transaction), writes);
   const byStream = new Map<string, Collected>();
   const entries = new Map<string, Entry>();
   /** By id, the entries that no counter numbers. */
   const uncounted = new Map<string, Entry>();
   const looks: Promise<void>[] = [];
-  const found: Entry[] = [];
+  const foundPending: Entry[] = [];
   const rekeyed = new Map<Unnumbered, Unnumbered>();
 
   const look = async (stream: string, group: readonly Unnumbered[]): Promise<void> => {
     const known = group.filter(({ dueAtMs }) => dueAtMs === undefined);
     const writesBefore = writes.get(stream) ?? 0;
     const { state, entries: stored } = await streams.lookWithin(transaction, stream, known);
-    const collected = byStream.get(stream) ?? {
-      state,
-      writesBefore,
-      fresh: new Map<string, Unnumbered>(),
-    };
+    const collected: Collected = byStream.get(stream) ?? { state, writesBefore, fresh: new Map() };
     byStream.set(stream, collected);
     for (const unnumbered of group) {
+      const id = collectedIdOf(unnumbered);
       const entry = stored[known.indexOf(unnumbered)];
       const first =
-        entry ??
-        (unnumbered.dueAtMs === undefined
-          ? collected.fresh.get(collectedIdOf(unnumbered))
-          : undefined);
+        entry ?? (unnumbered.dueAtMs === undefined ? collected.fresh.get(id) : undefined);
       if (isDerivedKeyTaken(first, unnumbered)) {
         const own = keyedBy(sender, unnumbered);
         rekeyed.set(unnumbered, own);
@@ -325,9 +311,9 @@ export function collectedIn<Transaction>(
       }
       const refusal = refusalOf(entry) ?? keyConflictOf(first, unnumbered);
       if (refusal) throw refusal;
-      if (entry?.state === 'pending') found.push(entry);
-      if (entry) entries.set(collectedIdOf(unnumbered), entry);
-      else collected.fresh.set(collectedIdOf(unnumbered), unnumbered);
+      if (entry?.state === 'pending') foundPending.push(entry);
+      if (entry) entries.set(id, entry);
+      else collected.fresh.set(id, unnumbered);
     }
   };
 
@@ -370,7 +356,7 @@ export function collectedIn<Transaction>(
     stored,
 
     /** The entries that existed already, and are not published yet. */
-    foundPending: (): readonly Entry[] => found,
+    foundPending,
 
     /** Adds the entries of ordering keys. */
     addOrdered(ordered: Iterable<Entry>): void {

@@ -1,6 +1,6 @@
 import { type BisectStep, bisect } from '../core/bisect.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
-import type { Log, Publisher, System } from '../core/ports.ts';
+import type { Clock, Log, Publisher } from '../core/ports.ts';
 import { withTimeout } from '../core/time.ts';
 import type { Entry } from './decide.ts';
 import {
@@ -11,10 +11,12 @@ import {
 } from './publishing.ts';
 import type { StreamStore } from './store.ts';
 
-type Parts = { readonly publisher: Publisher; readonly log: Log };
-type PublishingParts = Parts & {
-  readonly system: System;
-  readonly timeoutMs: number;
+type Parts = {
+  readonly streams: StreamStore;
+  readonly publisher: Publisher;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly handoffMs: number;
   readonly isDirect: boolean;
 };
 
@@ -26,18 +28,18 @@ type PublishingParts = Parts & {
  * @returns by key the message's id, or why the message will never be in its topic
  */
 export async function publishInOrder(
-  parts: PublishingParts,
+  parts: Parts,
   entries: readonly Entry[],
 ): Promise<ReadonlyMap<string, string | ToolkitError>> {
-  const { publisher, system, log, timeoutMs, isDirect } = parts;
+  const { publisher, clock, log, handoffMs, isDirect } = parts;
   const outcomes = new Map<string, string | ToolkitError>();
   const publish = async (request: readonly { readonly entry: Entry }[]): Promise<BisectStep> => {
     const first = request[0]?.entry;
     if (!first) return 'done';
     try {
       const messageIds = await withTimeout(
-        system.clock,
-        timeoutMs,
+        clock,
+        handoffMs / 2,
         'SERVICE_UNAVAILABLE',
         'publish',
         publishRequest(publisher, request),
@@ -83,23 +85,15 @@ const pendingAtOnce = 500;
  * the state `dead`. Never throws: the relay ends an entry that is still pending.
  * @param isCarried the counter carries their group, which is turned into pending entries first
  */
-export async function markDead(
-  parts: Parts & { readonly streams: StreamStore },
-  refused: readonly Entry[],
-  isCarried: boolean,
-) {
+export async function markDead(parts: Parts, refused: readonly Entry[], isCarried: boolean) {
   const { streams, log } = parts;
   const stream = refused[0]?.stream ?? '';
   try {
     if (isCarried) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
     for (const pending of await streams.pending(stream, pendingAtOnce)) {
-      if (
-        !refused.some(
-          ({ epoch, seq }) => epoch === pending.entry.epoch && seq === pending.entry.seq,
-        )
-      )
-        continue;
-      await publishTombstoneFor(parts, pending.entry);
+      const { entry } = pending;
+      if (!refused.some(({ epoch, seq }) => epoch === entry.epoch && seq === entry.seq)) continue;
+      await publishTombstoneFor(parts, entry);
       await streams.note(pending, { state: 'dead' });
     }
   } catch (error) {

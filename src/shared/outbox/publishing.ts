@@ -151,18 +151,15 @@ export async function publishTombstoneFor(
 }
 
 /**
- * Marks entries as published; resolves once they are.
- * @throws STORE_UNAVAILABLE, and then a relay will publish copies
- */
-export type MarkPublished = (marks: readonly Mark[]) => Promise<void>;
-
-/**
  * The maximum number of concurrent mark commits. Further marks are batched into the next commit.
  */
 const commitsAtOnce = 4;
 
-/** Batches the marks of all streams into shared commits, which saves one call per stream. */
-export function createMarker(streams: StreamStore, keepMs: number): MarkPublished {
+/**
+ * Marks entries as published. The marks of all streams share commits, which saves one call per
+ * stream. After STORE_UNAVAILABLE, a relay will publish copies.
+ */
+export function createMarker(streams: StreamStore, keepMs: number) {
   const waiting: (PromiseWithResolvers<void> & { readonly marks: readonly Mark[] })[] = [];
   let commits = 0;
 
@@ -197,7 +194,7 @@ export function createMarker(streams: StreamStore, keepMs: number): MarkPublishe
     commits -= 1;
   };
 
-  return (marks) => {
+  return (marks: readonly Mark[]): Promise<void> => {
     const call = { ...Promise.withResolvers<void>(), marks };
     waiting.push(call);
     if (commits < commitsAtOnce) void commitAll();

@@ -7,13 +7,15 @@ import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
+import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
 import type { HeadStart } from './head-start.ts';
 import { outboxOptions } from './options.ts';
 import {
+  createMarker,
   destinationOf,
   isPermanentPublishError,
-  type MarkPublished,
+  publisherWithTopicBackOff,
   publishRequest,
   publishTombstoneFor,
   requestsOf,
@@ -30,10 +32,23 @@ export type RelayParts = {
 };
 
 /**
+ * Resolves a relay's options and wraps its ports. Store calls need timeouts: the lease keeps being
+ * renewed, so a hung call would hold its stream forever.
+ */
+export function resolveRelayParts(given: RelayParts) {
+  const options = readOptions(outboxOptions, given.options);
+  const system = withStoreClock(given.streams, given.system);
+  const streams = withStoreTimeouts(given.streams, system.clock, options.storeTimeoutMs);
+  const publisher = publisherWithTopicBackOff(given.publisher, system);
+  const mark = createMarker(streams, options.stubTtlSeconds * 1000);
+  return { ...given, ...options, system, streams, publisher, mark };
+}
+
+/**
  * `denials`: the topics that this relay leaves alone. Without it every topic is tried, and the
  * caller reports a denial.
  */
-type TurnParts = RelayParts & {
+type TurnParts = ReturnType<typeof resolveRelayParts> & {
   readonly denials?: Denials;
   readonly headStart?: HeadStart | undefined;
 };
@@ -70,22 +85,15 @@ const ownerlessMs = 600_000;
  * to L7). A relay that outlives its lease publishes one request of duplicates, with the same keys
  * and sequence numbers.
  *
- * @param parts `streams` must have timeouts: the lease keeps being renewed, so a hung call would
- * hold its stream forever
  * @param isAsked for explicitly requested streams: every pending entry is due, even if it has just
  * failed
  * @returns a function that runs one turn of a stream. It resolves to `undefined` if another relay
  * holds the stream, or the lowest entry is in back-off or left to its writer
  */
-export function createStreamRelay(
-  parts: TurnParts,
-  mark: MarkPublished,
-  isAsked = false,
-): (stream: string, signal?: AbortSignal) => Promise<RelayTurn | undefined> {
-  const { streams, leases, publisher, system, log } = parts;
-  const { relayLeaseMs: leaseMs, storeTimeoutMs } = readOptions(outboxOptions, parts.options);
+export function createStreamRelay(parts: TurnParts, isAsked = false) {
+  const { streams, publisher, mark, system, log, relayLeaseMs: leaseMs } = parts;
   const { clock } = system;
-  const storeParts = { store: leases, system, storeTimeoutMs };
+  const storeParts = { ...parts, store: parts.leases };
 
   const isDenied = (pending: PendingEntry | undefined) =>
     pending && parts.denials?.has(pending.entry.topic);
@@ -183,7 +191,7 @@ export function createStreamRelay(
     return 0;
   };
 
-  return async (stream, signal) => {
+  return async (stream: string, signal?: AbortSignal): Promise<RelayTurn | undefined> => {
     // Taking the lease would hold up the relay that may publish the stream.
     if (parts.denials?.hasAny() || parts.headStart?.mayApplyTo(stream)) {
       const [lowest] = await streams.pending(stream, 1);
@@ -207,29 +215,28 @@ export function createStreamRelay(
   };
 }
 
-/**
- * @returns publishes claimed entries without a stream; `before` has them as they were before the
- * claim
- */
-export function createUnorderedPublisher(parts: TurnParts, mark: MarkPublished) {
-  const { streams, publisher } = parts;
+/** Publishes claimed entries without a stream. `before` has them as they were before the claim. */
+export async function publishClaimed(
+  parts: TurnParts,
+  claimed: readonly PendingEntry[],
+  before: readonly PendingEntry[],
+  turn: RelayTurn,
+): Promise<void> {
+  const { streams, publisher, mark } = parts;
+  const unclaimed = (pending: PendingEntry) =>
+    before.find(({ id }) => id === pending.id) ?? pending;
 
-  const publish = async (
-    { entries, error: unsound }: RelayRequest,
-    turn: RelayTurn,
-    before: readonly PendingEntry[],
-  ): Promise<BisectStep> => {
+  const publish = async (entries: typeof claimed, invalid: unknown): Promise<BisectStep> => {
     let messageIds: readonly string[];
     try {
-      if (unsound) throw unsound;
+      if (invalid) throw invalid;
       messageIds = await publishRequest(publisher, entries);
     } catch (error) {
       if (entries[0] && isPermissionDenied(error)) {
-        const unclaimed = new Map(before.map((pending) => [pending.id, pending]));
-        noteDenial(parts, unclaimed.get(entries[0].id) ?? entries[0], error, turn);
+        noteDenial(parts, unclaimed(entries[0]), error, turn);
         // Undoes the claim, which has counted an attempt and hides the entries from other relays.
         const restore = (pending: PendingEntry) => {
-          const { attempts, nextAttemptAtMs } = (unclaimed.get(pending.id) ?? pending).entry;
+          const { attempts, nextAttemptAtMs } = unclaimed(pending).entry;
           return streams.note(pending, { attempts, nextAttemptAtMs });
         };
         await Promise.all(entries.map(restore));
@@ -241,70 +248,46 @@ export function createUnorderedPublisher(parts: TurnParts, mark: MarkPublished) 
     }
     // The mark is conditional on the version: an entry that was added again meanwhile still has to
     // be published.
-    await mark(
-      entries.map(({ id, entry, version }, index) => ({
-        id,
-        entry,
-        version,
-        messageId: messageIds[index] ?? '',
-      })),
-    );
+    await mark(entries.map((one, index) => ({ ...one, messageId: messageIds[index] ?? '' })));
     turn.published += entries.length;
     return 'done';
   };
 
-  return async (
-    claimed: readonly PendingEntry[],
-    before: readonly PendingEntry[],
-    turn: RelayTurn,
-  ): Promise<void> => {
-    const places = [...Map.groupBy(claimed, ({ entry }) => destinationOf(entry)).values()];
-    const send = ({ entries, error }: RelayRequest) =>
-      bisect(entries, (part) => publish({ entries: part, error }, turn, before), 'concurrent');
-    await Promise.all(places.flatMap(relayRequestsOf).map(send));
-  };
+  const places = [...Map.groupBy(claimed, ({ entry }) => destinationOf(entry)).values()];
+  const send = ({ entries, error }: RelayRequest) =>
+    bisect(entries, (part) => publish(part, error), 'concurrent');
+  await Promise.all(places.flatMap(relayRequestsOf).map(send));
 }
 
 /**
  * Publishes entries without a stream. A relay claims entries by postponing them for the lease
  * duration, so no separate lease record is needed. A failing entry does not block others.
  */
-export function createUnorderedRelay(
-  parts: TurnParts,
-  mark: MarkPublished,
-): (signal?: AbortSignal) => Promise<RelayTurn> {
-  const { streams, system } = parts;
-  const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
-  const { clock } = system;
-  const publishClaimed = createUnorderedPublisher(parts, mark);
-  const isAllowed = ({ entry }: PendingEntry) =>
-    !parts.denials?.has(entry.topic) && !parts.headStart?.appliesTo(entry);
-
-  return async (signal) => {
-    const turn = emptyTurn();
-    const untilMs = clock.monotonicMs() + turnMs;
-    /** Entries that were locked. They must not hide those behind them. */
-    const locked = new Set<string>();
-    const accepts = (pending: PendingEntry) => isAllowed(pending) && !locked.has(pending.id);
-    for (let tries = 0; tries < claimTries && !turn.isLeft && !signal?.aborted; ) {
-      // A user's store may ignore the filter.
-      const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts)).filter(
-        accepts,
-      );
-      if (due.length === 0) break;
-      const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);
-      if (!claimed) {
-        tries += 1;
-        continue;
-      }
-      for (const { id } of due) locked.add(id);
-      for (const { id } of claimed) locked.delete(id);
-      await publishClaimed(claimed, due, turn);
-      if (due.length < entriesAtOnce) break;
-      turn.isLeft = claimed.length > 0 && clock.monotonicMs() >= untilMs;
+export async function relayUnordered(parts: TurnParts, signal: AbortSignal): Promise<RelayTurn> {
+  const { streams, relayLeaseMs, denials, headStart } = parts;
+  const { clock } = parts.system;
+  const turn = emptyTurn();
+  const untilMs = clock.monotonicMs() + turnMs;
+  /** Entries that were locked. They must not hide those behind them. */
+  const locked = new Set<string>();
+  const accepts = ({ id, entry }: PendingEntry) =>
+    !denials?.has(entry.topic) && !headStart?.appliesTo(entry) && !locked.has(id);
+  for (let tries = 0; tries < claimTries && !turn.isLeft && !signal.aborted; ) {
+    // A user's store may ignore the filter.
+    const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts)).filter(accepts);
+    if (due.length === 0) break;
+    const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);
+    if (!claimed) {
+      tries += 1;
+      continue;
     }
-    return turn;
-  };
+    for (const { id } of due) locked.add(id);
+    for (const { id } of claimed) locked.delete(id);
+    await publishClaimed(parts, claimed, due, turn);
+    if (due.length < entriesAtOnce) break;
+    turn.isLeft = claimed.length > 0 && clock.monotonicMs() >= untilMs;
+  }
+  return turn;
 }
 
 /** Entries that are published together, or a single invalid entry with its `error`. */
@@ -372,15 +355,11 @@ async function noteFailure(
     { ...place, attempts, reason: textOf(error) },
     isRefused ? 'entry can never be published' : 'entry not published',
   );
-  const isGivenBack = async () => {
-    const unpublished = await publishTombstoneFor(parts, entry).catch((reason: unknown) =>
-      textOf(reason),
-    );
-    if (unpublished !== undefined)
-      log.error({ topic, reason: unpublished }, 'tombstone not published');
-    return unpublished === undefined;
+  const logFailure = (reason: unknown) => {
+    log.error({ topic, reason: textOf(reason) }, 'tombstone not published');
+    return false;
   };
-  if (isRefused && (await isGivenBack())) {
+  if (isRefused && (await publishTombstoneFor(parts, entry).then(() => true, logFailure))) {
     await streams.note(pending, { state: 'dead' });
     turn.dead += 1;
     return 0;

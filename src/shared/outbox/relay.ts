@@ -3,24 +3,19 @@ import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
-import {
-  forEachConcurrently,
-  requestRunMs,
-  withStoreClock,
-  withStoreTimeouts,
-  withTimeout,
-} from '../core/time.ts';
+import { forEachConcurrently, requestRunMs, waitAtMost, withStoreClock } from '../core/time.ts';
 import { type DueWork, type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import { createUnloading } from './carrying.ts';
 import { standbyRules } from './decide.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';
 import { outboxOptions } from './options.ts';
-import { createMarker, publisherWithTopicBackOff, slowMs } from './publishing.ts';
+import { slowMs } from './publishing.ts';
 import {
   createStreamRelay,
-  createUnorderedRelay,
   type RelayParts,
   type RelayTurn,
+  relayUnordered,
+  resolveRelayParts,
 } from './relay-turns.ts';
 import type { Standby } from './standby.ts';
 
@@ -102,11 +97,10 @@ export function startRelay(
     readonly standby?: Standby;
   },
 ): RunningRelay {
-  const { streams, system, log, onPass } = parts;
+  const { streams, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
   const { idlePollMs = relayPollMs, watchesCounters, standby } = parts;
-  const { round, hasAbandoned, atWork, denials } = createRounds(parts, parts.own);
-  const { clock } = withStoreClock(streams, system);
+  const { round, hasAbandoned, atWork, denials, clock } = createRounds(parts, parts.own);
   const counters = watchesCounters ? createCounterWatch(streams, clock) : undefined;
   let hasUnfinished = false;
   const pollMs = () => {
@@ -204,21 +198,14 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
     system: 'system',
     log: 'log',
   });
-  const { log } = given;
-  const system = withStoreClock(given.streams, given.system);
-  const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, given.options);
-  const streams = withStoreTimeouts(given.streams, system.clock, storeTimeoutMs);
-  const mark = createMarker(streams, stubTtlSeconds * 1000);
-  const denials = createDenials(system.clock);
-  const headStart = own && createHeadStart(own, system.clock);
-  const publisher = publisherWithTopicBackOff(
-    headStart?.observing(given.publisher) ?? given.publisher,
-    system,
-  );
-  const parts = { ...given, streams, system, denials, headStart, publisher };
-  const relayStream = createStreamRelay(parts, mark);
-  const relayUnordered = createUnorderedRelay(parts, mark);
-  const unloadDue = createUnloading({ streams, clock: system.clock, log, handoffMs });
+  const { clock } = withStoreClock(given.streams, given.system);
+  const denials = createDenials(clock);
+  const headStart = own && createHeadStart(own, clock);
+  const publisher = headStart?.observing(given.publisher) ?? given.publisher;
+  const parts = { ...resolveRelayParts({ ...given, publisher }), denials, headStart };
+  const { streams, log } = parts;
+  const relayStream = createStreamRelay(parts);
+  const unloadDue = createUnloading({ ...parts, clock });
 
   /**
    * The stream at which the last round was interrupted. The next round starts after it, so every
@@ -233,12 +220,11 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
 
   const takeTurn = async (stream: string, signal: AbortSignal) => {
     // A failing stream must not block the others.
-    const turn = await (stream === '' ? relayUnordered(signal) : relayStream(stream, signal)).catch(
-      (error: unknown) => {
-        log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
-        return { ...nothing, failed: 1 };
-      },
-    );
+    const relaying = stream === '' ? relayUnordered(parts, signal) : relayStream(stream, signal);
+    const turn = await relaying.catch((error: unknown) => {
+      log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
+      return { ...nothing, failed: 1 };
+    });
     if (!turn) {
       done.held += 1;
       return;
@@ -263,16 +249,14 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
       const name = stream || Symbol();
       const turn = takeTurn(stream, signal).finally(() => atWork.delete(name));
       atWork.set(name, turn);
-      await withTimeout(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(
-        () => {},
-      );
+      await waitAtMost(clock, slowMs, turn);
     };
     // Protection: a relay moves messages from counters to the outbox.
     const notUnloaded = await unloadDue(signal, isWhole);
     done.failed += notUnloaded;
     await forEachConcurrently(
       streamsAtOnce,
-      streams.dueStreams(system.clock.nowMs(), after),
+      streams.dueStreams(clock.nowMs(), after),
       work,
       () => !signal.aborted,
     );
@@ -285,11 +269,10 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
   /** Whether an entry has been due for so long that its writer is not publishing it. */
   const hasAbandoned = async (signal: AbortSignal): Promise<boolean> => {
     await unloadDue(signal, false);
-    for await (const _ of streams.dueStreams(system.clock.nowMs() - standbyRules.abandonedMs))
-      return true;
+    for await (const _ of streams.dueStreams(clock.nowMs() - standbyRules.abandonedMs)) return true;
     return false;
   };
-  return { round, hasAbandoned, atWork, denials };
+  return { round, hasAbandoned, atWork, denials, clock };
 }
 
 type Counts = Pick<RelayTurn, 'published' | 'failed' | 'dead'>;

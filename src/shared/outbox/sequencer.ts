@@ -3,7 +3,7 @@ import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
-import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
+import { withStoreTimeouts } from '../core/time.ts';
 import { createCarrier } from './carrying.ts';
 import {
   carriedBytes,
@@ -25,8 +25,8 @@ import {
   writeWithin,
 } from './outbox.ts';
 import { markDead, publishInOrder } from './publish-group.ts';
-import { countThatFits, createMarker, publisherWithTopicBackOff } from './publishing.ts';
-import { createStreamRelay, type RelayParts } from './relay-turns.ts';
+import { countThatFits, createMarker } from './publishing.ts';
+import { createStreamRelay, type RelayParts, resolveRelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
 export type SequencerParts<Transaction = unknown> = Pick<
@@ -149,10 +149,10 @@ export function createRuntimeSequencer<Transaction>(
     system: 'system',
     log: 'log',
   });
-  const { publisher, system, log, topicOrder = 'numbers' } = parts;
+  const { publisher, system, log } = parts;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const isDirect = parts.mode === 'direct';
-  const isStrict = topicOrder === 'strict';
+  const isStrict = parts.topicOrder === 'strict';
   const isCompact = parts.mode === 'compact';
   if ((isDirect || isCompact) && isStrict)
     throw invalid('topicOrder "strict" needs mode "outbox": a relay publishes entries');
@@ -165,19 +165,12 @@ export function createRuntimeSequencer<Transaction>(
     isDirect,
   });
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
-  const publishing = { publisher, system, log, timeoutMs: handoffMs / 2, isDirect };
+  const publishing = { streams, publisher, clock, log, handoffMs, isDirect };
   const keepMs = stubTtlSeconds * 1000;
   const mark = createMarker(streams, keepMs);
   const limited = createLimiter(clock, streamsAtOnce, storeTimeoutMs);
   const carrier = isCompact
-    ? createCarrier({
-        streams,
-        clock,
-        log,
-        handoffMs,
-        keepMs,
-        drop: (...call) => limited(() => drop(...call)),
-      })
+    ? createCarrier(publishing, keepMs, (...call) => limited(() => drop(...call)))
     : undefined;
   const queues = new Map<string, StreamQueue>();
   const underWay = new Set<Promise<unknown>>();
@@ -212,7 +205,7 @@ export function createRuntimeSequencer<Transaction>(
     const dead = isDirect ? [] : fresh.filter(({ key }) => typeof outcomes.get(key) === 'object');
     // Do this before the calls settle: a consumer that receives the next message learns from the
     // entry that it need not wait.
-    if (dead.length > 0) await markDead({ streams, publisher, log }, dead, isCarried);
+    if (dead.length > 0) await markDead(publishing, dead, isCarried);
     const isStillCarried = isCarried && dead.length === 0;
     const left = [
       ...old.filter(({ state }) => state === 'pending'),
@@ -302,13 +295,7 @@ export function createRuntimeSequencer<Transaction>(
     if (stream === undefined) return;
     if (!parts.leases) throw invalid('flush(stream) needs the leases option of createSequencer');
     if (carrier) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
-    const relayed = {
-      streams,
-      system: withStoreClock(streams, system),
-      publisher: publisherWithTopicBackOff(publisher, system),
-      leases: parts.leases,
-    };
-    const relay = createStreamRelay({ ...parts, ...relayed }, mark, true);
+    const relay = createStreamRelay(resolveRelayParts({ ...parts, leases: parts.leases }), true);
     while ((await relay(stream))?.isLeft);
   };
 
@@ -355,10 +342,6 @@ export function createRuntimeSequencer<Transaction>(
 function sequencedOf(entry: Entry | undefined, published?: string): Sequenced {
   if (!entry) throw new Error('a numbered message has no entry');
   const messageId = published ?? entry.messageId;
-  return {
-    key: entry.key,
-    epoch: entry.epoch,
-    sequence: entry.seq,
-    ...(messageId && { messageId }),
-  };
+  const { key, epoch, seq: sequence } = entry;
+  return { key, epoch, sequence, ...(messageId && { messageId }) };
 }

@@ -50,15 +50,7 @@ export function createStandby(clock: Clock) {
       isOn() || recentIdleWakeups(idleWakeupsAtMs, clock.monotonicMs()).length > 1,
 
     /** Records a pass of the relay. `held`: streams that another relay was publishing. */
-    passed({
-      published,
-      failed,
-      held,
-    }: {
-      readonly published: number;
-      readonly failed: number;
-      readonly held: number;
-    }): void {
+    passed({ published, failed, held }: Record<'published' | 'failed' | 'held', number>): void {
       if (failed > 0) needed();
       else if (held > 0) countIdleWakeup();
       else if (published > 0) idleWakeupsAtMs.pop();
