@@ -100,12 +100,11 @@ export function createRuntimeDelays<Transaction>(
       meter,
       deadLetters: deadLettersOf(context),
     });
-    const touching: typeof release = (task) => {
-      registration.touch();
-      return release(task);
-    };
     return {
-      release: touching,
+      release(task) {
+        registration.touch();
+        return release(task);
+      },
       wake,
       queues: releasedQueues,
       verify: verifierOf(config),
@@ -130,34 +129,27 @@ export function createRuntimeDelays<Transaction>(
    */
   const serve = async (standby: boolean): Promise<ReleaseServer | undefined> => {
     const { release: target } = await services();
-    return 'url' in target
-      ? undefined
-      : serveReleases(context, release, {
-          queues: releasedQueues,
-          service: target.service ?? '',
-          standby,
-        });
+    if ('url' in target) return undefined;
+    const { service = '' } = target;
+    return serveReleases(context, release, { queues: releasedQueues, service, standby });
   };
 
   /**
    * Works from the marks alone, so it checks no queue and loads no client until a task is missing.
    */
   const missingTasks = lazy(async () => {
-    const { delays: ledger, delayTransactions: transactions, location } = await context.store();
+    const parts = await services();
+    const { delayTransactions: transactions, location } = await context.store();
     return createMissingTasks({
-      ledger,
+      ...parts,
       transactions,
-      publisher,
       queues: releasedQueues,
-      system,
-      log,
       own: context.ownWrites,
-      release: releaseTargetOf(config, location),
       schedulerFor: (release, queue) =>
         config.delays.mayCreateTasks || isStoredQueue(queue)
           ? schedulerOf(release, location)
           : undefined,
-      storeTimeoutMs: readOptions(delayOptions, {}, config.tuning).storeTimeoutMs,
+      storeTimeoutMs: parts.options.storeTimeoutMs,
     });
   });
 

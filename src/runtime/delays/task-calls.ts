@@ -33,14 +33,8 @@ const alertAfterAttempts = 10;
 /** Larger than any task. */
 const maxBodyBytes = 2_000_000;
 
-type TaskHeaders = {
-  readonly queue: string | undefined;
-  readonly task: string;
-  readonly retries: string | undefined;
-};
-
 /** The header prefix depends on the task's target type. */
-const headersOf = ({ headers }: HttpCall, kind: 'appengine' | 'cloudtasks'): TaskHeaders => {
+const headersOf = ({ headers }: HttpCall, kind: 'appengine' | 'cloudtasks') => {
   const header = (name: string) => headers[`x-${kind}-${name}`]?.toString();
   return {
     queue: header('queuename'),
@@ -68,9 +62,7 @@ export function createTaskCalls({
   const names = new Set(queues.map(shortName));
 
   /** The task's headers, or the reason for refusing the request. */
-  const authenticate = async (
-    call: HttpCall,
-  ): Promise<TaskHeaders | 'header' | 'queue' | 'token'> => {
+  const authenticate = async (call: HttpCall) => {
     const token = bearerTokenOf(call);
     const headers = headersOf(call, verify && token ? 'cloudtasks' : 'appengine');
     if (headers.queue === undefined) return 'header';

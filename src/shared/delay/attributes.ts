@@ -85,14 +85,10 @@ export function messageToRelease(
  * ordering key and sequence number.
  */
 export const contentOf = (message: OutgoingMessage): string => {
-  const {
-    [attribute.stream]: stream,
-    [attribute.epoch]: epoch,
-    [attribute.sequence]: sequence,
-  } = message.attributes;
-  return hash(
-    JSON.stringify([fingerprintOf(message), message.orderingKey, stream, epoch, sequence]),
+  const place = [attribute.stream, attribute.epoch, attribute.sequence].map(
+    (name) => message.attributes[name],
   );
+  return hash(JSON.stringify([fingerprintOf(message), message.orderingKey, ...place]));
 };
 
 export function countIn({ attributes }: Attributes, name: string, absent = '0'): string {

@@ -6,7 +6,6 @@ import { checkParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
-import { readOptions } from '../core/options.ts';
 import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
 import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
@@ -31,6 +30,7 @@ import {
   publishPendingTombstones,
   putEntry,
   type QueueChoice,
+  resolveDelayParts,
   scheduleEntry,
 } from './entries.ts';
 import {
@@ -41,8 +41,7 @@ import {
   readable,
   releaseFailureIn,
 } from './ledger.ts';
-import { delayOptions } from './options.ts';
-import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
+import { keepLonger, keepMsUntil } from './payloads.ts';
 
 export type DelaysParts = DelayServices & Targets & QueueChoice & { readonly calendar: Calendar };
 
@@ -136,18 +135,16 @@ export type CheckedDelays = Delays & {
  * await delays.schedule({ data: 'call back' }, { id: 'order-17', inMs: 3_600_000 });
  * await delays.cancel('order-17');
  */
-export function createDelays(parts: DelaysParts): CheckedDelays {
-  checkParts('createDelays', parts, {
+export function createDelays(given: DelaysParts): CheckedDelays {
+  checkParts('createDelays', given, {
     ledger: 'ledger',
     scheduler: 'scheduler',
     publisher: 'publisher',
     system: 'system',
     log: 'log',
   });
-  const { scheduler, calendar, system, log } = parts;
-  const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
-  const payloads = timedPayloads(parts.payloads, system, storeTimeoutMs);
-  const entryParts = { ...parts, payloads, storeTimeoutMs };
+  const parts = resolveDelayParts(given);
+  const { scheduler, payloads, calendar, system, log, storeTimeoutMs } = parts;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
 
   /**
@@ -164,7 +161,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
         return { kind: 'changed' as const };
       const decision = await decide(stored);
       if (decision.kind !== 'write') return decision;
-      const put = await putEntry(entryParts, decision.record, stored.version);
+      const put = await putEntry(parts, decision.record, stored.version);
       if (put.kind === 'applied')
         return { kind: 'written' as const, record: decision.record, before: stored.record };
       stored = put.current;
@@ -178,13 +175,12 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     generation?: number,
   ): Promise<Cancelled | Changed | { outcome: 'unknown' }> => {
     const opId = system.randomId();
-    const looked = await ledger.look(ledgerKeyOf(id));
-    let { stored } = looked;
+    let { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
     if (!stored) {
       if (generation !== undefined) return { outcome: 'unknown' };
       const put = await putEntry(
-        entryParts,
-        neverScheduled(id, looked.nowMs, opId, system.randomId()),
+        parts,
+        neverScheduled(id, nowMs, opId, system.randomId()),
         'absent',
       );
       if (put.kind === 'applied') return { outcome: 'cancelled' };
@@ -201,7 +197,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     // Publish the tombstone first: if that fails, the remaining task will publish it.
     // Protection: a cancelled message leaves a tombstone in its stream.
     await publishPendingTombstones(parts, end.record.owed);
-    await deleteReplaced(entryParts, end.record, end.before);
+    await deleteReplaced(parts, end.record, end.before);
     return { outcome: 'cancelled' };
   };
 
@@ -241,7 +237,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
           async (error: unknown) => {
             // A payload is removed once its message is published or replaced, and then this write
             // is refused.
-            if ((await getEntry(entryParts, id))?.version === current.version) throw error;
+            if ((await getEntry(parts, id))?.version === current.version) throw error;
           },
         );
       return { ...decision, record: { ...record, queue } };
@@ -250,7 +246,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     if (!end) return { outcome: 'unknown' };
     if (end.kind !== 'written') return { outcome: end.kind };
     await createEntryTask(scheduler, end.record);
-    await deleteReplaced(entryParts, end.record, end.before);
+    await deleteReplaced(parts, end.record, end.before);
     return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
   };
 
@@ -264,17 +260,13 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     async schedule(draft, schedule) {
       warnOfIgnored('a schedule', schedule, log);
       const id = schedule.id ?? system.randomId();
-      const key = ledgerKeyOf(id);
+      const entryKey = ledgerKeyOf(id);
       const { target: named, ...own } = draft;
       const message = withoutInstructions(stamped(own, system));
-      const target = targetOf(
-        {
-          attributes:
-            named === undefined ? {} : { [attribute.target]: checkedText(named, 'target') },
-        },
-        parts,
-      );
-      const { nowMs, stored } = await ledger.look(key);
+      const attributes =
+        named === undefined ? {} : { [attribute.target]: checkedText(named, 'target') };
+      const target = targetOf({ attributes }, parts);
+      const { nowMs, stored } = await ledger.look(entryKey);
       const times = timesOf(schedule, nowMs, calendar);
       if (sequenceRefOf(message) && times.recurrence)
         throw malformed(
@@ -283,17 +275,11 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
       // A generated key is left out, because it differs on every call for the same message.
       const content = hash(JSON.stringify([own.key, contentOf(message)]));
       const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content };
-      const request = {
-        ...times,
-        id,
-        message,
-        target,
-        key: message.attributes[attribute.key] ?? '',
-        instr,
-      };
+      const key = message.attributes[attribute.key] ?? '';
+      const request = { ...times, id, message, target, key, instr };
       try {
-        const scheduled = await scheduleEntry(entryParts, request, nowMs, stored);
-        await createScheduledTask(entryParts, scheduled);
+        const scheduled = await scheduleEntry(parts, request, nowMs, stored);
+        await createScheduledTask(parts, scheduled);
         return delayedOf(scheduled.record);
       } catch (error) {
         // A retry generates a new id, and a repair would then create tasks for both entries.
@@ -304,7 +290,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     },
 
     async get(id) {
-      const stored = await getEntry(entryParts, id);
+      const stored = await getEntry(parts, id);
       return stored && delayedOf(readable(stored));
     },
 

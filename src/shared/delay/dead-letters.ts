@@ -2,9 +2,9 @@ import { type DeadLetter, verdictOfError } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { publishTombstone, tombstoneOfReceived } from '../core/forwarded-messages.ts';
 import { attribute, type Message, type OutgoingMessage } from '../core/message.ts';
-import type { Log, Publisher, Stored } from '../core/ports.ts';
+import type { Stored } from '../core/ports.ts';
 import { messageToRelease, withoutInstructions } from './attributes.ts';
-import { fired } from './decide.ts';
+import { fired, isActive } from './decide.ts';
 import type { ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { getEntry, putEntry } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
@@ -26,16 +26,15 @@ export function finalVerdictOf(error: unknown): DeadLetter {
  * @throws SERVICE_UNAVAILABLE
  */
 export async function publishDelayTombstone(
-  parts: { readonly publisher: Publisher; readonly log: Log },
-  topic: string,
+  parts: Pick<ReleaseParts, 'publisher' | 'log' | 'finalTopic'>,
+  target: string | undefined,
   message: Message,
   reason: string,
 ): Promise<void> {
-  const tombstone =
-    message.attributes[attribute.tombstone] === undefined
-      ? tombstoneOfReceived(message, reason)
-      : undefined;
-  if (tombstone) await publishTombstone(parts, topic, withoutInstructions(tombstone));
+  if (message.attributes[attribute.tombstone] !== undefined) return;
+  const tombstone = tombstoneOfReceived(message, reason);
+  if (tombstone)
+    await publishTombstone(parts, target ?? parts.finalTopic, withoutInstructions(tombstone));
 }
 
 /**
@@ -54,13 +53,7 @@ export async function deadLettered(
   const letter = letterOf(task, message ?? (await readAgain(parts, task)));
   // If there is a ledger entry, its release has already published the tombstone.
   const hasEntry = task.body?.ledger !== undefined && verdict.reason !== 'ledgerMissing';
-  if (!hasEntry)
-    await publishDelayTombstone(
-      parts,
-      task.body?.target ?? parts.finalTopic,
-      letter,
-      verdict.reason,
-    );
+  if (!hasEntry) await publishDelayTombstone(parts, task.body?.target, letter, verdict.reason);
   await parts.deadLetters.publish(letter, verdict);
   return { kind: 'deadLettered', reason: verdict.reason };
 }
@@ -100,15 +93,10 @@ export async function lastAttempt(
       reason = textOf(failure);
     }
   }
-  const { scheduler, queues, system, log } = parts;
-  const hop = await createNextHopTask(
-    scheduler,
-    queues,
-    body,
-    Math.max(body.scheduledForMs, system.clock.nowMs() + followedAfterMs),
-  );
+  const retryAtMs = Math.max(body.scheduledForMs, parts.system.clock.nowMs() + followedAfterMs);
+  const hop = await createNextHopTask(parts, body, retryAtMs);
   // An alert matches this text, which is also logged after many attempts of a single task.
-  log.error({ task: task.id, attempt: task.attempt, hop, reason }, 'still not released');
+  parts.log.error({ task: task.id, attempt: task.attempt, hop, reason }, 'still not released');
   return { kind: 'hop', hop };
 }
 
@@ -120,9 +108,7 @@ async function currentEntry(
   const entry = await getEntry(parts, id);
   const { record } = entry ?? {};
   const isCurrent = record?.incarnation === incarnation && record.generation === generation;
-  return isCurrent && (record.state === 'pending' || record.state === 'releasing')
-    ? entry
-    : undefined;
+  return isCurrent && isActive(record) ? entry : undefined;
 }
 
 async function exhausted(
@@ -143,16 +129,12 @@ async function exhausted(
   });
   // A concurrent dispatch may still publish the message with its sequence number.
   if (!isBusy)
-    await publishDelayTombstone(
-      parts,
-      task.body?.target ?? parts.finalTopic,
-      letter,
-      'attempts',
-    ).catch((failure: unknown) =>
-      parts.log.error(
-        { task: task.id, reason: textOf(failure) },
-        'could not publish the tombstone of a dead letter',
-      ),
+    await publishDelayTombstone(parts, task.body?.target, letter, 'attempts').catch(
+      (failure: unknown) =>
+        parts.log.error(
+          { task: task.id, reason: textOf(failure) },
+          'could not publish the tombstone of a dead letter',
+        ),
     );
   return { kind: 'deadLettered', reason: 'attempts' };
 }

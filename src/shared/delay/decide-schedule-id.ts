@@ -1,6 +1,6 @@
 import { fittingKey, hash } from '../core/message.ts';
 import type { Recurrence } from '../core/ports.ts';
-import { timesOf } from './decide.ts';
+import { isActive, timesOf } from './decide.ts';
 import type { DelayRecord } from './ledger.ts';
 
 type Entry = Pick<DelayRecord, 'state' | 'recurrence' | 'dueAtMs'> | undefined;
@@ -23,9 +23,6 @@ export function dueTimesOf(recurrence: Recurrence, startMs: number | undefined):
   const isFixed = 'everyMs' in recurrence && startMs !== undefined && startMs % 60_000 === 0;
   return `${timesOf(recurrence)}${isFixed ? `${offsetMark}${startMs % recurrence.everyMs}` : ''}`;
 }
-
-const isActive = (entry: Entry): boolean =>
-  entry?.state === 'pending' || entry?.state === 'releasing';
 
 /**
  * Chooses the id of a schedule that has only a key.

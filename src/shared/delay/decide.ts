@@ -18,7 +18,7 @@ import {
   type PendingTombstone,
   type RequestedEntry,
   readable,
-  tombstoneAttributesOf,
+  tombstonesOf,
 } from './ledger.ts';
 import { type LedgerRef, nextHop, taskQueueOf } from './tasks.ts';
 
@@ -79,12 +79,11 @@ export const queueFor = (
   queues: readonly string[],
 ): string => (queues.includes(queue) ? queue : taskQueueOf(id, queues));
 
-export type ScheduleDecision =
-  | { readonly kind: 'write'; readonly record: DelayRecord }
-  /** The message is a redelivery or a publisher's retry. */
-  | { readonly kind: 'same'; readonly record: DelayRecord }
-  /** A later instruction was processed first. */
-  | { readonly kind: 'superseded'; readonly record: DelayRecord };
+export type ScheduleDecision = {
+  /** `same`: a redelivery or a publisher's retry. `superseded`: a later instruction came first. */
+  readonly kind: 'write' | 'same' | 'superseded';
+  readonly record: DelayRecord;
+};
 
 /** Earlier instructions that an entry remembers. */
 const maxSeen = 16;
@@ -99,31 +98,34 @@ export function decideSchedule(
 ): ScheduleDecision {
   if (!current) return { kind: 'write', record: created(wanted) };
   const record = readable(current);
-  const { instr } = wanted;
+  const { instr, dueAtMs } = wanted;
+  const same = { kind: 'same', record } as const;
+  const replace = (by: RequestedEntry) =>
+    ({ kind: 'write', record: replaced(record, by) }) as const;
   if (instr.messageId === '') {
     // The entry already records this call, so the response to its write was lost.
-    if (instr.key === record.instr.key) return { kind: 'same', record };
+    if (instr.key === record.instr.key) return same;
     if (record.seen.includes(instr.key)) return { kind: 'superseded', record };
     // A call has read the entry that it replaces, so it is later even within the same millisecond.
     const publishTimeMs = Math.max(instr.publishTimeMs, record.instr.publishTimeMs);
     const later = { ...wanted, instr: { ...instr, publishTimeMs } };
-    if (isRetry(record, later, isSameCall(record, wanted))) return { kind: 'same', record };
-    if (!goesOn(record, wanted)) return { kind: 'write', record: replaced(record, later) };
+    if (isRetry(record, publishTimeMs, dueAtMs, isSameCall(record, wanted))) return same;
+    if (!goesOn(record, wanted)) return replace(later);
     // Writing creates a new task, in case the existing task was purged.
-    if (record.state === 'pending')
-      return { kind: 'write', record: replaced(record, { ...later, dueAtMs: record.dueAtMs }) };
+    if (record.state === 'pending') return replace({ ...later, dueAtMs: record.dueAtMs });
     // This occurrence is being released, and its retries may take a long time.
     const isUnchanged = record.target === wanted.target && record.instr.content === instr.content;
-    return isUnchanged
-      ? { kind: 'same', record }
-      : { kind: 'write', record: replaced(record, later) };
+    return isUnchanged ? same : replace(later);
   }
   if (!isLater(instr, record.instr))
     return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
-  return isRetry(record, wanted, isSame(instr, record.instr))
-    ? { kind: 'same', record }
-    : { kind: 'write', record: replaced(record, wanted) };
+  return isRetry(record, instr.publishTimeMs, dueAtMs, isSame(instr, record.instr))
+    ? same
+    : replace(wanted);
 }
+
+export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean =>
+  entry?.state === 'pending' || entry?.state === 'releasing';
 
 export const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence
@@ -138,12 +140,7 @@ function goesOn(
   { state, recurrence, dueAtMs }: DelayRecord,
   { recurrence: wanted, beginsAtMs, instr }: RequestedEntry,
 ): boolean {
-  if (
-    (state !== 'pending' && state !== 'releasing') ||
-    !recurrence ||
-    !wanted ||
-    timesOf(recurrence) !== timesOf(wanted)
-  )
+  if (!isActive({ state }) || !recurrence || !wanted || timesOf(recurrence) !== timesOf(wanted))
     return false;
   if (beginsAtMs === undefined || !('everyMs' in wanted)) return true;
   return (
@@ -185,10 +182,8 @@ const retriedMs = 600_000;
  */
 function isRetry(
   record: DelayRecord,
-  {
-    instr,
-    dueAtMs,
-  }: { readonly instr: Pick<Instruction, 'publishTimeMs'>; readonly dueAtMs: number },
+  publishTimeMs: number,
+  dueAtMs: number,
   isSameMessage: boolean,
 ): boolean {
   const { state, instr: sent, recurrence } = record;
@@ -199,7 +194,7 @@ function isRetry(
     becameDeadLetter(record)
   )
     return false;
-  return dueAtMs < instr.publishTimeMs || instr.publishTimeMs < sent.publishTimeMs + retriedMs;
+  return dueAtMs < publishTimeMs || publishTimeMs < sent.publishTimeMs + retriedMs;
 }
 
 /** A delayed message of a stream that has no sequence number yet. */
@@ -234,14 +229,9 @@ export function keptSequenceOf(
     state === 'pending'
       ? isSameContent ||
         (stored !== null && dataFingerprintOf(stored) === dataFingerprintOf(message))
-      : isRetry(record, { instr: { publishTimeMs: nowMs }, dueAtMs }, isSameContent) ||
-        (state === 'releasing' && isSameContent);
-  return isKept
-    ? {
-        ...seqRef,
-        originMs: instantMsOf(stored?.attributes[attribute.originTime]) ?? instr.publishTimeMs,
-      }
-    : undefined;
+      : isRetry(record, nowMs, dueAtMs, isSameContent) || (state === 'releasing' && isSameContent);
+  const originMs = instantMsOf(stored?.attributes[attribute.originTime]) ?? instr.publishTimeMs;
+  return isKept ? { ...seqRef, originMs } : undefined;
 }
 
 /**
@@ -310,14 +300,10 @@ export const hasSeen = ({ seen }: DelayRecord, { key, content = key }: Instructi
   seen.includes(content) || seen.includes(key);
 
 /** A message that will no longer be published owes its stream a tombstone. */
-function owedBy(
-  { owed, state, seqRef, target, key, message }: DelayRecord,
-  reason: string,
-): readonly PendingTombstone[] {
-  return seqRef && (state === 'pending' || state === 'releasing')
-    ? [...owed, { target, key, seqRef, reason, ...tombstoneAttributesOf(message) }]
-    : owed;
-}
+const owedBy = (record: DelayRecord, reason: string): readonly PendingTombstone[] =>
+  isActive(record)
+    ? [...record.owed, ...tombstonesOf(record, reason, record.message)]
+    : record.owed;
 
 /**
  * Identifies a sequence number in its topic. A replacement with the same number needs no tombstone,
@@ -333,7 +319,7 @@ export type CallDecision =
 /**
  * `tooLate`: the message was or will be published. This includes a crashed release, which may have
  * published it. A repeated cancellation also drops messages published since the first. A recurrence
- * ends with the occurrence that is being released.
+ * ends with the occurrence that is being released, without interrupting that release.
  */
 export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDecision {
   const record = readable(current);
@@ -342,33 +328,28 @@ export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDe
   if (state === 'pending' || state === 'cancelled')
     return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
   return state === 'releasing' && recurrence
-    ? { kind: 'write', record: withRecurrenceEnded(record, opId) }
+    ? {
+        kind: 'write',
+        record: revised(record, { key: keyAtRelease(record), recurrence: null, opId }),
+      }
     : { kind: 'tooLate', record };
 }
 
-export const cancelled = (record: DelayRecord, nowMs: number, opId: string): DelayRecord => {
-  const owed = owedBy(record, 'cancelled');
-  return revised(record, {
+export const cancelled = (record: DelayRecord, nowMs: number, opId: string): DelayRecord =>
+  revised(record, {
     ...calledAt(record, nowMs),
     state: 'cancelled',
     message: null,
     payload: null,
-    owed,
+    owed: owedBy(record, 'cancelled'),
     opId,
   });
-};
 
 /** Each occurrence of a recurrence has its own key, which is stable across retries. */
 export const keyAtRelease = ({ recurrence, key, dueAtMs }: DelayRecord): string =>
   recurrence
     ? checkedKey(`${key}@${new Date(dueAtMs).toISOString()}`, 'the key of an occurrence')
     : key;
-
-/**
- * Ends a recurrence after the occurrence that is being released, without interrupting that release.
- */
-const withRecurrenceEnded = (record: DelayRecord, opId: string): DelayRecord =>
-  revised(record, { key: keyAtRelease(record), recurrence: null, opId });
 
 /** Records a cancellation that arrived before its message. */
 export function neverScheduled(
@@ -444,9 +425,8 @@ export type Dispatched = LedgerRef & {
 export type ReleaseDecision =
   /** The entry was deleted, so it is not known whether its message was to be published. */
   | { readonly kind: 'missing' }
-  | { readonly kind: 'ended' | 'rearm' | 'hop'; readonly record: DelayRecord }
-  | { readonly kind: 'busy'; readonly retryAfterMs: number }
-  | { readonly kind: 'claim'; readonly record: DelayRecord };
+  | { readonly kind: 'ended' | 'rearm' | 'hop' | 'claim'; readonly record: DelayRecord }
+  | { readonly kind: 'busy'; readonly retryAfterMs: number };
 
 /** Decides what a dispatched task does, based on its ledger entry (protocol 5.4). */
 export function decideRelease(
@@ -506,14 +486,7 @@ export const rearmed = (
   nowMs: number,
   opId: string,
 ): DelayRecord =>
-  revised(record, {
-    generation: record.generation + 1,
-    armedAtMs: nowMs,
-    queue,
-    runId: '',
-    opId,
-    leaseMs: 0,
-  });
+  freed(record, { generation: record.generation + 1, armedAtMs: nowMs, queue, opId });
 
 /**
  * Whether a repair may recreate an entry's task: it is pending or its release lease has expired,

@@ -1,7 +1,7 @@
 import { textOf } from '../core/errors.ts';
 import { publishTombstone, tombstoneFor } from '../core/forwarded-messages.ts';
 import { type OutgoingMessage, sequenceRefOf, shardOf } from '../core/message.ts';
-import type { Options } from '../core/options.ts';
+import { type Options, readOptions } from '../core/options.ts';
 import type {
   Log,
   PayloadStore,
@@ -25,8 +25,8 @@ import {
   packedOf,
   type RequestedEntry,
 } from './ledger.ts';
-import type { delayOptions } from './options.ts';
-import { keepMsUntil, pack } from './payloads.ts';
+import { delayOptions } from './options.ts';
+import { keepMsUntil, pack, timedPayloads } from './payloads.ts';
 import {
   createDelayTask,
   hopsOf,
@@ -34,6 +34,7 @@ import {
   ledgerTaskId,
   nextHop,
   releaseRecordOf,
+  type TaskBody,
   taskQueueOf,
 } from './tasks.ts';
 
@@ -51,6 +52,16 @@ export type DelayServices = {
   readonly log: Log;
   readonly options?: Partial<Options<typeof delayOptions>>;
 };
+
+/** Resolves the options, and gives the payload store its timeouts. */
+export function resolveDelayParts<
+  Given extends Partial<Pick<DelayServices, 'payloads' | 'options'>> & { system: System },
+>(given: Given): Given & Options<typeof delayOptions> {
+  const options = readOptions(delayOptions, given.options);
+  const payloads =
+    given.payloads && timedPayloads(given.payloads, given.system, options.storeTimeoutMs);
+  return { ...given, ...options, payloads };
+}
 
 /** For a tool that works on the entries of several services. */
 export type QueueChoice = {
@@ -99,18 +110,14 @@ export type DelayRequest = Pick<
   readonly message: OutgoingMessage;
 };
 
-type Scheduled =
+type Scheduled = { readonly record: DelayRecord } & (
   | {
       readonly kind: 'written';
-      readonly record: DelayRecord;
       readonly version: Version;
       readonly before: DelayRecord | undefined;
     }
-  | {
-      readonly kind: 'same' | 'superseded';
-      readonly record: DelayRecord;
-      readonly stored: Stored<DelayRecord>;
-    };
+  | { readonly kind: 'same' | 'superseded'; readonly stored: Stored<DelayRecord> }
+);
 
 /**
  * Writes the entry, unless it already holds the same or a later instruction. `createScheduledTask`
@@ -126,10 +133,10 @@ export async function scheduleEntry(
 ): Promise<Scheduled> {
   const wanted = await requestedEntryOf(parts, request, nowMs);
   for (let stored = current; ; ) {
-    const decision = decideSchedule(stored, wanted);
-    if (stored && decision.kind !== 'write') return { ...decision, stored };
+    const { kind, record: decided } = decideSchedule(stored, wanted);
+    if (stored && kind !== 'write') return { kind, record: decided, stored };
     const before = stored?.record;
-    const record = await flushOlderTombstones(parts, decision.record, before);
+    const record = await flushOlderTombstones(parts, decided, before);
     const put = await putEntry(parts, record, stored?.version ?? 'absent');
     if (put.kind === 'applied') return { kind: 'written', record, version: put.version, before };
     stored = put.current;
@@ -141,7 +148,7 @@ export async function scheduleEntry(
  * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE
  */
 export async function requestedEntryOf(
-  { system, queues, payloads }: Pick<EntryParts, 'system' | 'queues' | 'payloads'>,
+  { system, queues, payloads }: EntryParts,
   { message, ...request }: DelayRequest,
   nowMs: number,
 ): Promise<RequestedEntry> {
@@ -238,7 +245,8 @@ export function createEntryTask(
   const { id, incarnation, generation, dueAtMs, armedAtMs, target, key, queue } = record;
   const ledger = { id, incarnation, generation };
   const scheduledForMs = nextHop(armedAtMs, dueAtMs);
-  const body = {
+  const { ledgerLocation } = scheduler;
+  const body: TaskBody = {
     ...packedOf(record),
     v: 1,
     source: '',
@@ -249,14 +257,9 @@ export function createEntryTask(
     scheduledForMs,
     target,
     ledger,
-  } as const;
-  const { ledgerLocation } = scheduler;
-  return createDelayTask(
-    scheduler,
-    [queue],
-    { ...body, ...(ledgerLocation && { ledgerLocation }) },
-    named,
-  );
+    ...(ledgerLocation && { ledgerLocation }),
+  };
+  return createDelayTask(scheduler, [queue], body, named);
 }
 
 export const nextQueueOf = (
@@ -270,11 +273,7 @@ export const nextQueueOf = (
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
  */
 export async function rearm(
-  parts: StoreParts &
-    QueueChoice & {
-      readonly queues: readonly string[];
-      readonly scheduler: Pick<Scheduler, 'schedule'>;
-    },
+  parts: Omit<EntryParts, 'publisher' | 'log'> & QueueChoice,
   { record, version, nowMs }: Stored<DelayRecord>,
 ): Promise<boolean> {
   const write = rearmed(record, nextQueueOf(parts, record), nowMs, parts.system.randomId());

@@ -33,14 +33,18 @@ export type PendingTombstone = {
   readonly attributes?: readonly { readonly name: string; readonly value: string }[];
 };
 
-/** As a list: not every attribute name is a valid field name. */
-export function tombstoneAttributesOf(
-  message: Pick<OutgoingMessage, 'attributes'> | null | undefined,
-): Pick<PendingTombstone, 'attributes'> {
+/** The tombstone for a message that will not be published; none if it has no sequence number. */
+export function tombstonesOf(
+  { target, key, seqRef }: Pick<DelayRecord, 'target' | 'key' | 'seqRef'>,
+  reason: string,
+  message: OutgoingMessage | null,
+): PendingTombstone[] {
+  if (!seqRef) return [];
+  // As a list: not every attribute name is a valid field name.
   const attributes = Object.entries(userAttributesOf(message?.attributes ?? {})).map(
     ([name, value]) => ({ name, value }),
   );
-  return attributes.length > 0 ? { attributes } : {};
+  return [{ target, key, seqRef, reason, ...(attributes.length > 0 && { attributes }) }];
 }
 
 /**

@@ -10,17 +10,12 @@ import type { DelayRecord } from './ledger.ts';
 import type { ReleaseTarget } from './tasks.ts';
 import { createMarkedTask, type DelayTransactions, type TaskMark } from './transactional.ts';
 
-type MissingTasksParts = Pick<
-  EntryParts,
-  'ledger' | 'publisher' | 'queues' | 'system' | 'log' | 'storeTimeoutMs'
-> & {
+type MissingTasksParts = Omit<EntryParts, 'scheduler'> & {
   readonly transactions: Omit<DelayTransactions<unknown>, 'lookWithin' | 'setWithin'>;
   /** This process's release service, for marks that specify none. */
   readonly release: ReleaseTarget;
-  /** Absent, or without a result, in a process that must not call Cloud Tasks. */
-  readonly schedulerFor:
-    | ((release: ReleaseTarget, queue: string) => Scheduler | undefined)
-    | undefined;
+  /** Returns `undefined` in a process that must not call Cloud Tasks. */
+  readonly schedulerFor: (release: ReleaseTarget, queue: string) => Scheduler | undefined;
   /** The marks that this process wrote. */
   readonly own: { hasMarks(): boolean; hasMark(id: string): boolean };
 };
@@ -84,7 +79,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
 
   // Protection: a task calls the release service of its publisher.
   const schedulerOf = ({ release }: TaskMark, { queue }: DelayRecord) =>
-    release || queues.includes(queue) ? schedulerFor?.(release ?? parts.release, queue) : undefined;
+    release || queues.includes(queue) ? schedulerFor(release ?? parts.release, queue) : undefined;
 
   const createFor = async (mark: TaskMark): Promise<keyof TasksPass | 'none'> => {
     const record = await entryOf(mark);
@@ -150,21 +145,18 @@ export function createMissingTasks(parts: MissingTasksParts) {
       Number.POSITIVE_INFINITY,
     ) - clock.monotonicMs();
 
-  const createAll = async (marks: readonly TaskMark[]): Promise<TasksPass> => {
-    const outcomes = await Promise.all(
+  const createAll = (marks: readonly TaskMark[]) =>
+    Promise.all(
       marks.map((mark) =>
         createFor(mark).catch((error: unknown) => {
           log.warn(
             { reason: textOf(error) },
             'could not create the task of a delayed message; it will be retried',
           );
-          return 'failed';
+          return 'failed' as const;
         }),
       ),
     );
-    const count = (outcome: string) => outcomes.filter((one) => one === outcome).length;
-    return { created: count('created'), failed: count('failed') };
-  };
 
   const afterGrace = (signal: AbortSignal) =>
     new Promise<void>((resolve) => {
@@ -188,10 +180,11 @@ export function createMissingTasks(parts: MissingTasksParts) {
       const total = { created: 0, failed: 0 };
       for (let isLeft = true; isLeft && !signal.aborted; ) {
         const [marks, skipped] = [await openMarks(atMs), skippedUntilMs.size];
-        const { created, failed } = await createAll(marks);
-        total.created += created;
-        total.failed += failed;
-        isLeft = marks.length === marksAtOnce && (created > 0 || skippedUntilMs.size > skipped);
+        const outcomes = await createAll(marks);
+        for (const outcome of outcomes) if (outcome !== 'none') total[outcome] += 1;
+        isLeft =
+          marks.length === marksAtOnce &&
+          (outcomes.includes('created') || skippedUntilMs.size > skipped);
       }
       return total;
     },
@@ -214,9 +207,9 @@ export function createMissingTasks(parts: MissingTasksParts) {
             marks = signal.aborted ? [] : await openMarks(atMs);
           }
           isAnyDue = marks.length > 0;
-          return !signal.aborted && (await createAll(marks)).created > 0;
+          return !signal.aborted && (await createAll(marks)).includes('created');
         },
-        watch: (fromMs, onNext, onError) => parts.transactions.watch(fromMs, onNext, onError),
+        watch: transactions.watch,
         pollMs: () =>
           isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs),
         clock,

@@ -18,7 +18,6 @@ import {
   sequenceRefOf,
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
-import { readOptions } from '../core/options.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -42,12 +41,12 @@ import {
   type DelayServices,
   type EntryParts,
   publishPendingTombstones,
+  resolveDelayParts,
   scheduleEntry,
 } from './entries.ts';
-import { type DelayLedger, tombstoneAttributesOf } from './ledger.ts';
-import { delayOptions } from './options.ts';
-import { keepMsUntil, pack, timedPayloads } from './payloads.ts';
-import { createDelayTask, taskId, taskQueueOf } from './tasks.ts';
+import { type DelayLedger, tombstonesOf } from './ledger.ts';
+import { keepMsUntil, pack } from './payloads.ts';
+import { createDelayTask, encodeMessage, taskId, taskQueueOf } from './tasks.ts';
 
 export type DelayParts = Targets &
   Pick<DelayServices, 'publisher' | 'queues' | 'system' | 'log' | 'options'> & {
@@ -98,19 +97,18 @@ const furthestTaskMs = 720 * 3_600_000;
  * const handle = createDelay({ publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
  */
-export function createDelay(parts: DelayParts): VerdictHandler {
-  checkParts('createDelay', parts, {
+export function createDelay(given: DelayParts): VerdictHandler {
+  checkParts('createDelay', given, {
     scheduler: 'scheduler',
     publisher: 'publisher',
     system: 'system',
     log: 'log',
   });
-  const { publisher, scheduler, queues, ledger, system, log } = parts;
-  const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = readOptions(delayOptions, parts.options);
+  const parts = resolveDelayParts(given);
+  const { publisher, scheduler, queues, ledger, payloads, system, log } = parts;
+  const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = parts;
   const { clock } = system;
-  const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
-  const entryParts =
-    parts.handlerless || !ledger ? undefined : { ...parts, ledger, payloads, storeTimeoutMs };
+  const entryParts = parts.handlerless || !ledger ? undefined : { ...parts, ledger };
   const once =
     parts.store &&
     createIdempotent({
@@ -134,20 +132,18 @@ export function createDelay(parts: DelayParts): VerdictHandler {
       holdMs: ledgerAll && !once ? 0 : holdMs,
       isLedgered: delayId !== undefined,
     };
-    const plan = planDelay(
-      { ...message, publishTimeMs: firstPublishedMs(message) },
-      clock.nowMs(),
-      rules,
-    );
+    const publishTimeMs = firstPublishedMs(message);
+    const plan = planDelay({ ...message, publishTimeMs }, clock.nowMs(), rules);
     const outgoing = withoutInstructions(forwarded(message, key));
     if (plan.kind === 'now') return publishNow(message, outgoing, target);
     const delayCount = delayCountOf(message);
-    refuseUnpublishable(messageToRelease(outgoing));
+    const released = messageToRelease(outgoing);
+    refuseUnpublishable(released);
     if (plan.kind === 'hold') {
       const due = pause(clock, plan.forMs);
       const send = async () => {
         await due;
-        await publisher.publish(target, [messageToRelease(outgoing)]);
+        await publisher.publish(target, [released]);
       };
       // An emulator reuses message ids after a restart, so the key includes the publish time.
       await (once
@@ -160,27 +156,20 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     // One message may go to several targets, and several senders may derive one key.
     const sender = senderOf(message, key);
     const instruction = `${plan.instruction}${target === parts.finalTopic ? '' : ` to ${target}`}${sender ? ` from ${sender}` : ''}`;
-    const identity = { source, key, instruction, delayCount, hop: 1 };
-    const id = delayId ?? (ledgerAll ? taskId(identity) : undefined);
-    if (entryParts && id !== undefined) {
-      const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing };
+    const identity = { source, key, instruction, hop: 1 };
+    const id = delayId ?? taskId({ ...identity, delayCount });
+    if (entryParts && (ledgerAll || delayId !== undefined)) {
+      const instr = {
+        publishTimeMs: publishTimeMs ?? clock.nowMs(),
+        messageId: message.messageId,
+        key: instructionKey(key, instruction, delayCount),
+        content: contentOf(outgoing),
+      };
+      const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing, instr };
       const armTask = delayId === undefined ? createUnnamedTask : createScheduledTask;
-      return scheduleById(
-        entryParts,
-        message,
-        request,
-        instructionKey(key, instruction, delayCount),
-        armTask,
-      );
+      return scheduleById(entryParts, message, request, armTask);
     }
-    if (parts.handlerless)
-      return schedulePublish(
-        message,
-        taskId(identity),
-        dueAtMs,
-        target,
-        messageToRelease(outgoing),
-      );
+    if (parts.handlerless) return schedulePublish(message, id, dueAtMs, target, released);
     const packed = await pack(
       payloads,
       outgoing,
@@ -189,18 +178,16 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     );
     const to = target === parts.finalTopic ? {} : { target };
     const count = 'payload' in packed ? { delayCount } : {};
-    await createDelayTask(scheduler, queues, {
+    const body = {
       v: 1,
-      source,
-      key,
-      instruction,
-      hop: 1,
+      ...identity,
       dueAtMs,
       scheduledForMs,
       ...to,
       ...packed,
       ...count,
-    });
+    } as const;
+    await createDelayTask(scheduler, queues, body);
     return ack('scheduled');
   };
 
@@ -257,7 +244,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
       queue: taskQueueOf(id, queues),
       id,
       scheduledForMs: dueAtMs,
-      body: publishBody(outgoing),
+      body: Buffer.from(JSON.stringify({ messages: [encodeMessage(outgoing)] })),
       publishTo,
     });
     return ack('scheduled');
@@ -273,12 +260,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     } catch (error) {
       const verdict = finalVerdictOf(error);
       // A target that is not allowed has no stream.
-      await publishDelayTombstone(
-        parts,
-        allowedTarget(message, parts) ?? parts.finalTopic,
-        message,
-        verdict.reason,
-      );
+      await publishDelayTombstone(parts, allowedTarget(message, parts), message, verdict.reason);
       return verdict;
     }
   };
@@ -296,42 +278,23 @@ export function createDelay(parts: DelayParts): VerdictHandler {
 /**
  * Schedules a message under an id (protocol 5.3): first the entry, then its task. For the same id,
  * the message published last wins.
- * @param instructionKey the same for every duplicate of the message, and for a correction of its
- * content
  */
 async function scheduleById(
   parts: EntryParts,
   message: Message,
-  request: Omit<DelayRequest, 'instr'>,
-  instructionKey: string,
+  request: DelayRequest,
   armTask: typeof createScheduledTask,
 ) {
-  const nowMs = parts.system.clock.nowMs();
-  const content = contentOf(request.message);
-  const instr = {
-    publishTimeMs: firstPublishedMs(message) ?? nowMs,
-    messageId: message.messageId,
-    key: instructionKey,
-    content,
-  };
-  const scheduled = await scheduleEntry(parts, { ...request, instr }, nowMs);
+  const scheduled = await scheduleEntry(parts, request, parts.system.clock.nowMs());
   const { kind, record } = scheduled;
   if (kind !== 'superseded' && record.state === 'pending') {
     // Protection: a delayed message is acked only after its task exists.
     await armTask(parts, scheduled);
     return ack('scheduled');
   }
-  const { target, key } = request;
-  const seqRef = sequenceRefOf(message);
-  if (
-    kind === 'superseded' &&
-    seqRef &&
-    !hasSeen(record, instr) &&
-    numberOf(record) !== numberOf({ target, seqRef })
-  )
-    await publishPendingTombstones(parts, [
-      { target, key, seqRef, reason: 'superseded', ...tombstoneAttributesOf(message) },
-    ]);
+  const own = { ...request, seqRef: sequenceRefOf(message) ?? null };
+  if (kind === 'superseded' && !hasSeen(record, own.instr) && numberOf(record) !== numberOf(own))
+    await publishPendingTombstones(parts, tombstonesOf(own, 'superseded', message));
   return ack('superseded');
 }
 
@@ -381,27 +344,7 @@ const maxPasses = 16;
  * @throws MALFORMED_MESSAGE
  */
 export function passOf(message: Pick<Message, 'attributes'>): number | undefined {
-  const passes =
-    Number(
-      countIn(
-        message,
-        attribute.delayPasses,
-        message.attributes[attribute.originId] === undefined ? '0' : '1',
-      ),
-    ) + 1;
+  const implied = message.attributes[attribute.originId] === undefined ? '0' : '1';
+  const passes = Number(countIn(message, attribute.delayPasses, implied)) + 1;
   return passes <= maxPasses ? passes : undefined;
 }
-
-/** The request body for Pub/Sub's REST publish method. */
-const publishBody = ({ data, attributes, orderingKey }: OutgoingMessage): Uint8Array =>
-  Buffer.from(
-    JSON.stringify({
-      messages: [
-        {
-          data: Buffer.from(data).toString('base64'),
-          attributes,
-          ...(orderingKey && { orderingKey }),
-        },
-      ],
-    }),
-  );

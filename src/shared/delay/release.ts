@@ -1,9 +1,16 @@
 import { createByteLimiter } from '../core/byte-limiter.ts';
 import { verdictOfError } from '../core/delivery.ts';
-import { errorCodeOf, invalid, ToolkitError, textOf } from '../core/errors.ts';
+import {
+  errorCodeOf,
+  type Failure,
+  invalid,
+  keptFailureOf,
+  ToolkitError,
+  textOf,
+} from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
-import { readOptions } from '../core/options.ts';
+import { grpcNames } from '../core/names.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { messageToRelease } from './attributes.ts';
@@ -18,11 +25,16 @@ import {
   recurring,
 } from './decide.ts';
 import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
-import { createEntryTask, getEntry, publishPendingTombstones, putEntry, rearm } from './entries.ts';
-import { releaseFailureOf } from './failure.ts';
-import { type DelayRecord, packedOf, tombstoneAttributesOf } from './ledger.ts';
-import { delayOptions } from './options.ts';
-import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
+import {
+  createEntryTask,
+  getEntry,
+  publishPendingTombstones,
+  putEntry,
+  rearm,
+  resolveDelayParts,
+} from './entries.ts';
+import { type DelayRecord, packedOf, tombstonesOf } from './ledger.ts';
+import { keepLonger, keepMsUntil, unpack } from './payloads.ts';
 import {
   createNextHopTask,
   type LedgerRef,
@@ -71,12 +83,10 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     log: 'log',
   });
   const { system, meter, onPublished } = parts;
-  const { leaseMs, storeTimeoutMs, maxAttempts } = readOptions(delayOptions, parts.options);
+  const resolved = resolveDelayParts(parts);
+  const { leaseMs, storeTimeoutMs, maxAttempts } = resolved;
   const releasing: Releasing = {
-    ...parts,
-    payloads: timedPayloads(parts.payloads, system, storeTimeoutMs),
-    leaseMs,
-    storeTimeoutMs,
+    ...resolved,
     once: createIdempotent({
       ...parts,
       consumer: releaseConsumer,
@@ -117,11 +127,11 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
  * was published.
  */
 async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> {
-  const { once, payloads, publisher, scheduler, queues } = parts;
+  const { once, payloads, publisher } = parts;
   const { body } = task;
   if (body && body.scheduledForMs < body.dueAtMs) {
     try {
-      return { kind: 'hop', hop: await createNextHopTask(scheduler, queues, body) };
+      return { kind: 'hop', hop: await createNextHopTask(parts, body) };
     } catch (error) {
       return once(task.id, () => deadLettered(parts, task, error));
     }
@@ -142,6 +152,8 @@ async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> 
     await removePayload(parts, body.payload);
   return end;
 }
+
+const busy = () => new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
 
 /** Removes an unreferenced payload. If that fails, its TTL removes it. */
 const removePayload = ({ payloads, log }: Releasing, payload: PayloadRef): Promise<void> =>
@@ -184,7 +196,7 @@ async function releaseEntry(
         return parts.once(task.id, () => deadLettered(parts, task, error));
       }
       case 'busy':
-        throw new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
+        throw busy();
       case 'ended':
         // The cancelling process may have crashed before publishing the tombstone.
         await publishPendingTombstones(parts, decision.record.owed);
@@ -195,8 +207,7 @@ async function releaseEntry(
       case 'hop':
         // Version 0.1.0 created the next hop in this same generation, and that hop is being
         // released.
-        if (current && !awaitsTask(current, 0))
-          throw new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
+        if (current && !awaitsTask(current, 0)) throw busy();
         // Each hop gets a new generation, so a repair can derive the task name from the entry
         // regardless of a version's hop length.
         if (current && (await rearm(parts, current))) return { kind: 'hop', hop: 1 };
@@ -271,15 +282,11 @@ async function publishEntry(
     end = { kind: 'published', messageId };
   } catch (error) {
     try {
-      if (record.seqRef && verdictOfError(error).kind === 'deadLetter')
-        await publishPendingTombstones(parts, [
-          {
-            ...record,
-            seqRef: record.seqRef,
-            reason: 'deadLetter',
-            ...tombstoneAttributesOf(message ?? record.message),
-          },
-        ]);
+      if (verdictOfError(error).kind === 'deadLetter')
+        await publishPendingTombstones(
+          parts,
+          tombstonesOf(record, 'deadLetter', message ?? record.message),
+        );
       end = await deadLettered(parts, task, error, message);
     } catch (failure) {
       // Release the lease so that the next dispatch need not wait for it to expire.
@@ -303,6 +310,19 @@ async function publishEntry(
   if (put.record.state === 'pending') await createEntryTask(scheduler, put.record);
   else if (record.payload && end.kind === 'published') await removePayload(parts, record.payload);
   return end;
+}
+
+/**
+ * The release error as stored in an entry. It has no source location, because no user code has run.
+ */
+function releaseFailureOf(error: unknown): Failure {
+  const { name, code, causes = [] } = keptFailureOf(error);
+  return {
+    name,
+    code,
+    place: '',
+    causes: causes.map((cause) => grpcNames[Number(cause)] ?? cause),
+  };
 }
 
 /**

@@ -1,13 +1,19 @@
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
-import { readOptions } from '../core/options.ts';
 import type { PayloadStore, QueueState } from '../core/ports.ts';
 import { withStoreTimeouts } from '../core/time.ts';
 import { awaitsTask } from './decide.ts';
-import { type DelayServices, getEntry, type QueueChoice, rearm, taskNamesOf } from './entries.ts';
+import {
+  type DelayServices,
+  getEntry,
+  type QueueChoice,
+  rearm,
+  resolveDelayParts,
+  taskNamesOf,
+} from './entries.ts';
 import { type DelayState, type Listed, pagesOf, readable, releaseFailureIn } from './ledger.ts';
-import { delayOptions } from './options.ts';
-import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
+import { keepLonger, keepMsUntil } from './payloads.ts';
+import { graceMs } from './task-checks.ts';
 
 export type RepairParts = Pick<
   DelayServices,
@@ -56,12 +62,6 @@ export type Repaired = {
 const maxListed = 100;
 
 /**
- * Within this time, a new entry may still get its task from its writer, and a late message is not
- * reported.
- */
-const graceMs = 60_000;
-
-/**
  * Recreates the missing tasks of ledger entries under new names (protocol 5.6). Use it after a
  * queue was purged or deleted, or a publisher crashed between writing an entry and creating its
  * task. It is safe to repeat and to run during normal operation.
@@ -70,13 +70,11 @@ const graceMs = 60_000;
  * const repair = createRepair({ ledger, scheduler, queues: [queue], system });
  * const { rearmed, failed } = await repair();
  */
-export function createRepair(parts: RepairParts): () => Promise<Repaired> {
-  warnOfIgnored('createRepair', parts);
-  const { scheduler, queues, system } = parts;
-  const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
-  const entryParts = { ...parts, storeTimeoutMs };
+export function createRepair(given: RepairParts): () => Promise<Repaired> {
+  warnOfIgnored('createRepair', given);
+  const parts = resolveDelayParts(given);
+  const { scheduler, payloads, queues, system, storeTimeoutMs } = parts;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
-  const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
 
   const repaired = async ({
     stored,
@@ -95,10 +93,10 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
             if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
           },
         );
-      return (await rearm(entryParts, stored)) ? 'rearmed' : undefined;
+      return (await rearm(parts, stored)) ? 'rearmed' : undefined;
     }
     // An entry that was listed may have been published or replaced since.
-    return (await getEntry(entryParts, id))?.version === stored.version ? 'tooNew' : undefined;
+    return (await getEntry(parts, id))?.version === stored.version ? 'tooNew' : undefined;
   };
 
   return async () => {

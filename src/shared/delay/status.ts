@@ -8,7 +8,7 @@ import { withStoreTimeouts, withTimeout } from '../core/time.ts';
 import type { DelayServices } from './entries.ts';
 import type { DelayState } from './ledger.ts';
 import { delayOptions } from './options.ts';
-import { createTaskChecks } from './task-checks.ts';
+import { createTaskChecks, graceMs } from './task-checks.ts';
 
 /**
  * A lateness histogram (**wire**): message counts keyed by the bucket's upper bound in
@@ -40,12 +40,10 @@ export interface LatenessStore {
   since(fromMs: number): Promise<readonly Histogram[]>;
 }
 
-const boundOf = (latenessMs: number): number =>
-  latenessBoundsMs.find((boundMs) => latenessMs <= boundMs) ?? Number.POSITIVE_INFINITY;
-
 /** Returns the histogram with one message added. */
 export function addToHistogram(histogram: Histogram, latenessMs: number): Histogram {
-  const bound = boundOf(latenessMs);
+  const bound =
+    latenessBoundsMs.find((boundMs) => latenessMs <= boundMs) ?? Number.POSITIVE_INFINITY;
   return { ...histogram, [bound]: (histogram[bound] ?? 0) + 1 };
 }
 
@@ -211,9 +209,6 @@ export type DelayStatus = {
     { fromMs: number; count: number } & Record<'p50Ms' | 'p99Ms' | 'highestMs', number | null>
   >;
 };
-
-/** A queue that lags by less than this is not reported. */
-const graceMs = 60_000;
 
 const sampleSize = 10;
 

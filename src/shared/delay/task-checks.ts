@@ -24,8 +24,11 @@ type Sample = {
   readonly tooNew: number;
 };
 
-/** The task of a message that was written less than this long ago may still be on its way. */
-const graceMs = 60_000;
+/**
+ * Within this time, a new entry may still get its task from its writer, and a late message is not
+ * reported.
+ */
+export const graceMs = 60_000;
 const hourMs = 3_600_000;
 const samplesAheadMs = [0, 1, 24, 7 * 24, 30 * 24, 180 * 24].map((hours) => hours * hourMs);
 

@@ -116,8 +116,7 @@ export function createDelayTask(
 
 /** Creates the task for the next hop and returns its hop number. */
 export async function createNextHopTask(
-  scheduler: Pick<Scheduler, 'schedule'>,
-  queues: readonly string[],
+  { scheduler, queues }: { scheduler: Scheduler; queues: readonly string[] },
   body: TaskBody,
   scheduledForMs = nextHop(body.scheduledForMs, body.dueAtMs),
 ): Promise<number> {
@@ -126,15 +125,16 @@ export async function createNextHopTask(
   return hop;
 }
 
-export function encodeTask(body: TaskBody): Uint8Array {
-  if ('payload' in body) return Buffer.from(JSON.stringify(body));
-  return Buffer.from(
-    JSON.stringify({
-      ...body,
-      message: { ...body.message, data: Buffer.from(body.message.data).toString('base64') },
-    }),
+/** A message as JSON, in a task body and in Pub/Sub's REST API. */
+export const encodeMessage = (message: OutgoingMessage) => ({
+  ...message,
+  data: Buffer.from(message.data).toString('base64'),
+});
+
+export const encodeTask = (body: TaskBody): Uint8Array =>
+  Buffer.from(
+    JSON.stringify('payload' in body ? body : { ...body, message: encodeMessage(body.message) }),
   );
-}
 
 /**
  * Parses a task body, or returns the error. Invalid JSON is treated like any other malformed task.
@@ -193,11 +193,7 @@ function hasFields(
 }
 
 function decodeMessage(encoded: unknown): OutgoingMessage {
-  const { data, ...head } = (encoded ?? {}) as {
-    data?: unknown;
-    attributes?: unknown;
-    orderingKey?: unknown;
-  };
+  const { data, ...head } = (encoded ?? {}) as Record<string, unknown>;
   const bytes = Buffer.from(isText(data) ? data : '', 'base64');
   // `Buffer.from` ignores invalid base64, which would publish a partial message.
   if (bytes.toString('base64') !== data)

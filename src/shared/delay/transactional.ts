@@ -125,9 +125,7 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
 
   return {
     look: (transaction: Transaction, ids: readonly string[]): Promise<readonly LookedUp[]> =>
-      ids.length === 0
-        ? Promise.resolve([])
-        : given.transactions.lookWithin(transaction, ids.map(ledgerKeyOf)),
+      given.transactions.lookWithin(transaction, ids.map(ledgerKeyOf)),
 
     /**
      * Writes the requested entry, replacing any earlier entry of its id.
