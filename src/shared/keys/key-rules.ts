@@ -72,7 +72,7 @@ export function keyRulesOf({ key, fingerprint, defaultFingerprint }: GivenRules)
   };
 }
 
-function attempted<T>(compute: () => T): T | undefined {
+export function attempted<T>(compute: () => T): T | undefined {
   try {
     return compute();
   } catch {

@@ -134,10 +134,14 @@ const forms = 'message-id, cloudevent, attribute:NAME[,NAME…], payload or payl
  */
 export function keyOfSetting(text: string | undefined): KeyOf | undefined {
   if (text === undefined || text === '') return undefined;
+  return parsedSetting('DEDUP_KEY', text, keyNamed);
+}
+
+function parsedSetting<T>(name: string, text: string, parse: (text: string) => T): T {
   try {
-    return keyNamed(text);
+    return parse(text);
   } catch (error) {
-    throw invalid(`DEDUP_KEY is ${JSON.stringify(text)}: ${textOf(error)}`);
+    throw invalid(`${name} is ${JSON.stringify(text)}: ${textOf(error)}`);
   }
 }
 
@@ -160,10 +164,16 @@ export function readingOfSettings(settings: {
     : DEDUP_KEY === 'cloudevent'
       ? cloudEventFingerprint()
       : dataFingerprint();
-  const fingerprints = { data: ofData, message: ofMessage, none: keyFingerprint() };
+  const fingerprintNamed = (text: string) => {
+    if (text === 'data') return ofData;
+    if (text === 'message') return ofMessage;
+    if (text === 'none') return keyFingerprint();
+    if (text.startsWith('payload:')) return payloadFingerprint(...listed(text, ';'));
+    throw invalid('it must be data, message, none or payload:PATH[;PATH…]');
+  };
   return {
     ...(keyOf && { keyOf }),
-    fingerprintOf: fingerprintNamed(DEDUP_FINGERPRINT, fingerprints),
+    fingerprintOf: parsedSetting('DEDUP_FINGERPRINT', DEDUP_FINGERPRINT, fingerprintNamed),
     // If attributes are compared, matching data alone does not prove a duplicate.
     formerFingerprintsOf: (message) => [
       ofMessage(message),
@@ -172,33 +182,19 @@ export function readingOfSettings(settings: {
   };
 }
 
-function fingerprintNamed(
-  text: string,
-  named: Readonly<Record<string, (message: Message) => string>>,
-): (message: Message) => string {
-  try {
-    if (text.startsWith('payload:'))
-      return payloadFingerprint(...listed(text.slice('payload:'.length), ';'));
-    const fingerprint = Object.hasOwn(named, text) ? named[text] : undefined;
-    if (fingerprint) return fingerprint;
-    throw invalid('it must be data, message, none or payload:PATH[;PATH…]');
-  } catch (error) {
-    throw invalid(`DEDUP_FINGERPRINT is ${JSON.stringify(text)}: ${textOf(error)}`);
-  }
-}
-
-const listed = (list: string, separator: string): string[] =>
-  list.split(separator).map((part) => part.trim());
+/** The list after a setting's first colon. */
+const listed = (text: string, separator: string): string[] =>
+  text
+    .slice(text.indexOf(':') + 1)
+    .split(separator)
+    .map((part) => part.trim());
 
 function keyNamed(text: string): KeyOf {
-  const [, kind = text, list] = /^(attribute|payload):(.*)$/s.exec(text) ?? [];
-  if (list !== undefined)
-    return kind === 'attribute'
-      ? attributeKey(...listed(list, ','))
-      : payloadKey(...listed(list, ';'));
-  if (kind === 'message-id') return messageIdKey();
-  if (kind === 'cloudevent') return cloudEventKey();
-  if (kind === 'payload') return payloadKey();
+  if (text.startsWith('attribute:')) return attributeKey(...listed(text, ','));
+  if (text.startsWith('payload:')) return payloadKey(...listed(text, ';'));
+  if (text === 'message-id') return messageIdKey();
+  if (text === 'cloudevent') return cloudEventKey();
+  if (text === 'payload') return payloadKey();
   throw invalid(`it must be ${forms}`);
 }
 

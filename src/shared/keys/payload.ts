@@ -3,6 +3,7 @@ import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
 import { invalid, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { describeType } from '../core/guards.ts';
 import { checkedKey, type Message } from '../core/message.ts';
+import { attempted } from './key-rules.ts';
 
 export const missing = (message: string): ToolkitError => new ToolkitError('KEY_MISSING', message);
 
@@ -180,12 +181,8 @@ export function eventIdentityOf(message: Message): EventIdentity {
 export function eventDataOf(message: Message): Uint8Array {
   const { source, id } = namedByAttributes(message);
   if (source !== undefined && id !== undefined) return message.data;
-  let event: JSONValue | undefined;
-  try {
-    event = structuredEvent(message);
-  } catch {
-    // An event that cannot be read counts as plain data.
-  }
+  // An event that cannot be read counts as plain data.
+  const event = attempted(() => structuredEvent(message));
   if (!isEvent(event)) return message.data;
   const { data, data_base64: bytes, datacontenttype: type } = event;
   if (typeof bytes === 'string') return Buffer.from(bytes, 'base64');
@@ -194,9 +191,7 @@ export function eventDataOf(message: Message): Uint8Array {
   return Buffer.from(isText ? data : JSON.stringify(data));
 }
 
-const namedByAttributes = ({
-  attributes,
-}: Message): Partial<Record<keyof EventIdentity, string | undefined>> => ({
+const namedByAttributes = ({ attributes }: Message) => ({
   source: attributeNamed('ce-source', attributes),
   id: attributeNamed('ce-id', attributes),
 });
@@ -223,12 +218,7 @@ function structuredEvent({ data, attributes }: Message): Members | undefined {
       throw missing(`the CloudEvent is in the format ${format}; keys can only be read from JSON`);
     return Object(parsed(data));
   }
-  let payload: JSONValue;
-  try {
-    payload = parsed(data);
-  } catch {
-    return undefined;
-  }
+  const payload = attempted(() => parsed(data));
   if (Array.isArray(payload) && isEvent(payload[0])) throw batch();
   return isEvent(payload) ? payload : undefined;
 }
