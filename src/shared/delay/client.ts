@@ -135,16 +135,16 @@ export type CheckedDelays = Delays & {
  * await delays.schedule({ data: 'call back' }, { id: 'order-17', inMs: 3_600_000 });
  * await delays.cancel('order-17');
  */
-export function createDelays(given: DelaysParts): CheckedDelays {
-  checkParts('createDelays', given, {
+export function createDelays(parts: DelaysParts): CheckedDelays {
+  checkParts('createDelays', parts, {
     ledger: 'ledger',
     scheduler: 'scheduler',
     publisher: 'publisher',
     system: 'system',
     log: 'log',
   });
-  const parts = resolveDelayParts(given);
-  const { scheduler, payloads, calendar, system, log, storeTimeoutMs } = parts;
+  const resolved = resolveDelayParts(parts);
+  const { scheduler, payloads, calendar, system, log, storeTimeoutMs } = resolved;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
 
   /**
@@ -161,7 +161,7 @@ export function createDelays(given: DelaysParts): CheckedDelays {
         return { kind: 'changed' as const };
       const decision = await decide(stored);
       if (decision.kind !== 'write') return decision;
-      const put = await putEntry(parts, decision.record, stored.version);
+      const put = await putEntry(resolved, decision.record, stored.version);
       if (put.kind === 'applied')
         return { kind: 'written' as const, record: decision.record, before: stored.record };
       stored = put.current;
@@ -179,7 +179,7 @@ export function createDelays(given: DelaysParts): CheckedDelays {
     if (!stored) {
       if (generation !== undefined) return { outcome: 'unknown' };
       const put = await putEntry(
-        parts,
+        resolved,
         neverScheduled(id, nowMs, opId, system.randomId()),
         'absent',
       );
@@ -197,7 +197,7 @@ export function createDelays(given: DelaysParts): CheckedDelays {
     // Publish the tombstone first: if that fails, the remaining task will publish it.
     // Protection: a cancelled message leaves a tombstone in its stream.
     await publishPendingTombstones(parts, end.record.owed);
-    await deleteReplaced(parts, end.record, end.before);
+    await deleteReplaced(resolved, end.record, end.before);
     return { outcome: 'cancelled' };
   };
 
@@ -237,7 +237,7 @@ export function createDelays(given: DelaysParts): CheckedDelays {
           async (error: unknown) => {
             // A payload is removed once its message is published or replaced, and then this write
             // is refused.
-            if ((await getEntry(parts, id))?.version === current.version) throw error;
+            if ((await getEntry(resolved, id))?.version === current.version) throw error;
           },
         );
       return { ...decision, record: { ...record, queue } };
@@ -246,7 +246,7 @@ export function createDelays(given: DelaysParts): CheckedDelays {
     if (!end) return { outcome: 'unknown' };
     if (end.kind !== 'written') return { outcome: end.kind };
     await createEntryTask(scheduler, end.record);
-    await deleteReplaced(parts, end.record, end.before);
+    await deleteReplaced(resolved, end.record, end.before);
     return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
   };
 
@@ -278,8 +278,8 @@ export function createDelays(given: DelaysParts): CheckedDelays {
       const key = message.attributes[attribute.key] ?? '';
       const request = { ...times, id, message, target, key, instr };
       try {
-        const scheduled = await scheduleEntry(parts, request, nowMs, stored);
-        await createScheduledTask(parts, scheduled);
+        const scheduled = await scheduleEntry(resolved, request, nowMs, stored);
+        await createScheduledTask(resolved, scheduled);
         return delayedOf(scheduled.record);
       } catch (error) {
         // A retry generates a new id, and a repair would then create tasks for both entries.
@@ -290,7 +290,7 @@ export function createDelays(given: DelaysParts): CheckedDelays {
     },
 
     async get(id) {
-      const stored = await getEntry(parts, id);
+      const stored = await getEntry(resolved, id);
       return stored && delayedOf(readable(stored));
     },
 

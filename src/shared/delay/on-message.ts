@@ -97,18 +97,18 @@ const furthestTaskMs = 720 * 3_600_000;
  * const handle = createDelay({ publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
  */
-export function createDelay(given: DelayParts): VerdictHandler {
-  checkParts('createDelay', given, {
+export function createDelay(parts: DelayParts): VerdictHandler {
+  checkParts('createDelay', parts, {
     scheduler: 'scheduler',
     publisher: 'publisher',
     system: 'system',
     log: 'log',
   });
-  const parts = resolveDelayParts(given);
-  const { publisher, scheduler, queues, ledger, payloads, system, log } = parts;
-  const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = parts;
+  const resolved = resolveDelayParts(parts);
+  const { publisher, scheduler, queues, ledger, payloads, system, log } = resolved;
+  const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = resolved;
   const { clock } = system;
-  const entryParts = parts.handlerless || !ledger ? undefined : { ...parts, ledger };
+  const entryParts = parts.handlerless || !ledger ? undefined : { ...resolved, ledger };
   const once =
     parts.store &&
     createIdempotent({

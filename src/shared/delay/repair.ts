@@ -70,10 +70,10 @@ const maxListed = 100;
  * const repair = createRepair({ ledger, scheduler, queues: [queue], system });
  * const { rearmed, failed } = await repair();
  */
-export function createRepair(given: RepairParts): () => Promise<Repaired> {
-  warnOfIgnored('createRepair', given);
-  const parts = resolveDelayParts(given);
-  const { scheduler, payloads, queues, system, storeTimeoutMs } = parts;
+export function createRepair(parts: RepairParts): () => Promise<Repaired> {
+  warnOfIgnored('createRepair', parts);
+  const resolved = resolveDelayParts(parts);
+  const { scheduler, payloads, queues, system, storeTimeoutMs } = resolved;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
 
   const repaired = async ({
@@ -93,10 +93,10 @@ export function createRepair(given: RepairParts): () => Promise<Repaired> {
             if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
           },
         );
-      return (await rearm(parts, stored)) ? 'rearmed' : undefined;
+      return (await rearm(resolved, stored)) ? 'rearmed' : undefined;
     }
     // An entry that was listed may have been published or replaced since.
-    return (await getEntry(parts, id))?.version === stored.version ? 'tooNew' : undefined;
+    return (await getEntry(resolved, id))?.version === stored.version ? 'tooNew' : undefined;
   };
 
   return async () => {
