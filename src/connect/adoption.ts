@@ -1,9 +1,7 @@
 import type { ConsumerConfig } from '../runtime/consume/layers.ts';
 import { type Delivered, toDelivered } from '../runtime/context/message.ts';
 import { invalid } from '../shared/core/errors.ts';
-import type { Message } from '../shared/core/message.ts';
 import { checkValue, type Hints, is, type Shape } from '../shared/core/option-checks.ts';
-import type { Environment } from '../shared/core/options.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
 import { defaultFingerprintFor, keyRulesOf } from '../shared/keys/key-rules.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
@@ -124,48 +122,14 @@ export function checkAdoption({
     );
 }
 
-const variables = {
-  DEDUP_KEY: 'key',
-  DEDUP_FINGERPRINT: 'fingerprint',
-  DEDUP_MISSING_KEY: 'key',
-  DEDUP_ON_OUTAGE: 'onOutage',
-  DEDUP_EFFECTS: 'effects',
-} as const;
-const optionsOfMode: Readonly<Record<string, 'shadow' | 'transaction'>> = {
-  shadow: 'shadow',
-  inbox: 'transaction',
-};
-
-/**
- * The functions' variables that are set although `subscribe` does not read them, each with the
- * option to set instead.
- */
-export function ignoredAdoptionVariables(
-  environment: Environment,
-  options: Given,
-): Record<string, string> {
-  const pairs = [
-    ...Object.entries(variables),
-    ['DEDUP_MODE', optionsOfMode[environment.DEDUP_MODE ?? '']] as const,
-  ];
-  return Object.fromEntries(
-    pairs.flatMap(([name, option]) =>
-      option && environment[name] && options[option] === undefined ? [[name, option]] : [],
-    ),
-  );
-}
-
 /**
  * Options that take effect only once `shadow` is removed. They are not refused: a trial should run
  * with the final options.
  */
-export const idleInShadow = ({ shadow, onOutage, effects, transaction }: Given): string[] =>
-  shadow
-    ? [
-        ...(onOutage === 'closed' && !transaction ? ['onOutage'] : []),
-        ...(effects === 'external' ? ['effects'] : []),
-      ]
-    : [];
+export const idleInShadow = ({ shadow, onOutage, effects, transaction }: Given): string[] => [
+  ...(shadow && onOutage === 'closed' && !transaction ? ['onOutage'] : []),
+  ...(shadow && effects === 'external' ? ['effects'] : []),
+];
 
 /** The part of a consumer's configuration that these options set. */
 export function adoptionOf({
@@ -184,8 +148,8 @@ export function adoptionOf({
   };
   if (!key && !fingerprint) return { lease };
   const keys = keyRulesOf({
-    key: key && ((message: Message) => key(toDelivered(message))),
-    fingerprint: fingerprint && ((message: Message) => fingerprint(toDelivered(message))),
+    key: key && ((message) => key(toDelivered(message))),
+    fingerprint: fingerprint && ((message) => fingerprint(toDelivered(message))),
     defaultFingerprint: defaultFingerprintFor(key),
   });
   return { keys, lease };

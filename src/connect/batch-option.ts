@@ -1,10 +1,7 @@
-import { type BatchLimits, batchLimitsOf, batchShape } from '../shared/batch/options.ts';
+import { type BatchLimits, batchLimitsOf } from '../shared/batch/options.ts';
 import { invalid } from '../shared/core/errors.ts';
-import { is } from '../shared/core/option-checks.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import type { AnySubscribeOptions } from './api.ts';
-
-export const batchRule = is.object(batchShape);
 
 /**
  * The longest that a call may wait for the rate limit. Firestore aborts a transaction that is idle

@@ -1,7 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config/config.ts';
-import { type LogLevel, lineLog, terminalLog } from '../runtime/context/log.ts';
+import { lineLog, terminalLog } from '../runtime/context/log.ts';
 import { databasesOf } from '../runtime/local/emulator-databases.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -98,19 +98,10 @@ export async function loadConnect(
       own ??= createFirestore(databaseOf(config));
       return own;
     };
-    const { meter, redis, database } = options;
+    const { database } = options;
     const log = options.log ?? ownLog(config);
     const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
-    const runtime = openRuntime(config, {
-      log,
-      meter,
-      tracing,
-      emulator,
-      pubsub,
-      firestore,
-      database,
-      redis,
-    });
+    const runtime = openRuntime(config, { ...options, log, tracing, emulator, pubsub, firestore });
     runtime.joinSettling();
     if (emulator) databasesOf(emulator).set(config.projectId, database);
     // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.
@@ -137,6 +128,6 @@ export async function loadConnect(
 /** Readable lines on a terminal, JSON for Cloud Logging elsewhere. */
 function ownLog({ settings, projectId }: Config) {
   const write = (text: string) => void process.stderr.write(text);
-  const level = settings.LOG_LEVEL as LogLevel;
+  const level = settings.LOG_LEVEL;
   return process.stderr.isTTY ? terminalLog(write, level) : lineLog(write, level, projectId);
 }

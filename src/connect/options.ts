@@ -1,4 +1,6 @@
 import { schemaRule } from '../runtime/consume/validation.ts';
+import { messageFields } from '../runtime/context/message.ts';
+import { batchShape } from '../shared/batch/options.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
 import {
@@ -25,14 +27,8 @@ import type { DelayState } from '../shared/delay/ledger.ts';
 import type { Forced } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
-import {
-  adoptionHints,
-  adoptionShape,
-  checkAdoption,
-  ignoredAdoptionVariables,
-} from './adoption.ts';
+import { adoptionHints, adoptionShape, checkAdoption } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions } from './api.ts';
-import { batchRule } from './batch-option.ts';
 import { retryRule } from './retry-option.ts';
 
 // Validates the arguments of `connect` and of its toolkit. Each function returns a copy without
@@ -88,17 +84,18 @@ const connectShape: Shape<ConnectOptions> = {
   ...hookShape,
 };
 
+const pullShape = shapeOf(pullOptions);
 const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'closeTimeoutMs'>> = {
   topic,
   schema: schemaRule,
   transaction: is.boolean,
   consumer: name,
-  concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
+  concurrency: pullShape.concurrency,
   retry: retryRule,
   timeoutMs: is.integer(1, dedupOptions.maxRunMs.max),
   errorDetails: is.boolean,
   deliverEarly: is.boolean,
-  batch: batchRule,
+  batch: is.object(batchShape),
   dedup: is.object(shapeOf(dedupOptions)),
   fifo: is.object({
     ...shapeOf(fifoOptions),
@@ -111,7 +108,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
     onNewEpoch: is.oneOf('block', 'follow'),
     startAt: is.either(is.integer(1), is.oneOf('firstSeen')),
   }),
-  pull: is.object(shapeOf(pullOptions)),
+  pull: is.object(pullShape),
   ...adoptionShape,
   ...hookShape,
 };
@@ -119,7 +116,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
 const { pull: _, ...handlingShape } = subscribeShape;
 const receiveShape = {
   ...handlingShape,
-  closeTimeoutMs: is.integer(pullOptions.closeTimeoutMs.min, pullOptions.closeTimeoutMs.max),
+  closeTimeoutMs: pullShape.closeTimeoutMs,
   token: is.either(
     is.oneOf('platform'),
     is.rule('{ audience, account }', (value) => typeof value === 'object'),
@@ -138,21 +135,7 @@ const ofSubscribe = hint(
   ]),
   'It is an option of subscribe',
 );
-const ofMessage = hint(
-  [
-    'key',
-    'stream',
-    'json',
-    'text',
-    'data',
-    'attributes',
-    'orderingKey',
-    'delayMs',
-    'deliverAt',
-    'id',
-  ],
-  'It belongs in the message',
-);
+const ofMessage = hint(messageFields, 'It belongs in the message');
 
 export function checkedConnect<Transaction>(
   given: ConnectOptions<Transaction> | undefined,
@@ -165,7 +148,7 @@ export function checkedConnect<Transaction>(
       ['credentials', 'keyFilename', 'apiEndpoint'],
       'Create the clients with it, and pass them as pubsub and firestore',
     ),
-    ...hint(['databaseId'], 'Set FIRESTORE_DATABASE, or pass a client as firestore'),
+    databaseId: 'Set FIRESTORE_DATABASE, or pass a client as firestore',
   };
   const options = checkedOptions(call, given, connectShape, hints, warn, 'release.');
   const { release = {}, database, firestore, store } = options;
@@ -250,14 +233,22 @@ export function ignoredVariables(
   { concurrency, ...options }: SubscribeOptions,
 ): Record<string, string> {
   const given = { ...options, pull: { concurrency, ...options.pull } };
-  const ignored = ignoredAdoptionVariables(environment, options);
-  for (const [group, table] of [
-    ['dedup', dedupOptions],
-    ['fifo', fifoOptions],
-    ['pull', pullOptions],
-  ] as const)
+  const ignored: Record<string, string> = {};
+  const mode = environment.DEDUP_MODE;
+  const variables = {
+    DEDUP_KEY: 'key',
+    DEDUP_FINGERPRINT: 'fingerprint',
+    DEDUP_MISSING_KEY: 'key',
+    DEDUP_ON_OUTAGE: 'onOutage',
+    DEDUP_EFFECTS: 'effects',
+    DEDUP_MODE: mode === 'inbox' ? 'transaction' : mode === 'shadow' && 'shadow',
+  } as const;
+  for (const [env, option] of Object.entries(variables))
+    if (option && environment[env] && options[option] === undefined) ignored[env] = option;
+  const tables = { dedup: dedupOptions, fifo: fifoOptions, pull: pullOptions };
+  for (const [group, table] of Object.entries(tables))
     for (const [option, { env }] of Object.entries(table))
-      if (environment[env] && Reflect.get(given[group] ?? {}, option) === undefined)
+      if (environment[env] && Reflect.get(given, group)?.[option] === undefined)
         ignored[env] = `${group}.${option}`;
   return ignored;
 }
@@ -297,31 +288,35 @@ const hasOption = (value: unknown): boolean =>
 
 /**
  * Wraps each call so that it rejects options after its last parameter.
- * @param counts the number of parameters of each call
+ * @param calls their `length` counts the parameters, so none may have a default value
  * @param warn if given, an object without any of the toolkit's options is only a warning
  */
 export function rejectingExtraOptions<Calls extends object>(
   prefix: string,
   calls: Calls,
-  counts: Readonly<Record<keyof Calls, number>>,
   warn?: Warn,
 ): Calls {
-  const refusing = Object.entries<number>(counts).map(([name, count]) => {
-    const call = (...given: unknown[]) => {
-      const surplus = describeExtraOptions(`${prefix}${name}`, given, count);
-      const isHarmless =
-        surplus !== undefined && warn !== undefined && !given.slice(count).some(hasOption);
-      if (isHarmless) warn(surplus);
-      if (surplus === undefined || isHarmless)
-        return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
-      // `list` returns an iterable, so there is no promise to reject.
-      if (name === 'list') throw invalid(surplus);
-      return Promise.reject(invalid(surplus));
+  const wrapped = Object.entries(calls).map(([name, call]) => {
+    const checked = (...given: unknown[]) => {
+      const extra = describeExtraOptions(`${prefix}${name}`, given, call.length);
+      if (extra && (!warn || given.slice(call.length).some(hasOption))) {
+        // `list` returns an iterable, so there is no promise to reject.
+        if (name === 'list') throw invalid(extra);
+        return Promise.reject(invalid(extra));
+      }
+      if (extra) warn?.(extra);
+      return call(...given);
     };
-    return [name, call];
+    return [name, checked];
   });
-  return Object.fromEntries(refusing);
+  return Object.fromEntries(wrapped);
 }
+
+/** Whether a value has one of these methods, or runs SQL. */
+const runsStatements = (value: unknown, ...methods: string[]) =>
+  [...methods, 'query', 'execute', '$queryRawUnsafe'].some(
+    (method) => typeof Object(value)[method] === 'function',
+  );
 
 /** The transaction in the third argument of `publish`. */
 export function transactionIn<Transaction>(
@@ -331,12 +326,7 @@ export function transactionIn<Transaction>(
   if (typeof how === 'object' && how !== null) {
     // The context of a handler with `transaction: true` has always been a valid argument.
     if ('send' in how && how.transaction) return how.transaction;
-    if (
-      !('transaction' in how) &&
-      ['get', 'set', 'query', 'execute', '$queryRawUnsafe'].some(
-        (method) => typeof Reflect.get(how, method) === 'function',
-      )
-    )
+    if (!('transaction' in how) && runsStatements(how, 'get', 'set'))
       throw invalid(
         'publish was given a transaction as its options; write publish(topic, message, { transaction })',
       );
@@ -348,12 +338,8 @@ export function transactionIn<Transaction>(
     (value) => value === false || (typeof value === 'object' && !isClientOrPromise(Object(value))),
   );
   // Ignoring a transaction under another name would publish despite a rollback.
-  const runsStatements = (value: unknown) =>
-    ['getAll', 'query', 'execute', 'executeQuery', '$queryRawUnsafe'].some(
-      (method) => typeof Object(value)[method] === 'function',
-    );
   const suspects = Object.entries(how ?? {}).flatMap(([option, value]) =>
-    runsStatements(value) ? [option] : [],
+    runsStatements(value, 'getAll', 'executeQuery') ? [option] : [],
   );
   const aliases = how?.transaction ? [] : ['t', 'tx', 'trx', 'txn', 'client', ...suspects];
   const hints = {
@@ -391,7 +377,7 @@ const copied = <Instant>(instant: Instant): Instant | Date =>
   instant instanceof Date ? new Date(instant) : instant;
 
 /** The third argument of `delays.schedule`. The calendar validates the values. */
-export function checkedRecurrence(given: object, warn: Warn): Schedule {
+export function checkedRecurrence(given: Record<string, unknown>, warn: Warn): Schedule {
   const shape = { cron: is.any, timeZone: is.any, everyMs: is.any, at: is.any, id: is.any };
   const hints = {
     ...ofMessage,
@@ -403,19 +389,11 @@ export function checkedRecurrence(given: object, warn: Warn): Schedule {
       'To send a message once, publish it with delayMs or deliverAt',
     ),
   };
-  const when = checkedOptions(
-    'delays.schedule',
-    given as Record<string, unknown>,
-    shape,
-    hints,
-    warn,
-  );
-  if (!('cron' in when || 'everyMs' in when || 'at' in when))
-    throw invalid('delays.schedule needs cron or everyMs');
-  const kind = ['everyMs', 'cron'].find((option) => option in when) ?? 'at';
-  for (const ignored of (kind === 'cron' ? ['at'] : ['cron', 'timeZone']).filter(
-    (option) => option in when,
-  )) {
+  const when = checkedOptions('delays.schedule', given, shape, hints, warn);
+  const isSet = (option: string) => option in when;
+  const kind = ['everyMs', 'cron', 'at'].find(isSet);
+  if (!kind) throw invalid('delays.schedule needs cron or everyMs');
+  for (const ignored of (kind === 'cron' ? ['at'] : ['cron', 'timeZone']).filter(isSet)) {
     warn(`delays.schedule: ${ignored} has no effect with ${kind}; remove one of them`);
     delete when[ignored];
   }

@@ -14,11 +14,9 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { Prepared } from '../runtime/context/prepare.ts';
 import { type Tracing, withTraceContext } from '../runtime/context/tracing.ts';
-import type { Context } from '../shared/core/delivery.ts';
 import { keptFailureOf } from '../shared/core/errors.ts';
-import { type Message, positionOf } from '../shared/core/message.ts';
+import { type Message, type OutgoingMessage, positionOf } from '../shared/core/message.ts';
 import { shortName } from '../shared/core/names.ts';
 import {
   parseTraceparent,
@@ -26,8 +24,6 @@ import {
   traceContextIn,
   withoutContextsOf,
 } from '../shared/core/trace-context.ts';
-import type { Jobs } from '../shared/execution/executor.ts';
-import type { Outcome } from '../shared/execution/job.ts';
 
 const scope = 'pubsub-toolkit';
 
@@ -64,13 +60,15 @@ export function otelTracing(projectId: string): Tracing {
       const tracer = registeredTracer();
       const [first] = messages;
       if (!tracer || !first) return write(messages);
-      const { topic } = first.unnumbered;
+      const { topic, message, stream } = first.unnumbered;
       const isSingle = messages.length === 1;
       const span = tracer.startSpan(`send ${shortName(topic)}`, {
         kind: SpanKind.PRODUCER,
         attributes: {
           ...operation('send', topic),
-          ...(isSingle ? aboutSent(first) : { 'messaging.batch.message_count': messages.length }),
+          ...(isSingle
+            ? aboutMessage(message, stream)
+            : { 'messaging.batch.message_count': messages.length }),
         },
         links: messages.flatMap(({ unnumbered }) => linkTo(unnumbered.message)),
       });
@@ -100,22 +98,27 @@ export function otelTracing(projectId: string): Tracing {
         : linkTo(message);
       const about = isBatched
         ? { 'messaging.batch.message_count': jobs.length }
-        : { ...aboutReceived(message), ...aboutRun(context) };
+        : aboutReceived(message, context.attempt);
       // Never use the active context: it is that of the push request, or of the `subscribe` call.
       const parent =
         links[0] && !isBatched
           ? trace.setSpanContext(ROOT_CONTEXT, links[0].context)
           : ROOT_CONTEXT;
       const attributes = { ...operation('process', subscription), ...about };
-      return handleIn(
-        tracer.startSpan(
-          `process ${shortName(subscription)}`,
-          { kind: SpanKind.CONSUMER, attributes, links },
-          parent,
-        ),
-        jobs,
-        run,
-      );
+      const options = { kind: SpanKind.CONSUMER, attributes, links };
+      const span = tracer.startSpan(`process ${shortName(subscription)}`, options, parent);
+      const received = jobs.map(({ message }) => message.attributes);
+      return ending(span, async () => {
+        const outcomes = await contexts.with(
+          trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received),
+          run,
+        );
+        const { verdict, thrown } = outcomes.find(({ kind }) => kind !== 'done') ?? {};
+        if (thrown) recordError(span, thrown.error);
+        else span.setAttribute('ptk.verdict', verdict?.kind ?? 'ack');
+        if (!thrown && verdict?.kind === 'deadLetter') markFailed(span, verdict.reason);
+        return outcomes;
+      });
     },
 
     withoutReceived(attributes) {
@@ -125,22 +128,6 @@ export function otelTracing(projectId: string): Tracing {
       return received ? withoutContextsOf(received, attributes) : attributes;
     },
   };
-}
-
-/** Runs a handler with its span active, and records its verdict. */
-function handleIn(span: Span, jobs: Jobs, run: () => Promise<Outcome[]>): Promise<Outcome[]> {
-  const received = jobs.map(({ message }) => message.attributes);
-  return ending(span, async () => {
-    const outcomes = await contexts.with(
-      trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received),
-      run,
-    );
-    const { verdict, thrown } = outcomes.find(({ kind }) => kind !== 'done') ?? {};
-    if (thrown) recordError(span, thrown.error);
-    else span.setAttribute('ptk.verdict', verdict?.kind ?? 'ack');
-    if (!thrown && verdict?.kind === 'deadLetter') markFailed(span, verdict.reason);
-    return outcomes;
-  });
 }
 
 /** Ends a span when its work finishes. */
@@ -169,25 +156,23 @@ function recordError(span: Span, error: unknown): void {
 const markFailed = (span: Span, type: string) =>
   span.setAttribute('error.type', type).setStatus({ code: SpanStatusCode.ERROR });
 
-const aboutSent = ({ unnumbered: { message, stream } }: Prepared): Attributes => ({
-  'messaging.message.body.size': message.data.length,
-  ...(message.orderingKey && { 'messaging.gcp_pubsub.message.ordering_key': message.orderingKey }),
+const aboutMessage = ({ data, orderingKey }: OutgoingMessage, stream?: string): Attributes => ({
+  'messaging.message.body.size': data.length,
+  ...(orderingKey && { 'messaging.gcp_pubsub.message.ordering_key': orderingKey }),
   ...(stream && { 'ptk.stream': stream }),
 });
 
-function aboutReceived(message: Message): Attributes {
-  const { messageId, data, orderingKey, deliveryAttempt } = message;
+function aboutReceived(message: Message, attempt?: number): Attributes {
+  const { messageId, deliveryAttempt } = message;
   const { stream, sequence } = positionOf(message);
   return {
     'messaging.message.id': messageId,
-    'messaging.message.body.size': data.length,
-    ...(orderingKey && { 'messaging.gcp_pubsub.message.ordering_key': orderingKey }),
+    ...aboutMessage(message, stream),
     ...(deliveryAttempt && { 'messaging.gcp_pubsub.message.delivery_attempt': deliveryAttempt }),
-    ...(stream && { 'ptk.stream': stream, 'ptk.sequence': sequence }),
+    ...(sequence && { 'ptk.sequence': sequence }),
+    ...(attempt && { 'ptk.attempt': attempt }),
   };
 }
-
-const aboutRun = ({ attempt }: Context): Attributes => (attempt ? { 'ptk.attempt': attempt } : {});
 
 /** A link to the span whose context a message carries, if it carries one. */
 function linkTo(message: Pick<Message, 'attributes'>, attributes?: Attributes): Link[] {

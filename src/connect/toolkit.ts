@@ -1,6 +1,5 @@
 import { type Config, configOf } from '../runtime/config/config.ts';
 import type { Hooks } from '../runtime/consume/hooks.ts';
-import type { SubscriptionConfig } from '../runtime/consume/subscription.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/context/dead-letters.ts';
 import { draftOf, type Outgoing } from '../runtime/context/message.ts';
 import { defaultDelayId } from '../runtime/context/prepare.ts';
@@ -62,13 +61,13 @@ export function toolkitOf<Transaction>(
   const { projectId, hasDatabase } = runtime.config;
   const warn: Warn = (text) => warnOnce(runtime.log, text);
 
-  /** The runtime's arguments for a call of `subscribe` or `receive`. */
-  const handling = (
+  /** Validates a call of `subscribe` or `receive`. */
+  const configFor = (
     call: 'subscribe' | 'receive',
     name: string,
     handle: UserHandler,
     given?: AnySubscribeOptions,
-  ): [ReceiverConfig, UserHandler] => {
+  ): ReceiverConfig => {
     if (typeof given === 'function' && typeof handle !== 'function')
       throw invalid(`${call} has its arguments swapped. The handler comes before the options`);
     checkHandler(call, handle);
@@ -85,11 +84,7 @@ export function toolkitOf<Transaction>(
         { subscription: name },
         `${option} has no effect until shadow is removed: shadow mode runs every message`,
       );
-    const { token, endpoint } = options;
-    return [
-      { ...subscriptionOf(name, options), hooks: [clients.hooks ?? {}, options], token, endpoint },
-      handle,
-    ];
+    return { ...subscriptionOf(name, options), hooks: [clients.hooks ?? {}, options] };
   };
 
   const calls: Pick<
@@ -110,34 +105,26 @@ export function toolkitOf<Transaction>(
       return Array.isArray(message) ? published : published[0];
     }) as Toolkit<Transaction>['publish'],
     subscribe: async (name: string, handle: UserHandler, given?: AnySubscribeOptions) =>
-      runtime.subscribe(...handling('subscribe', name, handle, given)),
+      runtime.subscribe(configFor('subscribe', name, handle, given), handle),
     receive: async (name: string, handle: UserHandler, given?: AnySubscribeOptions) =>
-      runtime.receive(...handling('receive', name, handle, given)),
+      runtime.receive(configFor('receive', name, handle, given), handle),
     async transaction(work) {
       checkValue('transaction', 'the work', work, is.function);
       return runtime.transaction(work);
     },
     async retryNow(subscription, key, given) {
       const { attempts } = checkedRetryNow(subscription, key, given);
-      const here = [...runtime.subscriptions].find(
-        ({ name }) => shortName(name) === shortName(subscription),
-      );
+      const here = findSubscription(runtime.subscriptions, subscription);
       return runtime.whileOpen(async () => {
-        const registered =
-          here ??
-          (await runtime.registry()).subscriptions.find(
-            ({ name }) => name === shortName(subscription),
-          );
-        return runtime.retryNow({
-          consumer: registered?.consumer ?? shortName(subscription),
-          key,
-          attempts,
-        });
+        const found =
+          here ?? findSubscription((await runtime.registry()).subscriptions, subscription);
+        const consumer = found?.consumer ?? shortName(subscription);
+        return runtime.retryNow({ consumer, key, attempts });
       });
     },
     tick: runtime.tick,
     flush: runtime.flush,
-    settled: runtime.settled,
+    settled: (options) => runtime.settled(options),
   };
   const { publish, subscribe, ...strictCalls } = calls;
   const toolkit: Toolkit<Transaction> = {
@@ -146,34 +133,12 @@ export function toolkitOf<Transaction>(
     get firestore() {
       return clients.firestore();
     },
-    ...rejectingExtraOptions('', { publish, subscribe }, { publish: 3, subscribe: 3 }, warn),
-    ...rejectingExtraOptions('', strictCalls, {
-      receive: 3,
-      transaction: 1,
-      tick: 0,
-      flush: 0,
-      settled: 1,
-      retryNow: 3,
-    }),
+    ...rejectingExtraOptions('', { publish, subscribe }, warn),
+    ...rejectingExtraOptions('', strictCalls),
     topic: topicCallOf(runtime, calls),
-    delays: rejectingExtraOptions(
-      'delays.',
-      withOwnCallErrors(delaysOf(runtime, warn)),
-      { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 },
-      warn,
-    ),
-    streams: rejectingExtraOptions(
-      'streams.',
-      streamsOf(runtime, warn),
-      { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 },
-      warn,
-    ),
-    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime), {
-      list: 1,
-      count: 1,
-      retry: 1,
-      discard: 1,
-    }),
+    delays: rejectingExtraOptions('delays.', withOwnCallErrors(delaysOf(runtime, warn)), warn),
+    streams: rejectingExtraOptions('streams.', streamsOf(runtime, warn), warn),
+    deadLetters: rejectingExtraOptions('deadLetters.', deadLetterCallsOf(runtime)),
     health: async () => runtime.health(),
     release: runtime.delays.release,
     work: runtime.work,
@@ -195,18 +160,12 @@ export function toolkitOf<Transaction>(
   };
 }
 
-function subscriptionOf(name: string, options: AnySubscribeOptions): SubscriptionConfig {
+const findSubscription = <One extends { name: string }>(all: Iterable<One>, name: string) =>
+  [...all].find((one) => shortName(one.name) === shortName(name));
+
+function subscriptionOf(name: string, options: AnySubscribeOptions): ReceiverConfig {
   const batch = batchConfigOf(options);
-  const {
-    topic,
-    consumer,
-    transaction,
-    concurrency,
-    closeTimeoutMs,
-    errorDetails,
-    dedup = {},
-  } = options;
-  const pull = { ...options.pull, ...(closeTimeoutMs !== undefined && { closeTimeoutMs }) };
+  const { consumer, transaction, concurrency, closeTimeoutMs, errorDetails, dedup = {} } = options;
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
   const retry = retryPolicyOf(options);
   const fifo = {
@@ -217,7 +176,7 @@ function subscriptionOf(name: string, options: AnySubscribeOptions): Subscriptio
   };
   return {
     name,
-    topic,
+    topic: options.topic,
     consumer: {
       name: consumer ?? shortName(name),
       mode: transaction ? 'inbox' : 'lease',
@@ -229,13 +188,16 @@ function subscriptionOf(name: string, options: AnySubscribeOptions): Subscriptio
     },
     pull: {
       ...(concurrency !== undefined && { concurrency }),
-      ...pull,
+      ...options.pull,
+      ...(closeTimeoutMs !== undefined && { closeTimeoutMs }),
       ...(batch && { concurrency: batch.deliveries }),
     },
     batch,
     deliverEarly: options.deliverEarly,
     schema: options.schema,
     timeoutMs: options.timeoutMs,
+    token: options.token,
+    endpoint: options.endpoint,
     perSecond: options.rate?.perSecond,
   };
 }
@@ -298,8 +260,8 @@ function delaysOf<Transaction>(
  */
 const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
   ...delays,
-  schedule: (...call) => delays.schedule(...call).catch(failOwnCall),
-  reschedule: (...call) => delays.reschedule(...call).catch(failOwnCall),
+  schedule: (topic, message, when) => delays.schedule(topic, message, when).catch(failOwnCall),
+  reschedule: (id, when) => delays.reschedule(id, when).catch(failOwnCall),
 });
 
 /** Messages that a command unblocks run immediately if this process handles their subscription. */
@@ -308,7 +270,7 @@ function streamsOf<Transaction>(
   warn: Warn,
 ): Toolkit['streams'] {
   const commandsOf = (subscription: string) => {
-    const here = [...subscriptions].find(({ name }) => shortName(name) === shortName(subscription));
+    const here = findSubscription(subscriptions, subscription);
     const sweep = here?.sweep;
     return streamCommands(
       here?.consumer ?? shortName(subscription),
@@ -341,15 +303,12 @@ function streamsOf<Transaction>(
     // Options are copied at the call, before the store opens.
     async skip(subscription, stream, sequence, given) {
       const how = checkedCommand('skip', { subscription, stream, sequence }, given, warn);
-      return (await commandsOf(subscription))
-        .skip(stream, sequence, how)
-        .catch((error: unknown) => {
-          if (!(error instanceof NoDeadLetterTopic)) throw error;
-          return {
-            kind: 'refused',
-            reason: `the message with sequence number ${sequence} would be lost: ${noTopic}`,
-          };
-        });
+      const commands = await commandsOf(subscription);
+      return commands.skip(stream, sequence, how).catch((error: unknown) => {
+        if (!(error instanceof NoDeadLetterTopic)) throw error;
+        const reason = `the message with sequence number ${sequence} would be lost: ${noTopic}`;
+        return { kind: 'refused', reason };
+      });
     },
     async resume(subscription, stream, given) {
       const how = checkedCommand('resume', { subscription, stream }, given, warn);

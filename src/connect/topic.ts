@@ -46,7 +46,7 @@ export function topicCallOf<Transaction>(
             `topic.${call} has no option ${preset}; it takes that from ptk.topic(name, { schema })`,
           );
         // Anything but a plain object is passed on unchanged, so that validation rejects it.
-        const isOptions = (options ?? undefined) === undefined || typeNameOf(options) === 'Object';
+        const isOptions = typeNameOf(options ?? {}) === 'Object';
         const begin: Toolkit<Transaction>['subscribe'] = toolkit[call];
         return begin(
           subscription,
@@ -64,13 +64,10 @@ export function topicCallOf<Transaction>(
           connectOptionHints,
         );
         const transaction = transactionIn({ transaction: within as Transaction | undefined });
-        const shared =
-          isList && values.length > 1
-            ? (['key', 'id'] as const).find((option) => option in head)
-            : undefined;
-        if (shared)
+        const shared = ['key', 'id'].find((option) => option in head);
+        if (shared && isList && values.length > 1)
           throw invalid(
-            `topic.publish: ${shared} identifies one message, and ${Object(values).length} were given; publish them separately`,
+            `topic.publish: ${shared} identifies one message, and ${values.length} were given; publish them separately`,
           );
         const messages = messagesOf(rules, values, head);
         // A closed connection refuses the call without looking at its messages.
@@ -81,10 +78,11 @@ export function topicCallOf<Transaction>(
       subscribe: handling('subscribe'),
       receive: handling('receive'),
     };
-    return {
-      name,
-      ...rejectingExtraOptions('topic.', calls, { publish: 2, subscribe: 3, receive: 3 }),
-    } as Topic<unknown, unknown, Transaction>;
+    return { name, ...rejectingExtraOptions('topic.', calls) } as Topic<
+      unknown,
+      unknown,
+      Transaction
+    >;
   };
   return topic as Toolkit<Transaction>['topic'];
 }

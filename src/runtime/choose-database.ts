@@ -1,7 +1,7 @@
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
-import { system, withTimeout } from '../shared/core/time.ts';
+import { system } from '../shared/core/time.ts';
 import { readRegistry } from '../shared/services/registry.ts';
 import { configOf } from './config/config.ts';
 import {
@@ -11,6 +11,7 @@ import {
   type PostgresAddress,
 } from './config/decide-database.ts';
 import { readSettings } from './config/settings.ts';
+import { probe } from './context/readiness.ts';
 import { isDataInFirestore, postgresOf } from './open.ts';
 
 /**
@@ -36,8 +37,8 @@ export async function choosePostgres(
   return undefined;
 }
 
-const timeoutMsOf = ({ PROBE_TIMEOUT_MS }: Environment): number =>
-  Number(readSettings('console', { PROBE_TIMEOUT_MS }).PROBE_TIMEOUT_MS);
+const probeSettings = ({ PROBE_TIMEOUT_MS }: Environment) =>
+  readSettings('console', { PROBE_TIMEOUT_MS });
 
 /**
  * Postgres is found without a project, so there the registry can supply a missing
@@ -50,16 +51,10 @@ export async function withRegisteredProject(
   log: Log,
 ): Promise<Environment> {
   if (!address || environment.GOOGLE_CLOUD_PROJECT?.trim()) return environment;
-  const timeoutMs = timeoutMsOf(environment);
+  const settings = probeSettings(environment);
   const store = (await postgresOf(address)).openStore({ system, log });
   // Errors are reported by the next caller that opens the database.
-  const registry = await withTimeout(
-    system.clock,
-    timeoutMs,
-    'STORE_UNAVAILABLE',
-    'Postgres',
-    readRegistry(store),
-  )
+  const registry = await probe(settings, system.clock, 'Postgres', readRegistry(store))
     .catch(() => undefined)
     .finally(store.close);
   const projects = registry?.projects ?? [];
@@ -77,23 +72,22 @@ async function lookInto(
   environment: Environment,
   log: Log,
 ): Promise<DatabaseProbe> {
-  const timeoutMs = timeoutMsOf(environment);
+  const settings = probeSettings(environment);
   const database = await postgresOf(address).catch(() => undefined);
   if (!database) return 'no driver';
   const store = database.openStore({ system, log });
   try {
-    const health = await withTimeout(
+    const health = await probe(
+      settings,
       system.clock,
-      timeoutMs,
-      'STORE_UNAVAILABLE',
       'Postgres',
       Promise.resolve(store.inspect.health?.()),
     );
     return health?.version === 0 ? 'no schema' : 'schema';
   } catch (error) {
-    const probe = async () =>
-      isDataInFirestore(configOf('console', environment, { relay: false }), timeoutMs);
-    if (await probe().catch(() => false)) return 'unreachable, data in Firestore';
+    const hasData = async () =>
+      isDataInFirestore(configOf('console', environment, { relay: false }), settings);
+    if (await hasData().catch(() => false)) return 'unreachable, data in Firestore';
     const fix =
       'If the toolkit keeps its data in Firestore, set STORE=firestore or unset DATABASE_URL';
     throw new ToolkitError(

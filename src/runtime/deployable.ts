@@ -3,7 +3,7 @@ import { otelMeter } from '../shared/otel.ts';
 import { configOf } from './config/config.ts';
 import { explicitPostgresOf } from './config/decide-database.ts';
 import type { Deployable } from './config/settings.ts';
-import { type LogLevel, lineLog } from './context/log.ts';
+import { lineLog } from './context/log.ts';
 import { type OpenRuntime, openRuntime, postgresOf } from './open.ts';
 
 /**
@@ -20,7 +20,7 @@ export async function openDeployable(
   const config = configOf(deployable, environment, { database });
   const log = lineLog(
     (line) => process.stdout.write(line),
-    config.settings.LOG_LEVEL as LogLevel,
+    config.settings.LOG_LEVEL,
     config.projectId,
   );
   // Only dedup can do without Google's clients.

@@ -2,7 +2,7 @@ import type { PubSub } from '@google-cloud/pubsub';
 import { invalid, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { system as machine, withTimeout } from '../shared/core/time.ts';
+import { system as machine } from '../shared/core/time.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { restKeyStore } from '../shared/firestore/rest.ts';
 import { firestoreStore } from '../shared/firestore/store.ts';
@@ -20,7 +20,9 @@ import type { Database, DatabaseParts } from '../shared/store/database.ts';
 import type { Store } from '../shared/store/store.ts';
 import { type Config, terraformDatabase } from './config/config.ts';
 import type { PostgresAddress } from './config/decide-database.ts';
+import type { Settings } from './config/settings.ts';
 import type { EmbeddedEmulator, Ports } from './context/ports.ts';
+import { probe } from './context/readiness.ts';
 import { createRuntime } from './runtime.ts';
 
 export type RuntimeDependencies = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {
@@ -47,7 +49,7 @@ export type OpenRuntime = ReturnType<typeof openRuntime>;
  */
 export function openRuntime(config: Config, given: RuntimeDependencies) {
   const { projectId, settings, emulators, preset } = config;
-  const { log, meter, tracing, emulator, restIn } = given;
+  const { log, emulator, restIn } = given;
   const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;
   // Timestamps are the emulator's; timeouts run in real time.
   const system = emulator
@@ -57,14 +59,8 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
   const closers: (() => unknown)[] = [];
 
   /** @throws INVALID_SETTINGS if the service does not respond in time */
-  const reach = (service: string, probe: Promise<unknown>) =>
-    withTimeout(
-      machine.clock,
-      Number(settings.PROBE_TIMEOUT_MS),
-      'STORE_UNAVAILABLE',
-      service,
-      probe,
-    ).catch((error: unknown) => {
+  const reach = (service: string, work: Promise<unknown>) =>
+    probe(settings, machine.clock, service, work).catch((error: unknown) => {
       throw invalid(`${service} cannot be reached: ${textOf(error)}`);
     });
 
@@ -127,10 +123,7 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
       ...auth,
       databaseId: terraformDatabase,
     });
-    // Closing waits for a read that has timed out.
-    return work(firestoreStore(db, system.clock, prefix)).finally(
-      () => void closeFirestore(db).catch(() => {}),
-    );
+    return closingAfter(db, work(firestoreStore(db, system.clock, prefix)));
   };
 
   const ownRedis = async () => {
@@ -171,33 +164,15 @@ export function openRuntime(config: Config, given: RuntimeDependencies) {
     rest: restIn && restOf('pubsub', restIn),
     system: machine,
   });
-  const close = async () =>
-    void (await Promise.all([
-      tasks.close(),
-      broker.close(),
-      ...closers.map((closeClient) => closeClient()),
-    ]));
-  return Object.assign(
-    createRuntime(config, {
-      store,
-      lightStore,
-      readTerraformStore,
-      redis,
-      broker,
-      tasks,
-      system,
-      log,
-      meter,
-      tracing,
-      emulator,
-      close,
-    }),
-    {
-      pubsub,
-      /** The store without a check or a migration of its schema. */
-      uncheckedStore: store,
-    },
-  );
+  closers.push(tasks.close, broker.close);
+  const close = async () => void (await Promise.all(closers.map((closeClient) => closeClient())));
+  const stores = { store, lightStore, readTerraformStore, redis };
+  const ports = { ...given, ...stores, broker, tasks, system, close };
+  return Object.assign(createRuntime(config, ports), {
+    pubsub,
+    /** The store without a check or a migration of its schema. */
+    uncheckedStore: store,
+  });
 }
 
 /** @throws INVALID_SETTINGS without the package `pg` */
@@ -205,21 +180,15 @@ export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<u
   postgresAt(url, { schema });
 
 /** @throws without the client package, credentials or a response */
-export async function isDataInFirestore(config: Config, timeoutMs: number): Promise<boolean> {
+export async function isDataInFirestore(config: Config, probeSettings: Settings): Promise<boolean> {
   const db = (await loadFirestore(false))(databaseOf(config));
-  try {
-    return await withTimeout(
-      machine.clock,
-      timeoutMs,
-      'STORE_UNAVAILABLE',
-      'Firestore',
-      hasToolkitData(db, config.settings.COLLECTION_PREFIX),
-    );
-  } finally {
-    // Not awaited, because closing waits for a read that has timed out.
-    void closeFirestore(db).catch(() => {});
-  }
+  const reading = hasToolkitData(db, config.settings.COLLECTION_PREFIX);
+  return closingAfter(db, probe(probeSettings, machine.clock, 'Firestore', reading));
 }
+
+/** Closing is not awaited, because it waits for a read that has timed out. */
+const closingAfter = <T>(db: FirestoreClient, work: Promise<T>) =>
+  work.finally(() => void closeFirestore(db).catch(() => {}));
 
 /**
  * A command or the console leaves no record: it may look at a developer's database without an

@@ -5,11 +5,6 @@ import type { RuntimeContext } from './context/context.ts';
 import { shutdownLimits } from './shutdown.ts';
 import type { RunningReceiver } from './transports/receive.ts';
 
-type PlatformParts = {
-  readonly receivers: ReadonlySet<RunningReceiver>;
-  setTimers(areOn: boolean): Promise<void>;
-};
-
 /** Short, because a transaction holds its locks during the check. */
 const checkMs = 3_000;
 
@@ -18,7 +13,8 @@ const checkMs = 3_000;
  */
 export function createPlatform(
   { config, system, log }: Pick<RuntimeContext, 'config' | 'system' | 'log'>,
-  { receivers, setTimers }: PlatformParts,
+  receivers: ReadonlySet<RunningReceiver>,
+  setTimers: (areOn: boolean) => Promise<void>,
 ) {
   const { cpu, isThrottled, mayThrottle, killsSoon } = config.platform;
   let hasPulled = false;

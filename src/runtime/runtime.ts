@@ -49,13 +49,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
   );
   const background = createBackground(context, delays);
-  const platform = createPlatform(context, { receivers, setTimers: background.setTimers });
-  const commits = createCommitPublisher(context, {
-    finish: background.finish,
-    standby: background.standby,
-    mayLoseCpu: platform.mayLoseCpu,
-    check: platform.check,
-  });
+  const platform = createPlatform(context, receivers, background.setTimers);
+  const commits = createCommitPublisher(context, { ...background, ...platform });
   const publishing = createPublishing(
     context,
     background.start,
@@ -94,7 +89,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   };
 
   const shutDown = async (
-    closeClients: (() => Promise<void>) | undefined,
+    closeClients?: () => Promise<void>,
     handlersMs?: number,
   ): Promise<void> => {
     const closeSubscriptions = () =>
@@ -122,7 +117,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     await closeClients?.();
   };
 
-  const closeWith = (closeClients: (() => Promise<void>) | undefined) => {
+  const closeWith = (closeClients?: () => Promise<void>) => {
     closing ??= platform.isKilledSoon()
       ? beforeKill(system.clock, log, shutDown(closeClients, shutdownLimits.handlersMs))
       : shutDown(closeClients);
@@ -166,12 +161,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     delivery: 'pull' | 'push',
   ) => {
     subscriptions.add(running);
-    const unregister = registration.handles({
-      name: running.name,
-      known: running.known,
-      consumer,
-      delivery,
-    });
+    const unregister = registration.handles({ ...running, consumer, delivery });
     return {
       pause: running.controls.pause,
       resume: running.controls.resume,
@@ -243,11 +233,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     subscribe: (subscription: SubscriptionConfig, handler: UserHandler) =>
       whileOpen(async () => {
         await platform.pulls(subscription);
-        return added(
-          await subscribe(contextOf(subscription), subscription, partsOf(handler)),
-          subscription,
-          'pull',
-        );
+        const running = await subscribe(contextOf(subscription), subscription, partsOf(handler));
+        return added(running, subscription, 'pull');
       }),
     /** Handles the pushes of a subscription until it is closed. */
     receive: (subscription: ReceiverConfig, handler: UserHandler) =>
@@ -263,20 +250,15 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         receivers.add(running);
         context.ticks.areExpected = true;
         const { listener, event } = running;
-        const calls = {
-          ...added(running, subscription, 'push'),
-          listener,
-          fetch: listener.fetch,
-          event,
-        };
+        const controls = added(running, subscription, 'push');
         await platform.receives(subscription);
-        return calls;
+        return { ...controls, listener, fetch: listener.fetch, event };
       }),
     /**
      * Ends the subscriptions, then the calls in flight, then flushes and ends the background work,
      * then the clients.
      */
-    close: () => closeWith(undefined),
+    close: () => closeWith(),
     /** Like `close`, but also closes the caller's clients within the same time limit. */
     closeWith,
   };

@@ -1,6 +1,5 @@
 import { textOf } from '../shared/core/errors.ts';
-import type { OutgoingMessage } from '../shared/core/message.ts';
-import { fullSubscriptionName } from '../shared/core/message.ts';
+import { fullSubscriptionName, type OutgoingMessage } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
@@ -68,11 +67,11 @@ export async function fifoService<Transaction>(
   } as const;
   const fifo = {
     options: readOptions(fifoOptions, {}, config.tuning),
-    early: settings.FIFO_EARLY === 'nack' ? 'nack' : 'park',
-    onPoison: onPoison[settings.FIFO_ON_POISON as keyof typeof onPoison],
-    onNewEpoch: settings.FIFO_ON_NEW_EPOCH === 'follow' ? 'follow' : 'block',
+    early: settings.FIFO_EARLY,
+    onPoison: onPoison[settings.FIFO_ON_POISON],
+    onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
     startAt: settings.FIFO_START_AT === 'first-seen' ? 'firstSeen' : Number(settings.FIFO_START_AT),
-    onMissing: settings.FIFO_ON_GAP === 'skip' ? 'skip' : 'report',
+    onMissing: settings.FIFO_ON_GAP,
   } satisfies FifoConfig;
   // Opens the store first: its probe has a time limit, and the checks of the subscription have
   // none.
@@ -155,16 +154,11 @@ async function checkedConsumer<Transaction>(
   { reconcile }: LoadedSink,
 ): Promise<ConsumerConfig> {
   const { config, log } = runtime;
-  const {
-    CONSUMER: name,
-    DEDUP_MODE: mode,
-    DEDUP_MISSING_KEY,
-    DEDUP_ON_OUTAGE,
-    DEDUP_EFFECTS,
-  } = config.settings;
+  const { settings } = config;
+  const { CONSUMER: name, DEDUP_MODE: mode } = settings;
   const dedup = readOptions(dedupOptions, {}, config.tuning);
-  const keys = readingOfSettings(config.settings);
-  const doubt = consumerNameWarning(config.settings);
+  const keys = readingOfSettings(settings);
+  const doubt = consumerNameWarning(settings);
   if (doubt) log.warn({ consumer: name }, doubt);
   if (mode === 'inbox') await runtime.store();
   const subscription = pushSubscriptionOf(runtime);
@@ -174,15 +168,15 @@ async function checkedConsumer<Transaction>(
   if (sinkTopicOf(runtime)) await runtime.broker.load();
   const lease = {
     shadow: mode === 'shadow',
-    onMissingKey: DEDUP_MISSING_KEY === 'run' ? 'run' : 'deadLetter',
-    onOutage: DEDUP_ON_OUTAGE === 'open' ? 'open' : 'closed',
-    effects: DEDUP_EFFECTS === 'external' ? 'external' : 'internal',
+    onMissingKey: settings.DEDUP_MISSING_KEY === 'run' ? 'run' : 'deadLetter',
+    onOutage: settings.DEDUP_ON_OUTAGE,
+    effects: settings.DEDUP_EFFECTS,
     ...(reconcile && { reconcile }),
   } as const;
   return { name, mode: mode === 'inbox' || mode === 'off' ? mode : 'lease', dedup, keys, lease };
 }
 
-type Shared = DeadLetterContext & Pick<Runtime, 'broker' | 'isReady'>;
+type Shared = DeadLetterContext & Pick<Runtime, 'broker' | 'registration'>;
 
 const sinkTopicOf = ({ config }: Shared): string | undefined =>
   /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
@@ -193,16 +187,8 @@ function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared)
   return name === '' ? undefined : broker.subscription(fullSubscriptionName(name, projectId));
 }
 
-function register<Transaction>(
-  { config, registration }: Runtime<Transaction>,
-  consumer: ConsumerConfig,
-): void {
-  registration.handles({
-    name: config.settings.SUBSCRIPTION,
-    delivery: 'push',
-    consumer,
-    known: undefined,
-  });
+function register({ config, registration }: Shared, consumer: ConsumerConfig): void {
+  registration.handles({ name: config.settings.SUBSCRIPTION, delivery: 'push', consumer });
 }
 
 function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consumer): PushService {

@@ -1,5 +1,5 @@
 import type { Clock, Log } from '../shared/core/ports.ts';
-import { withTimeout } from '../shared/core/time.ts';
+import { waitAtMost } from '../shared/core/time.ts';
 
 // Protection: close resolves before the process is killed.
 /**
@@ -15,13 +15,10 @@ export const shutdownLimits = { handlersMs: 5_000, totalMs: 9_000 } as const;
 export async function beforeKill(clock: Clock, log: Log, shutdown: Promise<void>): Promise<void> {
   let hasEnded = false;
   const ending = shutdown.finally(() => (hasEnded = true));
-  await withTimeout(clock, shutdownLimits.totalMs, 'SERVICE_UNAVAILABLE', 'close', ending).catch(
-    (error: unknown) => {
-      if (hasEnded) throw error;
-      log.warn(
-        {},
-        'closed with unfinished work; it is stored or will be redelivered, and another process finishes it',
-      );
-    },
+  await waitAtMost(clock, shutdownLimits.totalMs, ending);
+  if (hasEnded) return ending;
+  log.warn(
+    {},
+    'closed with unfinished work; it is stored or will be redelivered, and another process finishes it',
   );
 }

@@ -6,88 +6,79 @@ import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
 import {
+  deployables,
   type Program,
   readSettings,
   type SettingName,
-  type Settings,
   settings as table,
 } from './settings.ts';
 
 /** The differences between a deployed function and `connect`. */
-export type Preset = {
+type Preset = Readonly<typeof functionPreset>;
+
+const functionPreset = {
   /** Defaults of numeric options, by the names of their variables. */
-  readonly defaults: Environment;
+  defaults: {
+    // The platform ends a request after an hour.
+    DEDUP_MAX_RUN_MS: '3600000',
+  } as Environment,
   /**
    * Whether it takes its numeric options from the environment, and rejects an invalid variable that
    * only other programs use.
    */
-  readonly ownsEnvironment: boolean;
+  ownsEnvironment: true,
   /** Whether a store must respond when it is opened. */
-  readonly checksStores: boolean;
+  checksStores: true,
   /**
    * Whether the store of dedup records must also pass its self-test, which writes a probe record.
    */
-  readonly writesProbes: boolean;
+  writesProbes: true,
   /**
    * Whether timers run the relay and other background work. A function has no CPU between requests.
    */
-  readonly hasTimers: boolean;
+  hasTimers: false,
   /**
    * Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and
    * releases delayed messages itself.
    */
-  readonly setsUpEmulator: boolean;
+  setsUpEmulator: false,
   /**
    * Whether dead letters are records in the store. A pushed function has no process that could run
    * their retries.
    */
-  readonly recordsDeadLetters: boolean;
+  recordsDeadLetters: false,
   /**
    * What happens to a dead letter without a record and a topic: it is logged and acked, or stays
    * where it is.
    */
-  readonly withoutDeadLetterTopic: 'drop' | 'keep';
+  withoutDeadLetterTopic: 'drop' as 'drop' | 'keep',
   /** Where messages wait if they arrive faster than their stream is processed. */
-  readonly bursts: 'park' | 'wait';
+  bursts: 'park' as 'park' | 'wait',
   /**
    * Whether a delayed message may go to any topic: true if the program chooses the topic, false if
    * a publisher does.
    */
-  readonly allowsAnyTarget: boolean;
+  allowsAnyTarget: false,
   /**
    * Whether a handler's `send` is `publish` in its transaction. Otherwise it is the low-level
    * outbox: no sequence numbers, no delay ledger.
    */
-  readonly sendsByPublish: boolean;
+  sendsByPublish: false,
   /**
    * Whether any error with one of the toolkit's codes has that code's effect, or only a
    * `ToolkitError`. A sink module may be unable to import it.
    */
-  readonly trustsErrorCodes: boolean;
+  trustsErrorCodes: true,
   /**
    * Whether its release service is deployed on App Engine unless it has a URL, and accepts the
    * tokens of a Cloud Tasks emulator.
    */
-  readonly isDeployedRelease: boolean;
+  isDeployedRelease: true,
 };
 
 export const presets = {
-  function: {
-    // The platform ends a request after an hour.
-    defaults: { DEDUP_MAX_RUN_MS: '3600000' },
-    ownsEnvironment: true,
-    checksStores: true,
-    writesProbes: true,
-    hasTimers: false,
-    setsUpEmulator: false,
-    recordsDeadLetters: false,
-    withoutDeadLetterTopic: 'drop',
-    bursts: 'park',
-    allowsAnyTarget: false,
-    sendsByPublish: false,
-    trustsErrorCodes: true,
-    isDeployedRelease: true,
-  },
+  function: functionPreset,
+  withStoredDeadLetters: { ...functionPreset, recordsDeadLetters: true },
   connect: {
     // A pulled message can wait in memory for its predecessor, which saves parking it.
     defaults: { FIFO_HOLD_MS: '5000' },
@@ -130,7 +121,7 @@ const dedup = [
 ];
 /** It also releases what `connect` has delayed, and any process can retry such a dead letter. */
 const release = {
-  preset: { ...presets.function, recordsDeadLetters: true },
+  preset: presets.withStoredDeadLetters,
   variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES'],
 } as const;
 
@@ -159,17 +150,17 @@ export const programs: Readonly<
   // On Postgres it releases delayed messages too.
   relay: { preset: release.preset, variables: command },
   redrive: {
-    preset: { ...presets.function, recordsDeadLetters: true },
+    preset: presets.withStoredDeadLetters,
     variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC'],
   },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   // An operator's skip must not lose the message.
   fifoCommand: {
-    preset: { ...presets.function, recordsDeadLetters: true },
+    preset: presets.withStoredDeadLetters,
     variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   statusCommand: {
-    preset: { ...presets.function, recordsDeadLetters: true, writesProbes: false },
+    preset: { ...presets.withStoredDeadLetters, writesProbes: false },
     variables: [...command, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   // `doctor` reports an unreachable store and continues.
@@ -204,24 +195,6 @@ export const programs: Readonly<
   },
 };
 
-const servicePrograms: readonly Program[] = [
-  'connect',
-  'dedup',
-  'fifo',
-  'delay',
-  'appengine',
-  'release',
-];
-
-/** The `host:port` of each emulator; a service without one is Google Cloud's. */
-type Emulators = { readonly [Service in 'pubsub' | 'firestore' | 'tasks']: string | undefined };
-
-const emulatorsIn = (environment: Environment): Emulators => ({
-  pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
-  firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
-  tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
-});
-
 /** What a program sets in code. It takes precedence over the environment. */
 export type Overrides = {
   readonly store?: string | RecordStore<DedupRecord> | undefined;
@@ -249,27 +222,25 @@ export type Config = ReturnType<typeof configOf>;
 export function configOf(program: Program, environment: Environment, overrides: Overrides = {}) {
   const { preset, variables } = programs[program];
   if (preset.ownsEnvironment) readSettings(program, environment);
-  const settings: Settings = readSettings(
+  const settings = readSettings(
     program,
     Object.fromEntries(variables.map((name) => [name, environment[name]])),
   );
-  const {
-    GOOGLE_CLOUD_PROJECT: projectId,
-    FINAL_TOPIC,
-    RELEASE_URL,
-    RELEASE_ACCOUNT,
-    RELEASE_SERVICE,
-    PUSH_AUDIENCE,
-    PUSH_ACCOUNT,
-  } = settings;
+  const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC, RELEASE_URL } = settings;
+  const { PUSH_AUDIENCE: audience, PUSH_ACCOUNT: account } = settings;
   const { numbering = 'outbox' } = overrides;
-  const emulators = emulatorsIn(environment);
+  /** The `host:port` of each emulator; a service without one is Google Cloud's. */
+  const emulators = {
+    pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
+    firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
+    tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
+  };
   const isLocal = preset.setsUpEmulator && emulators.pubsub !== undefined;
   const full = (topic: string) => fullTopicName(topic, projectId);
   const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   const release: ReleaseTarget = RELEASE_URL
-    ? { url: RELEASE_URL, account: RELEASE_ACCOUNT }
-    : { service: RELEASE_SERVICE || undefined };
+    ? { url: RELEASE_URL, account: settings.RELEASE_ACCOUNT }
+    : { service: settings.RELEASE_SERVICE || undefined };
   // `connect` takes its database from its options alone.
   const postgres =
     overrides.postgres ??
@@ -288,7 +259,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
     preset,
     settings,
     /** Whether it records itself in the registry. Commands and the console never do. */
-    registers: overrides.registers ?? servicePrograms.includes(program),
+    registers: overrides.registers ?? ['connect', ...deployables].includes(program),
     service: { program, ...serviceNameOf(environment) },
     projectId,
     emulators,
@@ -331,12 +302,9 @@ export function configOf(program: Program, environment: Environment, overrides: 
      */
     relays: preset.hasTimers && overrides.relay !== false,
     numbering,
-    platform: platformOf(environment, overrides, emulators),
+    platform: platformOf(environment, overrides, Boolean(emulators.pubsub)),
     push: {
-      token:
-        PUSH_AUDIENCE && PUSH_ACCOUNT
-          ? { audience: PUSH_AUDIENCE, account: PUSH_ACCOUNT }
-          : undefined,
+      token: audience && account ? { audience, account } : undefined,
       certsUrl: isLocal
         ? `http://${emulators.tasks ?? emulators.pubsub}/oauth2/v3/certs`
         : undefined,
@@ -398,7 +366,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
 function platformOf(
   { K_SERVICE, K_REVISION, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Environment,
   { cpu }: Overrides,
-  emulators: Emulators,
+  isEmulated: boolean,
 ) {
   const isThrottled =
     cpu === undefined ? Boolean(K_SERVICE || FUNCTION_TARGET) : cpu === 'requests';
@@ -412,7 +380,7 @@ function platformOf(
     /** The process has CPU only during requests, as far as is known. */
     isThrottled,
     /** Other platforms also freeze processes, but cannot be detected. */
-    mayThrottle: isThrottled || (cpu === undefined && !emulators.pubsub),
+    mayThrottle: isThrottled || (cpu === undefined && !isEmulated),
     /** SIGKILL follows SIGTERM after 10 s. */
     killsSoon: Boolean(K_SERVICE || FUNCTION_TARGET || CLOUD_RUN_WORKER_POOL),
   };

@@ -29,10 +29,10 @@ export type DatabaseChoice =
 
 const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
 const storeOf = (environment: Environment): string =>
-  trimAndUnquote(environment.STORE ?? '').toLowerCase();
+  trimAndUnquote(environment.STORE).toLowerCase();
 
 const givenSchema = (environment: Environment, flags: DatabaseFlags): string =>
-  flags.schema ?? (trimAndUnquote(environment.DATABASE_SCHEMA ?? '') || defaultSchema);
+  flags.schema ?? (trimAndUnquote(environment.DATABASE_SCHEMA) || defaultSchema);
 
 /** @throws INVALID_SETTINGS */
 export function schemaOf(environment: Environment, flags: DatabaseFlags): string {
@@ -50,7 +50,7 @@ export function postgresAddressOf(
   flags: DatabaseFlags,
   askedBy: string,
 ): PostgresAddress {
-  const url = trimAndUnquote(flags.url ?? environment.DATABASE_URL ?? '');
+  const url = trimAndUnquote(flags.url ?? environment.DATABASE_URL);
   const name = flags.url === undefined ? 'DATABASE_URL' : '--database-url';
   if (url === '' && flags.url === undefined)
     throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
@@ -81,7 +81,7 @@ export function decideDatabase(
       address: postgresAddressOf(environment, flags, askedBy),
       isImplied: false,
     };
-  const url = trimAndUnquote(environment.DATABASE_URL ?? '');
+  const url = trimAndUnquote(environment.DATABASE_URL);
   if (url === '' || store === 'firestore') return { database: 'firestore' };
 
   // With keys in Redis, STORE is already set to another value.
@@ -92,7 +92,7 @@ export function decideDatabase(
   });
   if (!isPostgresUrl(url))
     return ignored('it is not a Postgres URL', 'use a URL that begins with postgres://');
-  if (trimAndUnquote(environment.FIRESTORE_DATABASE ?? '') !== '')
+  if (trimAndUnquote(environment.FIRESTORE_DATABASE) !== '')
     return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
   const schema = givenSchema(environment, flags);
   if (!schemaName.test(schema))

@@ -5,7 +5,7 @@ import type { DelayRecord } from '../../shared/delay/ledger.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
 import { releaseNameOf } from '../../shared/services/decide.ts';
-import type { RegisteredSubscription, Registry } from '../../shared/services/registry.ts';
+import type { Registry } from '../../shared/services/registry.ts';
 import type { Config } from './config.ts';
 
 export type ResolvedSettings = ReturnType<typeof resolveSettings>;
@@ -28,10 +28,7 @@ const distinct = <T>(items: readonly T[], nameOf: (item: T) => string = String):
  */
 export function resolveSettings(config: Given, registry: Registry) {
   const { CONSUMER } = config.settings;
-  const subscriptionsOf = (
-    consumer: string,
-    subscription = '',
-  ): readonly RegisteredSubscription[] => {
+  const subscriptionsOf = (consumer: string, subscription?: string) => {
     const all = registry.subscriptions.filter((one) => one.consumer === consumer);
     const named = all.filter(({ name }) => name === shortName(subscription));
     return named.length > 0 ? named : all;

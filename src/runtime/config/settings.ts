@@ -7,18 +7,12 @@ import {
 } from '../../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
-export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
+export const deployables = ['dedup', 'delay', 'fifo', 'appengine', 'release'] as const;
+const commands = ['redrive', 'relay', 'fifoCommand', 'statusCommand', 'delayCommand'] as const;
+
+export type Deployable = (typeof deployables)[number];
 /** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
-export type Program =
-  | Deployable
-  | 'redrive'
-  | 'relay'
-  | 'fifoCommand'
-  | 'statusCommand'
-  | 'delayCommand'
-  | 'doctor'
-  | 'console'
-  | 'connect';
+export type Program = Deployable | (typeof commands)[number] | 'doctor' | 'console' | 'connect';
 
 /** The name of a program in error messages, if it differs from its key. */
 const programNames: Partial<Record<Program, string>> = {
@@ -56,19 +50,7 @@ const origin = /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::
 export const settings = {
   GOOGLE_CLOUD_PROJECT: {
     about: 'The Google Cloud project of all resources.',
-    requiredBy: [
-      'dedup',
-      'delay',
-      'fifo',
-      'appengine',
-      'release',
-      'redrive',
-      'relay',
-      'fifoCommand',
-      'statusCommand',
-      'delayCommand',
-      'connect',
-    ],
+    requiredBy: [...deployables, ...commands, 'connect'],
   },
   FIRESTORE_DATABASE: { about: 'The id of the Firestore database.', default: '(default)' },
   COLLECTION_PREFIX: {
@@ -300,7 +282,8 @@ const leaseModeOnly = {
 };
 
 export type SettingName = keyof typeof settings;
-export type Settings = { readonly [Name in SettingName]: string };
+type ValueOf<One> = One extends { oneOf: readonly (infer Value)[] } ? Value : string;
+export type Settings = { readonly [Name in SettingName]: ValueOf<(typeof settings)[Name]> };
 
 /**
  * Reads and validates all settings. An unset optional setting without a default is an empty string.
@@ -327,14 +310,13 @@ export function readSettings(program: Program, environment: Environment): Settin
       );
     values[name] = value;
   }
-  if (values.FIFO_ON_POISON === 'divert' && values.FIFO_LANE_TOPIC === '')
-    throw invalid('FIFO_LANE_TOPIC is not set; FIFO_ON_POISON=divert needs it');
-  for (const [name, value] of [
-    ['DELAY_MODE', 'handler-less'],
-    ['RELEASE_URL', values.RELEASE_URL],
-  ] as const)
-    if (value && values[name] === value && values.RELEASE_ACCOUNT === '')
-      throw invalid(`RELEASE_ACCOUNT is not set; ${name}=${value} needs it`);
+  const needs = (name: SettingName, needed: SettingName) => {
+    if (values[needed] === '')
+      throw invalid(`${needed} is not set; ${name}=${values[name]} needs it`);
+  };
+  if (values.FIFO_ON_POISON === 'divert') needs('FIFO_ON_POISON', 'FIFO_LANE_TOPIC');
+  if (values.DELAY_MODE === 'handler-less') needs('DELAY_MODE', 'RELEASE_ACCOUNT');
+  if (values.RELEASE_URL) needs('RELEASE_URL', 'RELEASE_ACCOUNT');
   if (
     values.DELAY_MODE === 'handler-less' &&
     environment.DELAY_LEDGER &&
@@ -344,8 +326,7 @@ export function readSettings(program: Program, environment: Environment): Settin
       'DELAY_LEDGER=all needs DELAY_MODE=handler: a task that publishes directly does not check the ledger',
     );
   const usesRedis = values.STORE === 'redis' || values.STORE === 'two-tier';
-  if (usesRedis && values.REDIS_URL === '')
-    throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
+  if (usesRedis) needs('STORE', 'REDIS_URL');
   if (usesRedis && values.DEDUP_MODE === 'inbox')
     throw invalid(
       'DEDUP_MODE=inbox needs STORE=firestore or postgres: effect and record commit in one transaction',
@@ -382,14 +363,10 @@ function normalise({ isVerbatim, isList, hasKind, oneOf }: Setting, given: strin
   if (hasKind) return value.replace(/^[a-z-]+(:\s*|$)/i, (kind) => kind.trim().toLowerCase());
   if (!oneOf) return value;
   const choice = value.toLowerCase();
-  return (oneOf.includes('on') && booleanAliases.get(choice)) || choice;
+  if (!oneOf.includes('on')) return choice;
+  // YAML turns `on` into `true`.
+  return choice.replace(/^(true|yes|1)$/, 'on').replace(/^(false|no|0)$/, 'off');
 }
-
-/** YAML turns `on` into `true`. */
-const booleanAliases: ReadonlyMap<string, string> = new Map([
-  ...['true', 'yes', '1'].map((word) => [word, 'on'] as const),
-  ...['false', 'no', '0'].map((word) => [word, 'off'] as const),
-]);
 
 /** Redacts the password or token that a URL may contain, even if the URL is malformed. */
 export const withoutSecret = (text: string): string =>

@@ -1,6 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
-import { withTimeout } from '../../shared/core/time.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { probe } from '../context/readiness.ts';
 import type { ConsumerConfig } from './layers.ts';
 
 /**
@@ -23,13 +23,7 @@ export async function warnIfKeyStoreChanged<Transaction>(
   if (!hasRedis || typeof keyStore === 'object') return;
   const now = keyStore === 'redis' && mode !== 'inbox' ? 'redis' : 'database';
   const swap = async () => (await redis()).swapKeyPlace?.(consumer, now);
-  const before = await withTimeout(
-    system.clock,
-    Number(settings.PROBE_TIMEOUT_MS),
-    'STORE_UNAVAILABLE',
-    'Redis',
-    swap(),
-  ).catch((error: unknown) =>
+  const before = await probe(settings, system.clock, 'Redis', swap()).catch((error: unknown) =>
     log.debug(
       { consumer, reason: textOf(error) },
       'could not check where the deduplication keys were stored before',

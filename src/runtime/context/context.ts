@@ -10,7 +10,7 @@ import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
 import { createIsolation } from '../../shared/execution/admission.ts';
 import { readRegistry } from '../../shared/services/registry.ts';
-import type { KeyStore } from '../../shared/store/store.ts';
+import type { KeyStore, Store } from '../../shared/store/store.ts';
 import type { Config } from '../config/config.ts';
 import { resolveSettings } from '../config/resolve-settings.ts';
 import { createForwarding } from './forwarding.ts';
@@ -38,12 +38,11 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
   const { deployment } = config.platform;
   const processName = `${hostname()} pid ${process.pid}${deployment && ` (Cloud Run ${deployment})`}`;
   const ownWrites = createOwnWrites();
-  let onStoreOpened = () => {};
-  const store = lazy(async () => {
+  const store = lazy(async (): Promise<Store<Transaction>> => {
     const opened = await ports.store();
     if (config.mayCreate) await opened.migrate?.();
     await opened.checkSchema?.();
-    onStoreOpened();
+    registration.touch();
     return preset.hasTimers ? ownWrites.recording(opened) : opened;
   });
   const redis = lazy(async () => {
@@ -78,7 +77,6 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     return opened && (!mayBeAbsent || (await storeSetup.exists())) ? opened.services : undefined;
   };
   const registration = createRegistration(config, { store: registryStore, system, log });
-  onStoreOpened = registration.touch;
   const registry = async (limit = maxRegistrations) => readRegistry(await store(), limit);
 
   const records = lazy(async () => {

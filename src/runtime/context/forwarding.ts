@@ -74,8 +74,8 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       (one) => sender && one.attributes === source && one.key === keyUnderSender(sender, key),
     )?.key;
   };
-  const runningIn = (stream: string) =>
-    [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
+  const runningWith = (name: string, value: string | undefined) =>
+    [...running].filter(({ attributes }) => attributes[name] === value);
   /** The topic of each subscription, by full names. */
   const topics = new Map<string, string>();
 
@@ -88,9 +88,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     attributes: Attributes,
     given: Outgoing,
   ): Attributes | undefined => {
-    const withKey = [...running].filter(
-      (message) => message.attributes[attribute.key] === attributes[attribute.key],
-    );
+    const withKey = runningWith(attribute.key, attributes[attribute.key]);
     const stamps = Object.keys(attributes).filter(isStamp);
     if (stamps.length === 0) {
       if (deliveredAttributes.has(Object(given.attributes))) return attributes;
@@ -113,9 +111,8 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
     /** Whether a handler is running for the message with this key from this topic. */
     isHandling: (key: string, topic: string): boolean =>
-      [...running].some(
-        ({ attributes, subscription }) =>
-          attributes[attribute.key] === key && topics.get(subscription) === topic,
+      runningWith(attribute.key, key).some(
+        ({ subscription }) => topics.get(subscription) === topic,
       ),
 
     /**
@@ -125,7 +122,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
       const source = attributes && positionOf({ attributes }).stream;
       if (!attributes || !source) return undefined;
-      const handled = runningIn(source);
+      const handled = runningWith(attribute.stream, source);
       const own = handled.find(
         ({ subscription }) => subscription === callingSubscription.getStore(),
       );
@@ -169,11 +166,9 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       // Protection: the toolkit's own attributes are not forwarded.
       if (!source) return draft;
       const { stream, orderingKey, id, delayMs, deliverAt } = given;
-      const isOwn = (name: string, value: string) =>
-        !isOurs(name) || (!isStamp(name) && value !== source[name]);
       const own = Object.fromEntries(
-        Object.entries(forwardedAttributes(attributes)).filter(([name, value]) =>
-          isOwn(name, value),
+        Object.entries(forwardedAttributes(attributes)).filter(
+          ([name, value]) => !isOurs(name) || (!isStamp(name) && value !== source[name]),
         ),
       );
       const when = [

@@ -25,14 +25,13 @@ export function lineLog(
 ): Log {
   return logOf(least, (level, fields, text) => {
     const severity = level === 'warn' ? 'WARNING' : level.toUpperCase();
-    write(`${JSON.stringify({ severity, message: text, ...withTrace(fields, projectId) })}\n`);
+    const { traceId, ...rest } = fields as { readonly traceId?: unknown };
+    const linked =
+      projectId && typeof traceId === 'string'
+        ? { ...rest, 'logging.googleapis.com/trace': `projects/${projectId}/traces/${traceId}` }
+        : fields;
+    write(`${JSON.stringify({ severity, message: text, ...linked })}\n`);
   });
-}
-
-function withTrace(fields: object, projectId: string | undefined): object {
-  const { traceId, ...rest } = fields as { readonly traceId?: unknown };
-  if (!projectId || typeof traceId !== 'string') return fields;
-  return { ...rest, 'logging.googleapis.com/trace': `projects/${projectId}/traces/${traceId}` };
 }
 
 /** Adds `common` to the fields of every entry. */

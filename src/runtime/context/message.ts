@@ -1,7 +1,7 @@
 import { malformed } from '../../shared/core/errors.ts';
 import { keyOrIdOf, type Message, positionOf } from '../../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../../shared/core/message-limits.ts';
-import { nearestName, unsetNames } from '../../shared/core/nearest-name.ts';
+import { didYouMean, nearestName, unsetNames } from '../../shared/core/nearest-name.ts';
 import type { Log } from '../../shared/core/ports.ts';
 import { type Draft, type Json, jsonTextOf } from '../../shared/core/publishing.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
@@ -72,7 +72,7 @@ export type Delivered<Value = Parsed> = Message & {
   text(): string;
 };
 
-const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
+export const messageFields = Object.keys({
   key: true,
   stream: true,
   json: true,
@@ -83,7 +83,10 @@ const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
   delayMs: true,
   deliverAt: true,
   id: true,
-};
+} satisfies Record<keyof Outgoing, true>);
+const bodyFields = ['json', 'text', 'data'];
+const bodiesOf = (given: Outgoing) =>
+  bodyFields.filter((name) => Reflect.get(given, name) !== undefined);
 
 /**
  * Copies the argument of `publish` into a draft. Unknown properties are errors, because a
@@ -93,12 +96,10 @@ const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
 export function draftOf(given: Outgoing): Draft {
   if (typeof given !== 'object' || given === null)
     throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
-  const unknown = Object.keys(given).find((name) => !Object.hasOwn(knownProperties, name));
+  const unknown = Object.keys(given).find((name) => !messageFields.includes(name));
   if (unknown !== undefined) throw malformed(unknownProperty(unknown));
   const { key, attributes, orderingKey, json, text, data } = given;
-  const bodies = Object.entries({ json, text, data }).flatMap(([name, body]) =>
-    body === undefined ? [] : [name],
-  );
+  const bodies = bodiesOf(given);
   if (bodies.length !== 1)
     throw malformed(
       bodies.length === 0
@@ -119,15 +120,13 @@ export function draftOf(given: Outgoing): Draft {
  * misspelling is left for `draftOf` to reject.
  */
 export function withoutExtraFields(given: Outgoing, log: Log): Outgoing {
-  const bodies = ['json', 'text', 'data'];
-  const hasBody = unsetNames(given, bodies).length < bodies.length;
-  const candidates = unsetNames(given, Object.keys(knownProperties)).filter(
-    (name) => !(hasBody && bodies.includes(name)),
+  const hasBody = bodiesOf(given).length > 0;
+  const candidates = unsetNames(given, messageFields).filter(
+    (name) => !(hasBody && bodyFields.includes(name)),
   );
   const kept = Object.entries(given).filter(([name, value]) => {
     if (value === undefined) return false;
-    if (Object.hasOwn(knownProperties, name) || nearestName(name, candidates) !== undefined)
-      return true;
+    if (messageFields.includes(name) || nearestName(name, candidates) !== undefined) return true;
     warnOnce(
       log,
       `send ignores the unknown field ${JSON.stringify(name.slice(0, 40))}; remove it, or move it into json or attributes`,
@@ -138,11 +137,9 @@ export function withoutExtraFields(given: Outgoing, log: Log): Outgoing {
 }
 
 function unknownProperty(name: string): string {
-  const known = Object.keys(knownProperties);
-  const refusal = `unknown message field ${JSON.stringify(name.slice(0, 40))}; the valid fields are ${known.join(', ')}`;
+  const refusal = `unknown message field ${JSON.stringify(name.slice(0, 40))}; the valid fields are ${messageFields.join(', ')}`;
   if (name === 'transaction') return `${refusal}. Write publish(topic, message, { transaction })`;
-  const nearest = nearestName(name, known);
-  return nearest === undefined ? refusal : `${refusal}. Did you mean ${nearest}?`;
+  return refusal + didYouMean(name, messageFields);
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });

@@ -23,7 +23,7 @@ function createWrites(isOneTransaction: boolean) {
   const topics = new Set<string>();
   let hasCarried = false;
 
-  const recordNumbered = (stream: string, entries: readonly Entry[]) => {
+  const addNumbered = (stream: string, entries: readonly Entry[]) => {
     for (const { topic } of entries) topics.add(topic);
     const [last, known] = [entries.at(-1), lastOfStream.get(stream)];
     // Concurrent transactions that start a stream choose different epochs, and either may commit.
@@ -56,7 +56,7 @@ function createWrites(isOneTransaction: boolean) {
     /** Records entries that the sequencer has left to a relay. */
     left(entries: readonly Entry[], mayBeCarried: boolean): void {
       hasCarried ||= mayBeCarried;
-      for (const entry of entries) recordNumbered(entry.stream, [entry]);
+      for (const entry of entries) addNumbered(entry.stream, [entry]);
     },
     hasStream: (stream: string) => lastOfStream.has(stream),
     hasTopic: (topic: string) => topics.has(topic),
@@ -64,7 +64,7 @@ function createWrites(isOneTransaction: boolean) {
     hasMark: (id: string) => marks.has(id) || marks.hasEvicted,
     isEmpty: () => entries.isEmpty() && marks.size === 0,
     addTopic: (topic: string) => void topics.add(topic),
-    addNumbered: recordNumbered,
+    addNumbered,
     addUnordered(id: string, { topic }: Entry): void {
       topics.add(topic);
       unordered.set(id, true);

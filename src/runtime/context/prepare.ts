@@ -1,4 +1,4 @@
-import { dueTimestampOf } from '../../shared/core/due.ts';
+import { dueTimestampOf, type When } from '../../shared/core/due.ts';
 import { errorCodeOf, malformed } from '../../shared/core/errors.ts';
 import {
   attribute,
@@ -25,7 +25,7 @@ import { draftOf, type Outgoing } from './message.ts';
 /** When a message is due. `name` is the field that set the time, for error messages. */
 export type Delay = {
   readonly id: string;
-  readonly when: { readonly inMs: number } | { readonly at: Date | string | number };
+  readonly when: When;
   readonly name: string;
 };
 /**
@@ -54,29 +54,19 @@ type Preparing = {
 const addedToDelayedBytes = 200;
 
 /**
- * Validates and copies a message.
+ * Validates and copies a message. One that is forwarded from a stream moves into a derived stream,
+ * or loses its order with a warning.
  * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent
  */
 export function prepareMessage(
   context: Preparing,
-  topic: string,
+  givenTopic: string,
   given: Outgoing,
   isInTransaction: boolean,
 ): Prepared {
-  const one = preparedAsGiven(context, topic, given, isInTransaction);
-  return given.stream === undefined ? keepingOrder(context, one, given, isInTransaction) : one;
-}
-
-/**
- * Moves a message that is forwarded from a stream into a derived stream, or warns that it loses its
- * order.
- */
-function keepingOrder(
-  { config, system, log, forwarding }: Preparing,
-  one: Prepared,
-  given: Outgoing,
-  isInTransaction: boolean,
-): Prepared {
+  const { config, system, log, forwarding } = context;
+  const one = preparedAsGiven(context, givenTopic, given, isInTransaction);
+  if (given.stream !== undefined) return one;
   const { topic, message } = one.unnumbered;
   const origin = forwarding.originOf(given, topic, isInTransaction);
   if (!origin) return one;

@@ -1,6 +1,7 @@
 import { textOf } from '../../shared/core/errors.ts';
 import type { Clock, Log } from '../../shared/core/ports.ts';
 import { withTimeout } from '../../shared/core/time.ts';
+import type { Settings } from '../config/settings.ts';
 
 /** Health checks wait for a second or two, and come from every machine that watches the service. */
 const timeoutMs = 2_000;
@@ -22,7 +23,7 @@ export function createReadiness(
         timeoutMs,
         'STORE_UNAVAILABLE',
         'a store',
-        Promise.all(probes.map((probe) => probe())),
+        Promise.all(probes.map((ask) => ask())),
       );
       return true;
     } catch (error) {
@@ -37,3 +38,7 @@ export function createReadiness(
     return last.answer;
   };
 }
+
+/** Limits a startup check to PROBE_TIMEOUT_MS. @throws STORE_UNAVAILABLE */
+export const probe = <T>(settings: Settings, clock: Clock, what: string, work: Promise<T>) =>
+  withTimeout(clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', what, work);

@@ -26,7 +26,7 @@ type Handled = {
     readonly mode: 'lease' | 'inbox' | 'off';
     readonly fifo?: Partial<Pick<FifoParts, 'startAt' | 'options'>> | undefined;
   };
-  readonly known: Pick<KnownSubscription, 'topic' | 'deadLetterTopic'> | undefined;
+  readonly known?: Pick<KnownSubscription, 'topic' | 'deadLetterTopic'> | undefined;
 };
 
 /**
@@ -114,12 +114,7 @@ export function createRegistration(
     if (running.size > 0) await waitAtMost(clock, patienceMs, Promise.all(running));
   };
 
-  const keyPlaceOf = ({ mode }: Handled['consumer']): KeyStoreKind =>
-    mode !== 'lease'
-      ? 'database'
-      : typeof keyStore === 'object'
-        ? 'custom'
-        : (keyStore as KeyStoreKind);
+  const leaseKeys = typeof keyStore === 'object' ? 'custom' : (keyStore as KeyStoreKind);
 
   return {
     /** A heartbeat: starts the renewals that are due. */
@@ -145,7 +140,7 @@ export function createRegistration(
         policyTopic: full(known?.deadLetterTopic),
         startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
         gapTimeoutMs,
-        keys: keyPlaceOf(consumer),
+        keys: consumer.mode === 'lease' ? leaseKeys : 'database',
         storesDeadLetters: config.preset.recordsDeadLetters,
       };
       return add({ subscription });

@@ -74,12 +74,6 @@ export function createResources(
   { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>,
 ) {
   const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
-  const settingsFor = (topic: string) => {
-    const { fields, flags } = safeSubscription(fullTopicName(topic, projectId) === deadLetters);
-    const { retryPolicy: _, ...withoutRetries } = fields;
-    // In manual time a back-off would not end by itself.
-    return { fields: emulator && 'advance' in emulator.time ? withoutRetries : fields, flags };
-  };
   const createdSubscriptions = new Set<string>();
   let hasWarnedOfViewer = false;
   const topics = new Map<string, Promise<void>>();
@@ -191,7 +185,8 @@ export function createResources(
       let found = await readSubscription(name);
       if (found === 'missing') {
         const wanted = of ?? shortName(name);
-        const { fields, flags } = settingsFor(wanted);
+        const fullTopic = fullTopicName(wanted, projectId);
+        const { fields, flags } = safeSubscription(fullTopic === deadLetters);
         const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)} ${flags}`;
         if (forPush && !(mayCreate && forPush.create)) {
           const flags = `${pushDeadline.flags} --push-endpoint=URL --push-auth-service-account=ACCOUNT --project=${projectId}`;
@@ -210,9 +205,10 @@ export function createResources(
         };
         await topic(wanted);
         const beforeMs = (await readClock?.()) ?? 0;
-        const creating = broker
-          .createSubscription(fullTopicName(wanted, projectId), name, { ...fields, ...push })
-          .then(() => true);
+        const settings = { ...fields, ...push };
+        // In manual time a back-off would not end by itself.
+        if (emulator && 'advance' in emulator.time) delete settings.retryPolicy;
+        const creating = broker.createSubscription(fullTopic, name, settings).then(() => true);
         if (await created(`subscription ${name}`, creating)) absentMs = beforeMs;
         createdSubscriptions.add(name);
         found = await readSubscription(name);

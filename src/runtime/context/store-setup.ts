@@ -1,9 +1,9 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import type { Log, System } from '../../shared/core/ports.ts';
-import { withTimeout } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import type { SetupFault, Store } from '../../shared/store/store.ts';
 import type { Config } from '../config/config.ts';
+import { probe } from './readiness.ts';
 
 const describe = (faults: readonly SetupFault[]): string =>
   faults.map(({ what, command }) => `${what}: \`${command}\``).join('; ');
@@ -33,13 +33,7 @@ export function createStoreSetup(
   let absentUntilMs = Number.NEGATIVE_INFINITY;
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
-    withTimeout(
-      system.clock,
-      Number(config.settings.PROBE_TIMEOUT_MS),
-      'STORE_UNAVAILABLE',
-      'the database',
-      work,
-    );
+    probe(config.settings, system.clock, 'the database', work);
   const look = async () => {
     const faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
     stopsRelay = faults.filter((fault) => fault.stopsRelay);

@@ -1,6 +1,5 @@
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
-import { withTimeout } from '../../shared/core/time.ts';
 import {
   isReleaseRecorded,
   type ReleaseAddress,
@@ -9,6 +8,7 @@ import {
 } from '../../shared/delay/release-record.ts';
 import { type Config, terraformDatabase } from '../config/config.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { probe } from '../context/readiness.ts';
 
 type Parts = Pick<RuntimeContext, 'config' | 'system' | 'log' | 'readTerraformStore'> & {
   store(): Promise<{ readonly releases: RecordStore<ReleaseRecord> }>;
@@ -18,13 +18,7 @@ const addressesOf = ({ delays: { queues, release } }: Config): ReleaseAddress[] 
   'url' in release ? [] : queues.map((queue) => ({ queue, service: release.service ?? '' }));
 
 const inTime = <T>({ config, system }: Parts, work: Promise<T>): Promise<T> =>
-  withTimeout(
-    system.clock,
-    Number(config.settings.PROBE_TIMEOUT_MS),
-    'STORE_UNAVAILABLE',
-    'the database',
-    work,
-  );
+  probe(config.settings, system.clock, 'the database', work);
 
 /**
  * Records, for `checkReleaseDatabase`, that the deployed release service reads this database. It

@@ -18,12 +18,9 @@ export function createByteLimiter(mostBytes: number): ByteLimiter {
   const waiting: { readonly bytes: number; readonly begin: (leave: () => void) => void }[] = [];
   let takenBytes = 0;
   const admit = () => {
-    for (
-      let next = waiting[0];
-      next && (takenBytes === 0 || takenBytes + next.bytes <= mostBytes);
-      next = waiting[0]
-    ) {
-      const { bytes, begin } = next;
+    while (waiting[0]) {
+      const { bytes, begin } = waiting[0];
+      if (takenBytes > 0 && takenBytes + bytes > mostBytes) return;
       waiting.shift();
       takenBytes += bytes;
       begin(() => {

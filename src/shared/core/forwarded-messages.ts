@@ -93,15 +93,11 @@ function withUserAttributes(
  * 0.12). Without it, the stream's consumer would wait forever.
  */
 export function tombstoneOf(message: Message, key: string, reason: string): OutgoingMessage {
-  const { attributes, orderingKey } = forwarded(message, key, { [attribute.tombstone]: reason });
+  const { attributes, ...rest } = forwarded(message, key, { [attribute.tombstone]: reason });
   const ours = Object.fromEntries(
     Object.entries(attributes).filter(([name]) => name.startsWith('ptk-')),
   );
-  return {
-    data: new Uint8Array(),
-    attributes: withUserAttributes(ours, attributes),
-    ...(orderingKey !== undefined && { orderingKey }),
-  };
+  return { ...rest, data: new Uint8Array(), attributes: withUserAttributes(ours, attributes) };
 }
 
 /**

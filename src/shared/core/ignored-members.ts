@@ -1,4 +1,4 @@
-import { nearestName } from './nearest-name.ts';
+import { didYouMean } from './nearest-name.ts';
 import type { Log } from './ports.ts';
 import { warnOnce } from './warn-once.ts';
 
@@ -10,20 +10,35 @@ const keyRules = ['keyOf', 'fingerprintOf', 'formerFingerprintsOf'] as const;
 const effects = ['effects', 'reconcile'] as const;
 const fifo = [
   ...layer,
-  ...([
-    'store',
-    'deadLetters',
-    'blocksOnDeadLetter',
-    'isExpiring',
-    'early',
-    'bursts',
-    'onPoison',
-    'onNewEpoch',
-    'startAt',
-  ] as const),
-  ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'retryFacts', 'wake', 'onHolds'] as const),
+
+  'store',
+  'deadLetters',
+  'blocksOnDeadLetter',
+  'isExpiring',
+  'early',
+  'bursts',
+  'onPoison',
+  'onNewEpoch',
+  'startAt',
+  'gaps',
+  'backOffMs',
+  'owns',
+  'receives',
+  'retry',
+  'retryFacts',
+  'wake',
+  'onHolds',
 ] as const;
-const inboxFifo = [...fifo, ...keyRules, 'transactions', 'inbox', 'outbox', 'dedup'] as const;
+const inboxFifo = [
+  ...fifo,
+  ...keyRules,
+  'transactions',
+  'inbox',
+  'outbox',
+  'dedup',
+  'replay',
+  'shadow',
+] as const;
 const delay = [
   'ledger',
   'payloads',
@@ -57,9 +72,9 @@ export const knownMembers = {
   ],
   createIdempotent: [...layer, ...effects, 'store'],
   // `createInboxFifo` forwards its parts to `createInbox`.
-  createInbox: [...inboxFifo, 'replay', 'shadow'],
+  createInbox: inboxFifo,
   createFifo: fifo,
-  createInboxFifo: [...inboxFifo, 'replay', 'shadow'],
+  createInboxFifo: inboxFifo,
   createVersioned: [...layer, 'documents', 'documentOf', 'orderOf', 'keyOf'],
   createOnce: ['same', 'system', 'storeTimeoutMs'],
   twoTierRecordStore: ['fast', 'truth', 'system', 'log', 'fastTimeoutMs'],
@@ -140,23 +155,16 @@ export function warnOfIgnored(
   const known: readonly string[] = knownMembers[taker];
   const isFactory = taker !== 'a draft' && taker !== 'a schedule';
   for (const name of Object.keys(Object(given))) {
-    if (
-      known.includes(name) ||
-      (isFactory && sharedParts.has(name)) ||
-      Reflect.get(Object(given), name) === undefined
-    )
-      continue;
+    if (known.includes(name) || (isFactory && sharedParts.has(name))) continue;
+    const value: unknown = Object(given)[name];
+    if (value === undefined) continue;
+    const isNumeric = typeof value === 'number' && known.includes('options');
+    const advice =
+      didYouMean(name, known) ||
+      (isNumeric ? '. Numeric options belong in options' : `. It has ${known.join(', ')}`);
     warnOnce(
       log,
-      `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored. ${adviceOn(name, given, known)}`,
+      `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored${advice}`,
     );
   }
-}
-
-function adviceOn(name: string, given: unknown, known: readonly string[]): string {
-  const nearest = nearestName(name, known);
-  if (nearest !== undefined) return `Did you mean ${nearest}?`;
-  const isNumeric =
-    typeof Reflect.get(Object(given), name) === 'number' && known.includes('options');
-  return isNumeric ? 'Numeric options belong in options' : `It has ${known.join(', ')}`;
 }

@@ -176,10 +176,7 @@ export function sequenceRefOf({
  * A message's stream and sequence number. Both are `undefined` if they are invalid, as they may be
  * in a dead letter.
  */
-export function positionOf(message: Pick<Message, 'attributes'>): {
-  stream: string | undefined;
-  sequence: number | undefined;
-} {
+export function positionOf(message: Pick<Message, 'attributes'>) {
   const ref = validSequenceRefOf(message);
   return { stream: ref?.stream, sequence: ref?.sequence };
 }

@@ -2,20 +2,21 @@
 export function nearestName(name: string, known: readonly string[]): string | undefined {
   const plain = (text: string) => text.slice(0, 60).toLowerCase().replace(/[_-]/g, '');
   const given = plain(name);
-  const scored = known.map((candidate) => {
+  const near = known.flatMap((candidate) => {
     const other = plain(candidate);
     const distance = editDistance(given, other);
     const overlaps =
       Math.min(given.length, other.length) >= 3 && (other.includes(given) || given.includes(other));
-    return {
-      candidate,
-      distance,
-      isNear: overlaps || distance <= Math.floor((Math.max(given.length, other.length) + 1) / 3),
-    };
+    const isNear = overlaps || distance <= (Math.max(given.length, other.length) + 1) / 3;
+    return isNear ? [{ candidate, distance }] : [];
   });
-  return scored
-    .filter(({ isNear }) => isNear)
-    .sort((one, other) => one.distance - other.distance)[0]?.candidate;
+  return near.sort((one, other) => one.distance - other.distance)[0]?.candidate;
+}
+
+/** A sentence to append to an error; empty if no known name is near. */
+export function didYouMean(name: string, known: readonly string[]): string {
+  const nearest = nearestName(name, known);
+  return nearest === undefined ? '' : `. Did you mean ${nearest}?`;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { invalid } from './errors.ts';
 import { describeType } from './guards.ts';
-import { nearestName, unsetNames } from './nearest-name.ts';
+import { didYouMean, unsetNames } from './nearest-name.ts';
 import type { OptionTable } from './options.ts';
 import type { Warn } from './warn-once.ts';
 
@@ -46,8 +46,7 @@ export const is = {
     rule(
       must,
       (value) =>
-        Object(value) === value &&
-        members.every((member) => Reflect.get(Object(value), member) !== undefined),
+        Object(value) === value && members.every((member) => Object(value)[member] !== undefined),
     ),
   listOf: (item: Rule) =>
     rule(
@@ -67,10 +66,10 @@ export const is = {
 };
 
 /** The rules of a table of numeric options. */
-export const shapeOf = (table: OptionTable): Shape =>
+export const shapeOf = <Table extends OptionTable>(table: Table) =>
   Object.fromEntries(
     Object.entries(table).map(([name, { min, max }]) => [name, is.integer(min, max)]),
-  );
+  ) as Shape<Table>;
 
 /**
  * Validates the options of a public call.
@@ -90,18 +89,20 @@ export function checkedOptions<Given extends object>(
   warn?: Warn,
   lenientPath = '',
 ): Given {
+  const adviceOn = (path: string, name: string, candidates: readonly string[]): string => {
+    if (path !== '' && Object.hasOwn(hints, path + name)) return `. ${hints[path + name]}`;
+    const places = Object.hasOwn(shape, name) ? [`the top level, { ${name} }`] : [];
+    for (const [outer, rule] of Object.entries(shape))
+      if (Object.hasOwn(rule.shape ?? {}, name)) places.push(`${outer}.${name}`);
+    if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
+    return Object.hasOwn(hints, name) ? `. ${hints[name]}` : didYouMean(name, candidates);
+  };
   const copy = (options: object, rules: Shape, path: string): object => {
     for (const unknown of Object.keys(options).filter((name) => !Object.hasOwn(rules, name))) {
       const isLenient = warn !== undefined && path === lenientPath;
       if (isLenient && Reflect.get(options, unknown) === undefined) continue;
       const known = Object.keys(rules);
-      const advice = adviceOn(
-        path,
-        unknown,
-        isLenient ? unsetNames(options, known) : known,
-        shape,
-        hints,
-      );
+      const advice = adviceOn(path, unknown, isLenient ? unsetNames(options, known) : known);
       const text = `${call} has no option ${path}${unknown.slice(0, 60)}; there are ${known.join(', ')}`;
       if (!isLenient || advice !== '') throw invalid(`${text}${advice}`);
       warn(`${text}. It is ignored; remove it`);
@@ -148,25 +149,3 @@ function shown(value: unknown): string {
   const className: unknown = Object.getPrototypeOf(value)?.constructor?.name;
   return className && className !== 'Object' ? `an instance of ${className}` : 'an object';
 }
-
-function adviceOn(
-  path: string,
-  name: string,
-  candidates: readonly string[],
-  root: Shape,
-  hints: Hints,
-): string {
-  if (path !== '' && Object.hasOwn(hints, path + name)) return `. ${hints[path + name]}`;
-  const places = optionPathsOf(name, root);
-  if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
-  if (Object.hasOwn(hints, name)) return `. ${hints[name]}`;
-  const nearest = nearestName(name, candidates);
-  return nearest === undefined ? '' : `. Did you mean ${nearest}?`;
-}
-
-const optionPathsOf = (name: string, root: Shape): string[] => [
-  ...(Object.hasOwn(root, name) ? [`the top level, { ${name} }`] : []),
-  ...Object.entries(root).flatMap(([outer, { shape }]) =>
-    shape && Object.hasOwn(shape, name) ? [`${outer}.${name}`] : [],
-  ),
-];

@@ -33,7 +33,7 @@ export const storeTimeout = (env: string) => ({
 /**
  * Strips surrounding whitespace and one pair of quotes, as added by `echo`, editors or env files.
  */
-export function trimAndUnquote(text: string): string {
+export function trimAndUnquote(text = ''): string {
   const trimmed = text.trim();
   return (/^(["'])(.*)\1$/s.exec(trimmed)?.[2] ?? trimmed).trim();
 }

@@ -103,26 +103,21 @@ export const waitAtMost = (
 ): Promise<unknown> =>
   withTimeout(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'the work', work).catch(() => {});
 
-/** Applies a timeout to each item of a store's async iterable. */
-async function* eachWithTimeout<T>(
-  clock: Clock,
-  timeoutMs: number,
-  what: string,
-  items: AsyncIterable<T>,
-): AsyncGenerator<T, void> {
-  const iterator = items[Symbol.asyncIterator]();
-  for (;;) {
-    const next = await withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', what, iterator.next());
-    if (next.done) return;
-    yield next.value;
-  }
-}
-
 /**
  * Wraps a store so that calls fail with STORE_UNAVAILABLE after a timeout, without being cancelled.
  * `get` and `put` are exempt, because `settledGet` and `settledPut` have their own timeouts.
  */
 export function withStoreTimeouts<S extends object>(store: S, clock: Clock, timeoutMs: number): S {
+  const timed = <T>(name: PropertyKey, work: Promise<T>) =>
+    withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', String(name), work);
+  async function* eachTimed(name: PropertyKey, items: AsyncIterable<unknown>) {
+    const iterator = items[Symbol.asyncIterator]();
+    for (;;) {
+      const next = await timed(name, iterator.next());
+      if (next.done) return;
+      yield next.value;
+    }
+  }
   // The target is an empty object, because a proxy cannot override the properties of a frozen one.
   return new Proxy({} as S, {
     get(_, name) {
@@ -133,18 +128,8 @@ export function withStoreTimeouts<S extends object>(store: S, clock: Clock, time
         const answer: unknown = Reflect.apply(member, store, args);
         if (name === 'get' || name === 'put') return answer;
         // A custom store may return a non-native promise.
-        if (typeof Object(answer).then === 'function')
-          return withTimeout(
-            clock,
-            timeoutMs,
-            'STORE_UNAVAILABLE',
-            String(name),
-            Promise.resolve(answer),
-          );
-        const isList = Symbol.asyncIterator in Object(answer);
-        return isList
-          ? eachWithTimeout(clock, timeoutMs, String(name), answer as AsyncIterable<unknown>)
-          : answer;
+        if (typeof Object(answer).then === 'function') return timed(name, Promise.resolve(answer));
+        return Symbol.asyncIterator in Object(answer) ? eachTimed(name, Object(answer)) : answer;
       };
     },
   });

@@ -14,7 +14,7 @@ const nodeWarnings: Pick<Log, 'warn'> = {
 export function warnOnce(
   log: Pick<Log, 'warn'> | undefined,
   text: string,
-  fields: Parameters<Log['warn']>[0] = {},
+  fields: object = {},
 ): void {
   const output = typeof log?.warn === 'function' ? log : nodeWarnings;
   const warned = warnedByLog.get(output) ?? new Set();

@@ -90,7 +90,6 @@ export function pubsubBroker({
   let pubsub: PubSub | undefined;
   const publishing = async () => {
     pubsub = await client();
-    if (!pubsub.isOpen) throw new Error('the Pub/Sub client is closed');
     return publisherClientOf(pubsub);
   };
   const byClient = publisherOver(() => pubsub?.projectId ?? projectId, publishing);

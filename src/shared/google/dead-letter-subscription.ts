@@ -1,3 +1,4 @@
+import { promisify } from 'node:util';
 import type { PubSub } from '@google-cloud/pubsub';
 import { textOf } from '../core/errors.ts';
 import { fullSubscriptionName } from '../core/message.ts';
@@ -23,7 +24,7 @@ const deadlineExceeded = 4;
  */
 const minEmptyPulls = 2;
 const emptyPauseMs = 100;
-const lookupTimeoutMs = 10_000;
+const lookup = { timeout: 10_000 };
 /**
  * A console page waits for each peek, so both its duration and its number of empty responses are
  * limited.
@@ -59,21 +60,13 @@ type SubscriptionResponse = {
   readonly cloudStorageConfig?: { readonly bucket?: string } | null;
 };
 
-const request = <Response>(
-  pubsub: PubSub,
-  method: string,
-  reqOpts: object,
-  gaxOpts = {},
-): Promise<Response> =>
-  new Promise((resolve, reject) => {
-    pubsub.request<Response>(
-      { client: 'SubscriberClient', method, reqOpts, gaxOpts },
-      (error, response) => {
-        if (error) reject(error);
-        else resolve(response as Response);
-      },
-    );
-  });
+const request = <Response>(pubsub: PubSub, method: string, reqOpts: object, gaxOpts = {}) =>
+  promisify(pubsub.request).call(pubsub, {
+    client: 'SubscriberClient',
+    method,
+    reqOpts,
+    gaxOpts,
+  }) as Promise<Response>;
 
 /** Empty if nothing arrives in time. */
 async function pullOnce(
@@ -163,7 +156,7 @@ export async function peekAt(
 ) {
   const pull = { subscription, maxMessages, returnImmediately };
   const { clock } = system;
-  const untilMs = clock.monotonicMs() + (returnImmediately ? lookupTimeoutMs : peekMs);
+  const untilMs = clock.monotonicMs() + (returnImmediately ? lookup.timeout : peekMs);
   for (let pulls = 0; pulls < mostPeeks && clock.monotonicMs() < untilMs; pulls++) {
     const letters = await pullOnce(
       pubsub,
@@ -201,22 +194,12 @@ function setupOf({
 /** @throws the error of the client */
 export async function readSubscription(pubsub: PubSub, name: string): Promise<SubscriptionSetup> {
   const subscription = fullSubscriptionName(name, pubsub.projectId);
-  return setupOf(
-    await request<SubscriptionResponse>(
-      pubsub,
-      'getSubscription',
-      { subscription },
-      { timeout: lookupTimeoutMs },
-    ),
-  );
+  return setupOf(await request(pubsub, 'getSubscription', { subscription }, lookup));
 }
 
 /** All subscriptions of the client's project. @throws the error of the client */
 export async function listSubscriptions(pubsub: PubSub): Promise<SubscriptionSetup[]> {
   const list = { project: `projects/${pubsub.projectId}` };
-  return (
-    await request<SubscriptionResponse[]>(pubsub, 'listSubscriptions', list, {
-      timeout: lookupTimeoutMs,
-    })
-  ).map(setupOf);
+  const found = await request<SubscriptionResponse[]>(pubsub, 'listSubscriptions', list, lookup);
+  return found.map(setupOf);
 }

@@ -22,8 +22,10 @@ export const publishingClient = {
  * way to publish goes through `pubsub.request`, which replaces `{{projectId}}` in a user's
  * attributes, scans each body for it, and copies each message.
  */
-export const publisherClientOf = (pubsub: PublishingClient): Promise<v1.PublisherClient> =>
-  pubsub.getClientAsync_({ client: 'PublisherClient' }) as Promise<v1.PublisherClient>;
+export function publisherClientOf(pubsub: PublishingClient) {
+  if (!pubsub.isOpen) throw new Error('the Pub/Sub client is closed');
+  return pubsub.getClientAsync_({ client: 'PublisherClient' }) as Promise<v1.PublisherClient>;
+}
 
 /**
  * A subscription's flow control limits, by default 1,000 messages and 100 MB. The client has no

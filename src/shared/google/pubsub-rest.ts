@@ -2,7 +2,7 @@ import type { OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
 import type { ReadSubscription, SubscriptionMetadata } from '../core/pubsub-client.ts';
-import { publisherOver } from './pubsub.ts';
+import { publisherOver, type RequestClient } from './pubsub.ts';
 import type { Rest } from './rest.ts';
 
 /**
@@ -26,21 +26,11 @@ const retryOn = [
  * @param byClient takes requests of more than a megabyte, and topics whose names a URL would change
  */
 export function restPublisher(rest: Rest, projectId: string, byClient: Publisher): Publisher {
-  const client = {
-    publish: async ({
-      topic,
-      messages,
-    }: {
-      readonly topic: string;
-      readonly messages: readonly OutgoingMessage[];
-    }) =>
-      [
-        await rest<{ messageIds?: string[] }>({
-          path: `${topic}:publish`,
-          body: { messages: messages.map(inJson) },
-          retryOn,
-        }),
-      ] as const,
+  const client: RequestClient = {
+    async publish({ topic, messages }) {
+      const body = { messages: messages.map(inJson) };
+      return [await rest<object>({ path: `${topic}:publish`, body, retryOn })];
+    },
   };
   const byRest = publisherOver(
     () => projectId,

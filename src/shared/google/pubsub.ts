@@ -11,7 +11,7 @@ import { type PublishingClient, publisherClientOf, publishingClient } from './pu
 const publishTimeoutMs = 15_000;
 
 /** The part of Google's `v1.PublisherClient` that sends one request. */
-type RequestClient = {
+export type RequestClient = {
   publish(
     request: { topic: string; messages: OutgoingMessage[] },
     options: { timeout: number },
@@ -27,10 +27,7 @@ export function pubsubPublisher(pubsub: PublishingClient): Publisher {
   checkParts('pubsubPublisher', { pubsub }, { pubsub: publishingClient });
   return publisherOver(
     () => pubsub.projectId,
-    async () => {
-      if (!pubsub.isOpen) throw new Error('the Pub/Sub client is closed');
-      return await publisherClientOf(pubsub);
-    },
+    () => publisherClientOf(pubsub),
   );
 }
 

@@ -45,15 +45,13 @@ export function restTasksClient(emulatorHost: string | undefined): QueuesClient 
   // As in Google's client, only calls that are safe to repeat are retried.
   const create = (path: string, body: unknown) =>
     call({ path, body: jsonOf(body) as object, retryOn: [] });
-  const get = (request: object) => call({ path: (request as Named).name, retryOn: transient });
+  const get = ({ name }: Named) => call({ path: name, retryOn: transient });
   return {
-    createTask: (request) =>
-      create(`${Object(request).parent}/tasks`, { task: Object(request).task }),
-    createQueue: (request) => create(`${Object(request).parent}/queues`, Object(request).queue),
+    createTask: ({ parent, task }: Record<string, unknown>) => create(`${parent}/tasks`, { task }),
+    createQueue: ({ parent, queue }: Record<string, unknown>) => create(`${parent}/queues`, queue),
     getTask: get,
     getQueue: get,
-    deleteTask: (request) =>
-      call({ path: (request as Named).name, method: 'DELETE', retryOn: transient }),
+    deleteTask: ({ name }: Named) => call({ path: name, method: 'DELETE', retryOn: transient }),
     // Idle connections do not keep the process alive.
     async close() {},
   };

@@ -1,4 +1,3 @@
-import type { Stored } from '../core/ports.ts';
 import { registrationIn, registrationRetentionMs, silentAfterMs } from './decide.ts';
 import type {
   DelayRegistration,
@@ -63,30 +62,13 @@ export async function readRegistry(
   { services }: { readonly services: Pick<ServiceStore, 'list'> },
   limit = 100,
 ): Promise<Registry> {
-  const stored = await services.list(limit + 1);
-  return {
-    ...registryOf(stored.slice(0, limit)),
-    isMore: stored.length > limit,
-    reads: Math.max(stored.length, 1),
-  };
-}
-
-const sorted = (names: readonly string[]): string[] =>
-  [...new Set(names)].filter((name) => name !== '').sort();
-const compare = (a: string, b: string): number => Number(a > b) - Number(a < b);
-
-function registryOf(stored: readonly Stored<unknown>[]): Omit<Registry, 'isMore' | 'reads'> {
+  const listed = await services.list(limit + 1);
+  const stored = listed.slice(0, limit);
   const readable = stored.flatMap(({ record, writtenAtMs, nowMs }) => {
     const found = registrationIn(record);
-    return found
-      ? [
-          {
-            ...found,
-            service: { ...found.service, lastSeenAtMs: writtenAtMs },
-            ageMs: nowMs - writtenAtMs,
-          },
-        ]
-      : [];
+    if (!found) return [];
+    const service = { ...found.service, lastSeenAtMs: writtenAtMs };
+    return [{ ...found, service, ageMs: nowMs - writtenAtMs }];
   });
   // A TTL policy deletes late, and a database may have none.
   const current = readable
@@ -98,16 +80,8 @@ function registryOf(stored: readonly Stored<unknown>[]): Omit<Registry, 'isMore'
       const status =
         ageMs < silentAfterMs ? 'up' : subscription.delivery === 'push' ? 'idle' : 'down';
       const { version, lastSeenAtMs } = service;
-      return [
-        {
-          ...subscription,
-          deadLetterTopic: service.deadLetterTopic || subscription.policyTopic,
-          version,
-          lastSeenAtMs,
-          status,
-          service,
-        },
-      ];
+      const deadLetterTopic = service.deadLetterTopic || subscription.policyTopic;
+      return [{ ...subscription, deadLetterTopic, version, lastSeenAtMs, status, service }];
     },
   );
   const byIdentity = Map.groupBy(current, ({ service: { program, name, revision, version } }) =>
@@ -130,5 +104,11 @@ function registryOf(stored: readonly Stored<unknown>[]): Omit<Registry, 'isMore'
       ]),
     ),
     unreadable: stored.length - readable.length,
+    isMore: listed.length > limit,
+    reads: Math.max(listed.length, 1),
   };
 }
+
+const sorted = (names: readonly string[]): string[] =>
+  [...new Set(names)].filter((name) => name !== '').sort();
+const compare = (a: string, b: string): number => Number(a > b) - Number(a < b);
