@@ -18,13 +18,6 @@ export function expirySource<Transaction>(
     },
     start: () =>
       store.current()?.expire &&
-      startDueWork({
-        name: 'the expiry',
-        pass,
-        watch: () => () => {},
-        pollMs: () => expireEveryMs,
-        clock,
-        log,
-      }),
+      startDueWork({ name: 'the expiry', pass, pollMs: () => expireEveryMs, clock, log }),
   };
 }

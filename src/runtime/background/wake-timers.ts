@@ -1,4 +1,5 @@
 import { textOf } from '../../shared/core/errors.ts';
+import { type RunningWork, startDueWork } from '../../shared/scheduling/timer-driver.ts';
 import type { RuntimeContext } from '../context/context.ts';
 
 export type WakeTimers = ReturnType<typeof startWakeTimers>;
@@ -14,34 +15,38 @@ export function startWakeTimers(
   { system: { clock }, log }: Pick<RuntimeContext, 'system' | 'log'>,
   wake: () => Promise<unknown>,
 ) {
-  const timers = new Map<number | 'periodic', () => void>();
+  const timers = new Map<number, () => void>();
+  let polling: RunningWork | undefined;
   let isStopped = false;
 
-  const set = (key: number | 'periodic', delayMs: number) => {
-    if (isStopped || timers.has(key)) return;
-    const ring = async () => {
-      timers.delete(key);
-      await wake().catch((error: unknown) =>
-        log.warn(
-          { reason: textOf(error) },
-          'background pass of a receiver failed; it will be retried',
-        ),
-      );
-      if (key === 'periodic') set(key, passEveryMs);
-    };
-    timers.set(
-      key,
-      clock.after(delayMs, () => void ring()),
+  const pass = async () => {
+    await wake().catch((error: unknown) =>
+      log.warn(
+        { reason: textOf(error) },
+        'background pass of a receiver failed; it will be retried',
+      ),
     );
+    return false;
   };
 
   return {
-    begin: () => set('periodic', 0),
-    /** The periodic pass sets the timers of later times. */
-    at: (atMs: number, nowMs: number) =>
-      atMs - nowMs <= 2 * passEveryMs ? set(atMs, atMs - nowMs) : undefined,
+    begin(): void {
+      if (isStopped) return;
+      const pollMs = () => passEveryMs;
+      polling = startDueWork({ name: 'a receiver', pass, pollMs, firstPassMs: 0, clock, log });
+    },
+    /** Stands in for a wake-up task. The periodic pass sets the timers of later times. */
+    at(atMs: number, nowMs: number): void {
+      if (isStopped || timers.has(atMs) || atMs - nowMs > 2 * passEveryMs) return;
+      const ring = () => {
+        timers.delete(atMs);
+        void pass();
+      };
+      timers.set(atMs, clock.after(atMs - nowMs, ring));
+    },
     stop(): void {
       isStopped = true;
+      void polling?.stop();
       for (const cancel of timers.values()) cancel();
     },
   };

@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { textOf } from '../core/errors.ts';
 import type { Clock, Log } from '../core/ports.ts';
 
@@ -26,6 +27,8 @@ export type DueWork = {
    * watch cannot report, such as work that another process left unfinished.
    */
   readonly recheckMs?: number;
+  /** The delay before the first pass. By default it starts synchronously. */
+  readonly firstPassMs?: number;
   readonly clock: Clock;
   readonly log: Log;
 };
@@ -54,20 +57,22 @@ type Watch = { stop(): void; dueAtMs: number | undefined; hasFailed: boolean };
 
 /**
  * Runs passes while there is work, then sleeps until the store reports due work or `pollMs`
- * elapses. One watch stays open while idle, because opening a watch costs a read.
+ * elapses. One watch stays open while idle, because opening a watch costs a read. Without `watch`
+ * it only polls.
  */
 export function startDueWork({
   name,
   pass,
-  watch,
+  watch = () => () => {},
   pollMs,
   recheckMs = 10_000,
+  firstPassMs,
   clock,
   log,
-}: DueWork): RunningWork {
+}: Omit<DueWork, 'watch'> & Partial<DueWork>): RunningWork {
   const stopping = new AbortController();
   const { signal } = stopping;
-  let longestRestMs = Number.POSITIVE_INFINITY;
+  let idlePasses = Number.POSITIVE_INFINITY;
   let watching: Watch | undefined;
   /** Set while sleeping. */
   let onReport: (() => void) | undefined;
@@ -97,14 +102,14 @@ export function startDueWork({
 
   /** The next due time, as seen during the last sleep. */
   let seenDueAtMs: number | undefined;
-  let pauseMs = 0;
+  let stuckPasses = 0;
 
   /**
    * Sleeps until work is due. If the due time is unchanged and was already reached at the last
    * pass, that pass made no progress, so the back-off grows.
    * @returns whether the sleep ended with nothing to report
    */
-  const rest = (fromMs: number): Promise<boolean> =>
+  const rest = (fromMs: number, longestMs: number): Promise<boolean> =>
     new Promise((resolve) => {
       const cancels: (() => void)[] = [];
       const wake = (isIdle: boolean) => {
@@ -123,15 +128,13 @@ export function startDueWork({
       const isIdle = () =>
         !current.hasFailed && (current.dueAtMs ?? Number.POSITIVE_INFINITY) > clock.nowMs();
       signal.addEventListener('abort', onAbort);
-      cancels.push(clock.after(Math.min(pollMs(), longestRestMs), () => wake(isIdle())));
+      cancels.push(clock.after(longestMs, () => wake(isIdle())));
       onReport = () => {
         const { dueAtMs, hasFailed } = current;
         if (hasFailed) wakeAfter(recheckMs);
         if (dueAtMs === undefined) return;
-        pauseMs =
-          dueAtMs === seenDueAtMs && dueAtMs <= fromMs
-            ? Math.min(Math.max(pauseMs * 2, firstPauseMs), pollMs())
-            : 0;
+        stuckPasses = dueAtMs === seenDueAtMs && dueAtMs <= fromMs ? stuckPasses + 1 : 0;
+        const pauseMs = stuckPasses && exponentialBackOff(stuckPasses - 1, firstPauseMs, pollMs());
         seenDueAtMs = dueAtMs;
         wakeAfter(Math.max(dueAtMs - clock.nowMs(), pauseMs));
       };
@@ -140,15 +143,17 @@ export function startDueWork({
     });
 
   const run = async () => {
+    if (firstPassMs !== undefined) await rest(clock.nowMs(), firstPassMs);
     while (!signal.aborted) {
       const fromMs = clock.nowMs();
       const hadWork = await pass(signal).catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, `pass of ${name} failed`);
-        longestRestMs = recheckMs;
+        idlePasses = 0;
         return false;
       });
-      const isIdle = !hadWork && (await rest(fromMs));
-      longestRestMs = isIdle ? longestRestMs * 2 : recheckMs;
+      const isIdle =
+        !hadWork && (await rest(fromMs, exponentialBackOff(idlePasses, recheckMs, pollMs())));
+      idlePasses = isIdle ? idlePasses + 1 : 0;
       // Restart the watch from the last pass. Otherwise it would keep reporting stuck work and hide
       // the next due time.
       if (!isIdle) closeWatch();

@@ -9,6 +9,7 @@ import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
+import { type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
 import { checkClient, pulledDelivery } from './pull-client.ts';
 import type { PullFault } from './pull-connection.ts';
@@ -378,21 +379,22 @@ export function startSharedPull(
     inPlace,
     mayBegin: () => !isPaused && !isClosing,
   };
-  let cancelSweep = () => {};
-  const sweepAfter = (sweep: Sweeper, delayMs = jittered(system, sweepEveryMs)) => {
-    const once = async () => {
+  let sweeps: RunningWork | undefined;
+  const pollMs = () => jittered(system, sweepEveryMs);
+  const startSweeps = (sweep: Sweeper, firstPassMs = 0) => {
+    const pass = async () => {
       isSweeping = true;
       if (!isPaused)
         await sweep(undefined, slots).catch((error: unknown) =>
           log.warn({ reason: textOf(error) }, 'not swept'),
         );
       isSweeping = false;
-      if (!isClosing) sweepAfter(sweep);
       fillSlots();
+      return false;
     };
-    cancelSweep = clock.after(delayMs, () => void once());
+    sweeps = startDueWork({ name: 'the sweep', pass, pollMs, firstPassMs, clock, log });
   };
-  if (handle.sweep) sweepAfter(handle.sweep.bind(handle), parts.sweepsAtStart ? 0 : undefined);
+  if (handle.sweep) startSweeps(handle.sweep.bind(handle), parts.sweepsAtStart ? 0 : pollMs());
 
   /**
    * Closes the streams before it nacks, so that the messages go to other workers and do not come
@@ -441,7 +443,7 @@ export function startSharedPull(
   };
 
   const shutDown = async (timeoutMs: number) => {
-    cancelSweep();
+    void sweeps?.stop();
     cancelPause();
     stopIntake(timeoutMs + stopMs, 'the pull is closing');
     const clients = [...draining];
@@ -463,7 +465,7 @@ export function startSharedPull(
   intake.open();
   return {
     slots,
-    startSweeps: (sweep) => sweepAfter(sweep, 0),
+    startSweeps,
     hasFreeSlot: () => taken() < concurrency && mayBegin(),
     pause,
     resume,
