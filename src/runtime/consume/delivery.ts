@@ -9,6 +9,7 @@ import {
 import { textOf } from '../../shared/core/errors.ts';
 import { attribute, hasDueTime, type Message, traceIdOf } from '../../shared/core/message.ts';
 import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
+import { deadLetterRetryPolicy } from '../../shared/dead-letters/decide.ts';
 import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
 import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -110,7 +111,7 @@ export function limitsOf(
   return {
     storedRetry: retry || attempts === undefined ? undefined : { ...backOff, attempts },
     finalPolicyOf(message: Message, { original, agedFromMs }: DeliveryContext) {
-      if (original) return givesUp('its retry failed');
+      if (original) return deadLetterRetryPolicy;
       if (retry) return undefined;
       if (isExpiring({ ...message, publishTimeMs: agedFromMs ?? message.publishTimeMs }, true))
         return givesUp(

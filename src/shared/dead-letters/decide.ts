@@ -5,6 +5,7 @@ import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core
 import type { Stored } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import { endOfWait } from '../core/wait.ts';
+import { decideNext, outcomeOf, type Policy } from '../execution/decide.ts';
 import { consumesSequence, type Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
 
@@ -245,22 +246,24 @@ const deadAgain = (
 
 const firstBackOffMs = 1_000;
 
-/**
- * The record after a retry has ended with this verdict. A failure is final; a retry that could not
- * run is postponed.
- */
+export const deadLetterRetryPolicy: Policy = {
+  attempts: 1,
+  onExhausted: 'deadLetter',
+  detail: 'its retry failed',
+};
+
+/** The record after a retry has ended. A retry that could not run is postponed. */
 export function afterRetry(
   record: DeadLetterRecord,
-  verdict: Verdict,
+  result: Verdict,
   failure: Failure | undefined,
   nowMs: number,
 ): DeadLetterRecord {
+  const { verdict } = decideNext(outcomeOf(result), 1, deadLetterRetryPolicy, 0);
   if (verdict.kind === 'ack') return closed(record);
   const failed = { ...record, attempts: record.attempts + 1, failure: failure ?? record.failure };
   // Protection: a dead letter whose retry fails is stored again.
   if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
-  if (verdict.reason === 'failed')
-    return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
   // A wait that the handler requests does not count as a failed start.
   if (verdict.wait)
     return {
