@@ -1,5 +1,6 @@
-import { expect } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { deadLetter, retry, type StandardSchema } from '../../../../src/entry/index.ts';
+import * as bodyLimit from '../../../../src/shared/scheduling/body-limit.ts';
 import type { Handle } from '../consumer.ts';
 import {
   abc,
@@ -15,6 +16,7 @@ import {
   type Row,
   second,
   threeAttempts,
+  unrelated,
 } from '../row.ts';
 
 export const deadLetterRows: readonly Row[] = [
@@ -156,6 +158,33 @@ export const deadLetterRows: readonly Row[] = [
       await advance(10 * second);
       await expectResult(names);
       expect(mostAtOnce()).toBe(1);
+    },
+  },
+  {
+    title: 'the retry of a dead letter waits until its body fits the memory limit',
+    tier: 'long',
+    async run({ start, publish, expectResult, calls, ptk, subscription, ...consumer }) {
+      const text = 'x'.repeat(70_000);
+      const { createBodyLimit } = bodyLimit;
+      const roomForOne = vi
+        .spyOn(bodyLimit, 'createBodyLimit')
+        .mockImplementation((payloads) => createBodyLimit(payloads, text.length));
+      onTestFinished(() => roomForOne.mockRestore());
+      await start(
+        () => (calls.length <= 2 ? deadLetter('refused', 'not yet') : consumer.hang()),
+        batchesOf(1, consumer.cell),
+      );
+      await publish(...unrelated('a', 'b').map((draft) => ({ ...draft, text })));
+      await ptk.settled();
+      await ptk.deadLetters.retry({ consumer: subscription });
+      const ticked = ptk.tick();
+      await expect.poll(() => calls.length).toBeGreaterThan(2);
+      // Returns once the other retry has started, or only waits for this one.
+      await consumer.emulator.time.advance(0);
+      expect(namesIn(calls)).toHaveLength(3);
+      consumer.release();
+      await ticked;
+      await expectResult(['a', 'b']);
     },
   },
   {

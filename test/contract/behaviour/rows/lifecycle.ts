@@ -15,6 +15,7 @@ import {
   threeAttempts,
   unrelated,
   usesPool,
+  waitsBetween,
 } from '../row.ts';
 
 const stops = ['pause', 'close'] as const;
@@ -49,6 +50,22 @@ export const lifecycleRows: readonly Row[] = [
       await start(undefined, threeAttempts, await newWorker());
       await advance(2 * minute);
       await expectResult(['a', 'b']);
+    },
+  },
+  {
+    title: "a worker's first retry runs on time elsewhere, although it was stored during close",
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, newWorker, calls, hang, release }) {
+      const first = await start(() => hang().then(fail), threeAttempts, await newWorker());
+      await publish('a');
+      await expect.poll(() => calls).toHaveLength(1);
+      await start(undefined, threeAttempts);
+      const closed = first.close();
+      release();
+      await closed;
+      await advance(minute);
+      await expectResult(['a']);
+      expect(waitsBetween(calls)[0]).toBeLessThanOrEqual(22 * second);
     },
   },
   ...stops.map(
