@@ -11,7 +11,7 @@ import { createRelay, type RelayPass, startRelay } from '../../shared/outbox/rel
 import { createStandby } from '../../shared/outbox/standby.ts';
 import type { StreamStore } from '../../shared/outbox/store.ts';
 import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
-import { runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
+import { allEnded, runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
 import { recheckTimeOf } from '../../shared/wake/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
@@ -50,7 +50,11 @@ export function createBackground<Transaction>(
   };
 
   /** Entries that a relay has claimed are not visible anywhere else until they are published. */
-  const relayCalls = countingCalls();
+  let relayCalls = 0;
+  const counted = <T>(call: Promise<T>): Promise<T> => {
+    relayCalls += 1;
+    return call.finally(() => (relayCalls -= 1));
+  };
 
   /**
    * An in-process emulator is free to query, and its clock may be frozen. `pubsub-toolkit relay`
@@ -80,9 +84,9 @@ export function createBackground<Transaction>(
           ...(config.emulators.pubsub && {
             streams: {
               ...parts.streams,
-              claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)),
+              claimUnordered: (...call) => counted(parts.streams.claimUnordered(...call)),
             },
-            publisher: { publish: (...call) => relayCalls.add(publisher.publish(...call)) },
+            publisher: { publish: (...call) => counted(publisher.publish(...call)) },
           }),
           ...(onPass && { onPass }),
           ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
@@ -99,7 +103,7 @@ export function createBackground<Transaction>(
           const [lowest] = stream === '' ? [] : await streams.pending(stream, 1);
           if (!lowest || lowest.entry.nextAttemptAtMs <= system.clock.nowMs()) return true;
         }
-        return relayCalls.hasAny();
+        return relayCalls > 0;
       },
     };
     let creating: Promise<TasksPass> | undefined;
@@ -141,12 +145,8 @@ export function createBackground<Transaction>(
   /** When any flush last made progress. */
   let anyProgressAtMs = Number.NEGATIVE_INFINITY;
 
-  const finishOwnWrites = async (
-    ownWrites: OwnWrites,
-    signal: AbortSignal,
-    onProgress: () => void,
-  ): Promise<void> => {
-    const results = await Promise.allSettled([
+  const finishOwnWrites = (ownWrites: OwnWrites, signal: AbortSignal, onProgress: () => void) =>
+    allEnded<unknown>([
       // Protection: flush publishes what its process committed.
       !ownWrites.entries.isEmpty() &&
         relayParts().then((parts) =>
@@ -156,8 +156,6 @@ export function createBackground<Transaction>(
       ownWrites.hasMarks() &&
         delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
     ]);
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
-  };
 
   /**
    * Gives up after `stallMs` without progress.
@@ -202,15 +200,13 @@ export function createBackground<Transaction>(
   };
 
   /**
-   * For programs without timers.
+   * The operator's relay command, which has its own settings, time limit and report.
    * @returns a function that makes one pass of the relay, creates missing tasks, and deletes
    * expired rows
    */
-  const relayOnce = async (
-    tuning?: typeof config.tuning,
-  ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>> => {
+  const relayOnce = async (tuning?: typeof config.tuning) => {
     const relay = createRelay(await relayParts(tuning));
-    return async (how) => {
+    return async (how?: { readonly signal?: AbortSignal }): Promise<BackgroundPass> => {
       const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
       await expiry.runDue();
       return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
@@ -296,38 +292,17 @@ export async function nextRelayAtMs(
   nowMs: number,
 ): Promise<number | undefined> {
   // Counters first: between the two reads a relay may turn what a counter carries into entries.
-  // Protection: a pass schedules a wake-up while a counter holds messages.
-  if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
+  try {
+    // Protection: a pass schedules a wake-up while a counter holds messages.
+    for await (const _ of streams.dueCounters?.(nowMs + horizonMs) ?? [])
+      return recheckTimeOf(nowMs);
+  } catch (error) {
+    // A database without the index for this query has no messages in its counters.
+    if (codeOf(Object(error).cause) !== grpcCode.failedPrecondition) throw error;
+  }
   // Protection: a pass schedules a wake-up while the outbox has entries.
   for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
   return undefined;
-}
-
-/**
- * Whether the counter of a compact stream carries messages that are due by then. A database without
- * the index for this query carries none.
- */
-async function hasCarried(
-  streams: Pick<StreamStore, 'dueCounters'>,
-  atMs: number,
-): Promise<boolean> {
-  try {
-    for await (const _ of streams.dueCounters?.(atMs) ?? []) return true;
-  } catch (error) {
-    if (codeOf(Object(error).cause) !== grpcCode.failedPrecondition) throw error;
-  }
-  return false;
-}
-
-function countingCalls() {
-  let count = 0;
-  return {
-    hasAny: () => count > 0,
-    add<T>(call: Promise<T>): Promise<T> {
-      count += 1;
-      return call.finally(() => (count -= 1));
-    },
-  };
 }
 
 /**
@@ -338,8 +313,8 @@ function unlessStalled(
   clock: Clock,
   stallMs: number,
   progressAtMs: () => number,
-  work: Promise<void>,
-): Promise<void> {
+  work: Promise<unknown>,
+): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const checkAfter = (delayMs: number, sinceMs: number): (() => void) =>
       clock.after(delayMs, () => {

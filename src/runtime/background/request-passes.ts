@@ -17,8 +17,7 @@ import type { WakeUps } from './wake-ups.ts';
 /** The sources that belong to no subscription. */
 export type SharedWork = () => Promise<readonly DueSource[]>;
 
-type PassParts = {
-  readonly consuming: SubscriptionConsumer;
+export type PassParts = {
   readonly slots: PushSlots;
   readonly wakes: WakeUps;
   readonly shared: SharedWork;
@@ -30,7 +29,8 @@ type PassParts = {
  */
 export function createRequestPasses<Transaction>(
   context: RuntimeContext<Transaction>,
-  { consuming, slots, wakes, shared }: PassParts,
+  consuming: SubscriptionConsumer,
+  { slots, wakes, shared }: PassParts,
 ) {
   const { config, storeSetup, log } = context;
   const { list, stop } = startSubscriptionSources(context, consuming, {

@@ -1,5 +1,6 @@
 import { withStoreClock } from '../../shared/core/time.ts';
 import { deadLetterRetries } from '../../shared/dead-letters/retries.ts';
+import { storedRetries } from '../../shared/retries/run.ts';
 import { startSources } from '../../shared/scheduling/due-source.ts';
 import { createLeasedRunner, type LeasedRunner } from '../../shared/scheduling/leased-runner.ts';
 import type { RetryListener } from '../consume/retries.ts';
@@ -21,10 +22,17 @@ export function startSubscriptionSources<Transaction>(
   const { waits, sweep, described, deadLetterRetries: letters } = consuming;
   const { sources, add, stop } = startSources([]);
 
-  waits.start(consuming.storedRetries, (records) => {
-    const runner = createLeasedRunner(records, transport);
-    add(runner.source);
-    return transport.listenerOf(runner);
+  waits.start((parts) => {
+    const { replaces, ...handlers } = consuming.storedRetries;
+    const runnerOf = (subscription: string) => {
+      const owner = { ...parts.owner, subscription };
+      const runner = createLeasedRunner(storedRetries({ ...parts, ...handlers, owner }), transport);
+      add(runner.source);
+      return runner;
+    };
+    const own = runnerOf(parts.owner.subscription);
+    for (const deleted of replaces) runnerOf(deleted);
+    return transport.listenerOf(own);
   });
   const system = withStoreClock(context.store.current()?.retries ?? {}, context.system);
   const deadLetters =

@@ -64,16 +64,8 @@ export function createWakeUps<Transaction>(
     const callTo = await endpoint();
     if (!callTo && !('url' in release) && !config.isLocal) return false;
     const [{ scheduler }] = await Promise.all([delays.services(), open()]);
-    const id = hash(
-      JSON.stringify([
-        'wake',
-        scheduler.ledgerLocation,
-        subscription,
-        callTo?.url,
-        scheduledForMs,
-        ...salt,
-      ]),
-    );
+    const name = ['wake', scheduler.ledgerLocation, subscription, callTo?.url, scheduledForMs];
+    const id = hash(JSON.stringify([...name, ...salt]));
     const body = Buffer.from(wakeBodyOf({ subscription, atMs: scheduledForMs }));
     await scheduler.schedule({
       queue: taskQueueOf(id, queues),

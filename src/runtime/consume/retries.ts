@@ -20,8 +20,7 @@ import {
   recordWait,
   removeWait,
 } from '../../shared/retries/record.ts';
-import { type RetryHandlers, storedRetries } from '../../shared/retries/run.ts';
-import type { Alarm, LeasedRecords } from '../../shared/scheduling/leased-runner.ts';
+import type { Alarm } from '../../shared/scheduling/leased-runner.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Expiry } from './retention.ts';
@@ -46,18 +45,13 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
 
-type StoredRetries = RetryHandlers & {
-  /** The short names of deleted subscriptions that this subscription replaces. */
-  readonly replaces: readonly string[];
-};
-
 /** Is notified of each stored record. A rejection nacks the delivery. */
 export type RetryListener = {
   /** Called after a queued message was stored, because it may now be first in its queue. */
   offer(id: string): unknown;
   expect(dueAtMs: number): unknown;
 };
-type Schedule = (records: LeasedRecords) => RetryListener;
+type Start = (parts: WaitParts) => RetryListener;
 
 /**
  * Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would
@@ -99,24 +93,16 @@ export async function waitPartsOf<Transaction>(
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
   context: RuntimeContext<Transaction>,
-  {
-    owner,
-    isOrdered,
-    hasAttemptLimit,
-    isTransactional,
-    isPushed,
-    isExpiring,
-    mayExpire,
-    dedup,
-  }: RetryRules,
+  rules: RetryRules,
 ) {
+  const { owner, isOrdered, isPushed, isExpiring, mayExpire, dedup } = rules;
   const { config, system, log, meter, storeSetup } = context;
-  let hasDatabase = config.hasDatabase || isTransactional;
+  let hasDatabase = config.hasDatabase || rules.isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend
   // on the database for that, unless it asks for retries.
-  const storesQueues = hasDatabase || hasAttemptLimit;
-  const listeners: RetryListener[] = [];
-  let running: (StoredRetries & { readonly schedule: Schedule }) | undefined;
+  const storesQueues = hasDatabase || rules.hasAttemptLimit;
+  let start: Start | undefined;
+  let listener: RetryListener | undefined;
 
   const openParts = lazy(
     async (): Promise<WaitParts> => ({ ...(await waitPartsOf(context, dedup)), owner }),
@@ -126,13 +112,7 @@ export function createRetries<Transaction>(
   const open = async (): Promise<WaitParts | undefined> => {
     if (!hasDatabase && !(await storeSetup.exists())) return undefined;
     const parts = await openParts();
-    if (running && listeners.length === 0) {
-      const { handle, replaces, schedule, ...rest } = running;
-      for (const subscription of [owner.subscription, ...replaces])
-        listeners.push(
-          schedule(storedRetries({ ...parts, ...rest, owner: { ...owner, subscription }, handle })),
-        );
-    }
+    listener ??= start?.(parts);
     return parts;
   };
 
@@ -158,30 +138,8 @@ export function createRetries<Transaction>(
       'stored until its retry is due',
     );
     // The messages before it may have finished while it was being written.
-    await (place?.last ? listeners[0]?.offer(id) : listeners[0]?.expect(dueAtMs));
+    await (place?.last ? listener?.offer(id) : listener?.expect(dueAtMs));
     return ack('scheduled');
-  };
-
-  /** Stores a failed message that Pub/Sub might delete instead of redelivering it. */
-  const keepIfMayExpire = async (
-    message: Message,
-    verdict: Verdict,
-    place: QueuePosition | undefined,
-    hasQueue: boolean,
-  ) => {
-    if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message)))
-      return verdict;
-    // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the message
-    // in order.
-    const isNacked = isPushed || isInStream(message) || (hasQueue && !place);
-    const acked = await store(message, verdict, isNacked ? undefined : place);
-    return isNacked ? verdict : acked;
-  };
-
-  const placeOf = async (message: Message): Promise<QueuePosition | undefined> => {
-    const queue = orderingQueueOf(owner, message.orderingKey);
-    const parts = await open();
-    return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
   };
 
   const hasQueue = (message: Message) =>
@@ -211,8 +169,12 @@ export function createRetries<Transaction>(
      * none.
      * @throws STORE_UNAVAILABLE
      */
-    placeOf: async (message: Message) =>
-      hasQueue(message) && storesQueues ? placeOf(message) : undefined,
+    async placeOf(message: Message): Promise<QueuePosition | undefined> {
+      if (!hasQueue(message) || !storesQueues) return undefined;
+      const queue = orderingQueueOf(owner, message.orderingKey);
+      const parts = await open();
+      return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
+    },
     /**
      * Stores a nacked message that must wait, so that it can be acked.
      * @throws STORE_UNAVAILABLE
@@ -222,11 +184,17 @@ export function createRetries<Transaction>(
       verdict: Verdict,
       place: QueuePosition | undefined,
     ): Promise<Verdict> {
-      if (!waitOf(verdict) && !place?.last)
-        return keepIfMayExpire(message, verdict, place, hasQueue(message));
-      return hasQueue(message) && !place
-        ? warnOfNoDatabase().then(() => verdict)
-        : store(message, verdict, place);
+      const lacksQueue = hasQueue(message) && !place;
+      if (waitOf(verdict) || place?.last)
+        return lacksQueue ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
+      // A failed message is also stored if Pub/Sub might delete it instead of redelivering it.
+      if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message)))
+        return verdict;
+      // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the
+      // message in order.
+      if (!isPushed && !isInStream(message) && !lacksQueue) return store(message, verdict, place);
+      await store(message, verdict, undefined);
+      return verdict;
     },
     /**
      * Sets the timer of a stream, also during a pause or close.
@@ -237,7 +205,7 @@ export function createRetries<Transaction>(
       try {
         const parts = await open();
         timer = parts && (await recordTimer(parts, stream, wait));
-        if (timer) await listeners[0]?.expect(timer.dueAtMs);
+        if (timer) await listener?.expect(timer.dueAtMs);
       } catch (error) {
         log.warn(
           { stream, reason: textOf(error) },
@@ -246,8 +214,8 @@ export function createRetries<Transaction>(
       }
       return timer !== undefined;
     },
-    start(given: StoredRetries, schedule: Schedule): void {
-      running = { ...given, schedule };
+    start(onOpen: Start): void {
+      start = onOpen;
       if (hasDatabase) void this.open();
     },
     /**

@@ -88,8 +88,6 @@ export type ConnectionGroup = ReturnType<typeof createConnectionGroup>;
  */
 export function createConnectionGroup() {
   const members = new Set<GroupConnection>();
-  /** The members that an advance of manual time calls. The first member waits for all of them. */
-  const advancing = new Set<GroupConnection>();
   const jobRuns = new Map<object, JobRun>();
   /**
    * Work that an advance gave up waiting for. Later advances skip it until the connections are idle
@@ -234,7 +232,6 @@ export function createConnectionGroup() {
     add: (member: GroupConnection) => void members.add(member),
     async remove(member: GroupConnection): Promise<void> {
       members.delete(member);
-      advancing.delete(member);
       [cleanAtRuns, cleanAtWrites] = [-1, -1];
       lastSeen = { writes: -1, hasWaiting: false };
       await jobRuns.get(member)?.ended;
@@ -242,10 +239,8 @@ export function createConnectionGroup() {
     isEmpty: () => members.size === 0,
     settled: (caller: GroupConnection, timeoutMs: number) =>
       wait(looks(caller, new Set(), true), { call: 'settled', timeoutMs }),
-    /** @returns the function that manual time waits for */
-    advanceWaits(member: GroupConnection): () => (step: Step) => Promise<void> {
-      advancing.add(member);
-      return () => ([...advancing][0] === member ? beginAdvance(member) : async () => {});
-    },
+    /** Manual time calls each member, and the first member waits for all of them. */
+    beginAdvance: (member: GroupConnection): ((step: Step) => Promise<void>) =>
+      [...members][0] === member ? beginAdvance(member) : async () => {},
   };
 }

@@ -115,9 +115,9 @@ export function createSettling<Transaction>(
       group = groups.get(host) ?? createConnectionGroup();
       groups.set(host, group);
       group.add(member);
-      const beginAdvance = group.advanceWaits(member);
+      const { beginAdvance } = group;
       stopWaiting = emulator?.time.waitFor?.(() => {
-        const waitAt = beginAdvance();
+        const waitAt = beginAdvance(member);
         // Its timer runs in real time, and a service must not look stopped after an advance.
         return (step) =>
           step === 'end' ? registration.renewed().then(() => waitAt(step)) : waitAt(step);

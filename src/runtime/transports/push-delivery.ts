@@ -4,10 +4,8 @@ import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
-import type { PushSlots } from '../../shared/transports/push-slots.ts';
 import { needsCheck } from '../../shared/wake/decide.ts';
-import { createRequestPasses, type SharedWork } from '../background/request-passes.ts';
-import type { WakeUps } from '../background/wake-ups.ts';
+import { createRequestPasses, type PassParts } from '../background/request-passes.ts';
 import type { createControls } from '../consume/controls.ts';
 import { defaultPolicyOf } from '../consume/retries.ts';
 import {
@@ -18,12 +16,8 @@ import {
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 
-type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> & {
-  readonly shared: SharedWork;
-  readonly controls: ReturnType<typeof createControls>;
-  readonly slots: PushSlots;
-  readonly wakes: WakeUps;
-};
+type PushDeliveryParts<Transaction> = SubscriptionConsumerParts<Transaction> &
+  PassParts & { readonly controls: ReturnType<typeof createControls> };
 
 /**
  * The layers of a receiver, based on its subscription's known settings.
@@ -37,7 +31,7 @@ export async function openPushDelivery<Transaction>(
 ) {
   const { log, storeSetup } = context;
   const { name, consumer } = config;
-  const { controls, slots, wakes, shared } = parts;
+  const { controls, wakes } = parts;
   // A request that waits for an earlier message costs money, and that message may be at another
   // instance.
   const fifo = consumer.fifo && {
@@ -83,7 +77,7 @@ export async function openPushDelivery<Transaction>(
   return {
     ...consuming,
     known,
-    passes: createRequestPasses(context, { consuming, slots, wakes, shared }),
+    passes: createRequestPasses(context, consuming, parts),
     answer: (message: Message, signal: AbortSignal) =>
       answerPush(
         { handle, deadLetters, log },

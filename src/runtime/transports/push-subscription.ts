@@ -79,17 +79,13 @@ export async function openPushSubscription<Transaction>(
     await broker.setPushEndpoint?.(name, own);
     return { ...found, push: { ...found.push, ...own } };
   };
-  const open = async () =>
-    checked(
-      await resources.subscription(name, topic, () => storeTimeOf(context), {
-        create,
-        isQuiet: false,
-      }),
-    );
-  const known = await open().catch(async (error: unknown) => {
-    await close();
-    throw error;
-  });
+  const known = await resources
+    .subscription(name, topic, () => storeTimeOf(context), { create, isQuiet: false })
+    .then(checked)
+    .catch(async (error: unknown) => {
+      await close();
+      throw error;
+    });
 
   let seen = {
     push: known?.push,

@@ -92,14 +92,13 @@ export async function receive<Transaction>(
     delays: parts.delays,
     timers,
   });
-  const receivingParts = { ...parts, controls, slots, wakes };
-  const first = await openPushDelivery(context, config, receivingParts, subscription.known).catch(
-    async (error: unknown) => {
-      timers?.stop();
-      await subscription.close();
-      throw error;
-    },
-  );
+  const open = (known: typeof subscription.known) =>
+    openPushDelivery(context, config, { ...parts, controls, slots, wakes }, known);
+  const first = await open(subscription.known).catch(async (error: unknown) => {
+    timers?.stop();
+    await subscription.close();
+    throw error;
+  });
   let current = first;
 
   /**
@@ -107,12 +106,7 @@ export async function receive<Transaction>(
    * retention.
    */
   const reopen = lazy(async () => {
-    current = await openPushDelivery(
-      context,
-      config,
-      receivingParts,
-      await subscription.appeared(),
-    );
+    current = await open(await subscription.appeared());
   });
   const refresh = async (isNamed: boolean) => {
     if (!current.known && (await subscription.appeared(isNamed))) await reopen();

@@ -12,7 +12,7 @@ import { extendBody, type Loaded, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
 import { inRetryOrder } from './retry-order.ts';
-import { ofGroup, selected, skipRecentlyChanged } from './selecting.ts';
+import { ofGroup, selected } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
 
 /** A dead letter in the store. */
@@ -165,7 +165,9 @@ export function createDeadLetterCommands(parts: CommandParts) {
     const all = 'group' in of ? ofGroup(parts, parts.inspect, of) : selected(parts, of);
     const rev = 'rev' in of ? of.rev : undefined;
     let count = 0;
-    for await (const letter of batch ? skipRecentlyChanged(all, batch.untilMs, batch.id) : all) {
+    for await (const letter of all) {
+      if (batch && (letter.writtenAtMs > batch.untilMs || letter.record.batch === batch.id))
+        continue;
       if (rev !== undefined && letter.record.rev !== rev) continue;
       yield letter;
       if (++count === limit) return;

@@ -77,7 +77,9 @@ export async function readDeadLetterGroups(
       maxCountedLetters,
     );
   const [total, retrying] = await Promise.all([countOf('dead'), countOf('retrying')]);
-  const found = await latestOfGroups(queries, mostGroups + 1, after, subscription);
+  const found: DeadLetterRow[] = [];
+  for await (const row of latestOfGroups(queries, after, subscription))
+    if (found.push(row) > mostGroups) break;
   const latest = found.slice(0, mostGroups);
   const counted = await countedFurther(
     queries,
@@ -111,27 +113,21 @@ export async function findGroup(
   queries: DeadLetterQueries,
   shortId: string,
 ): Promise<GroupKey | undefined> {
-  for (let group: GroupKey | undefined; ; ) {
-    const row = await queries.nextDeadLetterGroup(group);
-    group = row && groupOf(row);
-    if (!group || shortIdOf(group) === shortId) return group;
-  }
+  for await (const row of latestOfGroups(queries))
+    if (shortIdOf(groupOf(row)) === shortId) return groupOf(row);
+  return undefined;
 }
 
-async function latestOfGroups(
+async function* latestOfGroups(
   queries: DeadLetterQueries,
-  limit: number,
-  first: GroupKey | undefined,
+  after?: GroupKey,
   subscription?: string,
-): Promise<DeadLetterRow[]> {
-  const rows: DeadLetterRow[] = [];
-  for (let after = first; rows.length < limit; ) {
-    const row = await queries.nextDeadLetterGroup(after, subscription);
-    if (!row) break;
-    rows.push(row);
-    after = groupOf(row);
+) {
+  let row = await queries.nextDeadLetterGroup(after, subscription);
+  while (row) {
+    yield row;
+    row = await queries.nextDeadLetterGroup(groupOf(row), subscription);
   }
-  return rows;
 }
 
 async function described(
@@ -162,15 +158,11 @@ function countedFurther(
 ): Promise<DeadLetterGroup[]> {
   const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);
   const limit = Math.min(maxCountedLetters, (readsEach - 1) * countedPerRead);
-  const further = async (group: DeadLetterGroup) =>
-    group.count.isMore && limit >= countedPerRead
-      ? {
-          ...group,
-          count: await queries.countDeadLetterGroup(
-            { group, untilOrderMs: group.latestOrderMs },
-            limit,
-          ),
-        }
-      : group;
-  return Promise.all(groups.map(further));
+  return Promise.all(
+    groups.map(async (group) => {
+      if (!group.count.isMore || limit < countedPerRead) return group;
+      const range = { group, untilOrderMs: group.latestOrderMs };
+      return { ...group, count: await queries.countDeadLetterGroup(range, limit) };
+    }),
+  );
 }

@@ -18,21 +18,9 @@ export async function storeMessage(
   message: Message,
   keepMs: number,
 ): Promise<StoredMessage> {
-  const {
-    messageId,
-    subscription: source,
-    publishTimeMs = 0,
-    orderingKey,
-    attributes,
-    data,
-  } = message;
-  const head = {
-    messageId,
-    source,
-    publishTimeMs,
-    orderingKey,
-    attributes: JSON.stringify(attributes),
-  };
+  const { messageId, subscription: source, publishTimeMs = 0, orderingKey, data } = message;
+  const attributes = JSON.stringify(message.attributes);
+  const head = { messageId, source, publishTimeMs, orderingKey, attributes };
   if (data.length <= inlineBytes) return { ...head, data: Buffer.from(data), payload: null };
   const payload = payloadRef(payloadId, data);
   await payloads.put(payload, data, keepMs + outliveMs);
@@ -46,26 +34,17 @@ export type Loaded = { readonly message: Message; readonly isWhole: boolean };
  * @throws STORE_UNAVAILABLE
  */
 export async function loadMessage(payloads: PayloadStore, stored: StoredMessage): Promise<Loaded> {
-  const {
-    messageId,
-    source: subscription,
-    publishTimeMs,
-    orderingKey,
-    attributes,
-    payload,
-  } = stored;
-  const data = payload ? await payloads.get(payload) : stored.data;
-  const head = {
-    messageId,
-    subscription,
-    publishTimeMs: publishTimeMs || undefined,
-    orderingKey,
+  const data = stored.payload ? await payloads.get(stored.payload) : stored.data;
+  const message = {
+    messageId: stored.messageId,
+    subscription: stored.source,
+    publishTimeMs: stored.publishTimeMs || undefined,
+    orderingKey: stored.orderingKey,
     deliveryAttempt: undefined,
+    attributes: JSON.parse(stored.attributes),
+    data: data ?? Buffer.alloc(0),
   };
-  return {
-    message: { ...head, attributes: JSON.parse(attributes), data: data ?? Buffer.alloc(0) },
-    isWhole: Boolean(data),
-  };
+  return { message, isWhole: Boolean(data) };
 }
 
 /** Call it before a write that extends the record's life. @throws STORE_UNAVAILABLE */

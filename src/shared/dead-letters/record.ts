@@ -27,16 +27,13 @@ export async function recordDeadLetter(
   const id = deadLetterIdOf(owner, message);
   const key = verdict.key ?? keyOrIdOf(message);
   const { stream = '', epoch = 0, sequence: seq = 0 } = validSequenceRefOf(message) ?? {};
+  const identity = { ...owner, key, stream, epoch, seq };
   const letter: NewDeadLetter = {
-    ...owner,
-    key,
-    stream,
-    epoch,
-    seq,
+    ...identity,
     keepMs,
     topic,
     imported: false,
-    ...(await historyOf(parts, { consumer: owner.consumer, key, stream, epoch, seq }, verdict)),
+    ...(await historyOf(parts, identity, verdict)),
     opId: system.randomId(),
     reason: verdict.reason,
     detail: storedDetail(verdict.detail),
@@ -65,14 +62,13 @@ async function historyOf(
   if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
   const cursor = await cursorOf(parts, identity);
   const round = cursor?.round ?? 0;
-  const last = failureOfVerdict(verdict);
   const inStream =
     cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;
   const runs = await runsOf(parts, { ...identity, round });
   return {
     round,
     attempts: verdict.attempts ?? Math.max(runs?.attempts ?? 0, inStream),
-    failure: last ?? runs?.failure ?? null,
+    failure: failureOfVerdict(verdict) ?? runs?.failure ?? null,
   };
 }
 

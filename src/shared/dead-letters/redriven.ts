@@ -100,11 +100,8 @@ export function withStoredLetters(
     if (found.record.state === 'dead' && revisions.get(found.id) !== found.record.rev)
       return [remember(letter, found)];
     if (found.record.state === 'closed') closedIds.add(found.id);
-    hidden.set(letter.messageId, {
-      ackId: letter.ackId,
-      messageId: letter.messageId,
-      id: found.id,
-    });
+    const { ackId, messageId } = letter;
+    hidden.set(messageId, { ackId, messageId, id: found.id });
     return [];
   };
 
@@ -128,13 +125,9 @@ export function withStoredLetters(
     for await (const found of selected(parts, { id: undefined, query: { state: 'dead' } })) {
       const { id, record } = found;
       // One at a time: a body may have 10 MB.
-      if (record.message && record.topic === topic && !revisions.has(id))
-        yield [
-          remember(
-            asTopicLetter(id, record, await loadMessage(parts.payloads, record.message)),
-            found,
-          ),
-        ];
+      if (!record.message || record.topic !== topic || revisions.has(id)) continue;
+      const loaded = await loadMessage(parts.payloads, record.message);
+      yield [remember(asTopicLetter(id, record, loaded), found)];
     }
   }
 

@@ -99,11 +99,8 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
 
 /** Keeps the body for as long as its record. @returns how long that is */
 async function keep({ payloads, system }: RetryParts, record: DeadLetterRecord): Promise<number> {
-  const keepMs =
-    record.keepMs +
-    (record.state === 'retrying'
-      ? Math.ceil(Math.max(record.dueAtMs - system.clock.nowMs(), 0))
-      : 0);
+  const waitMs = record.state === 'retrying' ? record.dueAtMs - system.clock.nowMs() : 0;
+  const keepMs = record.keepMs + Math.ceil(Math.max(waitMs, 0));
   await extendBody(payloads, { ...record, keepMs });
   return keepMs;
 }
@@ -183,7 +180,10 @@ async function verdictOfRetry(
       lazyContext(signal, { original: message, ...(record.round > 0 && { round: record.round }) }),
     );
   // A reset would hide a crash from the attempt limit and from the isolation of suspects.
-  if (record.starts > 1 && (await hasUnfinishedRun(parts, record))) return handle();
+  if (record.starts > 1) {
+    const last = await settledGet({ ...parts, store: parts.records }, dedupIdOf(record));
+    if (last?.record.state === 'running' && !last.record.givenUp) return handle();
+  }
   // Protection: a retried dead letter gets a new attempt.
   const attempt = async (key = record.key) =>
     (await freeKey(parts, { ...record, key })) ?? handle();
@@ -191,12 +191,6 @@ async function verdictOfRetry(
   // A stream stores a dead letter before it commits the last attempt, so that commit may land after
   // the reset. An imported dead letter lacks the key that its consumer derives.
   return verdict.kind === 'deadLetter' && isExhausted(verdict) ? attempt(verdict.key) : verdict;
-}
-
-async function hasUnfinishedRun(parts: RetryParts, letter: DeadLetterRecord): Promise<boolean> {
-  const { record } =
-    (await settledGet({ ...parts, store: parts.records }, dedupIdOf(letter))) ?? {};
-  return record?.state === 'running' && !record.givenUp;
 }
 
 /**
@@ -221,13 +215,8 @@ async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Ver
       : decideResend(current, runId);
     if (decision.kind === 'busy') return nack('inProgress', decision.retryAfterMs);
     if (decision.kind !== 'write') return undefined;
-    const put = await settledPut(
-      keyParts,
-      id,
-      decision.write,
-      current?.version ?? 'absent',
-      decision.write.ttlMs,
-    );
+    const { write } = decision;
+    const put = await settledPut(keyParts, id, write, current?.version ?? 'absent', write.ttlMs);
     if (put.kind === 'applied') return undefined;
     ({ current } = put);
   }

@@ -46,16 +46,3 @@ export async function* ofGroup(
     after = next;
   }
 }
-
-/**
- * Without those that were written after `untilMs`, by the store's clock, or that this batch has
- * changed before.
- */
-export async function* skipRecentlyChanged(
-  letters: AsyncIterable<ListedDeadLetter>,
-  untilMs: number,
-  batch: string,
-): AsyncGenerator<ListedDeadLetter> {
-  for await (const letter of letters)
-    if (letter.writtenAtMs <= untilMs && letter.record.batch !== batch) yield letter;
-}

@@ -101,12 +101,9 @@ export function createSweep(
       found.run += count;
       const last = answers.at(-1);
       if (last?.kind !== 'nack' || !bounds.mayContinue()) return true;
-      await wakeIn(
-        Math.max(
-          limitDelay(`${stream} ${place.seq}`, clock.monotonicMs(), last.retryAfterMs ?? 0),
-          afterNackMs,
-        ),
-      );
+      const askedMs = last.retryAfterMs ?? 0;
+      const waitMs = limitDelay(`${stream} ${place.seq}`, clock.monotonicMs(), askedMs);
+      await wakeIn(Math.max(waitMs, afterNackMs));
       return false;
     };
     while (bounds.mayContinue()) {
@@ -147,8 +144,8 @@ export function createSweep(
         }
         case 'early': {
           // The message at the head is too large to be parked, and waits elsewhere.
-          if ((restOfWaitMs(cursor) ?? 0) > 0)
-            return await checkAgainIn(place, restOfWaitMs(cursor) ?? 0);
+          const restMs = restOfWaitMs(cursor) ?? 0;
+          if (restMs > 0) return await checkAgainIn(place, restMs);
           found.gaps += 1;
           if (taken.hasPassed) return;
           if (waitingMs < gapTimeoutMs) return reportIfStuck(layer, stream, cursor);

@@ -1,6 +1,6 @@
 import { hash } from '../core/message.ts';
-import type { PayloadRef, RecordStore, Stored } from '../core/ports.ts';
-import { refuseUnreadable, type Settled, settledGet, settledPut } from '../core/records.ts';
+import type { RecordStore, Stored } from '../core/ports.ts';
+import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { retryAtOf } from '../dedup/retrying.ts';
@@ -14,7 +14,7 @@ import {
   retryNowRefusalOf,
 } from './decide-now.ts';
 import type { WaitParts } from './parts.ts';
-import { recordCopy } from './record.ts';
+import { recordCopy, updateRetry } from './record.ts';
 import type { RetryRecord } from './store.ts';
 
 type RetryNowParts = Omit<WaitParts, 'owner'> & { readonly records: RecordStore<DedupRecord> };
@@ -39,7 +39,12 @@ export async function requestRetry(
     const { record, version } = current;
     const { subscription = '', copy } = record.retrying ?? {};
     const parts = { ...given, owner: { consumer, subscription } };
-    if (copy) return (await requestCopy(parts, copy)) ? parts.owner : retryNowRefusal('not-stored');
+    if (copy) {
+      const message = await loadCopy(parts.payloads, copy);
+      if (!message) return retryNowRefusal('not-stored');
+      await recordCopy(parts, message);
+      return parts.owner;
+    }
     const id = retryIdOf(parts.owner, record);
     const stored = await settledGet(parts, id);
     if (!stored) return retryNowRefusal('not-stored', retryAtOf(current));
@@ -57,12 +62,6 @@ export async function requestRetry(
   }
 }
 
-async function requestCopy(parts: WaitParts, ref: PayloadRef): Promise<boolean> {
-  const message = await loadCopy(parts.payloads, ref);
-  if (message) await recordCopy(parts, message);
-  return message !== undefined;
-}
-
 /** @returns false if a process holds the stored retry */
 async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>): Promise<boolean> {
   for (let current: Stored<RetryRecord> | undefined = first; current; ) {
@@ -70,19 +69,11 @@ async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>)
     refuseUnreadable(record, `the retry ${id}`);
     if (isHeld(current)) return false;
     const nowMs = Math.floor(current.nowMs);
-    const times = {
+    const put = await updateRetry(parts, id, current, {
       dueAtMs: nowMs,
       waitsUntilMs: nowMs,
       agedFromMs: Math.min(record.agedFromMs, nowMs),
-    };
-    const due: RetryRecord = {
-      ...record,
-      ...times,
-      rev: record.rev + 1,
-      runId: '',
-      opId: parts.system.randomId(),
-    };
-    const put: Settled<RetryRecord> = await settledPut(parts, id, due, current.version, 'forever');
+    });
     // After a lost response a process may have taken the retry already, which is what was asked
     // for.
     if (put.kind === 'applied' || put.current?.record.waitsUntilMs !== record.waitsUntilMs) break;

@@ -49,6 +49,17 @@ const fresh = ({ owner, system }: WaitParts, dueAtMs: number): RetryRecord => ({
   checkFromMs: 0,
 });
 
+/** Changes a record, and ends any lease on it. */
+export function updateRetry(
+  parts: WaitParts,
+  id: string,
+  { record, version }: Stored<RetryRecord>,
+  change: Partial<RetryRecord>,
+): Promise<Settled<RetryRecord>> {
+  const write = { rev: record.rev + 1, runId: '', opId: parts.system.randomId() };
+  return settledPut(parts, id, { ...record, ...change, ...write }, version, 'forever');
+}
+
 /**
  * A redelivery during a recorded wait computes almost the same due time. A difference this small is
  * not worth a write.
@@ -69,21 +80,17 @@ export async function recordWait(
 ): Promise<Recorded> {
   const { id, record: asked, earlier } = await recordOnce(parts, message, verdict, place);
   for (let current = earlier; current; ) {
-    const { record, version } = current;
+    const { record } = current;
     if (asked.isQueued || !(record.waitsUntilMs > asked.waitsUntilMs + sameWaitMs))
       return { id, dueAtMs: record.dueAtMs };
     refuseUnreadable(record, `the retry ${id}`);
     // A record that still waits is held only for a duplicate check, which may lose its lease.
-    const advanced: RetryRecord = {
-      ...record,
-      rev: record.rev + 1,
-      runId: '',
-      opId: parts.system.randomId(),
+    const advanced = {
       waitsUntilMs: asked.waitsUntilMs,
       ...withCheck(asked.waitsUntilMs, record.checkFromMs),
       agedFromMs: Math.min(record.agedFromMs, asked.waitsUntilMs),
     };
-    const put = await settledPut(parts, id, advanced, version, 'forever');
+    const put = await updateRetry(parts, id, current, advanced);
     if (put.kind === 'applied') return { id, dueAtMs: advanced.dueAtMs };
     ({ current } = put);
   }

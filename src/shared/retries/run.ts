@@ -32,9 +32,10 @@ import {
   withCheck,
 } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
+import { updateRetry } from './record.ts';
 import type { RetryRecord } from './store.ts';
 
-export type RetryHandlers = {
+type RetryHandlers = {
   /** The consumer's layers. */
   readonly handle: (message: Message, context: DeliveryContext) => Promise<Verdict>;
   /** Runs the parked messages of a stream. */
@@ -112,23 +113,14 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
   return false;
 }
 
-type Place = Pick<RetryRecord, 'isQueued' | 'dueAtMs'>;
-
 async function setDue(
   parts: WaitParts,
   id: string,
-  { record, version }: Stored<RetryRecord>,
-  { isQueued, dueAtMs }: Place,
+  current: Stored<RetryRecord>,
+  place: Pick<RetryRecord, 'isQueued' | 'dueAtMs'>,
 ): Promise<true> {
-  const next = {
-    ...record,
-    rev: record.rev + 1,
-    runId: '',
-    opId: parts.system.randomId(),
-    isQueued,
-    ...withCheck(dueAtMs, record.checkFromMs),
-  };
-  await settledPut(parts, id, next, version, 'forever');
+  const due = withCheck(place.dueAtMs, current.record.checkFromMs);
+  await updateRetry(parts, id, current, { ...place, ...due });
   return true;
 }
 
@@ -231,15 +223,9 @@ async function verdictOfRun(
   const signal = () => anySignal(parts.scope.signal, lease.signal());
   if (!record.message) throw new Error('the retry has no message');
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
+  const { failures, agedFromMs } = record;
   const verdict = isWhole
-    ? await parts.handle(
-        message,
-        lazyContext(signal, {
-          failures: record.failures,
-          agedFromMs: record.agedFromMs,
-          checkOnly,
-        }),
-      )
+    ? await parts.handle(message, lazyContext(signal, { failures, agedFromMs, checkOnly }))
     : deadLetter('payloadMissing', 'its body is no longer stored');
   // Only the original becomes a dead letter, which also takes it off its subscription.
   if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;

@@ -3,7 +3,7 @@ import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Scheduler, TaskName } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
-import { requestTimeLimit, withTimeout } from '../core/time.ts';
+import { requestTimeLimit, waitAtMost } from '../core/time.ts';
 import type { DispatchedTask, Released } from '../delay/dispatch.ts';
 import { hopMs } from '../delay/tasks.ts';
 import { createLimiter } from '../outbox/limiter.ts';
@@ -31,10 +31,8 @@ const releasesAtOnce = 20;
 
 type Release = (task: DispatchedTask) => Promise<Released>;
 
-type StoredTasksParts = Omit<WaitParts, 'owner' | 'checkEveryMs'>;
-
 /** A name is free again once its task has run. The ledger makes a second dispatch harmless. */
-export function createStoredTasks(given: StoredTasksParts) {
+export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs'>) {
   // A task is due before its first check.
   const parts = { ...given, owner, checkEveryMs: 2 * hopMs };
   const { store, log } = parts;
@@ -51,13 +49,10 @@ export function createStoredTasks(given: StoredTasksParts) {
         data: body,
         attributes: {},
         orderingKey: '',
+        publishTimeMs: undefined,
+        deliveryAttempt: undefined,
       };
-      const wait = nackWithWait({ forMs: 0, untilMs: scheduledForMs });
-      await recordOnce(
-        parts,
-        { ...message, publishTimeMs: undefined, deliveryAttempt: undefined },
-        wait,
-      );
+      await recordOnce(parts, message, nackWithWait({ forMs: 0, untilMs: scheduledForMs }));
     },
     async remove(name) {
       const { recordId, stored } = await find(name);
@@ -119,9 +114,7 @@ export function createStoredTasks(given: StoredTasksParts) {
         async stop() {
           isStopped = true;
           await running.stop();
-          await withTimeout(clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', ended()).catch(
-            () => {},
-          );
+          await waitAtMost(clock, stopMs, ended());
         },
       };
     };

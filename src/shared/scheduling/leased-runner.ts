@@ -113,12 +113,8 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     for (let id: string | undefined = first; id !== undefined; ) {
       if (!scope.mayBegin() || !hasTime()) return records.handOver(id);
       const { payloads, release } = bodies.share();
-      const claimed = await records.claim(id, {
-        scope,
-        payloads,
-        limitDelay,
-        isNext: id !== first,
-      });
+      const isNext: boolean = id !== first;
+      const claimed = await records.claim(id, { scope, payloads, limitDelay, isNext });
       onClaim?.(claimed !== false);
       if (typeof claimed === 'boolean') return;
       const end: RunEnd = await claimed().finally(release);

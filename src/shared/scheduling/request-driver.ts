@@ -5,7 +5,7 @@ import type { DueResult, DueSource } from './due-source.ts';
 export type Pass = readonly (DueResult & { readonly counts: DueSource['counts'] })[];
 
 /** Like `Promise.all`, but a failure does not end the request before the other parts have ended. */
-export async function allEnded<T>(parts: readonly Promise<T>[]): Promise<T[]> {
+export async function allEnded<T>(parts: readonly (T | Promise<T>)[]): Promise<T[]> {
   // Protection: a pass waits for all of its parts.
   await Promise.allSettled(parts);
   return Promise.all(parts);

@@ -21,14 +21,14 @@ import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
  */
 export function deadLetterTopic(publisher: Publisher, topic: string): DeadLetters {
   checkParts('deadLetterTopic', { publisher, topic }, { publisher: 'publisher', topic: 'name' });
-  return deadLetterCopies(publisher, topic, () => undefined);
+  return deadLetterCopies(publisher, topic);
 }
 
 /** @param markOf the value of `ptk-dead-record`, for a message that is also stored */
 export function deadLetterCopies(
   publisher: Publisher,
   topic: string,
-  markOf: (message: Message) => string | undefined,
+  markOf?: (message: Message) => string | undefined,
 ): DeadLetters {
   const publish = async (
     message: Message,
@@ -55,24 +55,15 @@ export function deadLetterCopies(
       .flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
       .slice(0, Math.max(messageLimits.attributes - count, 0));
     const { [deadRecord]: _, ...own } = letter.attributes;
-    await publisher.publish(topic, [
-      {
-        ...letter,
-        attributes: withinSize(message, fitting({ ...own, ...Object.fromEntries(optional) })),
-      },
-    ]);
+    const attributes = withinSize(message, fitting({ ...own, ...Object.fromEntries(optional) }));
+    await publisher.publish(topic, [{ ...letter, attributes }]);
   };
   return {
     async publish(message, verdict) {
       const { fits, cut } = publishable(message);
-      const mark = markOf(message);
+      const mark = markOf?.(message);
       try {
-        await publish(
-          fits,
-          verdict,
-          mark,
-          cut.length === 0 ? '' : `cut, as no topic takes it: ${cut.join(', ')}; `,
-        );
+        await publish(fits, verdict, mark, cut && `cut, as no topic takes it: ${cut}; `);
       } catch (error) {
         if (errorCodeOf(error) !== 'REFUSED') throw error;
         // Pub/Sub may reject attribute names or keys for other reasons. Drop them, or the message
@@ -105,10 +96,7 @@ function fittingText(text: string, mostBytes = messageLimits.value): string {
 }
 
 /** Truncates attributes and the ordering key to Pub/Sub's limits, and lists what was truncated. */
-function publishable(message: Message): {
-  readonly fits: Message;
-  readonly cut: readonly string[];
-} {
+function publishable(message: Message): { readonly fits: Message; readonly cut: string } {
   const cut = new Set<string>();
   const fitted = (text: string, mostBytes: number, what: string) => {
     const fits = fittingText(text, mostBytes);
@@ -126,7 +114,7 @@ function publishable(message: Message): {
     ]),
   );
   const orderingKey = fitted(message.orderingKey, messageLimits.value, 'the ordering key');
-  return { fits: { ...message, attributes, orderingKey }, cut: [...cut] };
+  return { fits: { ...message, attributes, orderingKey }, cut: [...cut].join(', ') };
 }
 
 /**

@@ -71,8 +71,9 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
   let abort: AbortController | undefined;
   let stopped: Error | undefined;
 
-  const lose = (why: 'time' | 'refused', reason: Error) => {
+  const lose = (why: 'time' | 'refused', text: string, options?: ErrorOptions) => {
     if (delivery.isSettled || !delivery.isExtended) return;
+    const reason = new Error(text, options);
     delivery.isExtended = false;
     delivery.stop(reason);
     parts.onLost(delivery, why, reason);
@@ -83,24 +84,25 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
   const cancelTimer = clock.after(Math.max(maxExtensionMs - keptBackMs, 0), () =>
     lose(
       'time',
-      new Error(
-        `the ack deadline is no longer extended: ${maxExtensionMs} ms have passed since receipt`,
-      ),
+      `the ack deadline is no longer extended: ${maxExtensionMs} ms have passed since receipt`,
     ),
   );
   onExtensionRefused(received, (cause) =>
-    lose(
-      'refused',
-      new Error(`Pub/Sub refused to extend the delivery: ${textOf(cause)}`, { cause }),
-    ),
+    lose('refused', `Pub/Sub refused to extend the delivery: ${textOf(cause)}`, { cause }),
   );
 
-  /** True for the first call alone. */
-  const settles = (): boolean => {
-    if (delivery.isSettled) return false;
+  const settle = (isAcked: boolean) => {
+    if (delivery.isSettled) return;
     delivery.isSettled = true;
     cancelTimer();
-    return true;
+    if (isAcked) void sendAck().catch((error: unknown) => parts.onAckFailed(delivery, error));
+    else received.nack();
+    parts.onSettled(delivery, isAcked);
+  };
+  const sendAck = async () => {
+    // Resolves at once without exactly-once delivery.
+    const answer = await received.ackWithResponse();
+    if (answer !== 'SUCCESS') throw new Error(`the client answered ${answer}`);
   };
   const delivery: PulledDelivery = {
     message: messageOf(received, parts.subscription.name),
@@ -118,23 +120,8 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
       stopped ??= reason;
       abort?.abort(stopped);
     },
-    ack() {
-      if (!settles()) return;
-      // Resolves at once without exactly-once delivery.
-      received.ackWithResponse().then(
-        (answer) => {
-          if (answer !== 'SUCCESS')
-            parts.onAckFailed(delivery, new Error(`the client answered ${answer}`));
-        },
-        (error: unknown) => parts.onAckFailed(delivery, error),
-      );
-      parts.onSettled(delivery, true);
-    },
-    nack() {
-      if (!settles()) return;
-      received.nack();
-      parts.onSettled(delivery, false);
-    },
+    ack: () => settle(true),
+    nack: () => settle(false),
   };
   return delivery;
 }

@@ -4,15 +4,14 @@ import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { orderingReportedByStream, outstandingOf } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient } from './pull-client.ts';
 import { keepOpen } from './pull-connection.ts';
-import { createPacedWindow, createWindow, type Load, type WindowParts } from './pull-window.ts';
+import { createWindow, type Load, type WindowParts } from './pull-window.ts';
 
 export type IntakeParts = Pick<
   WindowParts,
-  'concurrency' | 'maxExtensionMs' | 'ackDelayMs' | 'log'
+  'concurrency' | 'maxExtensionMs' | 'ackDelayMs' | 'perSecond' | 'log'
 > & {
   readonly extraStream: (() => PulledSubscription) | undefined;
   readonly receive: (received: PubsubMessage) => void;
-  readonly perSecond: number | undefined;
   readonly system: System;
 };
 
@@ -24,19 +23,15 @@ export type Intake = ReturnType<typeof createIntake>;
  */
 export function createIntake(
   subscription: PulledSubscription,
-  { extraStream, perSecond, system, ...parts }: IntakeParts,
+  { extraStream, system, ...parts }: IntakeParts,
 ) {
   const { clock } = system;
   const receive = (received: PubsubMessage) => {
     connection.received();
     parts.receive(received);
   };
-  const windowParts = extraStream && { ...parts, subscription, extraStream, receive, clock };
   const window =
-    windowParts &&
-    (perSecond === undefined
-      ? createWindow(windowParts)
-      : createPacedWindow(windowParts, perSecond));
+    extraStream && createWindow({ ...parts, subscription, extraStream, receive, clock });
   const connection = keepOpen(subscription, system, parts.log);
   let isOpening = false;
   let cancelOpening = () => {};

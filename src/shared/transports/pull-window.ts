@@ -18,6 +18,7 @@ export type WindowParts = {
   readonly receive: object;
   readonly concurrency: number;
   readonly maxExtensionMs: number;
+  readonly perSecond?: number | undefined;
   readonly ackDelayMs?: number | undefined;
   readonly clock: Clock;
   readonly log: Log;
@@ -110,59 +111,40 @@ function createStreams(parts: WindowParts, firstLimit: number) {
   };
 }
 
-/** `spare` covers the time from an ack to the next delivery. */
-function limitsOf(concurrency: number) {
-  const spare = concurrency + 4;
-  const narrow = concurrency + spare;
-  return {
-    spare,
-    narrow,
-    outstanding: { ...widest, messages: Math.max(widest.messages, narrow + spare) },
-  };
-}
-
 /**
  * Flow control based on the concurrency. Messages held here are unavailable to other workers, so
  * the process takes only enough to keep its handlers busy.
  *
  * Waiting deliveries could fill this small window and block all other messages, so a second stream
  * stays open while they wait.
+ *
+ * With a rate, the window begins with about a second's worth of messages, and doubles only while it
+ * is full and the rate is not used up, as with slow handlers.
  */
 export function createWindow(parts: WindowParts) {
-  const { spare, narrow, outstanding } = limitsOf(parts.concurrency);
-  const streams = createStreams(parts, narrow);
-  return {
-    /** The most that both streams hold. */
-    outstanding,
-    adjust({ aside }: Pick<Load, 'aside'>): void {
-      if (aside >= spare) {
-        streams.keepWide();
-        if (streams.extraCount() === 0) streams.widen(Math.max(widest.messages - narrow, spare));
-      } else streams.narrowLater();
-    },
-    close: streams.close,
+  const { concurrency, perSecond, maxExtensionMs } = parts;
+  /** Covers the time from an ack to the next delivery. */
+  const spare = concurrency + 4;
+  const narrow = concurrency + spare;
+  /** The most that all streams hold. */
+  const messages = Math.max(widest.messages, narrow + spare);
+  const first = perSecond ? Math.min(pacedWindowOf(perSecond, maxExtensionMs), narrow) : narrow;
+  const streams = createStreams(parts, first);
+  const followWaiting = ({ aside }: Load) => {
+    if (aside < spare) return streams.narrowLater();
+    streams.keepWide();
+    if (streams.extraCount() === 0) streams.widen(messages - narrow);
   };
-}
-
-/**
- * Flow control that follows a rate. It begins with about a second's worth of messages, and doubles
- * only while it is full and the rate is not used up, as with slow handlers.
- */
-export function createPacedWindow(parts: WindowParts, perSecond: number) {
-  const { narrow, outstanding } = limitsOf(parts.concurrency);
-  const streams = createStreams(
-    parts,
-    Math.min(pacedWindowOf(perSecond, parts.maxExtensionMs), narrow),
-  );
+  const followRate = ({ all, busy, isRateUnused }: Load): void => {
+    const limit = streams.limit();
+    if (isRateUnused && all >= limit && limit < messages)
+      streams.widen(Math.min(limit, messages - limit));
+    if (busy >= limit / 2) streams.keepWide();
+    else streams.narrowLater();
+  };
   return {
-    outstanding,
-    adjust({ all, busy, isRateUnused }: Load): void {
-      const limit = streams.limit();
-      if (isRateUnused && all >= limit && limit < outstanding.messages)
-        streams.widen(Math.min(limit, outstanding.messages - limit));
-      if (busy >= limit / 2) streams.keepWide();
-      else streams.narrowLater();
-    },
+    outstanding: { ...widest, messages },
+    adjust: perSecond ? followRate : followWaiting,
     close: streams.close,
   };
 }

@@ -12,7 +12,6 @@ import type { Scope } from '../scheduling/due-source.ts';
 import { type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
 import { checkClient, pulledDelivery } from './pull-client.ts';
-import type { PullFault } from './pull-connection.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
@@ -106,33 +105,7 @@ export type PullRules = {
 
 type Sweeper = NonNullable<PullParts['handle']['sweep']>;
 
-export type SharedPull = Pull & {
-  /**
-   * For other work that counts against the concurrency, waits during a pause, and ends with the
-   * pull.
-   */
-  readonly slots: Scope;
-  /** Calls `sweep` now and about every `sweepEveryMs`, until the pull closes. */
-  startSweeps(sweep: Sweeper): void;
-  /** Whether `inPlace` would begin its work at once. */
-  hasFreeSlot(): boolean;
-  /** Closes the streams and nacks deliveries without a slot. Work that has a slot continues. */
-  pause(): void;
-  resume(): void;
-  isPaused(): boolean;
-  /**
-   * True if all deliveries are settled and no other work holds a slot or, unless paused, waits for
-   * one.
-   */
-  isIdle(): boolean;
-  /**
-   * Whether ordering keys are honoured. With `unknown` the answer is final from the first delivery
-   * on.
-   */
-  isOrdered(): boolean;
-  /** Why nothing is received, if so. A paused pull has no stream, and so knows of no fault. */
-  fault(): PullFault | undefined;
-};
+export type SharedPull = ReturnType<typeof startSharedPull>;
 
 /**
  * A nacked message is redelivered immediately, so a message in progress elsewhere is held briefly
@@ -178,7 +151,7 @@ export function startPull(parts: PullParts): Pull {
 export function startSharedPull(
   parts: PullParts,
   { ordering = false, pace, ackDelayMs }: PullRules = {},
-): SharedPull {
+) {
   checkParts('startPull', parts, {
     subscription: 'subscription',
     deadLetters: 'deadLetters',
@@ -464,16 +437,29 @@ export function startSharedPull(
 
   intake.open();
   return {
+    /**
+     * For other work that counts against the concurrency, waits during a pause, and ends with the
+     * pull.
+     */
     slots,
+    /** Calls `sweep` now and about every `sweepEveryMs`, until the pull closes. */
     startSweeps,
+    /** Whether `inPlace` would begin its work at once. */
     hasFreeSlot: () => taken() < concurrency && mayBegin(),
+    /** Closes the streams and nacks deliveries without a slot. Work that has a slot continues. */
     pause,
     resume,
     isPaused: () => isPaused,
+    /**
+     * True if all deliveries are settled and no other work holds a slot or, unless paused, waits
+     * for one.
+     */
     isIdle: () =>
       unsettled + running.size + sweepSlots === 0 &&
       (isPaused || (toSweep.length === 0 && !isSweeping)),
+    /** Whether ordering keys are honoured. With `unknown`, the first delivery decides. */
     isOrdered,
+    /** Why nothing is received, if so. A paused pull has no stream, and so knows of no fault. */
     fault: () => (isPaused ? undefined : intake?.fault()),
     close({ timeoutMs = closeTimeoutMs } = {}) {
       isClosing = true;

@@ -1,4 +1,4 @@
-import type { Clock, SweepPlaces } from '../core/ports.ts';
+import type { Clock } from '../core/ports.ts';
 import { requestRunMs, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
 import { createPullGate, type Pace } from './pull-pace.ts';
@@ -48,11 +48,6 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
       admitWaiting();
     });
 
-  const leave = () => {
-    taken -= 1;
-    admitWaiting();
-  };
-
   const endedWithin = (timeoutMs: number) =>
     waitAtMost(clock, timeoutMs, Promise.allSettled(requests.keys()));
 
@@ -73,10 +68,11 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
         try {
           await work();
         } finally {
-          leave();
+          taken -= 1;
+          admitWaiting();
         }
       };
-      const inPlace: SweepPlaces['inPlace'] = (work) => {
+      const inPlace: Scope['inPlace'] = (work) => {
         const running = placed(work).finally(() => started.delete(running));
         started.add(running);
         return running;

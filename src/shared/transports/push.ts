@@ -77,9 +77,10 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
       message = messageOf(request, unsaid);
       reportIds(message);
     } catch (error) {
-      log.error({ reason: textOf(error) }, 'push request rejected');
+      const detail = textOf(error);
+      log.error({ reason: detail }, 'push request rejected');
       if (errorCodeOf(error) !== 'MALFORMED_MESSAGE') return { status: 500 };
-      if (!strays) return { status: 400, text: textOf(error) };
+      if (!strays) return { status: 400, text: detail };
       // Keep the raw bytes if available; otherwise serialize the parsed body.
       const data = bytesOf(request) ?? Buffer.from(JSON.stringify(request.body ?? null));
       const stray = {
@@ -88,7 +89,13 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
         subscription: subscription ?? '',
         data,
       };
-      return keepStray(strays, stray, textOf(error), log);
+      try {
+        await strays.publish(stray, { kind: 'deadLetter', reason: 'malformed', detail });
+        return { status: 204 };
+      } catch (cause) {
+        log.error({ reason: textOf(cause) }, 'dead letter not published');
+        return { status: 500 };
+      }
     }
     // The signal never aborts. If the platform times out the request, the redelivered message joins
     // this run.
@@ -117,21 +124,6 @@ export async function answerPush(
     return { status: statusOfVerdict(verdict) };
   } catch (error) {
     log.error({ ...about, code: errorCodeOf(error), ...failureOf(error) }, 'delivery failed');
-    return { status: 500 };
-  }
-}
-
-async function keepStray(
-  strays: DeadLetters,
-  stray: Message,
-  detail: string,
-  log: Log,
-): Promise<PushAnswer> {
-  try {
-    await strays.publish(stray, { kind: 'deadLetter', reason: 'malformed', detail });
-    return { status: 204 };
-  } catch (error) {
-    log.error({ reason: textOf(error) }, 'dead letter not published');
     return { status: 500 };
   }
 }

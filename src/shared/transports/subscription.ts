@@ -55,20 +55,9 @@ export function checkSubscription(
   facts: SubscriptionFacts,
   { leaseMs, ttlSeconds }: { readonly leaseMs: number; readonly ttlSeconds: number },
 ): Finding[] {
-  const {
-    ackDeadlineSeconds,
-    retentionSeconds,
-    topicRetentionSeconds,
-    retainAcked,
-    maxDeliveryAttempts,
-    retryPolicy,
-  } = facts;
-  const streamed = facts.isPush
-    ? 0
-    : facts.exactlyOnce
-      ? streamSeconds.exactlyOnce
-      : streamSeconds.plain;
-  const deadlineMs = Math.max(ackDeadlineSeconds, streamed) * 1_000;
+  const { retentionSeconds, topicRetentionSeconds, maxDeliveryAttempts, retryPolicy } = facts;
+  const streamed = facts.isPush ? 0 : streamSeconds[facts.exactlyOnce ? 'exactlyOnce' : 'plain'];
+  const deadlineMs = Math.max(facts.ackDeadlineSeconds, streamed) * 1_000;
   const deadLetterSeconds = retentionSeconds + longestRetentionSeconds;
   const ttlBelow = (limitSeconds: number | undefined) =>
     limitSeconds !== undefined && ttlSeconds < limitSeconds;
@@ -80,7 +69,7 @@ export function checkSubscription(
     refuse(
       `${ttl}; it must be at least ${retentionSeconds}, the message retention of the subscription`,
     );
-  if (retainAcked && ttlBelow(retentionSeconds))
+  if (facts.retainAcked && ttlBelow(retentionSeconds))
     warn(
       `${ttl}; the subscription retains acked messages for ${retentionSeconds} s, and a seek may deliver them again after that`,
     );
@@ -112,10 +101,7 @@ export function checkSubscription(
  * (`docs/internals/facts.md` A.5).
  */
 function attemptsMs(attempts: number, retryPolicy: SubscriptionFacts['retryPolicy']): number {
-  const { minimumSeconds, maximumSeconds } = retryPolicy ?? {
-    minimumSeconds: 0,
-    maximumSeconds: 0,
-  };
+  const { minimumSeconds = 0, maximumSeconds = 0 } = retryPolicy ?? {};
   let seconds = 0;
   for (let wait = 0; wait < attempts - 1; wait++)
     seconds += exponentialBackOff(wait, minimumSeconds, maximumSeconds);
@@ -133,13 +119,13 @@ export function checkFifoSubscription(
   facts: SubscriptionFacts,
   rules: FifoSubscriptionRules,
 ): Finding[] {
-  const [{ ordering, isPush, retryPolicy }, { early }] = [facts, rules];
+  const { ordering, isPush, retryPolicy } = facts;
   const { findings, refuse, warn } = createFindings();
   const inFront = 'a nacked early message blocks its predecessor forever';
   if (ordering && isPush) refuse(`message ordering is on; on push ${inFront}`);
   // With `park`, a buffered early message is eventually parked, so it cannot block its predecessor
   // forever.
-  if (ordering && !isPush && early === 'nack')
+  if (ordering && !isPush && rules.early === 'nack')
     refuse(`message ordering is on; ${inFront}, so early must be park`);
   if (!retryPolicy)
     warn(

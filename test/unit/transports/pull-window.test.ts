@@ -27,7 +27,7 @@ test('the second stream is open while many deliveries wait, and closes 30 s afte
   };
   const window = createWindow({ ...parts, subscription: extraStream() });
   const openAfter = async (waiting: number, ms: number) => {
-    window.adjust({ aside: waiting });
+    window.adjust({ aside: waiting, busy: waiting, all: waiting, isRateUnused: false });
     await time.advance(ms);
     return streams.filter((stream) => stream.listenerCount('message') > 0).length;
   };
