@@ -99,7 +99,7 @@ async function giveCommands(world: World): Promise<void> {
       return give(`skip ${stream} --number ${last + 1}${forced}`, (fifo) =>
         fifo.skip(stream, last + 1, { force }),
       );
-    const to = last + numbers;
+    const to = Math.max(last + numbers, 0);
     if (kind === 'reset')
       return give(`reset ${stream} --to ${to}${forced}`, (fifo) =>
         fifo.reset(stream, { to, force }),
@@ -127,8 +127,8 @@ async function giveCommands(world: World): Promise<void> {
 }
 
 /**
- * A `reset --to` that its stream has overtaken sets the stream back. It then waits for numbers that
- * are acked, which a seek brings again.
+ * After a `reset --to` behind the cursor, the stream waits for messages that are already acked. A
+ * seek redelivers them.
  */
 function seekWhenSetBack({ services, cursorOf, seek }: World, stream: string): void {
   let before = cursorOf(stream);

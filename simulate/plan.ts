@@ -27,7 +27,10 @@ export type Act = {
   readonly toMs: number;
 };
 
-/** What an operator does to a stream: `reset` goes so many `numbers` on, `replay` so many back. */
+/**
+ * What an operator does to a stream. `reset` moves the cursor by `numbers`, which may be negative,
+ * and `replay` moves it back by `numbers`.
+ */
 export type Command = {
   readonly kind: 'skip' | 'resume' | 'reset' | 'replay';
   readonly stream: string;
@@ -332,6 +335,7 @@ function eventsOf(seed: number): Events {
   if (percent < 50) return withSharedTransactions(plan);
   if (percent < 53) return withUnansweredWrites(plan);
   if (percent < 55) return withLostResponses(plan);
+  if (percent < 56) return withRewoundStream(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
 
@@ -418,6 +422,17 @@ const withSharedTransactions = (plan: Events): Events => ({
   messages: inOneStream(plan),
   calls: { ...plan.calls, lost: 0.08, late: 0.08, slow: 0.1 },
   handler: { ...plan.handler, slow: 0.5, slowMs: 10_000 },
+});
+
+/**
+ * An operator moves the cursor back without a replay, and seeks the subscription. Only the dedup
+ * records then keep the stream's transactions from running finished messages again.
+ */
+const withRewoundStream = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: true },
+  messages: inOneStream(plan),
+  commands: [{ kind: 'reset', stream: 's0', atMs: plan.troubledMs, numbers: -3, force: false }],
 });
 
 /** Many writes get no answer, and nothing else goes wrong that would excuse a lost attempt. */

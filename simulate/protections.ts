@@ -21,6 +21,10 @@ const shopProtections: readonly Protection[] = [
   { name: 'a claim that is applied late is released', bug: remove },
   { name: 'a key is held until its lease expires', bug: force(true) },
   { name: 'a finished key does not run again', bug: force(false) },
+  {
+    name: "a finished key does not run again in a stream's transaction",
+    bug: rewrite('$decide($_, $claim, $attempts)', '$decide(undefined, $claim, $attempts)'),
+  },
   { name: 'a result that could not be stored is written later', bug: remove },
   {
     name: 'a process that was frozen renews its lease before it runs the handler',

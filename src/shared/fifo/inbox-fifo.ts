@@ -167,6 +167,7 @@ export function transactionalFifoWith<Transaction>(
     const marker = await step.marker(documentId, () =>
       Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),
     );
+    // Protection: a finished key does not run again in a stream's transaction.
     const decision = decideClaimInStream(marker, claim, (context.attempt ?? 1) - 1);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
     if (decision.kind === 'claimed' || decision.kind === 'abandoned') return notStarted;
