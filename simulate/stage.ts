@@ -28,6 +28,7 @@ export function createStage(plan: Troubles, isTold: boolean) {
   const tell = (text: () => string): void => {
     if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
   };
+  const rollout = { isFinished: !plan.isMixed };
   let downUntilMs = 0;
   const isDown = () => time.nowMs() < downUntilMs;
   const documents = createDocuments(time.nowMs);
@@ -42,6 +43,8 @@ export function createStage(plan: Troubles, isTold: boolean) {
     tell,
     isDown,
     documents,
+    /** Once it is finished, every new machine runs the current version. */
+    rollout,
     misfortunes: misfortunes.struck,
     redis: createRedis(time.nowMs),
     /** Looks into Firestore, without a call. */
@@ -49,7 +52,7 @@ export function createStage(plan: Troubles, isTold: boolean) {
       [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
     startMachine(name: string, skewMs: number): Machine {
-      const isOld = plan.isMixed && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
+      const isOld = !rollout.isFinished && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
       if (isOld) tell(() => `${name} has version 0.3.0`);
       const library = isOld ? released('0.3.0') : currentLibrary;
       return createMachine({

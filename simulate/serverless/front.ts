@@ -1,4 +1,5 @@
 import type { Strike } from '../disasters.ts';
+import { isCurrent } from '../library.ts';
 import type { Machine } from '../machine.ts';
 import { minute } from '../plan.ts';
 import { isCalm } from '../troubles.ts';
@@ -16,6 +17,8 @@ export type Front = {
   /** Rejects if the instance dies, or does not answer in time. */
   request<T>(purpose: Purpose, work: (program: Program) => Promise<T>): Promise<T>;
   readonly strike: Strike;
+  /** Routes all requests to the current version, and resolves once the old instances have ended. */
+  finishRollout(): Promise<void>;
 };
 
 /** The requests for which an instance has CPU, and the timer that ends it without one. */
@@ -27,7 +30,7 @@ const requestTimeoutMs = 5 * minute;
 const scaleOut = 0.2;
 
 export function createFront(world: World): Front {
-  const { plan, seen, instances, time, sinceMs, isTroubled, tell } = world;
+  const { plan, seen, instances, rollout, time, sinceMs, isTroubled, tell } = world;
   const { idleMs, keepsCpu, endsAtDeadline, leaseMs: ackDeadlineMs } = plan.setup;
   const dice = world.diceOf('front end');
   const loads = new Map<Instance, Load>();
@@ -105,9 +108,17 @@ export function createFront(world: World): Front {
   return {
     machine: world.startMachine('front', 0),
     strike,
+    async finishRollout() {
+      rollout.isFinished = true;
+      const old = instances.filter(({ machine }) => !isCurrent(machine));
+      while (old.some(({ machine }) => machine.isAlive())) {
+        for (const one of old) if (one.isOpen() && !loads.get(one)?.requests.size) one.terminate();
+        await time.pause(1_000);
+      }
+    },
     request: (purpose, work) =>
       new Promise((resolve, reject) => {
-        const open = running();
+        const open = running().filter(({ machine }) => !rollout.isFinished || isCurrent(machine));
         const [instance, load] = route(open);
         const request: Seen['requests'][number] = {
           ...purpose,

@@ -8,10 +8,6 @@ import type { World } from './world.ts';
 
 const collection = 'ptk-dead-letters';
 
-/** With keys in Redis, 0.3.0 rejects the request, so dead letters wait for the end of a rollout. */
-export const retriesDeadLetters = ({ plan }: World): boolean =>
-  !plan.isMixed || plan.setup.store !== 'redis';
-
 /**
  * An operator removes the cause of each stored dead letter, and asks the service to retry it until
  * a call succeeds.
@@ -25,6 +21,8 @@ export function retryDeadLetters(world: World, front: Front): void {
     const letter = { id, subscription, reason, atMs: sinceMs() };
     asking.add(letterId);
     await time.pause(1_000 + dice.below(minute));
+    // With keys in Redis, 0.3.0 rejects the request, and acks its wake-up without running the retry.
+    if (plan.isMixed && plan.setup.store === 'redis') await front.finishRollout();
     const subscriber = plan.setup.subscribers.find(({ name }) => name === subscription);
     if (subscriber && !seen.repaired.some(isOf({ id, subscriber }))) {
       seen.repaired.push({ id, subscriber, letter, atMs: sinceMs() });
@@ -42,7 +40,7 @@ export function retryDeadLetters(world: World, front: Front): void {
     for (const [id, { fields }] of documents.collections.get(collection) ?? [])
       if (fields.state === 'dead' && !asking.has(id)) void ask(id, fields as DeadLetterRecord);
   };
-  if (retriesDeadLetters(world)) documents.onCommit(collection, look);
+  documents.onCommit(collection, look);
 }
 
 /** Longer than any freeze or late call that may follow the warning. */

@@ -15,7 +15,7 @@ import { isCalm } from '../troubles.ts';
 import { endpointOf, pushTo, taskTo, tick, tickEachMinute } from './callers.ts';
 import { createFront, type Front } from './front.ts';
 import type { Instance } from './instance.ts';
-import { retriesDeadLetters, retryDeadLetters, tickForWarning } from './operators.ts';
+import { retryDeadLetters, tickForWarning } from './operators.ts';
 import type { Outcome, Seen } from './outcome.ts';
 import type { Item, Plan } from './plan.ts';
 import { publish } from './publishers.ts';
@@ -179,5 +179,5 @@ const leftIn = (world: World) => ({
   'marks of tasks': world.all('ptk-untasked').length,
   'dead letters and retries': world
     .all<DeadLetterRecord>('ptk-dead-letters')
-    .filter(({ state }) => state !== 'closed' && retriesDeadLetters(world)).length,
+    .filter(({ state }) => state !== 'closed').length,
 });
