@@ -48,14 +48,7 @@ const gapTimeoutsUntilLost = 3;
 export function diagnose(facts: Facts): Diagnosis {
   if (facts.of === 'stream') return described(ofStream(facts));
   if (facts.of === 'message') return described(ofMessage(facts));
-  return described(
-    ofQueue(facts.queue, facts.state) ?? {
-      cause: 'running',
-      level: 'ok',
-      queue: facts.queue,
-      queueState: 'running',
-    },
-  );
+  return described(ofQueue(facts.queue, facts.state));
 }
 
 /** Whether a delayed message has yet to be published. */
@@ -81,7 +74,10 @@ export function nextOf({
 }
 
 /** Whether a consumer has passed a sequence number, and how. */
-export function passedBy(cursor: Cursor, place: SequenceRef): 'done' | 'skipped' | undefined {
+export function passedBy(
+  cursor: Cursor,
+  place: Omit<SequenceRef, 'stream'>,
+): 'done' | 'skipped' | undefined {
   const { epoch, last, start, skipped, prevEpoch, prevLast } = cursor;
   if (place.epoch === prevEpoch && place.epoch < epoch)
     return place.sequence <= prevLast ? 'done' : 'skipped';
@@ -106,13 +102,9 @@ function ofStream(facts: StreamFacts): Finding {
   const { epoch, seq } = nextOf(facts);
   const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
   const begun = cursor && ofCursor(facts, cursor, head);
-  if (begun)
-    return {
-      sequence: seq,
-      epoch,
-      ...begun,
-      ...(isCrashLoop(facts, begun) && { level: 'problem' }),
-    };
+  if (begun && isCrashLoop(facts, begun))
+    return { sequence: seq, epoch, ...begun, level: 'problem' };
+  if (begun) return { sequence: seq, epoch, ...begun };
   if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
   const isAssigned = lowest !== undefined || (counter?.epoch === epoch && counter.next > seq);
   if (cursor && !isAssigned) return { cause: 'done', level: 'ok', isStream: true };
@@ -163,16 +155,16 @@ function ofCursor(
       failure,
     };
   }
-  if (blocked?.reason === 'attempts') {
-    const how = { sinceMs: blocked.sinceMs, attempts, failure: blocked.failure ?? failure };
+  if (blocked?.reason === 'attempts')
     return {
       cause: 'attempts-exhausted',
       level: 'problem',
       action: 'retry',
       otherActions: ['skip'],
-      ...how,
+      sinceMs: blocked.sinceMs,
+      attempts,
+      failure: blocked.failure ?? failure,
     };
-  }
   const restMs = restOfWaitMs(cursor);
   const isRetried =
     restMs !== undefined ||
@@ -198,15 +190,9 @@ function ofCursor(
     nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
   // A last attempt is not counted if its dead letter could not be published.
   const failures = Math.max(attempts, tried?.failure ? 1 : 0);
+  const sinceMs = tried?.sinceMs ?? cursor.writtenAtMs;
   return ofRetry(
-    {
-      attempts: failures,
-      failure,
-      dueAtMs,
-      isStalled,
-      action,
-      sinceMs: tried?.sinceMs ?? cursor.writtenAtMs,
-    },
+    { attempts: failures, failure, dueAtMs, isStalled, action, sinceMs },
     failures > 0,
   );
 }
@@ -252,17 +238,7 @@ function ofParkedHead(
  * @returns `undefined` if the stream may be another consumer's
  */
 function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
-  const {
-    cursor,
-    lowest,
-    entry,
-    delay,
-    letter,
-    resentAtMs = 0,
-    isDelayUnknown,
-    limits,
-    nowMs,
-  } = facts;
+  const { cursor, lowest, entry, delay, letter, resentAtMs = 0, limits, nowMs } = facts;
   if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
   const skip = { action: 'skip' } as const;
   const early = ofPublisher(facts);
@@ -292,7 +268,7 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const wasDelivered =
     cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
   const isRepublished = entry?.keepBody === true;
-  const mayBeDelayed = isDelayUnknown || isForwarded(facts);
+  const mayBeDelayed = facts.isDelayUnknown || isForwarded(facts);
   // Protection: skip is not offered for a late message.
   const isLost =
     !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
@@ -360,14 +336,7 @@ function ofMessage(facts: MessageFacts): Finding {
 
 function ofRun(run: Stored<DedupRecord>): Finding {
   const { record, writtenAtMs, nowMs } = run;
-  const {
-    state,
-    attempts,
-    leaseMs,
-    firstSeenAtMs,
-    startedAtMs: sinceMs = firstSeenAtMs,
-    process: processName,
-  } = record;
+  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs } = record;
   const failure = lastFailureOf(record);
   if (state === 'running') {
     if (writtenAtMs + leaseMs <= nowMs)
@@ -375,7 +344,7 @@ function ofRun(run: Stored<DedupRecord>): Finding {
     // Version 0.2.0 does not record when a later attempt began.
     const isDated = attempts <= 1 || record.startedAtMs !== undefined;
     return ofLiveRun(
-      { sinceMs, attempts, failure, process: processName },
+      { sinceMs, attempts, failure, process: record.process },
       nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs,
     );
   }
@@ -420,11 +389,7 @@ function ofLetter(
 }
 
 /** @returns `undefined` once the message has been published to its topic */
-function ofPublisher({
-  entry,
-  delay,
-  nowMs,
-}: Pick<MessageFacts, 'entry' | 'delay' | 'nowMs'>): Finding | undefined {
+function ofPublisher({ entry, delay, nowMs }: MessageFacts | StreamFacts): Finding | undefined {
   if (delay?.state === 'cancelled') return { cause: 'cancelled', level: 'ok' };
   if (delay && becameDeadLetter(delay))
     return { cause: 'dead-letter', level: 'problem', sinceMs: delay.writtenAtMs };
@@ -468,20 +433,11 @@ function delayEndOf({ dueAtMs, attributes = {}, writtenAtMs }: EntryFacts): numb
 }
 
 function ofDelay(delay: DelayFacts, nowMs: number): Finding {
-  const {
-    id,
-    generation,
-    state,
-    dueAtMs,
-    queue,
-    queueState = 'running',
-    isTaskMissing,
-    failure,
-  } = delay;
+  const { id, generation, state, dueAtMs, queue, queueState = 'running', failure } = delay;
   const about = { dueAtMs, queue, delay: { id, generation } };
-  const stopped = ofQueue(queue, queueState);
-  if (stopped) return { ...about, ...stopped };
-  if (isTaskMissing) return { ...about, cause: 'queue-purged', level: 'problem', action: 'repair' };
+  if (queueState !== 'running') return { ...about, ...ofQueue(queue, queueState) };
+  if (delay.isTaskMissing)
+    return { ...about, cause: 'queue-purged', level: 'problem', action: 'repair' };
   const late = {
     ...about,
     level: 'problem',
@@ -502,7 +458,7 @@ function ofDelay(delay: DelayFacts, nowMs: number): Finding {
   };
 }
 
-const ofQueue = (queue: string, queueState: QueueState): Finding | undefined =>
+const ofQueue = (queue: string, queueState: QueueState): Finding =>
   queueState === 'running'
-    ? undefined
+    ? { cause: 'running', level: 'ok', queue, queueState }
     : { cause: 'queue-stopped', level: 'problem', action: 'resume-queue', queue, queueState };

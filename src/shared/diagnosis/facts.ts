@@ -43,6 +43,7 @@ type MessageRecords = {
   readonly entry?: EntryFacts | undefined;
   readonly delay?: DelayFacts | undefined;
   readonly run?: Stored<DedupRecord> | undefined;
+  readonly cursor?: Stored<Cursor> | undefined;
   readonly letter?: LetterFacts | undefined;
   /** By the store's clock. */
   readonly nowMs: number;
@@ -52,7 +53,6 @@ type MessageRecords = {
 export type StreamFacts = MessageRecords & {
   readonly of: 'stream';
   readonly limits: Limits;
-  readonly cursor?: Stored<Cursor> | undefined;
   readonly counter?:
     | (Pick<CounterRow, 'next' | 'epoch'> & Partial<Pick<CounterRow, 'topic'>>)
     | undefined;
@@ -70,7 +70,6 @@ export type StreamFacts = MessageRecords & {
 export type MessageFacts = MessageRecords & {
   readonly of: 'message';
   readonly place?: SequenceRef | undefined;
-  readonly cursor?: Stored<Cursor> | undefined;
   readonly parked?: Pick<Parked, 'parkedAtMs'> | undefined;
   /** Its stored retry, if that is long past its due time. */
   readonly overdue?: { readonly dueAtMs: number; readonly failures: number };

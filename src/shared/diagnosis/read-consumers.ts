@@ -36,7 +36,7 @@ export async function searchConsumers(
 }
 
 /** A consumer may have parked messages before it has a cursor. */
-async function parkedConsumers(queries: Queries, most = maxConsumers): Promise<readonly string[]> {
+async function parkedConsumers(queries: Queries, most: number): Promise<readonly string[]> {
   const consumers: string[] = [];
   while (consumers.length < most) {
     const [first] = await queries.parkedByDueTime(consumers.at(-1) ?? '', 1);

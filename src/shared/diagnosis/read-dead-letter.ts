@@ -1,12 +1,11 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import type { SequenceRef } from '../core/message.ts';
-import { type Reading, readableLetters } from './reading.ts';
+import type { LetterFacts } from './facts.ts';
+import type { Reading } from './reading.ts';
 
 const pageSize = 100;
 
-type Search = Pick<Diagnosis, 'notChecked'> & {
-  readonly letter?: ReturnType<typeof readableLetters>[number];
-};
+type Search = Pick<Diagnosis, 'notChecked'> & { readonly letter?: LetterFacts };
 
 const incomplete: Search = {
   notChecked: [
@@ -30,16 +29,13 @@ export async function searchDeadLetter(
 ): Promise<Search> {
   let left = most;
   for (const state of ['dead', 'retrying'] as const) {
+    const query = { state, consumer, stream: place.stream };
     let after: string | undefined;
     do {
       if (left <= 0) return incomplete;
       const limit = Math.min(left, pageSize);
-      const page = await reading.letterPage(
-        { state, consumer, stream: place.stream },
-        limit,
-        after,
-      );
-      const letter = readableLetters(page).find(
+      const { page, letters } = await reading.letterPage(query, limit, after);
+      const letter = letters.find(
         ({ epoch, seq }) => epoch === place.epoch && seq === place.sequence,
       );
       if (letter) return { letter };

@@ -1,13 +1,9 @@
 import type { StreamPosition } from '../fifo/store.ts';
 import { delayedKeepMs } from '../outbox/store.ts';
-import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../store/inspection.ts';
+import type { DelayRow, EntryRow } from '../store/inspection.ts';
+import type { StreamFacts } from './facts.ts';
 import { maxRowsPerKey, type Reading } from './reading.ts';
 
-type Known = {
-  readonly entry: EntryRow | undefined;
-  readonly counter: CounterRow | undefined;
-  readonly lowest: ParkedRow | undefined;
-};
 type Found = { readonly delay: DelayRow | undefined; readonly isDelayUnknown: boolean };
 
 /**
@@ -22,11 +18,11 @@ const entryKeepMs = delayedKeepMs(0, 0);
  */
 export async function readDelayAt(
   reading: Reading,
-  place: Omit<StreamPosition, 'consumer'>,
-  { entry, counter, lowest }: Known,
+  { stream, epoch, seq }: Omit<StreamPosition, 'consumer'>,
+  entry: EntryRow | undefined,
+  { counter, lowest }: StreamFacts,
 ): Promise<Found> {
   const { queries } = reading;
-  const { stream, epoch, seq } = place;
   const isAtPosition = ({ seqRef }: DelayRow) =>
     seqRef?.stream === stream && seqRef.epoch === epoch && seqRef.sequence === seq;
   if (entry) {

@@ -43,13 +43,8 @@ export async function readHead(
   const { queries, sources } = reading;
   const { counter, cursor: row } = await queries.stream({ consumer, stream });
   const cursor = checkedCursor(row, { consumer, stream });
-  const from = {
-    consumer,
-    stream,
-    epoch: cursor?.record.epoch ?? 0,
-    seq: cursor ? cursor.record.last + 1 : 0,
-  };
-  const waiting = await queries.parkedFrom(from, parkedLimit);
+  const from = { epoch: cursor?.record.epoch ?? 0, seq: cursor ? cursor.record.last + 1 : 0 };
+  const waiting = await queries.parkedFrom({ consumer, stream, ...from }, parkedLimit);
   const limits = {
     gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
     startAt: 1,
@@ -71,7 +66,8 @@ export async function readHead(
   if (state === 'blocked' || state === 'done' || (state === 'unknown' && !counter))
     return { ...position, key: parked?.key };
 
-  const entry = parked ? undefined : await queries.entryAt({ stream, epoch, seq });
+  const place = { stream, epoch, seq };
+  const entry = parked ? undefined : await queries.entryAt(place);
   const key = parked?.key ?? entry?.key;
   if (state === 'running' || state === 'hung' || state === 'retrying') {
     // The dedup record names the process, and has the error that earlier versions do not write into
@@ -85,29 +81,15 @@ export async function readHead(
   }
   if (parked) return { ...position, key };
 
-  const { delay, isDelayUnknown } = await readDelayAt(
-    reading,
-    { stream, epoch, seq },
-    { entry, counter, lowest },
-  );
-  const absent = {
-    ...position,
-    key,
-    entry,
-    isDelayUnknown,
-    delay: delay && (await reading.withQueue(delay)),
-  };
+  const { delay, isDelayUnknown } = await readDelayAt(reading, place, entry, position);
+  const queued = delay && (await reading.withQueue(delay));
+  const absent = { ...position, key, entry, isDelayUnknown, delay: queued };
   const found = diagnose(absent);
   if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown')
     return absent;
   // Pub/Sub's own dead-letter policy takes a message without a trace in its stream.
-  const states = [
-    'dead',
-    'retrying',
-    ...(found.action === 'skip' ? (['closed'] as const) : []),
-  ] as const;
   const all = await reading.letters(
-    states,
+    found.action === 'skip' ? ['dead', 'retrying', 'closed'] : ['dead', 'retrying'],
     key === undefined ? { consumer, stream } : { consumer, key },
   );
   const letters = all.filter(

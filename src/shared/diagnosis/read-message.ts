@@ -4,7 +4,6 @@ import { dedupIdOf } from '../dead-letters/record.ts';
 import type {
   ConsumerStream,
   CursorRow,
-  DelayRow,
   EntryRow,
   ParkedRow,
   Queries,
@@ -89,11 +88,13 @@ export async function readMessage(
   ]);
   // A pasted key often has white space around it.
   const keys = [...new Set([asked, asked.trim(), ...(byId ? [byId.key] : [])])];
-  const [entries, delays, dead] = await Promise.all([
+  const keyFilters = keys.map((key) => ({ key }));
+  const [entries, delaysByKey, dead] = await Promise.all([
     queries.entriesOfKeys(keys, maxRowsPerKey, stream),
-    delaysOf(queries, keys, byId),
-    lettersOf(reading, ['dead', 'retrying'], keys),
+    Promise.all(keys.map((key) => queries.delaysOfKey(key, maxRowsPerKey))),
+    reading.letters(['dead', 'retrying'], ...keyFilters),
   ]);
+  const delays = [byId ?? [], ...delaysByKey].flat();
   // A record that is not done takes a second read.
   const recordReads = 2 * keys.length;
   const looked = withFirst(all.rows, dead).slice(
@@ -103,7 +104,7 @@ export async function readMessage(
   const firstRounds = looked.map((consumer) => ({ consumer, round: 0 }));
   const records = await recordsOf(reading, keys, firstRounds);
   const hasFailed = records.some(({ record }) => record.state === 'failed');
-  const letters = [...dead, ...(hasFailed ? await lettersOf(reading, ['closed'], keys) : [])];
+  const letters = [...dead, ...(hasFailed ? await reading.letters(['closed'], ...keyFilters) : [])];
   const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef =>
     !!place && (!stream || place.stream === stream);
   const places = new Map(
@@ -133,18 +134,15 @@ export async function readMessage(
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
     const entry = entries.find((one) => isHere(placeOf(one)));
     const delay = delays.find(({ seqRef }) => isHere(seqRef));
-    const positionOf = (consumer: string) =>
-      place && positions.get(`${placeKey(place)} ${consumer}`);
-    const rounds = consumers.map((consumer) => ({
-      consumer,
-      round: positionOf(consumer)?.cursor?.record.round ?? 0,
-    }));
+    const rounds = consumers.map((consumer) => {
+      const position = positions.find((one) => one.place === place && one.consumer === consumer);
+      return { consumer, position, round: position?.cursor?.record.round ?? 0 };
+    });
     const laterRounds = rounds.filter(({ round }) => round > 0);
     for (const { consumer } of laterRounds.splice(Math.max(affordable(recordReads), 1)))
       unchecked.add(consumer);
     const replayed = await recordsOf(reading, keys, laterRounds);
-    const seen = rounds.flatMap(({ consumer, round }): Seen[] => {
-      const position = positionOf(consumer);
+    const seen = rounds.flatMap(({ consumer, position, round }): Seen[] => {
       // The run before a replay says nothing about a sequence number that has yet to run again.
       const isAhead = round > 0 && (place?.sequence ?? 0) > (position?.cursor?.record.last ?? 0);
       const record = [...replayed, ...(isAhead ? [] : records)].find(
@@ -163,10 +161,9 @@ export async function readMessage(
       )
         seen.push({ consumer });
     if (!entry && !delay && seen.length === 0) continue;
+    if (seen.length === 0) seen.push({});
     const queued = delay && (await reading.withQueue(delay));
-    for (const { consumer, record, cursor, parked } of seen.length > 0
-      ? seen
-      : [{ consumer: undefined } as Seen]) {
+    for (const { consumer, record, cursor, parked } of seen) {
       const isUndecided = consumer !== undefined && place && record?.record.state !== 'done';
       const isOpen = isUndecided && !(cursor && passedBy(cursor.record, place));
       if (isOpen && lives.length > 0 && affordable(headReads) === 0) unchecked.add(consumer);
@@ -181,13 +178,11 @@ export async function readMessage(
       const { letter = byKey, notChecked } = mayHaveOtherKey
         ? await searchDeadLetter(reading, consumer, place, affordable(2))
         : {};
+      const found = { place, entry, delay: queued, cursor, parked };
       const facts = {
-        place,
-        entry,
-        delay: queued,
+        ...found,
         run: record,
         cursor: head?.cursor ?? cursor,
-        parked,
         letter,
         stream: head,
         nowMs,
@@ -205,15 +200,7 @@ export async function readMessage(
           undefined,
         delayId: delay?.id,
         diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
-        steps: historyEventsOf({
-          place,
-          entry,
-          delay,
-          record,
-          cursor,
-          parked,
-          isDeadLetter: letter !== undefined,
-        }),
+        steps: historyEventsOf({ ...found, record, isDeadLetter: letter !== undefined }),
         body:
           stored ??
           (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
@@ -258,22 +245,12 @@ type FoundRecord = NonNullable<MessageRecords['record']> & {
   readonly consumer: string;
   readonly recordKey: string;
 };
-type ConsumerPosition = Pick<MessageRecords, 'cursor'> & { readonly parked: ParkedRow | undefined };
-type Seen = Partial<ConsumerPosition> & {
-  readonly consumer: string | undefined;
+type Seen = {
+  readonly consumer?: string;
+  readonly cursor?: MessageRecords['cursor'];
+  readonly parked?: ParkedRow | undefined;
   readonly record?: FoundRecord | undefined;
 };
-
-async function delaysOf(
-  queries: Queries,
-  keys: readonly string[],
-  byId: DelayRow | undefined,
-): Promise<readonly DelayRow[]> {
-  const found = (
-    await Promise.all(keys.map((key) => queries.delaysOfKey(key, maxRowsPerKey)))
-  ).flat();
-  return byId ? [byId, ...found.filter(({ id }) => id !== byId.id)] : found;
-}
 
 /** Each consumer's dedup records of the keys, from the store or else from Redis. */
 async function recordsOf(
@@ -287,12 +264,6 @@ async function recordsOf(
   const found = await reading.records(asked.map(({ recordKey }) => recordKey));
   return asked.flatMap((one, index) => (found[index] ? [{ ...found[index], ...one }] : []));
 }
-
-const lettersOf = async (
-  reading: Reading,
-  states: Parameters<Reading['letters']>[0],
-  keys: readonly string[],
-) => (await Promise.all(keys.map((key) => reading.letters(states, { key })))).flat();
 
 function readableCursor(
   row: CursorRow | undefined,
@@ -312,15 +283,11 @@ async function positionsOf(
   consumers: readonly string[],
 ) {
   const asked = places.flatMap((place) =>
-    consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer })),
+    consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer, place })),
   );
   const found = await queries.places(asked);
-  return new Map<string, ConsumerPosition>(
-    asked.flatMap((place, index) => {
-      const [cursor, parked] = [readableCursor(found[index]?.cursor, place), found[index]?.parked];
-      return cursor || parked
-        ? [[`${placeKey(place)} ${place.consumer}`, { cursor, parked }] as const]
-        : [];
-    }),
-  );
+  return asked.flatMap((one, index) => {
+    const [cursor, parked] = [readableCursor(found[index]?.cursor, one), found[index]?.parked];
+    return cursor || parked ? { ...one, cursor, parked } : [];
+  });
 }

@@ -28,10 +28,10 @@ export const quick: Depth = { rows: 10, reads: 130, tasks: 1 };
 /** For a command that runs once. */
 export const thorough: Depth = { rows: 100, reads: 5_000, tasks: 10 };
 
-/** `cut`: the causes and states of which there are more than were read. */
-type Found = {
-  readonly problems: readonly Problem[];
-  readonly cut: readonly (Cause | WaitState)[];
+type Search = Reading & {
+  readonly depth: Depth;
+  /** The causes and states of which there are more than were read. */
+  readonly cut: Set<Cause | WaitState>;
 };
 
 /**
@@ -42,16 +42,15 @@ export async function readProblems(
   sources: Sources,
   depth: Depth = quick,
 ): Promise<ProblemsReport> {
-  const reading = beginReading(sources);
+  const reading: Search = { ...beginReading(sources), depth, cut: new Set() };
   const { queries, notChecked } = reading;
   const blocked = await queries.blocked(depth.rows);
   const [runs, outbox, delays] = await Promise.all([
-    readRuns(reading, depth),
-    readOutbox(reading, depth),
-    readDelays(reading, depth),
+    readRuns(reading),
+    readOutbox(reading),
+    readDelays(reading),
   ]);
-  const streams = await readStreams(reading, depth, blocked, runs.streams);
-  const found = [streams, runs, outbox, delays];
+  const streams = await readStreams(reading, blocked, runs.streams);
   const summary = reading.summary();
   if (summary.lacksIndex)
     notChecked.set('some lists', 'an index is missing or still being built; doctor names it');
@@ -61,21 +60,13 @@ export async function readProblems(
       'their dedup records are in Redis, which cannot be listed',
     );
   return {
-    groups: grouped(
-      found.flatMap(({ problems }) => problems),
-      new Set(found.flatMap(({ cut }) => cut)),
-      depth.rows,
-    ),
-    notChecked: [...notChecked].map(([what, why]) => ({ what, why })),
+    groups: grouped(reading, [...streams, ...runs.problems, ...outbox, ...delays]),
+    notChecked: reading.listNotChecked(),
     ...summary,
   };
 }
 
-function grouped(
-  problems: readonly Problem[],
-  cut: ReadonlySet<string>,
-  limit: number,
-): readonly ProblemGroup[] {
+function grouped({ depth, cut }: Search, problems: readonly Problem[]): readonly ProblemGroup[] {
   const byCause = Map.groupBy(
     problems
       .filter(isProblem)
@@ -85,15 +76,12 @@ function grouped(
   return (Object.keys(titles) as Cause[]).flatMap((cause) => {
     const all = byCause.get(cause);
     if (!all?.[0]) return [];
-    return [
-      {
-        cause,
-        problems: all.slice(0, limit),
-        isMore: all.length > limit || cut.has(cause) || cut.has(all[0].diagnosis.state),
-      },
-    ];
+    const isMore = all.length > depth.rows || cut.has(cause) || cut.has(all[0].diagnosis.state);
+    return { cause, problems: all.slice(0, depth.rows), isMore };
   });
 }
+
+const tooMany = 'there are too many to check them all';
 
 const isProblem = ({ diagnosis }: Problem): boolean => diagnosis.level === 'problem';
 
@@ -102,11 +90,11 @@ const isProblem = ({ diagnosis }: Problem): boolean => diagnosis.level === 'prob
  * messages, until the reads are used up.
  */
 async function readStreams(
-  reading: Reading,
-  depth: Depth,
+  reading: Search,
   blocked: LimitedRows<ConsumerStream>,
   running: readonly ConsumerStream[],
-): Promise<Found> {
+): Promise<Problem[]> {
+  const { depth, cut, notChecked } = reading;
   const seen = new Set<string>();
   const problems: Problem[] = [];
   const readsLeft = () => depth.reads - reading.summary().reads;
@@ -119,7 +107,7 @@ async function readStreams(
         ...(head.key !== undefined && { key: head.key }),
         diagnosis: diagnose(head),
       });
-    else reading.notChecked.set('some streams', 'a later version wrote their cursors');
+    else notChecked.set('some streams', 'a later version wrote their cursors');
   };
   /** @returns whether all were diagnosed */
   const diagnoseAll = async (candidates: readonly ConsumerStream[]): Promise<boolean> => {
@@ -131,33 +119,26 @@ async function readStreams(
       await Promise.all(left.splice(0, Math.min(Math.ceil(readsLeft() / 8), 20)).map(diagnoseOne));
     return left.length === 0;
   };
-  const areBlockedWhole = (await diagnoseAll(blocked.rows)) && !blocked.isMore;
+  if (!(await diagnoseAll(blocked.rows)) || blocked.isMore) cut.add('blocked');
   const areRunningWhole = await diagnoseAll(running);
   // Finding a stream takes about a third of the reads that diagnosing it does.
   const parked = await streamsWithParked(reading.queries, Math.floor(readsLeft() / 3));
-  const isWhole = (await diagnoseAll(parked.rows)) && !parked.isMore && areRunningWhole;
-  if (!isWhole)
-    reading.notChecked.set(
-      'more streams with parked or failing messages',
-      'there are too many to check them all',
-    );
-  const unblocked = problems.flatMap(({ diagnosis }) =>
-    isWhole || diagnosis.state === 'blocked' ? [] : [diagnosis.cause],
-  );
-  return { problems, cut: [...(areBlockedWhole ? [] : (['blocked'] as const)), ...unblocked] };
+  if ((await diagnoseAll(parked.rows)) && !parked.isMore && areRunningWhole) return problems;
+  notChecked.set('more streams with parked or failing messages', tooMany);
+  for (const { diagnosis } of problems) if (diagnosis.state !== 'blocked') cut.add(diagnosis.cause);
+  return problems;
 }
 
 /** Failing and long runs. One in a stream is left to the diagnosis of that stream. */
-async function readRuns(
-  reading: Reading,
-  { rows }: Depth,
-): Promise<Found & { readonly streams: readonly ConsumerStream[] }> {
-  const { queries } = reading;
+async function readRuns(reading: Search) {
+  const { queries, cut, notChecked } = reading;
+  const { rows } = reading.depth;
   const [retrying, long] = await Promise.all([queries.retryingRuns(rows), queries.longRuns(rows)]);
   const all = [...retrying.rows, ...long.rows.map(({ record }) => record)];
-  const idOf = ({ consumer, key }: (typeof all)[number]) => dedupIdOf({ consumer, key });
   const single = new Map(
-    all.filter(({ stream }) => stream === undefined).map((row) => [idOf(row), row]),
+    all
+      .filter(({ stream }) => stream === undefined)
+      .map((row) => [dedupIdOf({ ...row, round: 0 }), row]),
   );
   const records = await reading.records([...single.keys()]);
   const problems = [...single.values()].flatMap(({ consumer, key }, index): Problem[] => {
@@ -166,8 +147,7 @@ async function readRuns(
     return diagnosis && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
   });
   const overdue = await readOverdueRetries(reading, rows);
-  if (overdue.isMore)
-    reading.notChecked.set('more stored retries', 'there are too many to check them all');
+  if (overdue.isMore) notChecked.set('more stored retries', tooMany);
   const requested = await readRequestedRetries(reading, Math.ceil(rows / 2));
   const isNew = ({ consumer, key }: Problem) =>
     !problems.some((one) => one.consumer === consumer && one.key === key);
@@ -175,22 +155,14 @@ async function readRuns(
   const isKnownCut = retrying.isMore && retrying.rows.some(({ failure }) => failure);
   const whyHidden =
     retrying.isPartial && !isKnownCut && (await whyFailuresMayHide(reading, 3 * rows));
-  if (whyHidden) reading.notChecked.set('some failing messages', whyHidden);
-  if (long.isMore)
-    reading.notChecked.set('more long-running handlers', `only ${rows} were checked`);
+  if (whyHidden) notChecked.set('some failing messages', whyHidden);
+  if (long.isMore) notChecked.set('more long-running handlers', `only ${rows} were checked`);
+  if (long.isMore) cut.add('hung');
+  if (requested.isMore) cut.add('retry-requested');
+  if (retrying.isMore || overdue.rows.length === rows) cut.add('retrying');
+  const late = overdue.rows.map(({ consumer, key, diagnosis }) => ({ consumer, key, diagnosis }));
   return {
-    problems: [
-      ...problems,
-      ...[
-        ...overdue.rows.map(({ consumer, key, diagnosis }) => ({ consumer, key, diagnosis })),
-        ...requested.rows,
-      ].filter(isNew),
-    ],
-    cut: [
-      ...(requested.isMore ? (['retry-requested'] as const) : []),
-      ...(retrying.isMore || overdue.rows.length === rows ? (['retrying'] as const) : []),
-      ...(long.isMore ? (['hung'] as const) : []),
-    ],
+    problems: [...problems, ...[...late, ...requested.rows].filter(isNew)],
     streams: all.flatMap(({ consumer, stream }) =>
       stream === undefined ? [] : [{ consumer, stream }],
     ),
@@ -220,7 +192,7 @@ async function whyFailuresMayHide(
 /** A relay postpones an entry that it cannot publish by at most five minutes. */
 const longestRelayBackOffMs = 600_000;
 
-async function readOutbox({ queries }: Reading, { rows }: Depth): Promise<Found> {
+async function readOutbox({ queries, cut, depth: { rows } }: Search): Promise<Problem[]> {
   const [pending, dead] = await Promise.all([
     queries.dueEntries(queries.nowMs() + longestRelayBackOffMs, rows),
     queries.deadEntries(rows),
@@ -230,60 +202,53 @@ async function readOutbox({ queries }: Reading, { rows }: Depth): Promise<Found>
     return { key, topic, diagnosis: diagnose({ of: 'message', entry, nowMs: queries.nowMs() }) };
   };
   const late = pending.rows.map(problemOf);
-  return {
-    problems: [...late, ...dead.rows.map(problemOf)],
-    cut: [
-      ...(pending.isMore && late.every(isProblem) ? (['unpublished'] as const) : []),
-      ...(dead.isMore ? (['refused-by-topic'] as const) : []),
-    ],
-  };
+  if (pending.isMore && late.every(isProblem)) cut.add('unpublished');
+  if (dead.isMore) cut.add('refused-by-topic');
+  return [...late, ...dead.rows.map(problemOf)];
 }
 
-async function readDelays(reading: Reading, { rows, tasks: size }: Depth): Promise<Found> {
-  const { queries, sources, stateOf } = reading;
+async function readDelays(reading: Search): Promise<Problem[]> {
+  const { queries, sources, stateOf, depth, cut, notChecked } = reading;
   const nowMs = queries.nowMs();
-  const first = await queries.pendingDelays(rows);
+  const first = await queries.pendingDelays(depth.rows);
   const queues = [
     ...new Set([...(sources.queues?.names ?? []), ...first.rows.map(({ queue }) => queue)]),
   ];
-  const states = await Promise.all(
-    queues.map(async (queue) => ({ queue, state: await stateOf(queue) })),
-  );
-  const stopped = states.flatMap(({ queue, state }) =>
-    state ? [{ queue, diagnosis: diagnose({ of: 'queue', queue, state, nowMs }) }] : [],
+  const stopped = await Promise.all(
+    queues.map(async (queue) => {
+      const state = await stateOf(queue);
+      return state ? { queue, diagnosis: diagnose({ of: 'queue', queue, state, nowMs }) } : [];
+    }),
   );
   if (!sources.queues && first.rows.length > 0)
-    reading.notChecked.set('queues of delayed messages', 'Cloud Tasks is not configured');
+    notChecked.set('queues of delayed messages', 'Cloud Tasks is not configured');
 
   const sample =
     first.rows.length > 0 &&
     (await reading.ofTasks('tasks of delayed messages', () =>
-      sources.queues?.tasks?.sample(nowMs, size),
+      sources.queues?.tasks?.sample(nowMs, depth.tasks),
     ));
-  if (sample) reading.countReads(6 * size + sample.missing.length + sample.tooNew);
+  if (sample) reading.countReads(6 * depth.tasks + sample.missing.length + sample.tooNew);
   if (sample && sample.tooNew > 0 && sample.missing.length === 0)
-    reading.notChecked.set(
+    notChecked.set(
       'tasks of new delayed messages',
       'some have no task, but are less than a minute old and may still get one. Check again in a minute: their queue may have been purged',
     );
-  const problemOf = (
-    { key, id, target }: Pick<DelayRow, 'key' | 'id' | 'target'>,
-    delay: DelayFacts,
-  ) => ({
-    key: key || id,
-    topic: target,
+  const problemOf = (delay: DelayFacts & Pick<DelayRow, 'key' | 'target'>) => ({
+    key: delay.key || delay.id,
+    topic: delay.target,
     diagnosis: diagnose({ of: 'message', delay, nowMs }),
   });
   const due = await Promise.all(
     first.rows
       .filter(({ dueAtMs }) => dueAtMs <= nowMs)
-      .map(async (row) => problemOf(row, await reading.withQueue(row))),
+      .map((row) => reading.withQueue(row).then(problemOf)),
   );
   const purged = await Promise.all(
     (sample ? sample.missing : [])
       .filter(({ record }) => !due.some(({ diagnosis }) => diagnosis.delay?.id === record.id))
       .map(async ({ record, writtenAtMs }) =>
-        problemOf(record, {
+        problemOf({
           ...record,
           writtenAtMs,
           isTaskMissing: true,
@@ -291,18 +256,12 @@ async function readDelays(reading: Reading, { rows, tasks: size }: Depth): Promi
         }),
       ),
   );
-  const isCut = first.isMore && (first.rows.at(-1)?.dueAtMs ?? nowMs) <= nowMs - graceMs;
-  return {
-    // A stopped queue is reported once, and not with each of its messages.
-    problems: [
-      ...stopped,
-      ...[...due, ...purged].filter(({ diagnosis }) => diagnosis.cause !== 'queue-stopped'),
-    ],
-    cut: [
-      ...(isCut ? (['overdue', 'release-failed'] as const) : []),
-      ...(first.isMore || first.rows.length > due.length + purged.length
-        ? (['queue-purged'] as const)
-        : []),
-    ],
-  };
+  if (first.isMore && (first.rows.at(-1)?.dueAtMs ?? nowMs) <= nowMs - graceMs)
+    cut.add('overdue').add('release-failed');
+  if (first.isMore || first.rows.length > due.length + purged.length) cut.add('queue-purged');
+  // A stopped queue is reported once, and not with each of its messages.
+  return [
+    ...stopped.flat(),
+    ...[...due, ...purged].filter(({ diagnosis }) => diagnosis.cause !== 'queue-stopped'),
+  ];
 }

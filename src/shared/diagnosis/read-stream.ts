@@ -3,7 +3,7 @@ import type { Stored, Version } from '../core/ports.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
 import type { Count, CounterRow, ParkedRow } from '../store/inspection.ts';
-import { diagnose, nextOf } from './decide.ts';
+import { diagnose, nextOf, passedBy } from './decide.ts';
 import { type Head, readHead } from './read-head.ts';
 import { beginReading } from './reading.ts';
 import { maxCounted, type ReadResult, type Sources } from './sources.ts';
@@ -59,7 +59,7 @@ export async function diagnoseStream(
 ): Promise<Diagnosis> {
   const reading = beginReading(sources);
   const diagnosis = diagnose(await readHead(reading, { consumer, stream }));
-  const notChecked = [...reading.notChecked].map(([what, why]) => ({ what, why }));
+  const notChecked = reading.listNotChecked();
   return notChecked.length > 0 ? { ...diagnosis, notChecked } : diagnosis;
 }
 
@@ -78,15 +78,13 @@ export async function readStream(
     readHead(reading, { consumer, stream }, behind),
     reading.queries.countParked({ consumer, stream }, maxCounted),
   ]);
-  const { counter: numbering, cursor, key } = head;
-  const position = cursor && positionOf(cursor);
   return {
     consumer,
     stream,
-    numbering,
-    position,
+    numbering: head.counter,
+    position: head.cursor && positionOf(head.cursor),
     diagnosis: diagnose(head),
-    key,
+    key: head.key,
     squares: squaresOf(head),
     parked,
     ...reading.summary(),
@@ -117,8 +115,8 @@ function squaresOf(head: Head): readonly SequenceState[] {
   ) {
     const row = parked.get(seq);
     if (seq < next.seq) {
-      const isDone = cursor && seq >= cursor.record.start && !cursor.record.skipped.includes(seq);
-      squares.push({ seq, state: isDone ? 'done' : 'skipped' });
+      const passed = cursor && passedBy(cursor.record, { epoch: next.epoch, sequence: seq });
+      squares.push({ seq, state: passed ?? 'skipped' });
     } else if (streamLeaseRemainingMs(cursor) > 0 && seq === next.seq)
       squares.push({ seq, state: 'running' });
     else if (row) {

@@ -3,12 +3,7 @@ import { memoized } from '../core/lazy.ts';
 import { shortName } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
-import type {
-  DeadLetterQuery,
-  DeadLetterRecord,
-  DeadLetterStore,
-  ListedDeadLetter,
-} from '../dead-letters/store.ts';
+import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRow, ReadSummary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
@@ -17,12 +12,6 @@ import type { Sources } from './sources.ts';
 
 /** How many outbox entries, delayed messages or dead letters are read for one key. */
 export const maxRowsPerKey = 10;
-
-/** The dead letters whose format this version can read, without their messages. */
-export const readableLetters = (page: readonly ListedDeadLetter[]) =>
-  page.flatMap(({ id, writtenAtMs, record: { message, ...record } }) =>
-    isReadable(record) ? [{ ...record, id, writtenAtMs }] : [],
-  );
 
 export type Reading = ReturnType<typeof beginReading>;
 
@@ -52,10 +41,14 @@ export function beginReading(sources: Sources) {
     ofTasks(`queue ${queue}`, () => queues?.stateOf(queue)),
   );
 
-  const letterPage: DeadLetterStore['page'] = async (...call) => {
+  /** The dead letters of a page whose format this version can read, without their messages. */
+  const letterPage = async (...call: Parameters<DeadLetterStore['page']>) => {
     const page = await store.deadLetters.page(...call);
     otherReads += Math.max(page.length, 1);
-    return page;
+    const letters = page.flatMap(({ id, writtenAtMs, record: { message, ...record } }) =>
+      isReadable(record) ? [{ ...record, id, writtenAtMs }] : [],
+    );
+    return { page, letters };
   };
 
   return {
@@ -65,6 +58,7 @@ export function beginReading(sources: Sources) {
     ofTasks,
     letterPage,
     notChecked,
+    listNotChecked: () => [...notChecked].map(([what, why]) => ({ what, why })),
     countReads(count: number): void {
       otherReads += count;
     },
@@ -87,12 +81,13 @@ export function beginReading(sources: Sources) {
     },
 
     async letters(
-      wanted: readonly DeadLetterRecord['state'][],
-      query: Omit<DeadLetterQuery, 'state'>,
+      states: readonly DeadLetterRecord['state'][],
+      ...filters: Omit<DeadLetterQuery, 'state'>[]
     ) {
-      return (
-        await Promise.all(wanted.map((state) => letterPage({ ...query, state }, maxRowsPerKey)))
-      ).flatMap(readableLetters);
+      const pages = filters.flatMap((filter) =>
+        states.map((state) => letterPage({ ...filter, state }, maxRowsPerKey)),
+      );
+      return (await Promise.all(pages)).flatMap(({ letters }) => letters);
     },
 
     /**
@@ -103,7 +98,7 @@ export function beginReading(sources: Sources) {
     ),
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
-    async withQueue(delay: DelayRow): Promise<DelayFacts> {
+    async withQueue(delay: DelayRow): Promise<DelayRow & DelayFacts> {
       if (!isWaiting(delay)) return delay;
       const queueState = await stateOf(delay.queue);
       if (queueState !== 'running' || !queues?.tasks) return { ...delay, queueState };

@@ -9,8 +9,12 @@ export type OverviewSubject = Pick<OverviewRow, 'consumer' | 'name' | 'registere
   readonly id: string;
 };
 
-const idOf = (consumer: string, name = ''): string =>
-  `${encodeName(consumer, 'the consumer')}~${name}`;
+const subjectOf = (consumer: string, registered?: RegisteredSubscription): OverviewSubject => ({
+  id: `${encodeName(consumer, 'the consumer')}~${registered?.name ?? ''}`,
+  consumer,
+  name: registered?.name || consumer,
+  registered,
+});
 
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
 export function consumerOfPage(after: string): string {
@@ -28,18 +32,8 @@ export function subjectsOf(
   const known = new Set(registered.map(({ consumer }) => consumer));
   const others = [...new Set(consumers)].filter((consumer) => !known.has(consumer));
   return [
-    ...registered.map((one) => ({
-      id: idOf(one.consumer, one.name),
-      consumer: one.consumer,
-      name: one.name || one.consumer,
-      registered: one,
-    })),
-    ...others.map((consumer) => ({
-      id: idOf(consumer),
-      consumer,
-      name: consumer,
-      registered: undefined,
-    })),
+    ...registered.map((one) => subjectOf(one.consumer, one)),
+    ...others.map((consumer) => subjectOf(consumer)),
   ]
     .filter(({ id }) => id > after)
     .sort((a, b) => (a.id < b.id ? -1 : 1));
@@ -66,14 +60,11 @@ export function limitWithin(reads: number, counts: readonly Count[], most: numbe
 export const isAny = (total: Count | undefined): total is Count =>
   total !== undefined && total.count > 0;
 
-/** The rows of a list that belong to a consumer, and how many there are at least. */
-export function shareOf<Row extends { readonly consumer: string }>(
+/** The rows of a list that belong to a consumer. */
+export const shareOf = <Row extends { readonly consumer: string }>(
   { rows, isMore }: LimitedRows<Row>,
   consumer: string,
-): LimitedRows<Row> & Count {
-  const own = rows.filter((row) => row.consumer === consumer);
-  return { rows: own, count: own.length, isMore };
-}
+): LimitedRows<Row> => ({ rows: rows.filter((row) => row.consumer === consumer), isMore });
 
 export const countOf = ({ rows, isMore }: LimitedRows<unknown>): Count => ({
   count: rows.length,
@@ -99,8 +90,3 @@ export const withUncounted = (
         : sum,
     retrying,
   );
-
-export function earliestOf(times: readonly (number | undefined)[]): number | undefined {
-  const known = times.filter((atMs) => atMs !== undefined);
-  return known.length === 0 ? undefined : Math.min(...known);
-}

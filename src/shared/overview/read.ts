@@ -8,7 +8,6 @@ import {
   consumerOfPage,
   countedInOneRead,
   countOf,
-  earliestOf,
   isAny,
   largerOf,
   limitWithin,
@@ -43,12 +42,7 @@ export async function readTotals(
   limit = countedInOneRead,
 ): Promise<Totals & ReadResult> {
   const queries = sources.store.inspect.begin();
-  const { requested, overdue, ...totals } = await totalsOf(sources, queries, limit);
-  return {
-    ...totals,
-    retrying: withUncounted(totals.retrying, requested, countOf(overdue)),
-    ...queries.summary(),
-  };
+  return { ...totalsIn(await readStock(sources, queries, limit)), ...queries.summary() };
 }
 
 /**
@@ -57,7 +51,12 @@ export async function readTotals(
  */
 type Stock = Totals & { readonly requested: Count; readonly overdue: LimitedRows<OverdueRetry> };
 
-async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
+const totalsIn = ({ requested, overdue, ...totals }: Stock): Totals => ({
+  ...totals,
+  retrying: withUncounted(totals.retrying, requested, countOf(overdue)),
+});
+
+async function readStock({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
   // This count comes first, because only the summary shows whether its index is missing.
   const dead = await queries.countDeadLetters({ state: 'dead' }, limit);
   const deadLetters = queries.summary().lacksIndex ? undefined : dead;
@@ -97,9 +96,9 @@ export async function readOverview(
   const { after, reads = 140 } = options;
   const afterConsumer = after === undefined ? undefined : consumerOfPage(after);
   const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
-  const [registry, { requested, overdue, ...totals }, running] = await Promise.all([
+  const [registry, totals, running] = await Promise.all([
     options.registry ?? readRegistry(store),
-    totalsOf(sources, queries, maxCounted),
+    readStock(sources, queries, maxCounted),
     redis ? undefined : readRunning(runQueries),
   ]);
   const retrying = totals.retrying
@@ -109,7 +108,7 @@ export async function readOverview(
 
   const counted = [
     retrying.isMore ? totals.retrying : undefined,
-    requested,
+    totals.requested,
     totals.parked,
     totals.delayed,
     totals.deadLetters,
@@ -133,14 +132,7 @@ export async function readOverview(
   const counts = subjects.flatMap(() => counted);
   const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, maxCounted);
 
-  const rowOf = createRows({
-    queries,
-    registry,
-    totals: { ...totals, requested, overdue },
-    running,
-    retrying,
-    limit,
-  });
+  const rowOf = createRows({ queries, registry, totals, running, retrying, limit });
   const rows = await Promise.all(
     subjects
       .filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer))
@@ -150,12 +142,7 @@ export async function readOverview(
   return {
     rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
     totals: {
-      ...totals,
-      retrying: withUncounted(
-        largerOf(totals.retrying, countOf(retrying)),
-        requested,
-        countOf(overdue),
-      ),
+      ...totalsIn({ ...totals, retrying: largerOf(totals.retrying, countOf(retrying)) }),
       running: running && countOf(running),
     },
     next,
@@ -180,11 +167,12 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     isAny(total) ? count() : total;
 
   const countRetrying = async (consumer: string) => {
-    const { count, isMore } = shareOf(retrying, consumer);
-    const counted = isMore
-      ? await part(totals.retrying, () => queries.countRetrying(limit, { consumer }))
-      : totals.retrying && { count, isMore };
-    return largerOf(counted, { count, isMore });
+    const own = countOf(shareOf(retrying, consumer));
+    if (!own.isMore) return totals.retrying && own;
+    return largerOf(
+      await part(totals.retrying, () => queries.countRetrying(limit, { consumer })),
+      own,
+    );
   };
 
   const countDeadLetters = async ({ consumer, name, registered }: OverviewSubject) => {
@@ -216,20 +204,18 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     const seenAtMs = [...(runs?.rows ?? []), ...shareOf(retrying, consumer).rows].map(
       ({ firstSeenAtMs }) => firstSeenAtMs,
     );
-    const oldestAtMs = earliestOf([
-      ...seenAtMs,
-      isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined,
-    ]);
+    const parkedAtMs = isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined;
+    if (parkedAtMs !== undefined) seenAtMs.push(parkedAtMs);
     return {
       consumer,
       name,
       registered,
       running: runs && countOf(runs),
-      retrying: withUncounted(retries, requested, shareOf(totals.overdue, consumer)),
+      retrying: withUncounted(retries, requested, countOf(shareOf(totals.overdue, consumer))),
       parked,
       delayed,
       deadLetters,
-      oldestAtMs,
+      oldestAtMs: seenAtMs.length > 0 ? Math.min(...seenAtMs) : undefined,
     };
   };
 }
