@@ -31,7 +31,6 @@ export const deadLetterCommandsOf = <Transaction>(
   subscriptions: ReadonlySet<RunningSubscription>,
 ) =>
   lazy(async () => {
-    const { config, publisher, system, log } = context;
     const { streams, inspect } = await context.store();
     const onRequested = (owner: RetryOwner) =>
       [...subscriptions]
@@ -40,10 +39,7 @@ export const deadLetterCommandsOf = <Transaction>(
             consumer === owner.consumer && shortName(name) === owner.subscription,
         )
         ?.offerRetry?.();
-    const republish = createRepublish(
-      { streams, publisher, system, log },
-      config.delays.finalTopic,
-    );
+    const republish = createRepublish({ ...context, streams }, context.config.delays.finalTopic);
     const parts = await deadLetterPartsOf(context);
     const newRetrier = () => createRetrier(context, parts);
     const commands = createDeadLetterCommands({
@@ -145,13 +141,10 @@ function createRetrier<Transaction>(
         ? { kind: 'other' as const, ...letter }
         : await serviceOf(letter);
       if (!isRunByService(letter, kind)) return undefined;
+      const source = letter.message?.source ?? '';
       return {
         consumer,
-        subscription: await currentSubscription(
-          consumer,
-          letter.subscription,
-          letter.message?.source ?? '',
-        ),
+        subscription: await currentSubscription(consumer, letter.subscription, source),
       };
     },
     async redrive(info, letter) {

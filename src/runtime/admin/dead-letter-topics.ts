@@ -84,9 +84,7 @@ export async function readableSubscription(
     if (isPermissionDenied(error)) return undefined;
     throw new Error(
       `cannot pull dead letters from ${fullSubscriptionName(name, runtime.config.projectId)}: ${textOf(error)}`,
-      {
-        cause: error,
-      },
+      { cause: error },
     );
   });
   const refusal = setup && refusalOfReading(setup, force);

@@ -1,8 +1,9 @@
 import { textOf } from '../../shared/core/errors.ts';
+import { memoized } from '../../shared/core/lazy.ts';
 import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
-import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/redrive/parse.ts';
+import { keyOfDeadLetter } from '../../shared/redrive/parse.ts';
 import {
   type AcceptParts,
   type RedriveCounts,
@@ -54,8 +55,7 @@ export async function redrivePartsOf<Transaction>(
   const { publisher, system, log } = context;
   // Tried once, for the first dead letter that needs the database: with the keys in Redis there may
   // be none.
-  let opening: ReturnType<typeof context.store> | undefined;
-  const database = () => (opening ??= context.store());
+  const database = memoized(() => context.store());
   let sendNext: SendNext | undefined;
   return {
     publisher,
@@ -73,10 +73,7 @@ export async function redrivePartsOf<Transaction>(
   };
 }
 
-function recordIdsOf(
-  consumer: string,
-  keyOf: KeyOf | undefined,
-): (info: DeadLetterInfo) => string | undefined {
+function recordIdsOf(consumer: string, keyOf: KeyOf | undefined): RedriveParts['recordOf'] {
   const scope = consumerScope(consumer);
   return ({ deadLetter, source, originId, key: known }) => {
     const key = keyOf ? keyOfDeadLetter(deadLetter, source, originId, keyOf) : known;

@@ -87,21 +87,18 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
  * it, which drops the original id.
  */
 export const asDelivered = (
-  { message }: DeadLetterMessage,
+  { message: { data, attributes, orderingKey = '' } }: DeadLetterMessage,
   subscription: string,
   messageId: string,
-): Message => {
-  const { data, attributes, orderingKey = '' } = message;
-  return {
-    data,
-    attributes,
-    orderingKey,
-    messageId,
-    subscription,
-    publishTimeMs: undefined,
-    deliveryAttempt: undefined,
-  };
-};
+): Message => ({
+  data,
+  attributes,
+  orderingKey,
+  messageId,
+  subscription,
+  publishTimeMs: undefined,
+  deliveryAttempt: undefined,
+});
 
 /** @param own the consumer's custom key function */
 export function keyOfDeadLetter(
@@ -171,16 +168,9 @@ export function evidenceOf(reason: Reason, detail: string): Evidence | undefined
       [consumer, fingerprint, stored, firstSeenAt].every((text) => typeof text === 'string') &&
       digest.test(keyHash);
     consumerScope(consumer);
-    return isComplete
-      ? {
-          consumer,
-          keyHash,
-          fingerprint,
-          stored,
-          firstSeenAt,
-          ...(Number.isSafeInteger(round) && { round }),
-        }
-      : undefined;
+    const evidence = { consumer, keyHash, fingerprint, stored, firstSeenAt };
+    if (!isComplete) return undefined;
+    return Number.isSafeInteger(round) ? { ...evidence, round } : evidence;
   } catch {
     // Not written by dedup: the detail is not JSON, or has no valid consumer name.
     return undefined;

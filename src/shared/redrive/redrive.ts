@@ -9,7 +9,7 @@ import { decideRedrive, decideResend, type Redrive } from '../dedup/redrive.ts';
 import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
 import { restoreMessage, whyUnsendable, withFormerSequence, withoutSequence } from './restore.ts';
 import { forEachDeadLetter, type Pulled, type RedriveSelection } from './scan.ts';
-import type { SendNext } from './send-next.ts';
+import { retentionMs, type SendNext } from './send-next.ts';
 import type { DeadLetterSubscription } from './subscription.ts';
 import { withTaskMessage } from './task-message.ts';
 
@@ -67,9 +67,8 @@ export type RedriveCounts = {
 };
 
 type Left = { readonly kind: 'left'; readonly why: string };
-/** `note`: extra information for the operator. */
-type Outcome = { readonly kind: 'decided'; readonly note?: string } | Left;
-type Verdict = { readonly kind: 'run' | 'settled' } | Left;
+/** `run`: the message is to run again. `note`: extra information for the operator. */
+type Outcome = { readonly kind: 'run' | 'settled'; readonly note?: string | undefined } | Left;
 
 const storeTimeoutMs = 10_000;
 const left = (why: string): Left => ({ kind: 'left', why });
@@ -89,9 +88,9 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
       await stored?.end(pulled.info, false).catch(() => {});
       throw error;
     });
-    await stored?.end(pulled.info, outcome.kind === 'decided');
+    await stored?.end(pulled.info, outcome.kind !== 'left');
     report(pulled.info, formatOutcome(outcome, parts));
-    const isDecided = outcome.kind === 'decided' && !dryRun;
+    const isDecided = outcome.kind !== 'left' && !dryRun;
     if (isDecided)
       counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
     return isDecided;
@@ -121,8 +120,7 @@ const keepOld =
       return left(
         'it was never handled; --as accept-new sends it again, and with --reason attempts, --key or --message-id it is dropped',
       );
-    const verdict = await recordDecision(parts, info);
-    return verdict.kind === 'left' ? verdict : { kind: 'decided' };
+    return recordDecision(parts, info);
   };
 
 /** What resolving one dead letter needs. */
@@ -164,7 +162,7 @@ export function acceptNew(parts: AcceptParts): Decide {
     accepted.set(identity, { fingerprint, pull });
     return verdict.kind === 'run' && !parts.dryRun
       ? await republish(parts, info, topic, topicOf)
-      : { kind: 'decided' };
+      : verdict;
   };
 }
 
@@ -176,13 +174,11 @@ function createTopicOf({ deadLetters }: AcceptParts): TopicOf {
   const lookUp = memoized((source: string) =>
     deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error))),
   );
-  return async (info) => {
-    const { source } = info;
-    const named = ownTopicOf(info);
-    if (named !== undefined) return named;
-    if (!isSubscription(source)) return unknown('the dead letter does not name its source');
-    return lookUp(source);
-  };
+  return async (info) =>
+    ownTopicOf(info) ??
+    (isSubscription(info.source)
+      ? lookUp(info.source)
+      : unknown('the dead letter does not name its source'));
 }
 
 /**
@@ -214,10 +210,7 @@ async function republish(
     });
     if (next.kind === 'refused') return left(next.why);
     if (next.kind === 'sent')
-      return {
-        kind: 'decided',
-        note: `as sequence number ${next.sequence} of stream ${next.stream}`,
-      };
+      return { kind: 'run', note: `as sequence number ${next.sequence} of stream ${stream}` };
     note = `without its sequence number: ${next.why}`;
   }
   try {
@@ -226,15 +219,13 @@ async function republish(
     if (errorCodeOf(error) !== 'REFUSED') throw error;
     return left(textOf(error));
   }
-  return { kind: 'decided', ...(note !== undefined && { note }) };
+  return { kind: 'run', note };
 }
 
 const onceIdOf = ({ deadLetter }: DeadLetterInfo): string =>
   deadLetter.onceId ?? deadLetter.messageId;
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
-/** Longer than Pub/Sub retains a dead letter, which is at most 31 days. */
-const ttlSeconds = 40 * 86_400;
 
 /**
  * The message with its acceptance time, which is the time of the dead letter's first redrive. With
@@ -250,7 +241,7 @@ async function withAcceptedAt(
     store,
     system,
     log: silent,
-    options: { ttlSeconds },
+    options: { ttlSeconds: retentionMs / 1_000 },
   });
   const { attributes, ...message } = restoreMessage(info);
   try {
@@ -267,7 +258,7 @@ async function withAcceptedAt(
 async function recordDecision(
   { store, system, as, dryRun, recordOf, stored }: AcceptParts,
   info: DeadLetterInfo,
-): Promise<Verdict> {
+): Promise<Outcome> {
   const taken = dryRun ? undefined : await stored?.hold(info);
   if (taken !== undefined) return left(taken);
   const { evidence } = info;
@@ -293,15 +284,11 @@ async function recordDecision(
         case 'unreadable':
           return left(`its dedup record is unreadable: ${decision.found}`);
       }
-      const verdict: Verdict = { kind: decision.runs ? 'run' : 'settled' };
+      const verdict: Outcome = { kind: decision.runs ? 'run' : 'settled' };
       if (dryRun) return verdict;
-      const put = await settledPut(
-        parts,
-        documentId,
-        decision.write,
-        current?.version ?? 'absent',
-        decision.write.ttlMs,
-      );
+      const { write } = decision;
+      const expected = current?.version ?? 'absent';
+      const put = await settledPut(parts, documentId, write, expected, write.ttlMs);
       if (put.kind === 'applied') return verdict;
     }
   } catch (error) {

@@ -28,9 +28,7 @@ export async function forEachDeadLetter(
   const unacked = new Map<string, AckHandle>();
   let visited = 0;
   try {
-    for await (const pulled of inStreamOrder(
-      selected(selection, pullUntilEmpty(deadLetters, unacked)),
-    )) {
+    for await (const pulled of inStreamOrder(pullSelected(selection, unacked))) {
       const { deadLetter } = pulled.info;
       if (await isSettled(pulled)) {
         await deadLetters.ack(unacked.get(deadLetter.messageId) ?? deadLetter);
@@ -46,28 +44,20 @@ export async function forEachDeadLetter(
   return unacked.size;
 }
 
-async function* selected(
-  { messageIds, isChosen = () => true }: RedriveSelection,
-  all: AsyncIterable<Pulled>,
-): AsyncGenerator<Pulled> {
-  for await (const pulled of all) {
-    const { deadLetter, originId } = pulled.info;
-    const isNamed =
-      messageIds.size === 0 || messageIds.has(deadLetter.messageId) || messageIds.has(originId);
-    if (isNamed && isChosen(pulled.info)) yield pulled;
-  }
-}
-
 const batchSize = 50;
 
-async function* pullUntilEmpty(
-  deadLetters: DeadLetterSubscription,
+async function* pullSelected(
+  { deadLetters, messageIds, isChosen = () => true }: RedriveSelection,
   unacked: Map<string, AckHandle>,
 ): AsyncGenerator<Pulled> {
   let pull = 0;
   for await (const batch of batchesOf(deadLetters, unacked, batchSize)) {
     pull += 1;
-    for (const deadLetter of batch) yield { info: parseDeadLetter(deadLetter), pull };
+    for (const deadLetter of batch) {
+      const info = parseDeadLetter(deadLetter);
+      const isNamed = messageIds.has(deadLetter.messageId) || messageIds.has(info.originId);
+      if ((messageIds.size === 0 || isNamed) && isChosen(info)) yield { info, pull };
+    }
   }
 }
 
@@ -107,19 +97,14 @@ const maxBuffered = 1_000;
  * new sequence numbers in the order yielded.
  */
 async function* inStreamOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
-  const buffered: { readonly item: Pulled; readonly place: SequenceRef }[] = [];
-  const sorted = () =>
-    buffered
-      .splice(0)
-      .sort((a, b) => bySequence(a.place, b.place))
-      .map(({ item }) => item);
+  const buffered: (Pulled & SequenceRef)[] = [];
   for await (const item of all) {
     const place = item.info.isSequenceConsumed && item.info.sequenceRef;
-    if (place) buffered.push({ item, place });
+    if (place) buffered.push({ ...item, ...place });
     else yield item;
-    if (buffered.length === maxBuffered) yield* sorted();
+    if (buffered.length === maxBuffered) yield* buffered.splice(0).sort(bySequence);
   }
-  yield* sorted();
+  yield* buffered.sort(bySequence);
 }
 
 function bySequence(a: SequenceRef, b: SequenceRef): number {

@@ -37,7 +37,7 @@ export type SendNext = (request: {
 }) => Promise<SendNextResult>;
 
 /** Longer than Pub/Sub retains a dead letter, which is at most 31 days. */
-const retentionMs = 40 * 86_400_000;
+export const retentionMs = 40 * 86_400_000;
 const pendingLimit = 100;
 
 /**
