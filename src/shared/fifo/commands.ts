@@ -2,11 +2,12 @@ import type { Diagnosis } from '../core/diagnosis.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
-import type { DeadLetters, Log, Stored, System, Version } from '../core/ports.ts';
+import type { DeadLetters, Log, RecordStore, Stored, System } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
-import type { Blocked, Cursor } from './cursor.ts';
 import {
+  type Blocked,
+  type Cursor,
   commandedAt,
   cursorKeyOf,
   cursorOf,
@@ -186,6 +187,9 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
   const readCursor = (stream: string) => settledGet(storeParts, cursorKeyOf(consumer, stream));
 
+  const lookAt = (place: StreamPosition) => store.look(cursorKeyOf(consumer, place.stream), place);
+  const noCursor = (stream: string) => `stream ${stream} has no cursor for consumer ${consumer}`;
+
   const statusOf = async (
     stream: string,
     current: Stored<Cursor> | undefined,
@@ -201,32 +205,24 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const restMs = restOfWaitMs(current);
     const retry = current &&
       restMs !== undefined && { retryAtMs: Math.ceil(current.nowMs + restMs) };
-    const idle = waits || retry ? 'waiting' : 'idle';
-    const state = !current
-      ? 'unknown'
-      : blocked
-        ? blocked.lane === undefined
-          ? 'blocked'
-          : 'diverted'
-        : held > 0
-          ? 'held'
-          : idle;
+    const active = held > 0 ? 'held' : waits || retry ? 'waiting' : 'idle';
+    const stopped = blocked && (blocked.lane === undefined ? 'blocked' : 'diverted');
     const lowestParked = lowest
       ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs }
       : null;
-    const times = { heldMs: held, triedMs: current ? triedMs(current) : 0, ...retry };
-    const skipped = cursor.skipped.length;
     return {
       consumer,
       stream,
-      state,
+      state: current ? (stopped ?? active) : 'unknown',
       last,
       epoch,
       round,
       attempts,
-      ...times,
+      heldMs: held,
+      triedMs: current ? triedMs(current) : 0,
+      ...retry,
       blocked,
-      skipped,
+      skipped: cursor.skipped.length,
       parked,
       lowestParked,
     };
@@ -246,7 +242,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const lowest = await store.lowest(consumer, stream);
     if (!lowest) return;
     await store.postpone(lowest, clock.nowMs());
-    const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), lowest);
+    const { cursor, parked } = await lookAt(lowest);
     const isNext =
       !cursor || (cursor.record.epoch === lowest.epoch && cursor.record.last + 1 === lowest.seq);
     if (parked && isNext)
@@ -301,11 +297,10 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
   /** The cursor of a stream whose next message is not parked, so that no command can run it. */
   const unparkedNext = async (stream: string): Promise<Stored<Cursor> | undefined> => {
-    const key = cursorKeyOf(consumer, stream);
-    const current = await settledGet(storeParts, key);
+    const current = await readCursor(stream);
     if (!current) return undefined;
     const record = cursorOf(current.record, `of stream ${stream}`);
-    const { parked } = await store.look(key, {
+    const { parked } = await lookAt({
       consumer,
       stream,
       epoch: record.epoch,
@@ -319,8 +314,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     force: boolean | undefined,
     plan: (cursor: Cursor | undefined) => Next | string,
   ): Promise<CommandOutcome> => {
-    const key = cursorKeyOf(consumer, stream);
-    const current = await settledGet(storeParts, key);
+    const current = await readCursor(stream);
     const before = current && cursorOf(current.record, `of stream ${stream}`);
     const left = streamLeaseRemainingMs(current);
     // Protection: a command does not change a stream that is held.
@@ -332,20 +326,27 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     if (typeof next === 'string') return refused(next);
     const writeId = system.randomId();
     const changed = refused(`stream ${stream} was changed by another process; try again`);
-    let expected: Version | 'absent' = 'absent';
+    let expected = current?.version ?? 'absent';
+    const put = (cursor: Cursor, into: RecordStore<Cursor> = store) =>
+      settledPut(
+        { ...storeParts, store: into },
+        cursorKeyOf(consumer, stream),
+        cursor,
+        expected,
+        'forever',
+      );
     let held = freshCursor(0, 1);
     if (current && before) {
-      const commanded = commandedAt(before, current.nowMs, left);
       held = {
         ...before,
         rev: before.rev + 1,
         runId: writeId,
         by: 0,
         started: 0,
-        ...commanded,
+        ...commandedAt(before, current.nowMs, left),
         leaseMs: commandLeaseMs,
       };
-      const claimed = await settledPut(storeParts, key, held, current.version, 'forever');
+      const claimed = await put(held);
       if (claimed.kind === 'lost') return changed;
       expected = claimed.version;
     }
@@ -358,13 +359,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     } catch (error) {
       // Messages may have been parked while the stream was held, so wake the stream as after a
       // successful command.
-      const freed = settledPut(
-        storeParts,
-        key,
-        { ...withLeaseReleased(held), rev },
-        expected,
-        'forever',
-      ).then(() => wake(stream));
+      const freed = put({ ...withLeaseReleased(held), rev }).then(() => wake(stream));
       await freed.catch((reason: unknown) =>
         log.warn(
           { stream, reason: textOf(reason) },
@@ -373,13 +368,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       );
       throw error;
     }
-    const written = await settledPut(
-      { ...storeParts, store: store.beside({ unpark }) },
-      key,
-      write,
-      expected,
-      'forever',
-    );
+    const written = await put(write, store.beside({ unpark }));
     // If the response was lost and other processes have written since, it is unknown whether this
     // write was applied.
     if (written.kind === 'lost' && (written.current?.record.rev ?? 0) > rev)
@@ -409,11 +398,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const streams: StreamStatus[] = [];
       for (let from = 0; from < found.length; from += streamsAtOnce) {
         const some = found.slice(from, from + streamsAtOnce);
-        streams.push(
-          ...(await Promise.all(
-            some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed)),
-          )),
-        );
+        const statuses = some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed));
+        streams.push(...(await Promise.all(statuses)));
       }
       return [...streams, ...(await stuck())];
     },
@@ -423,13 +409,12 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       return await change(stream, force, (cursor) => {
         if (!cursor && first?.seq === seq)
           return (_, writeId) => skippedNext(freshCursor(first.epoch, seq), writeId);
-        if (!cursor)
-          return `stream ${stream} has no cursor for consumer ${consumer}; use reset to create one`;
+        if (!cursor) return `${noCursor(stream)}; use reset to create one`;
         if (cursor.last + 1 !== seq)
           return `sequence number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
         const place = { consumer, stream, epoch: cursor.epoch, seq };
         return async (claimed, writeId, unpark) => {
-          const { parked } = await store.look(cursorKeyOf(consumer, stream), place);
+          const { parked } = await lookAt(place);
           // If the message is parked after this read, the sweep finds it under a skipped sequence
           // number.
           if (!parked) return skippedNext(claimed, writeId);
@@ -450,7 +435,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const unparked = await unparkedNext(stream);
       const outcome = await change(stream, force, (cursor) => {
         hasCursor = cursor !== undefined;
-        if (!cursor) return `stream ${stream} has no cursor for consumer ${consumer}`;
+        if (!cursor) return noCursor(stream);
         const { blocked, last } = cursor;
         if (blocked?.lane !== undefined && blocked.seq <= last)
           inLane = { topic: blocked.lane, from: blocked.seq, to: last };
@@ -496,7 +481,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
     async replay(stream, from, { force } = {}) {
       return await change(stream, force, (cursor) => {
-        if (!cursor) return `stream ${stream} has no cursor for consumer ${consumer}`;
+        if (!cursor) return noCursor(stream);
         if (!Number.isSafeInteger(from) || from < 1 || from > cursor.last + 1)
           return `from is ${from}; it must be an integer from 1 to ${cursor.last + 1}, the next sequence number of stream ${stream}`;
         return (claimed, writeId) => replayedFrom(claimed, writeId, from);

@@ -36,12 +36,11 @@ function conflict(
 
 async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message, work: KeyedWork) {
   const { rules, store } = layer.dedup;
-  const records = store && { ...layer, store };
-  const key = records ? await readKeyOf(records, rules.consumer, message, work.key) : work.key;
-  const record =
-    records &&
-    (await settledGet(records, recordIdOf(consumerScope(rules.consumer), hash(key), round)))
-      ?.record;
+  if (!store) return { key: work.key, record: undefined };
+  const records = { ...layer, store };
+  const key = await readKeyOf(records, rules.consumer, message, work.key);
+  const id = recordIdOf(consumerScope(rules.consumer), hash(key), round);
+  const record = (await settledGet(records, id))?.record;
   if (record) refuseUnreadable(record, 'the dedup record');
   return { key, record };
 }
@@ -94,10 +93,8 @@ export function conflictWithParked(
       'sequenceReused',
       `another message waits under number ${place.seq}`,
     ) as DeadLetter;
-  const [first, work] = [
-    validWorkOf(parked, layer.dedup.rules),
-    known ?? validWorkOf(message, layer.dedup.rules),
-  ];
+  const first = validWorkOf(parked, layer.dedup.rules);
+  const work = known ?? validWorkOf(message, layer.dedup.rules);
   if (!first || !work || isSameContent(first, work)) return undefined;
   return conflict(layer, work, { ...first, firstSeenAtMs: parked.publishTimeMs });
 }

@@ -10,7 +10,7 @@ import {
   streamLeaseRemainingMs,
   triedMs,
 } from './decide.ts';
-import type { FifoLayer, GapEntry, Gaps } from './options.ts';
+import type { FifoLayer, Gaps } from './options.ts';
 import type { StreamPosition } from './store.ts';
 
 /**
@@ -43,22 +43,6 @@ export function reportIfStuck(
 }
 
 /**
- * When the delayed message of an entry is due, after any reschedule; `undefined` if it is not
- * delayed.
- */
-export async function dueAtOf(
-  { delayOf }: Pick<Gaps, 'delayOf'>,
-  place: StreamPosition,
-  { key, dueAtMs }: GapEntry,
-) {
-  const delay =
-    dueAtMs === undefined || key === undefined
-      ? undefined
-      : await delayOf?.(place, { key, dueAtMs });
-  return delay?.state === 'cancelled' ? 'cancelled' : (delay?.dueAtMs ?? dueAtMs);
-}
-
-/**
  * One sweep repairs at most this many sequence numbers of a gap. It stops at the first that it
  * cannot repair.
  */
@@ -88,30 +72,28 @@ export function createCloseGap(
       streamLeaseRemainingMs(current) > 0
     )
       return false;
-    const put = await settledPut(
-      layer,
-      key,
-      skippedNext(cursor, layer.system.randomId()),
-      current.version,
-      'forever',
-    );
-    return put.kind === 'applied';
+    const write = skippedNext(cursor, layer.system.randomId());
+    return (await settledPut(layer, key, write, current.version, 'forever')).kind === 'applied';
   };
 
   const lookUp = async (
-    gaps: Gaps,
+    { ledger, publisher, onMissing, delayOf }: Gaps,
     place: StreamPosition,
     waitingMs: number,
   ): Promise<string | { readonly dueInMs: number }> => {
-    const { ledger, publisher, onMissing } = gaps;
     const entry = await ledger.find(place.stream, place.epoch, place.seq);
     if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
     // The tombstone may never arrive, because a topic with a schema rejects tombstones too.
     if (entry.state === 'dead') return (await skip(place)) ? 'skipped' : 'dead';
     if (entry.state !== 'published') return entry.state;
-    const dueAtMs = await dueAtOf(gaps, place, entry);
-    if (dueAtMs === 'cancelled') return (await skip(place)) ? 'skipped' : 'cancelled';
-    const dueInMs = (dueAtMs ?? 0) - layer.clock.nowMs();
+    const { key, dueAtMs } = entry;
+    // A delayed message may have been cancelled or rescheduled since.
+    const delay =
+      dueAtMs === undefined || key === undefined
+        ? undefined
+        : await delayOf?.(place, { key, dueAtMs });
+    if (delay?.state === 'cancelled') return (await skip(place)) ? 'skipped' : 'cancelled';
+    const dueInMs = (delay?.dueAtMs ?? dueAtMs ?? 0) - layer.clock.nowMs();
     if (dueInMs > 0) return { dueInMs };
     if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';
     await publisher.publish(entry.topic, [entry.message]);
@@ -119,12 +101,13 @@ export function createCloseGap(
   };
 
   return async (first, before, waitingMs) => {
-    const current = await settledGet(layer, cursorKeyOf(consumer, first.stream));
+    const { stream, epoch } = first;
+    const current = await settledGet(layer, cursorKeyOf(consumer, stream));
     if (
       current &&
-      isAwaitingRedelivery(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)
+      isAwaitingRedelivery(cursorOf(current.record, `of stream ${stream}`), waitingMs)
     ) {
-      reportIfStuck(layer, first.stream, current);
+      reportIfStuck(layer, stream, current);
       return sweepAfterMs;
     }
     const found: Record<string, number> = {};
@@ -133,7 +116,7 @@ export function createCloseGap(
     for (let seq = first.seq; gaps && seq < to; seq++) {
       const fate = await lookUp(gaps, { ...first, seq }, waitingMs).catch((error: unknown) => {
         log.warn(
-          { stream: first.stream, seq, reason: textOf(error) },
+          { stream, seq, reason: textOf(error) },
           'could not look up a missing sequence number',
         );
         return 'not looked up';
@@ -145,7 +128,6 @@ export function createCloseGap(
       if (name === 'skipped' || name === 'not looked up') backOffMs = sweepAfterMs;
       if (name !== 'skipped' && name !== 'published again') break;
     }
-    const { stream, epoch } = first;
     const gap = { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found };
     if (found.delayed && !found['published again'])
       log.info(gap, 'a stream waits for a delayed message');

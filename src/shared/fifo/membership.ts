@@ -67,11 +67,8 @@ export function createMembership(parts: MembershipParts) {
         opId: system.randomId(),
         subscriptions,
       } as const;
-      if (
-        (await settledPut(parts, key, record, current?.version ?? 'absent', 'forever')).kind !==
-        'applied'
-      )
-        continue;
+      const put = await settledPut(parts, key, record, current?.version ?? 'absent', 'forever');
+      if (put.kind !== 'applied') continue;
       own = subscriptions.find(isOwn);
       return;
     }
@@ -141,11 +138,7 @@ export function createMembership(parts: MembershipParts) {
      * backlog.
      * @throws STORE_UNAVAILABLE
      */
-    async read(): Promise<{
-      readonly subscriptions: readonly ConsumerSubscription[];
-      readonly quietMs: number;
-      readonly nowMs: number;
-    }> {
+    async read() {
       await register();
       // Only a message that has arrived asks. The write begins the quiet time.
       if (pushAgainMs !== undefined && !own?.isPushed)

@@ -117,18 +117,10 @@ export function createPassOver(
     };
   };
 
-  const fateOf = async (
-    place: StreamPosition,
-    dated: DatedEntry,
-    reach: SubscriptionCoverage,
-  ): Promise<MissingMessageOutlook> => {
-    const { key, dueAtMs, seq } = dated.entry;
-    const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(dated.entry, reach);
-    return decideMissing(
-      dated,
-      needsLedger ? await layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined,
-      reach,
-    );
+  const delayOf = (place: StreamPosition, { entry }: DatedEntry, reach: SubscriptionCoverage) => {
+    const { key, dueAtMs, seq } = entry;
+    const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(entry, reach);
+    return needsLedger ? layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined;
   };
 
   /**
@@ -149,7 +141,8 @@ export function createPassOver(
           dated.entry.seq > next ? decideWithoutEntry(epoch, true, reach) : 'unreachable';
         if (before !== 'unreachable') return { next, fate: before };
         next = dated.entry.seq;
-        const fate = next === to ? 'expected' : await fateOf(arrived, dated, reach);
+        if (next === to) break;
+        const fate = decideMissing(dated, await delayOf(arrived, dated, reach), reach);
         if (fate !== 'unreachable') return { next, fate };
         next += 1;
       }
@@ -186,13 +179,8 @@ export function createPassOver(
     const { next, fate } = await search({ ...place, seq }, from, reach);
     if (next === from) return fate === 'undecided' ? fate : 'expected';
     const write = passedOver(cursor, layer.system.randomId(), next - 1);
-    const put = await settledPut(
-      layer,
-      cursorKeyOf(consumer, stream),
-      write,
-      current?.version ?? 'absent',
-      'forever',
-    );
+    const key = cursorKeyOf(consumer, stream);
+    const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
     if (put.kind === 'applied')
       log[reach.joins ? 'info' : 'debug'](
         { stream, epoch, from, to: next - 1 },
