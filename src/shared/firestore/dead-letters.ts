@@ -13,7 +13,7 @@ import {
   withoutOrders,
 } from './due-order.ts';
 import { withStoreErrors } from './errors.ts';
-import { firestoreRecordStore, storedOf } from './records.ts';
+import { firestoreRecordStore, recordsIn } from './records.ts';
 
 const pathOf: Readonly<Record<string, string>> = {
   errorName: 'failure.name',
@@ -56,11 +56,8 @@ export function firestoreDeadLetterStore(
     page: (query, limit, after) =>
       withStoreErrors(async () => {
         const ordered = matching(collection, query).orderBy('__name__').limit(limit);
-        const { docs } = await (after === undefined ? ordered : ordered.startAfter(after)).get();
-        return docs.flatMap((document) => {
-          const stored = withoutOrders(storedOf<DeadLetterRecord>(document));
-          return stored ? [{ ...stored, id: document.id }] : [];
-        });
+        const page = after === undefined ? ordered : ordered.startAfter(after);
+        return recordsIn<DeadLetterRecord>(await page.get()).map(withoutOrders);
       }),
     count: (query) =>
       withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),

@@ -1,19 +1,23 @@
-import type { Firestore } from '@google-cloud/firestore';
-import { documentId, encodeName, keyHashOf, shards } from '../core/message.ts';
+import type { Firestore, Query } from '@google-cloud/firestore';
+import { encodeName, keyHashOf, shards } from '../core/message.ts';
 import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
 import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/status.ts';
 import { withStoreErrors } from './errors.ts';
+import { hourlyCounts } from './hourly-counts.ts';
 import { withWorkarounds } from './internals.ts';
-import { firestoreRecordStore, idField, storedOf } from './records.ts';
+import { firestoreRecordStore, idField, recordsIn, storedOf } from './records.ts';
 
 export const withKeyHash = (record: DelayRecord): DelayRecord & { readonly keyHash: string } => ({
   ...record,
   keyHash: keyHashOf(record.key),
 });
 
-export const everyShard = Array.from({ length: shards }, (_, shard) => shard);
+const everyShard = Array.from({ length: shards }, (_, shard) => shard);
+
+export const inStateByDueTime = (delays: Query, state: DelayState): Query =>
+  delays.where('state', '==', state).where('shard', 'in', everyShard).orderBy('dueAt');
 
 /**
  * Stores the delay ledger in the collection `ptk-delays`, with the given prefix. The due-time index
@@ -28,8 +32,6 @@ export function firestoreDelayLedger(
   prefix = '',
 ): DelayLedger {
   const collection = db.collection(`${prefix}ptk-delays`);
-  const inOrder = (state: DelayState) =>
-    collection.where('state', '==', state).where('shard', 'in', everyShard).orderBy('dueAt');
   const records = firestoreRecordStore<DelayRecord>(db, clock, collection.path, undefined, true);
   return {
     get: records.get,
@@ -41,19 +43,14 @@ export function firestoreDelayLedger(
       }),
     inState: (state, limit, after) =>
       withStoreErrors(async () => {
-        const ordered = inOrder(state).orderBy(idField).limit(limit);
-        const { docs } = await (after
-          ? ordered.startAfter(new Date(after.dueAtMs), after.key)
-          : ordered
-        ).get();
-        return docs.flatMap((document) => {
-          const stored = storedOf<DelayRecord>(document);
-          return stored ? [{ key: document.id, stored }] : [];
-        });
+        const ordered = inStateByDueTime(collection, state).orderBy(idField).limit(limit);
+        const page = after ? ordered.startAfter(new Date(after.dueAtMs), after.key) : ordered;
+        const found = recordsIn<DelayRecord>(await page.get());
+        return found.map(({ id, ...stored }) => ({ key: id, stored }));
       }),
     count: (state, dueBeforeMs) =>
       withStoreErrors(async () => {
-        const all = inOrder(state);
+        const all = inStateByDueTime(collection, state);
         const counted =
           dueBeforeMs === undefined ? all : all.where('dueAt', '<', new Date(dueBeforeMs));
         return (await counted.count().get()).data().count;
@@ -70,19 +67,12 @@ export function firestoreDelayLedger(
 export function firestoreLatenessStore(db: Firestore, prefix = ''): LatenessStore {
   withWorkarounds(db);
   const collection = db.collection(`${prefix}ptk-lateness`);
+  const put = hourlyCounts((id, fields) => collection.doc(id).set(fields), latenessKeepMs);
   return {
-    put: ({ counter, hourAtMs, counts }) =>
-      withStoreErrors(async () => {
-        const hourAt = new Date(hourAtMs);
-        const id = documentId(
-          encodeName(counter, 'the counter'),
-          hourAt.toISOString().slice(0, 13),
-        );
-        // Only this counter writes the document, so overwriting never loses newer counts.
-        await collection
-          .doc(id)
-          .set({ v: 1, hourAt, counts, expireAt: new Date(hourAtMs + latenessKeepMs) });
-      }),
+    put: (hour) =>
+      withStoreErrors(async () =>
+        put({ ...hour, counter: encodeName(hour.counter, 'the counter') }),
+      ),
     since: (fromMs) =>
       withStoreErrors(async () => {
         const { docs } = await collection.where('hourAt', '>=', new Date(fromMs)).get();

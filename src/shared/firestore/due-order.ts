@@ -1,4 +1,4 @@
-import type { CollectionReference, Query, QuerySnapshot } from '@google-cloud/firestore';
+import type { Query, QuerySnapshot } from '@google-cloud/firestore';
 import { hash } from '../core/message.ts';
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
@@ -21,12 +21,8 @@ export const retryOrderOf = (owner: RetryOwner, dueAtMs: number): string =>
   orderOf(scopeOf(owner), dueAtMs);
 
 /** An owner's documents that are due at a timestamp, earliest first. */
-export const dueBy = (
-  collection: CollectionReference,
-  owner: RetryOwner,
-  atMs = Number.MAX_SAFE_INTEGER,
-): Query =>
-  collection
+export const dueBy = (all: Query, owner: RetryOwner, atMs = Number.MAX_SAFE_INTEGER): Query =>
+  all
     .where('retryOrder', '>=', retryOrderOf(owner, 0))
     .where('retryOrder', '<=', retryOrderOf(owner, atMs))
     .orderBy('retryOrder');
@@ -36,15 +32,15 @@ export const firstDueAtMs = ({ docs: [first] }: Pick<QuerySnapshot, 'docs'>): nu
 
 /** Watches the earliest value of a timestamp field. */
 export const watchingField =
-  (collection: CollectionReference, field: string): DueWork['watch'] =>
+  (collection: Query, field: string): DueWork['watch'] =>
   (fromMs, onNext, onError) => {
     const next = collection.where(field, '>=', new Date(fromMs)).orderBy(field).limit(1);
     return next.onSnapshot(({ docs: [first] }) => onNext(first?.get(field)?.toMillis()), onError);
   };
 
 /** Drops the fields that exist only for queries. */
-export function withoutOrders<R>(stored: Stored<R> | undefined): Stored<R> | undefined {
-  if (!stored) return undefined;
+export function withoutOrders<S extends Stored<unknown> | undefined>(stored: S): S {
+  if (!stored) return stored;
   const { retryOrder: _, groupOrder: __, queueOrder: ___, ...record } = Object(stored.record);
   return { ...stored, record };
 }

@@ -1,5 +1,6 @@
-import type { DocumentData, Firestore } from '@google-cloud/firestore';
+import type { DocumentData, Firestore, Query } from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
+import { memoized } from '../core/lazy.ts';
 import { encodeName, hash, type Message, shardOf } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Clock } from '../core/ports.ts';
@@ -13,6 +14,7 @@ import {
   attributesOf,
   fieldsOf,
   recordStoreFactory,
+  recordsIn,
   storedAttributes,
   storedOf,
 } from './records.ts';
@@ -21,6 +23,19 @@ import { unchangedSince } from './versions.ts';
 
 /** Messages read at once to learn which streams are due. */
 const duePage = 20;
+
+/** A consumer's parked messages, in the orders that have an index. */
+export function parkedQueries(parked: Query) {
+  const ofConsumer = (consumer: string) => parked.where('consumer', '==', consumer);
+  return {
+    ofConsumer,
+    byDueTime: (consumer: string) => ofConsumer(consumer).orderBy('dueAt'),
+    byStream: (consumer: string) =>
+      ofConsumer(consumer).orderBy('stream').orderBy('epoch').orderBy('seq'),
+    ofStream: (consumer: string, stream: string) =>
+      ofConsumer(consumer).where('stream', '==', stream).orderBy('epoch').orderBy('seq'),
+  };
+}
 
 /**
  * Stores stream cursors in the collection `ptk-cursors` and parked messages in `ptk-parked`, both
@@ -39,14 +54,9 @@ export function firestoreFifoStore(
   const cursorsWith = recordStoreFactory(db, clock, collection, { known });
   const park = db.collection(`${prefix}ptk-parked`);
   const calls = sharedCallsOf(db, clock);
-  const earliestOf = new Map<string, ReturnType<typeof oldestFirst>>();
+  const earliestOf = memoized((_consumer: string) => oldestFirst(clock));
   const documentOf = (place: StreamPosition) => park.doc(parkedId(place));
-  const ofStream = (consumer: string, stream: string) =>
-    park
-      .where('consumer', '==', consumer)
-      .where('stream', '==', stream)
-      .orderBy('epoch')
-      .orderBy('seq');
+  const { ofConsumer, ofStream, byStream, byDueTime } = parkedQueries(park);
   const beside: FifoStore['beside'] = (change) =>
     cursorsWith((batch) => {
       for (const place of change.unpark) batch.delete(documentOf(place));
@@ -89,11 +99,9 @@ export function firestoreFifoStore(
         parkedVersion: there?.version,
       };
     },
-    ahead: (place, limit) =>
+    ahead: ({ consumer, stream, epoch, seq }, limit) =>
       withStoreErrors(async () => {
-        const { consumer, stream, epoch, seq } = place;
-        const inOrder = park
-          .where('consumer', '==', consumer)
+        const inOrder = ofConsumer(consumer)
           .where('stream', '==', stream)
           .where('epoch', '==', epoch)
           .orderBy('seq');
@@ -109,39 +117,32 @@ export function firestoreFifoStore(
           .map((document) => parkedMessageOf(document.data()));
       }),
     async *due(consumer, nowMs, after) {
-      const ofConsumer = park.where('consumer', '==', consumer);
-      const earliest = earliestOf.get(consumer) ?? oldestFirst(clock);
-      earliestOf.set(consumer, earliest);
+      const dueTimes = ofConsumer(consumer).select('dueAt');
       // Most sweeps find nothing, and a single read is enough to check.
-      if ((await withStoreErrors(() => earliest(ofConsumer.select('dueAt'), nowMs, 1))).empty)
-        return;
+      if ((await withStoreErrors(() => earliestOf(consumer)(dueTimes, nowMs, 1))).empty) return;
       // Ids begin with a hash of the stream, so starting at a hash of the current time picks an
       // arbitrary stream.
       const chance = hash(String(nowMs));
       const any = park.orderBy('__name__').startAt(chance).limit(1).select('stream');
       let last: string =
         after ?? (await withStoreErrors(() => any.get())).docs[0]?.get('stream') ?? '';
-      const inOrder = ofConsumer.orderBy('stream').orderBy('epoch').orderBy('seq');
-      const all = inOrder.select('consumer', 'stream', 'epoch', 'seq', 'dueAt', 'v');
+      const all = byStream(consumer).select('consumer', 'stream', 'epoch', 'seq', 'dueAt', 'v');
       for (const range of after === undefined ? [all, all.where('stream', '<=', last)] : [all]) {
         // Skips from stream to stream, because a stream that stalled for a weekend may have a
         // million parked messages. The page size is at most twice the number of streams on the
         // previous page, so each stream costs about two reads.
         for (let limit = 2; limit > 0; ) {
-          const { docs } = await withStoreErrors(() =>
+          const page = await withStoreErrors(() =>
             range.where('stream', '>', last).limit(limit).get(),
           );
           let streams = 0;
-          for (const document of docs) {
-            const lowest = storedOf<StreamPosition & Pick<Parked, 'dueAtMs' | 'v'>>(
-              document,
-            )?.record;
-            if (!lowest || lowest.stream === last) continue;
+          for (const { record: lowest } of recordsIn<Parked>(page)) {
+            if (lowest.stream === last) continue;
             last = lowest.stream;
             streams += 1;
             if (lowest.dueAtMs <= nowMs) yield lowest;
           }
-          limit = docs.length < limit ? 0 : Math.min(2 * streams, duePage);
+          limit = page.docs.length < limit ? 0 : Math.min(2 * streams, duePage);
         }
         last = '';
       }
@@ -150,8 +151,7 @@ export function firestoreFifoStore(
       const lowest = ofStream(consumer, stream)
         .limit(1)
         .select('consumer', 'stream', 'epoch', 'seq', 'parkedAt');
-      const [document] = (await withStoreErrors(() => lowest.get())).docs;
-      return document && storedOf<StreamPosition & Pick<Parked, 'parkedAtMs'>>(document)?.record;
+      return recordsIn<Parked>(await withStoreErrors(() => lowest.get()))[0]?.record;
     },
     async postpone(place, dueAtMs) {
       await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
@@ -159,19 +159,18 @@ export function firestoreFifoStore(
     waiting: (consumer, stream) =>
       withStoreErrors(async () => (await ofStream(consumer, stream).count().get()).data().count),
     watchParked(consumer, onChange, onError) {
-      const first = park.where('consumer', '==', consumer).orderBy('dueAt').limit(1);
+      const first = byDueTime(consumer).limit(1);
       return first.onSnapshot(({ docs }) => onChange(docs.length > 0), onError);
     },
     blockedStreams: (consumer) =>
       withStoreErrors(async () => {
         const scope = `${encodeName(consumer, 'the consumer')}~`;
         const found = await db.collection(collection).where('blocked.seq', '>', 0).get();
-        return found.docs.flatMap((document) => {
-          const stored = document.id.startsWith(scope) ? storedOf<Cursor>(document) : undefined;
-          return stored
-            ? [{ stream: decodeURIComponent(document.id.slice(scope.length)), cursor: stored }]
-            : [];
-        });
+        return recordsIn<Cursor>(found).flatMap(({ id, ...cursor }) =>
+          id.startsWith(scope)
+            ? { stream: decodeURIComponent(id.slice(scope.length)), cursor }
+            : [],
+        );
       }),
   };
 }

@@ -1,12 +1,12 @@
-import type { DocumentSnapshot, Query } from '@google-cloud/firestore';
+import type { Query } from '@google-cloud/firestore';
 import { isReadable } from '../core/records.ts';
 import { isDeadLetterId } from '../dead-letters/decide.ts';
 import type { DeadLetterQueries, DeadLetterRow, GroupRange } from '../dead-letters/inspection.ts';
 import type { DeadLetterRecord } from '../dead-letters/store.ts';
+import type { Listed } from '../store/rows.ts';
 import { groupOrderOf, groupPrefixOf, matching } from './dead-letters.ts';
 import { withoutOrders } from './due-order.ts';
-import type { Reader } from './inspect-reader.ts';
-import { storedOf } from './records.ts';
+import { type Reader, rowsOf } from './inspect-reader.ts';
 
 /** All fields except `message`. */
 const rowFields = [
@@ -39,13 +39,8 @@ const rowFields = [
   'groupOrder',
 ];
 
-export function deadLetterQueries({
-  collection,
-  documents,
-  list,
-  page,
-  count,
-}: Reader): DeadLetterQueries {
+export function deadLetterQueries(reader: Reader): DeadLetterQueries {
+  const { collection, documents, first, page, count } = reader;
   const letters = collection('ptk-dead-letters');
   const rows = letters.select(...rowFields);
   const within = (query: Query, { group, untilOrderMs = Number.MAX_SAFE_INTEGER }: GroupRange) =>
@@ -55,21 +50,13 @@ export function deadLetterQueries({
       .orderBy('groupOrder');
   // A range of strings leaves out the records whose `groupOrder` is null.
   const lastBetween = async (from: string, before: string) => {
-    const [document] = await list(
-      rows
-        .where('groupOrder', '>=', from)
-        .where('groupOrder', '<', before)
-        .orderBy('groupOrder', 'desc')
-        .limit(1),
-    );
-    return document && rowOf(document);
+    const range = rows.where('groupOrder', '>=', from).where('groupOrder', '<', before);
+    return (await first(range.orderBy('groupOrder', 'desc'), 1, rowOf))[0];
   };
   return {
-    async deadLetter(id) {
-      const [document] = isDeadLetterId(id) ? await documents([letters.doc(id)], rowFields) : [];
-      return document && rowOf(document);
-    },
-    deadLetters: (query, limit, after) => page(matching(rows, query), [], limit, after, rowOf),
+    deadLetter: async (id) =>
+      rowsOf(await documents(isDeadLetterId(id) ? [letters.doc(id)] : [], rowFields), rowOf)[0],
+    deadLetters: (query, limit, after) => page([matching(rows, query)], [], limit, after, rowOf),
     countDeadLetters: (query, limit) => count(matching(letters, query), limit),
     nextDeadLetterGroup(after, subscription) {
       const prefix = subscription === undefined ? '' : groupPrefixOf(subscription);
@@ -78,14 +65,13 @@ export function deadLetterQueries({
     latestOfDeadLetterGroup: (group) =>
       lastBetween(groupOrderOf(group, 0), groupOrderOf(group, Number.MAX_SAFE_INTEGER)),
     deadLettersOfGroup: (range, limit, after) =>
-      page(within(rows, range), ['groupOrder'], limit, after, rowOf),
+      page([within(rows, range)], ['groupOrder'], limit, after, rowOf),
     countDeadLetterGroup: (range, limit) => count(within(letters, range), limit),
   };
 }
 
-function rowOf(document: DocumentSnapshot): DeadLetterRow | undefined {
-  const stored = withoutOrders(storedOf<DeadLetterRecord>(document));
-  if (!stored || !isReadable(stored.record)) return undefined;
-  const { record, writtenAtMs } = stored;
-  return { ...record, id: document.id, writtenAtMs, orderMs: Math.floor(record.deadAtMs) };
+function rowOf(found: Listed<DeadLetterRecord>): DeadLetterRow | undefined {
+  const { id, record, writtenAtMs } = withoutOrders(found);
+  if (!isReadable(record)) return undefined;
+  return { ...record, id, writtenAtMs, orderMs: Math.floor(record.deadAtMs) };
 }

@@ -1,12 +1,9 @@
-import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { hash, keyHashOf } from '../core/message.ts';
-import { isReadable } from '../core/records.ts';
-import { type DelayRecord, releaseFailureIn } from '../delay/ledger.ts';
-import { readHistogram } from '../delay/status.ts';
-import type { DelayQueries, DelayRow } from '../store/inspection.ts';
-import { everyShard } from './delays.ts';
-import { type Reader, writtenOf } from './inspect-reader.ts';
-import { storedOf } from './records.ts';
+import type { DelayRecord } from '../delay/ledger.ts';
+import type { CountQueries, DelayQueries } from '../store/inspection.ts';
+import { delayRowOf, histogramOf, readableDelayRowOf } from '../store/rows.ts';
+import { inStateByDueTime } from './delays.ts';
+import { type Reader, rowsOf } from './inspect-reader.ts';
 
 const fields = [
   'v',
@@ -23,21 +20,15 @@ const fields = [
   'failure',
 ];
 
-export const waitingStates: readonly DelayRecord['state'][] = ['pending', 'releasing'];
+const waitingStates: readonly DelayRecord['state'][] = ['pending', 'releasing'];
 
-export function delayQueries({
-  collection,
-  documents,
-  list,
-  some,
-  pageByTime,
-  count,
-}: Reader): DelayQueries {
+export function delayQueries(reader: Reader): DelayQueries & Pick<CountQueries, 'countDelayed'> {
+  const { collection, documents, first, some, page, count, countIfIndexed } = reader;
   const delays = collection('ptk-delays');
   // One query for both states would have more than the 30 disjunctions that Firestore allows.
-  const waiting = waitingStates.map((state) =>
-    delays.where('state', '==', state).where('shard', 'in', everyShard).orderBy('dueAt'),
-  );
+  const waiting = waitingStates.map((state) => inStateByDueTime(delays, state));
+  const allWaiting = delays.where('state', 'in', waitingStates);
+  const ofTopic = (topics: readonly string[]) => allWaiting.where('target', 'in', topics);
   return {
     pendingDelays(limit, { after, dueByMs } = {}) {
       const due = waiting.map((all) =>
@@ -45,7 +36,7 @@ export function delayQueries({
           ...fields,
         ),
       );
-      return pageByTime(due, 'dueAt', limit, after, currentRowOf);
+      return page(due, ['dueAt'], limit, after, readableDelayRowOf);
     },
     async countDelays(fromMs, untilMs, limit) {
       let sum = 0;
@@ -60,44 +51,18 @@ export function delayQueries({
       }
       return { count: sum, isMore: false };
     },
-    delaysOfTopic(topics, limit) {
-      const ofTopic = delays.where('state', 'in', waitingStates).where('target', 'in', topics);
-      return some(ofTopic.select(...fields), limit, currentRowOf);
-    },
-    delayById: async (id) => (await documents([delays.doc(hash(id))], fields)).map(delayRowOf)[0],
+    countDelayed: (limit, of) =>
+      countIfIndexed(of ? ofTopic(of.topics) : allWaiting.orderBy('shard').orderBy('dueAt'), limit),
+    delaysOfTopic: (topics, limit) =>
+      some(ofTopic(topics).select(...fields), limit, readableDelayRowOf),
+    delayById: async (id) => rowsOf(await documents([delays.doc(hash(id))], fields), delayRowOf)[0],
     async delaysOfKey(key, limit) {
-      const ofKey = delays.where('keyHash', '==', keyHashOf(key)).limit(limit);
-      return (await list(ofKey.select(...fields)))
-        .flatMap((document) => delayRowOf(document) ?? [])
-        .filter((delay) => delay.key === key);
+      const ofKey = delays.where('keyHash', '==', keyHashOf(key)).select(...fields);
+      return (await first(ofKey, limit, delayRowOf)).filter((delay) => delay.key === key);
     },
     async lateness(fromMs, limit) {
-      const hours = collection('ptk-lateness')
-        .where('hourAt', '>=', new Date(fromMs))
-        .orderBy('hourAt');
-      return (
-        await some(hours, limit, (document) =>
-          isCurrent(document) ? readHistogram(document.get('counts')) : undefined,
-        )
-      ).rows;
+      const hours = collection('ptk-lateness').where('hourAt', '>=', new Date(fromMs));
+      return (await some(hours.orderBy('hourAt'), limit, histogramOf)).rows;
     },
-  };
-}
-
-const isCurrent = (document: DocumentSnapshot): boolean => isReadable({ v: document.get('v') });
-
-const currentRowOf = (document: DocumentSnapshot) =>
-  isCurrent(document) ? delayRowOf(document) : undefined;
-
-function delayRowOf(document: DocumentSnapshot): DelayRow | undefined {
-  const stored = storedOf<DelayRecord>(document);
-  if (!stored) return undefined;
-  const { failure: _, ...row } = stored.record;
-  return {
-    ...row,
-    ...releaseFailureIn(stored.record),
-    ...writtenOf(document, stored),
-    version: stored.version,
-    body: `ptk-delays/${document.id}`,
   };
 }

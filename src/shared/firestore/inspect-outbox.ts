@@ -3,9 +3,10 @@ import { attribute, encodeName, keyHashOf } from '../core/message.ts';
 import type { Entry } from '../outbox/decide.ts';
 import { entryIdOf } from '../outbox/store.ts';
 import type { EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
+import { entryRowOf } from '../store/rows.ts';
 import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
-import { type Reader, writtenOf } from './inspect-reader.ts';
-import { storedOf } from './records.ts';
+import { distinctDocuments, type Reader, rowsOf } from './inspect-reader.ts';
+import { entriesOfEpoch } from './streams.ts';
 
 /** Excludes `message` and the user's attributes. */
 export const entryFields = [
@@ -27,7 +28,7 @@ export const entryFields = [
 const [mostCounters, mostCarried] = [10, 50];
 
 export function outboxQueries(reader: Reader): OutboxQueries {
-  const { collection, documents, list, some, page } = reader;
+  const { collection, documents, list, first, some, page } = reader;
   const outbox = collection('ptk-outbox');
   const entries = outbox.select(...entryFields);
 
@@ -44,16 +45,10 @@ export function outboxQueries(reader: Reader): OutboxQueries {
     const due = collection('ptk-streams')
       .where(carriedDueAt, '<=', new Date(dueByMs))
       .orderBy(carriedDueAt);
-    const found = await some(due, mostCounters, (counter) =>
-      readableCarried(counter).map(({ message: _, ...entry }): EntryRow => {
-        const writtenAtMs = counter.updateTime.toMillis();
-        return {
-          ...entry,
-          createdAtMs: writtenAtMs,
-          writtenAtMs,
-          body: `ptk-outbox/${entryIdOf(entry)}`,
-        };
-      }),
+    const found = await some(due, mostCounters, (stored, counter) =>
+      readableCarried(counter).map((record) =>
+        entryRowOf({ ...stored, record, id: entryIdOf(record), createdAtMs: stored.writtenAtMs }),
+      ),
     );
     const rows = found.rows.flat();
     return { rows: rows.slice(0, mostCarried), isMore: found.isMore || rows.length > mostCarried };
@@ -64,7 +59,7 @@ export function outboxQueries(reader: Reader): OutboxQueries {
       // Only pending entries have this timestamp.
       const due = entries.where('nextAttemptAt', '<=', new Date(dueByMs)).orderBy('nextAttemptAt');
       const [own, carried] = await Promise.all([
-        page(due, ['nextAttemptAt'], limit, after, entryRowOf),
+        page([due], ['nextAttemptAt'], limit, after, entryRowOf),
         after === undefined ? dueInCounters(dueByMs) : { rows: [], isMore: false },
       ]);
       return {
@@ -79,14 +74,11 @@ export function outboxQueries(reader: Reader): OutboxQueries {
         .orderBy('stream')
         .orderBy('epoch')
         .orderBy('seq');
-      return page(dead, ['stream', 'epoch', 'seq'], limit, after, entryRowOf);
+      return page([dead], ['stream', 'epoch', 'seq'], limit, after, entryRowOf);
     },
     async entryAt({ stream, epoch, seq }) {
-      const states: Entry['state'][] = ['pending', 'published', 'dead'];
-      const ofStream = entries.where('stream', '==', stream).where('state', 'in', states);
-      const [row] = (
-        await list(ofStream.where('epoch', '==', epoch).where('seq', '==', seq).limit(1))
-      ).map(entryRowOf);
+      const query = entriesOfEpoch(entries, stream, epoch).where('seq', '==', seq);
+      const [row] = await first(query, 1, entryRowOf);
       return row && withCarried(row);
     },
     async entriesOfKeys(keys, limit, stream) {
@@ -97,8 +89,7 @@ export function outboxQueries(reader: Reader): OutboxQueries {
           entryFields,
         ),
       ]);
-      const distinct = new Map(found.flat().map((document) => [document.id, document]));
-      const rows = [...distinct.values()].flatMap((document) => entryRowOf(document) ?? []);
+      const rows = rowsOf(distinctDocuments(found), entryRowOf);
       return Promise.all(rows.filter(({ key }) => keys.includes(key)).map(withCarried));
     },
   };
@@ -124,15 +115,4 @@ function readableCarried(counter: DocumentSnapshot): readonly Entry[] {
   } catch {
     return [];
   }
-}
-
-function entryRowOf(document: DocumentSnapshot): EntryRow | undefined {
-  const stored = storedOf<Entry>(document);
-  return (
-    stored && {
-      ...stored.record,
-      ...writtenOf(document, stored),
-      body: `ptk-outbox/${document.id}`,
-    }
-  );
 }

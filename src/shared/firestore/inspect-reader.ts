@@ -10,18 +10,19 @@ import { malformed } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
 import { afterNames } from '../core/names.ts';
-import type { Clock, Stored } from '../core/ports.ts';
+import type { Clock } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import type { Count, LimitedRows, ReadSummary, RowPage, Written } from '../store/inspection.ts';
+import type { Count, ReadSummary, RowPage } from '../store/inspection.ts';
+import type { Listed } from '../store/rows.ts';
 import { storeError, withStoreErrors } from './errors.ts';
-import { idField } from './records.ts';
+import { idField, storedOf } from './records.ts';
 import { unchangedSince, versionOf } from './versions.ts';
 
 /** Firestore bills a count as one read for each 1,000 index entries. */
 const countedPerRead = 1_000;
 
 export type Reader = ReturnType<typeof createReader>;
-type RowOf<Row> = (document: QueryDocumentSnapshot) => Row | undefined;
+type RowOf<R, Row> = (found: Listed<R>, document: DocumentSnapshot) => Row | undefined;
 
 /**
  * Runs the queries of one inspection, counts the documents that they read and tracks the store's
@@ -70,56 +71,38 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   const list = async (query: Query): Promise<QueryDocumentSnapshot[]> =>
     (await run(query, ({ size }) => size))?.docs ?? [];
 
-  /** The first documents of a query, without those for which `rowOf` returns nothing. */
-  async function some<Row>(
-    query: Query,
-    limit: number,
-    rowOf: RowOf<Row>,
-  ): Promise<LimitedRows<Row>> {
+  const first = async <R, Row>(query: Query, limit: number, rowOf: RowOf<R, Row>) =>
+    rowsOf(await list(query.limit(limit)), rowOf);
+
+  /** Like `first`, and reads one more document to learn whether the list is complete. */
+  async function some<R, Row>(query: Query, limit: number, rowOf: RowOf<R, Row>) {
     const found = await list(query.limit(limit + 1));
-    return {
-      rows: found.slice(0, limit).flatMap((document) => rowOf(document) ?? []),
-      isMore: found.length > limit,
-    };
+    return { rows: rowsOf(found.slice(0, limit), rowOf), isMore: found.length > limit };
   }
 
-  function listAfter(query: Query, orders: string[], limit: number, after: string | undefined) {
-    const ordered = query.orderBy(idField);
-    return list(
-      (after === undefined
-        ? ordered
-        : ordered.startAfter(...decodePageCursor(db, after, orders.length + 1))
-      ).limit(limit + 1),
-    );
-  }
-
-  /** @param orders the fields that the query orders by; the id follows them */
-  const page = async <Row>(
-    query: Query,
+  /**
+   * @param queries several must order by one timestamp, and each may read a whole page
+   * @param orders the fields that they order by; the id follows them
+   */
+  async function page<R, Row>(
+    queries: Query[],
     orders: string[],
     limit: number,
     after: string | undefined,
-    rowOf: RowOf<Row>,
-  ) => sliceOf(await listAfter(query, orders, limit, after), orders, limit, rowOf);
-
-  /** One page of several queries that order by the same timestamp. Each may read a whole page. */
-  async function pageByTime<Row>(
-    queries: Query[],
-    order: string,
-    limit: number,
-    after: string | undefined,
-    rowOf: RowOf<Row>,
-  ) {
-    const found = (
-      await Promise.all(queries.map((query) => listAfter(query, [order], limit, after)))
-    ).flat();
+    rowOf: RowOf<R, Row>,
+  ): Promise<RowPage<Row>> {
+    const start = after !== undefined && decodePageCursor(db, after, orders.length + 1);
+    const ordered = queries.map((query) => query.orderBy(idField).limit(limit + 1));
+    const pages = ordered.map((query) => list(start ? query.startAfter(...start) : query));
     // A document that changes between the queries may be in two of them.
-    const once = [...new Map(found.map((document) => [document.id, document])).values()];
-    once.sort(
-      (one, other) =>
-        one.get(order).toMillis() - other.get(order).toMillis() || (one.id < other.id ? -1 : 1),
-    );
-    return sliceOf(once, [order], limit, rowOf);
+    const found = distinctDocuments(await Promise.all(pages));
+    const timeOf = (document: DocumentSnapshot) => document.get(orders[0] ?? '').toMillis();
+    if (queries.length > 1)
+      found.sort((one, other) => timeOf(one) - timeOf(other) || (one.id < other.id ? -1 : 1));
+    const last = found.length > limit ? found[limit - 1] : undefined;
+    const next =
+      last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
+    return { rows: rowsOf(found.slice(0, limit), rowOf), next, isMore: next !== undefined };
   }
 
   /** `undefined` without its index. */
@@ -127,10 +110,9 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     const counted = await run(query.limit(limit + 1).count(), (found) =>
       Math.ceil(found.data().count / countedPerRead),
     );
-    const count = counted?.data().count;
-    return count === undefined
-      ? undefined
-      : { count: Math.min(count, limit), isMore: count > limit };
+    if (!counted) return undefined;
+    const { count } = counted.data();
+    return { count: Math.min(count, limit), isMore: count > limit };
   }
 
   const count = async (query: Query, limit: number): Promise<Count> =>
@@ -146,11 +128,8 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   ): Promise<readonly string[]> {
     const ids = collection(name).orderBy(idField).limit(1).select();
     const found: string[] = [];
-    for (
-      let from = after === undefined ? '' : encodeName(after, 'the consumer'), jumps = 0;
-      jumps < limit;
-      jumps++
-    ) {
+    let from = after === undefined ? '' : encodeName(after, 'the consumer');
+    for (let jumps = 0; jumps < limit; jumps++) {
       const [document] = await list(
         from === '' ? ids : ids.startAfter(`${from}${afterNames}${afterNames}`),
       );
@@ -175,7 +154,7 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     list,
     some,
     page,
-    pageByTime,
+    first,
     count,
     countIfIndexed,
     consumers,
@@ -185,26 +164,18 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   };
 }
 
-function sliceOf<Row>(
-  found: QueryDocumentSnapshot[],
-  orders: string[],
-  limit: number,
-  rowOf: RowOf<Row>,
-): RowPage<Row> {
-  const last = found.length > limit ? found[limit - 1] : undefined;
-  const rows = found.slice(0, limit).flatMap((document) => rowOf(document) ?? []);
-  const next =
-    last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
-  return { rows, next, isMore: next !== undefined };
-}
+export const distinctDocuments = (lists: DocumentSnapshot[][]) => [
+  ...new Map(lists.flat().map((document) => [document.id, document])).values(),
+];
 
-export const writtenOf = (
-  document: DocumentSnapshot,
-  { writtenAtMs }: Stored<unknown>,
-): Written => ({
-  createdAtMs: document.createTime?.toMillis() ?? writtenAtMs,
-  writtenAtMs,
-});
+/** Leaves out missing documents, and those for which `rowOf` returns nothing. */
+export const rowsOf = <R, Row>(documents: DocumentSnapshot[], rowOf: RowOf<R, Row>): Row[] =>
+  documents.flatMap((document) => {
+    const stored = storedOf<R>(document);
+    if (!stored) return [];
+    const createdAtMs = document.createTime?.toMillis() ?? stored.writtenAtMs;
+    return rowOf({ ...stored, id: document.id, createdAtMs }, document) ?? [];
+  });
 
 /** A value in a page cursor. A timestamp keeps its nanoseconds, and is wrapped in an array. */
 const encodeValue = (value: unknown): unknown =>

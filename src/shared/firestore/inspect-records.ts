@@ -1,10 +1,14 @@
-import type { Query, QueryDocumentSnapshot } from '@google-cloud/firestore';
-import type { Stored } from '../core/ports.ts';
+import type { Query } from '@google-cloud/firestore';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { longestNoteLeaseMs, type OpenRun } from '../dedup/open-runs.ts';
 import { redeliveryMs, retryingShards } from '../dedup/retrying.ts';
-import type { RetryRecord } from '../retries/store.ts';
-import type { DuplicatesRow, RecordQueries, RetryingRow } from '../store/inspection.ts';
+import type {
+  CountQueries,
+  DuplicatesRow,
+  RecordQueries,
+  RetryingRow,
+} from '../store/inspection.ts';
+import type { Listed } from '../store/rows.ts';
 import {
   failedRowOf,
   retryingRowOf,
@@ -13,8 +17,7 @@ import {
   withOpenRuns,
 } from '../store/run-rows.ts';
 import { retryOrderOf } from './due-order.ts';
-import { type Reader, writtenOf } from './inspect-reader.ts';
-import { storedOf } from './records.ts';
+import { type Reader, rowsOf } from './inspect-reader.ts';
 
 /** All fields except `result`. */
 const recordFields = [
@@ -44,28 +47,16 @@ const recordFields = [
  * A record that has never failed or waited has no `retrying`, and so no entry in the indexes of
  * this query.
  */
-export const retryingIn = (records: Query, shards: readonly number[], nowMs: number): Query =>
+const retryingIn = (records: Query, shards: readonly number[], nowMs: number): Query =>
   records
     .where('state', 'in', ['failed', 'running'])
     .where('retrying.shard', 'in', shards)
     .where('retrying.untilAt', '>', new Date(nowMs))
     .orderBy('retrying.untilAt');
 
-const by =
-  <Row>(rowOf: (id: string, stored: Stored<DedupRecord>) => Row | undefined) =>
-  (document: QueryDocumentSnapshot) => {
-    const stored = storedOf<DedupRecord>(document);
-    return stored && rowOf(document.id, stored);
-  };
-
-export function recordQueries({
-  collection,
-  documents,
-  list,
-  some,
-  consumers,
-  fetchNowMs,
-}: Reader): RecordQueries {
+export function recordQueries(reader: Reader): RecordQueries & Pick<CountQueries, 'countRetrying'> {
+  const { collection, documents, list, first, some, countIfIndexed, consumers, fetchNowMs } =
+    reader;
   const records = collection('ptk-dedup');
   const selected = records.select(...recordFields);
   const byError = selected
@@ -77,6 +68,11 @@ export function recordQueries({
       .where('state', '==', state)
       .where('renewedAt', '>', new Date(afterMs))
       .orderBy('renewedAt');
+
+  const retryingOf = async (all: Query, of?: { readonly consumer: string }) => {
+    const own = of ? all.where('retrying.consumer', '==', of.consumer) : all;
+    return retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs());
+  };
 
   async function retryingRuns(limit: number): ReturnType<RecordQueries['retryingRuns']> {
     const nowMs = await fetchNowMs();
@@ -95,7 +91,7 @@ export function recordQueries({
       const found = await list(query.limit(left));
       left -= found.length;
       for (const document of found) {
-        const row = by(retryingRowOf)(document);
+        const [row] = rowsOf([document], retryingRowOf);
         if (row) rows.set(document.id, row);
       }
     }
@@ -109,26 +105,20 @@ export function recordQueries({
   return {
     records: withOpenRuns(async (keys) => {
       const refs = keys.map((key) => records.doc(key));
-      return (await documents(refs, recordFields)).map((document) => {
-        const stored = storedOf<DedupRecord>(document);
-        return stored && { ...stored, ...writtenOf(document, stored) };
-      });
+      return (await documents(refs, recordFields)).map(
+        (document) => rowsOf([document], ({ id: _, ...stored }: Listed<DedupRecord>) => stored)[0],
+      );
     }),
     async result(key) {
       const [document] = await documents([records.doc(key)], ['result']);
       return document?.exists ? { result: document.get('result') } : undefined;
     },
     recordConsumers: (limit, after) => consumers('ptk-dedup', limit, after),
-    failedRuns: (limit) => some(byError, limit, by(failedRowOf)),
+    failedRuns: (limit) => some(byError, limit, failedRowOf),
     retryingRuns,
-    async retryingRunsOf(consumer, limit) {
-      const own = selected.where('retrying.consumer', '==', consumer);
-      return some(
-        retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs()),
-        limit,
-        by(retryingRowOf),
-      );
-    },
+    retryingRunsOf: async (consumer, limit) =>
+      some(await retryingOf(selected, { consumer }), limit, retryingRowOf),
+    countRetrying: async (limit, of) => countIfIndexed(await retryingOf(records, of), limit),
     async storedRetries(limit, after) {
       const query = collection('ptk-retries')
         .where('retryOrder', '>', after ? retryOrderOf(after, Number.MAX_SAFE_INTEGER) : '')
@@ -146,24 +136,21 @@ export function recordQueries({
           'message.source',
           'message.attributes',
         );
-      const found = (await list(query.limit(limit))).flatMap(
-        (document) => storedOf<RetryRecord>(document)?.record ?? [],
-      );
-      return found.map(storedRetryRowOf);
+      return first(query, limit, storedRetryRowOf);
     },
     async longRuns(limit) {
-      const claims = await some(renewedAfter('running', 0), limit, by(runningRowOf));
+      const claims = await some(renewedAfter('running', 0), limit, runningRowOf);
       if (claims.isMore) return claims;
       // Twice the lease allows for a worker's clock that is behind.
       const open = renewedAfter('open', (await fetchNowMs()) - 2 * longestNoteLeaseMs);
-      const notes = await some(open, limit - claims.rows.length, by(runningRowOf));
+      const notes = await some(open, limit - claims.rows.length, runningRowOf);
       return { rows: [...claims.rows, ...notes.rows], isMore: notes.isMore };
     },
     duplicates(afterMs, limit) {
       const hours = collection('ptk-duplicates')
         .where('hourAt', '>', new Date(afterMs))
         .orderBy('hourAt', 'desc');
-      return some(hours, limit, (document) => storedOf<DuplicatesRow>(document)?.record);
+      return some(hours, limit, ({ record }: Listed<DuplicatesRow>) => record);
     },
   };
 }

@@ -1,10 +1,9 @@
 import type { Firestore } from '@google-cloud/firestore';
-import { malformed } from '../core/errors.ts';
 import type { Clock, PayloadRef } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { IndexDefinition, Inspection, Queries } from '../store/inspection.ts';
-import { countQueries } from './inspect-counts.ts';
+import { parseBodyPath } from '../store/rows.ts';
 import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { carriedEntry, entryFields, outboxQueries } from './inspect-outbox.ts';
@@ -22,16 +21,12 @@ export const firestoreInspection = (
   begin() {
     const reader = createReader(db, clock, prefix);
     const { nowMs, fetchNowMs, summary } = reader;
-    const lists = {
+    return {
       ...streamQueries(reader),
       ...outboxQueries(reader),
       ...delayQueries(reader),
       ...recordQueries(reader),
-    };
-    const counts = { ...deadLetterQueries(reader), ...countQueries(reader) };
-    return {
-      ...lists,
-      ...counts,
+      ...deadLetterQueries(reader),
       nowMs,
       fetchNowMs,
       summary,
@@ -45,13 +40,10 @@ export const firestoreInspection = (
     }),
 });
 
-/** A row's `body` is the path of its document, without the prefix. */
 async function readMessage(reader: Reader, body: string): ReturnType<Queries['message']> {
-  const [, collection, id] = /^(ptk-(?:parked|outbox|delays))\/([^/]+)$/s.exec(body) ?? [];
-  if (collection === undefined || id === undefined)
-    throw malformed('no message or result is stored at this path');
+  const { table, id } = parseBodyPath(body);
   const [document] = await reader.documents(
-    [reader.collection(collection).doc(id)],
+    [reader.collection(`ptk-${table}`).doc(id)],
     ['message', 'payload', ...entryFields],
   );
   const record =
@@ -62,8 +54,7 @@ async function readMessage(reader: Reader, body: string): ReturnType<Queries['me
       message: { data, attributes: attributesOf(attributes), ...(orderingKey && { orderingKey }) },
     };
   }
-  const message =
-    record && collection === 'ptk-outbox' && (await carriedEntry(reader, record))?.message;
+  const message = record && table === 'outbox' && (await carriedEntry(reader, record))?.message;
   if (message) return { message };
   return record?.payload ? { payload: record.payload } : undefined;
 }

@@ -1,6 +1,5 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
 import type { Version } from '../core/ports.ts';
-import type { DedupRecord } from '../dedup/decide.ts';
 
 export type KnownRecords<R> = ReturnType<typeof createKnownRecords<R>>;
 
@@ -25,6 +24,3 @@ export function createKnownRecords<R>(isUpdatedSoon: (record: R) => boolean) {
     },
   };
 }
-
-export const createKnownClaims = () =>
-  createKnownRecords<DedupRecord>(({ state }) => state === 'running');

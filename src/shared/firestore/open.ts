@@ -24,16 +24,9 @@ export async function loadFirestore(
   const installed = () => import('@google-cloud/firestore');
   const { Firestore } = await (isForHandlers ? installed() : loadClient('firestore', installed));
   return ({ emulatorHost: host, ...database }) => {
-    const create = () =>
-      withWorkarounds(
-        new Firestore(
-          firestoreSettings({
-            ...database,
-            ...withoutChannelz,
-            ...(host && { ...forEmulator, host, ssl: false }),
-          }),
-        ),
-      );
+    const emulator = host && { ...forEmulator, host, ssl: false };
+    const settings = firestoreSettings({ ...database, ...withoutChannelz, ...emulator });
+    const create = () => withWorkarounds(new Firestore(settings));
     const other = process.env.FIRESTORE_EMULATOR_HOST;
     if (!host || other === undefined || other === host) return create();
     // The client prefers the emulator in its variable to the emulator in its settings.

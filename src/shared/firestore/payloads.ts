@@ -100,10 +100,8 @@ export function firestorePayloadStore(
       // reference would be free, but 0.1.0 references in tasks and entries do not have it.
       const other = await store(ref, bytes, 0, own, expireAtMs);
       const chunking = other ?? own;
-      await inTurn(
-        other ? 0 : 1,
-        chunking.of,
-        async (index) => void (await store(ref, bytes, index, chunking, expireAtMs)),
+      await inTurn(other ? 0 : 1, chunking.of, (index) =>
+        store(ref, bytes, index, chunking, expireAtMs),
       );
     },
     async get(ref) {
@@ -132,20 +130,12 @@ export function firestorePayloadStore(
       // A newer version wrote this payload, so leave it to the TTL policy.
       if (!isReadable({ v: first?.get('v') })) return;
       const of = Math.max(chunksOf(ref), Number(first?.get('of') ?? 0));
-      await inTurn(
-        0,
-        of,
-        async (index) => void (await withStoreErrors(() => documentOf(ref, index).delete())),
-      );
+      await inTurn(0, of, (index) => withStoreErrors(() => documentOf(ref, index).delete()));
     },
   };
 }
 
-async function inTurn(
-  first: number,
-  end: number,
-  work: (index: number) => Promise<void>,
-): Promise<void> {
+async function inTurn(first: number, end: number, work: (index: number) => Promise<unknown>) {
   for (let from = first; from < end; from += chunksAtOnce)
     await Promise.all(
       Array.from({ length: Math.min(chunksAtOnce, end - from) }, (_, index) => work(from + index)),

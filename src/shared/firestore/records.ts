@@ -46,10 +46,9 @@ export function recordStoreFactory<R extends Revised>(
 ): (beside?: (batch: WriteBatch) => void) => RecordStore<R> {
   withWorkarounds(db);
   const records = db.collection(collection);
-  const documentOf = (key: string) => records.doc(key);
   const calls = sharedCallsOf(db, clock);
   const get = async (key: string) => {
-    const [snapshot] = await withStoreErrors(() => calls.read([documentOf(key)]));
+    const [snapshot] = await withStoreErrors(() => calls.read([records.doc(key)]));
     const stored = snapshot && recordOf<R>(snapshot);
     if (stored) known?.remember(key, stored);
     return stored;
@@ -57,7 +56,7 @@ export function recordStoreFactory<R extends Revised>(
   return (beside) => ({
     get,
     async put(key, record, expected, keepMs) {
-      const ref = documentOf(key);
+      const ref = records.doc(key);
       const fields = fieldsOf(changedFields(record, known?.at(key, expected)), clock, keepMs);
       const batch = db.batch();
       beside?.(batch);
@@ -114,11 +113,16 @@ export function storedOf<R>(snapshot: DocumentSnapshot): Stored<R> | undefined {
   };
 }
 
+/** The records that a query found, with their ids. */
+export const recordsIn = <R>({ docs }: { readonly docs: readonly DocumentSnapshot[] }) =>
+  docs.flatMap((document) => {
+    const stored = storedOf<R>(document);
+    return stored ? { ...stored, id: document.id } : [];
+  });
+
 /** By shape: a second copy of the client has its own class. */
 const isTimestamp = (value: unknown): value is { toMillis(): number } =>
-  typeof value === 'object' &&
-  value !== null &&
-  typeof (value as { toMillis?: unknown }).toMillis === 'function';
+  typeof (value as { toMillis?: unknown } | null)?.toMillis === 'function';
 
 /**
  * A record as the fields of a document. Timestamps are written as `Date`: a client rejects the

@@ -1,9 +1,10 @@
 import { ToolkitError } from '../core/errors.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
+import { duplicatesKeepMs } from '../dedup/duplicates.ts';
 import type { Rest } from '../google/rest.ts';
 import type { KeyStore } from '../store/store.ts';
-import { duplicatesInFirestore } from './duplicates.ts';
 import { isConflict, withStoreErrors, writeError } from './errors.ts';
+import { hourlyCounts } from './hourly-counts.ts';
 import type { FirestoreAddress } from './open.ts';
 import { checkedRecord, fieldsOf, fromWire } from './records.ts';
 
@@ -25,23 +26,13 @@ type BatchGetResponse = {
 };
 type CommitResponse = { readonly writeResults: readonly [{ readonly updateTime: string }] };
 
-type RestDatabase = {
-  /**
-   * Reads and writes the same documents as `firestoreRecordStore`. A version is the update time in
-   * Firestore's own format.
-   */
-  records<R extends Revised>(collection: string): RecordStore<R>;
-  /** Creates or overwrites a document. */
-  set(path: string, fields: object): Promise<unknown>;
-};
-
 /** The two Firestore calls that dedup needs, over REST instead of Google's client. */
 export function restDatabase(
   rest: Rest,
   projectId: string,
   databaseId: string,
   clock: Pick<Clock, 'nowMs'>,
-): RestDatabase {
+) {
   const database = `projects/${projectId}/databases/${databaseId}`;
   const documents = `${database}/documents`;
   const headers = {
@@ -90,8 +81,13 @@ export function restDatabase(
   };
 
   return {
-    set: async (path, fields) => write(path, mapValues(fields, encode)),
-    records: (collection) => ({
+    /** Creates or overwrites a document. */
+    set: async (path: string, fields: object) => write(path, mapValues(fields, encode)),
+    /**
+     * Reads and writes the same documents as `firestoreRecordStore`. A version is the update time
+     * in Firestore's own format.
+     */
+    records: <R extends Revised>(collection: string): RecordStore<R> => ({
       get: (key) => get(`${collection}/${key}`),
       async put(key, record, expected, keepMs) {
         const path = `${collection}/${key}`;
@@ -172,7 +168,10 @@ export function restKeyStore(
   const db = restDatabase(rest, projectId, databaseId, clock);
   return {
     records: db.records(`${prefix}ptk-dedup`),
-    duplicates: duplicatesInFirestore(db.set, prefix),
+    duplicates: hourlyCounts(
+      (id, fields) => db.set(`${prefix}ptk-duplicates/${id}`, fields),
+      duplicatesKeepMs,
+    ),
     services: db.records(`${prefix}ptk-services`),
   };
 }

@@ -10,7 +10,7 @@ import {
   withoutOrders,
 } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
-import { firestoreRecordStore, storedOf } from './records.ts';
+import { firestoreRecordStore, recordsIn } from './records.ts';
 import { storeClock } from './store-clock.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -53,9 +53,7 @@ export function firestoreRetryStore(
         .where('queueOrder', '>=', orderOf(queue, 0))
         .where('queueOrder', '<=', orderOf(queue, Number.MAX_SAFE_INTEGER));
       const ordered = inQueue.orderBy('queueOrder', end === 'first' ? 'asc' : 'desc').limit(1);
-      const [document] = (await withStoreErrors(() => ordered.get())).docs;
-      const stored = document && withoutOrders(storedOf<RetryRecord>(document));
-      return stored && { ...stored, id: document.id };
+      return withoutOrders(recordsIn<RetryRecord>(await withStoreErrors(() => ordered.get()))[0]);
     },
   };
 }

@@ -26,13 +26,8 @@ export async function checkFirestoreSetup(
     const index = { table: `${prefix}${table}`, fields };
     if (await hasIndex(db, index)) return [];
     const command = `gcloud ${createIndexArguments(database, index)} --project=${projectId}`;
-    return [
-      {
-        what: `an index of ${index.table} is missing`,
-        command,
-        stopsRelay: table === 'ptk-outbox',
-      },
-    ];
+    const what = `an index of ${index.table} is missing`;
+    return [{ what, command, stopsRelay: table === 'ptk-outbox' }];
   };
   try {
     return (await Promise.all(neededIndexes.map(faultsOf))).flat();

@@ -1,21 +1,22 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { errorCodeOf } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { duplicatesKeepMs } from '../dedup/duplicates.ts';
 import { codeOf } from '../google/grpc.ts';
 import type { Store } from '../store/store.ts';
 import { firestoreDeadLetterStore } from './dead-letters.ts';
 import { firestoreDelayLedger, firestoreLatenessStore } from './delays.ts';
-import { duplicatesInFirestore } from './duplicates.ts';
-import { storeError } from './errors.ts';
+import { storeError, withStoreErrors } from './errors.ts';
 import { firestoreFifoStore } from './fifo.ts';
+import { hourlyCounts } from './hourly-counts.ts';
 import { firestoreInspection } from './inspection.ts';
 import { afterCommit } from './internals.ts';
-import { createKnownClaims } from './known-records.ts';
+import { createKnownRecords } from './known-records.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreProbeStore } from './probes.ts';
-import { firestoreRecordStore, recordStoreFactory } from './records.ts';
+import { firestoreRecordStore, recordStoreFactory, storedOf } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
-import { firestoreServiceStore } from './services.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
@@ -38,12 +39,17 @@ export function firestoreStore(
   prefix = '',
 ): Store<Transaction> {
   const keys = `${prefix}ptk-dedup`;
+  const services = `${prefix}ptk-services`;
+  const known = createKnownRecords<DedupRecord>(({ state }) => state === 'running');
   return {
-    records: recordStoreFactory(db, clock, keys, { known: createKnownClaims() })(),
+    records: recordStoreFactory(db, clock, keys, { known })(),
     name: 'Firestore',
     billsReads: true,
     location: `${db.databaseId}/${prefix}`,
-    duplicates: duplicatesInFirestore((path, fields) => db.doc(path).set(fields), prefix),
+    duplicates: hourlyCounts(
+      (id, fields) => db.doc(`${prefix}ptk-duplicates/${id}`).set(fields),
+      duplicatesKeepMs,
+    ),
     inbox: firestoreInbox(db, clock, keys),
     cursors: firestoreFifoStore(db, clock, prefix),
     consumers: firestoreRecordStore(db, clock, `${prefix}ptk-consumers`),
@@ -54,7 +60,15 @@ export function firestoreStore(
     delays: firestoreDelayLedger(db, clock, prefix),
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
     releases: firestoreRecordStore(db, clock, `${prefix}ptk-releases`),
-    services: firestoreServiceStore(db, clock, prefix),
+    services: {
+      ...firestoreRecordStore(db, clock, services),
+      list: (limit) =>
+        withStoreErrors(async () =>
+          (await db.collection(services).limit(limit).get()).docs.flatMap(
+            (one) => storedOf(one) ?? [],
+          ),
+        ),
+    },
     deadLetters: firestoreDeadLetterStore(db, clock, prefix),
     retries: firestoreRetryStore(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),
@@ -65,7 +79,7 @@ export function firestoreStore(
       afterCommit(transaction, isHandlerTransaction(transaction) ? async () => void work() : work),
     transaction: (work, how) =>
       how?.isUsers
-        ? runUserTransaction({ db, clock, collection: `${prefix}ptk-relays` }, work)
+        ? runUserTransaction(db, clock, `${prefix}ptk-relays`, work)
         : db.runTransaction(work).catch((error: unknown) => {
             throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
           }),

@@ -7,7 +7,7 @@ import type {
 } from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
-import type { Clock, Stored } from '../core/ports.ts';
+import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import {
   type Counter,
@@ -33,7 +33,7 @@ import { createContention } from './contention.ts';
 import { watchingField } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { attributesOf, fieldsOf, storedAttributes, storedOf } from './records.ts';
+import { attributesOf, fieldsOf, recordsIn, storedAttributes, storedOf } from './records.ts';
 import { sharedCallsOf, slowWriteMs } from './shared-calls.ts';
 import { instantOfCommit, storeClock } from './store-clock.ts';
 import { committed, unchangedSince } from './versions.ts';
@@ -74,6 +74,12 @@ const historyFields = [
   'message.attributes',
 ];
 
+export const entriesOfEpoch = (outbox: Query, stream: string, epoch: number): Query =>
+  outbox
+    .where('stream', '==', stream)
+    .where('state', 'in', ['pending', 'published', 'dead'])
+    .where('epoch', '==', epoch);
+
 /** With microseconds, which order the writes of one millisecond. */
 const preciseMs = ({ seconds, nanoseconds }: Timestamp): number =>
   seconds * 1_000 + nanoseconds / 1e6;
@@ -97,11 +103,6 @@ export function firestoreStreamStore(
   const contention = createContention();
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');
-  const ofEpoch = (stream: string, epoch: number) =>
-    outbox
-      .where('stream', '==', stream)
-      .where('state', 'in', ['pending', 'published', 'dead'])
-      .where('epoch', '==', epoch);
   const counters = db.collection(`${prefix}ptk-streams`);
   const counterOf = (stream: string) => counters.doc(encodeName(stream, attribute.stream));
   const entryOf = (stream: string, key: string) => outbox.doc(entryIdOf({ stream, key }));
@@ -124,17 +125,12 @@ export function firestoreStreamStore(
       : fieldsOfEntry(entry, delayedKeepMs(entry.dueAtMs, clock.nowMs()));
   const found = async (stream: string, query: Query) => {
     const { docs } = await asked(() => query.get());
-    const entries = docs.flatMap((document): PendingEntry[] => {
-      const stored = storedEntryOf(document);
-      if (!stored) return [];
-      return [
-        {
-          id: document.id,
-          entry: { ...stored.record, state: 'pending', stream, messageId: null },
-          version: stored.version,
-        },
-      ];
-    });
+    const entries = entriesIn(docs).map(
+      (one): PendingEntry => ({
+        ...one,
+        entry: { ...one.entry, state: 'pending', stream, messageId: null },
+      }),
+    );
     return { entries, last: docs.at(-1) };
   };
 
@@ -239,9 +235,9 @@ export function firestoreStreamStore(
 
     async find(stream, epoch, seq) {
       const { docs } = await asked(() =>
-        ofEpoch(stream, epoch).where('seq', '==', seq).limit(1).get(),
+        entriesOfEpoch(outbox, stream, epoch).where('seq', '==', seq).limit(1).get(),
       );
-      const entry = docs[0] && storedEntryOf(docs[0])?.record;
+      const entry = entriesIn(docs)[0]?.entry;
       if (entry) refuseUnreadable(entry, `the entry for sequence number ${seq}`);
       if (entry && !mayBeCarried(entry)) return entry;
       const carried = carriedIn(await asked(() => counterOf(stream).get()));
@@ -252,25 +248,20 @@ export function firestoreStreamStore(
       // The counter first: a relay that takes its group makes the entries pending in the same
       // commit.
       const carried = carriedIn(await asked(() => counterOf(stream).get()));
-      const inRange = ofEpoch(stream, epoch)
+      const inRange = entriesOfEpoch(outbox, stream, epoch)
         .where('seq', '>=', from)
         .where('seq', '<=', to)
         .orderBy('seq');
       const page = inRange.select(...historyFields).limit(limit);
       const { docs } = await asked(() => page.get());
       return docs.flatMap((document): DatedEntry[] => {
-        const stored = storedEntryOf(document)?.record;
+        const stored = entriesIn([document])[0]?.entry;
         if (!stored) return [];
         refuseUnreadable(stored, `the entry for sequence number ${stored.seq}`);
         const entry =
           carried.find((one) => one.epoch === epoch && one.seq === stored.seq) ?? stored;
-        return [
-          {
-            entry,
-            createdAtMs: preciseMs(document.createTime),
-            writtenAtMs: preciseMs(document.updateTime),
-          },
-        ];
+        const { createTime, updateTime } = document;
+        return [{ entry, createdAtMs: preciseMs(createTime), writtenAtMs: preciseMs(updateTime) }];
       });
     },
 
@@ -369,13 +360,9 @@ export function firestoreStreamStore(
 
     async pendingUnordered(ids) {
       const documents = await asked(() => db.getAll(...ids.map((id) => outbox.doc(id))));
-      return documents.flatMap((document): PendingEntry[] => {
-        const stored = storedEntryOf(document);
-        const isPending = stored?.record.state === 'pending' && isReadable(stored.record);
-        return isPending
-          ? [{ id: document.id, entry: stored.record, version: stored.version }]
-          : [];
-      });
+      return entriesIn(documents).filter(
+        ({ entry }) => entry.state === 'pending' && isReadable(entry),
+      );
     },
 
     async claimUnordered(entries, nextAttemptAtMs) {
@@ -413,31 +400,27 @@ const withAttributes = <E extends Partial<Entry>>(entry: E, change: typeof attri
   }),
 });
 
-function storedEntryOf(snapshot: DocumentSnapshot): Stored<Entry> | undefined {
-  const stored = storedOf<Entry>(snapshot);
-  return stored && { ...stored, record: withAttributes(stored.record, attributesOf) };
-}
+const entriesIn = (docs: readonly DocumentSnapshot[]): PendingEntry[] =>
+  recordsIn<Entry>({ docs }).map(({ id, record, version }) => ({
+    id,
+    entry: withAttributes(record, attributesOf),
+    version,
+  }));
 
 /** @throws RECORD_UNREADABLE */
 function stateOf(snapshot: DocumentSnapshot | undefined): CounterState {
   const stored = snapshot && storedOf<Counter>(snapshot);
   if (!stored) return { absentAtMs: snapshot?.readTime.toMillis() ?? 0 };
   const fault = counterFault(stored.record);
-  if (fault === undefined) {
-    const entries = carriedIn(snapshot);
-    const carried = entries[0] && { dueAtMs: entries[0].nextAttemptAtMs, entries };
-    return {
-      counter: {
-        ...stored.record,
-        ...('carried' in stored.record && { carried: carried ?? null }),
-      },
-      version: stored.version,
-    };
-  }
-  throw new ToolkitError(
-    'RECORD_UNREADABLE',
-    `the document ${snapshot.ref.path} is not a valid stream counter: ${fault}`,
-  );
+  if (fault !== undefined)
+    throw new ToolkitError(
+      'RECORD_UNREADABLE',
+      `the document ${snapshot.ref.path} is not a valid stream counter: ${fault}`,
+    );
+  const { record, version } = stored;
+  const entries = carriedIn(snapshot);
+  const carried = entries[0] ? { dueAtMs: entries[0].nextAttemptAtMs, entries } : null;
+  return { counter: 'carried' in record ? { ...record, carried } : record, version };
 }
 
 /** An entry that the counter carries is pending, whatever its own document says. */
@@ -450,7 +433,7 @@ function lookOf(
   return {
     state,
     entries: entries.map(
-      (snapshot, at) => carried.get(group[at]?.key ?? '') ?? storedEntryOf(snapshot)?.record,
+      (snapshot, at) => carried.get(group[at]?.key ?? '') ?? entriesIn([snapshot])[0]?.entry,
     ),
   };
 }

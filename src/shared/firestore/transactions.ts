@@ -154,10 +154,8 @@ export function firestoreBatchTransactions(
           throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
         for (const one of published) writeTo(transaction, one);
         for (const { documentId, record, keepMs, expected } of writes.records) {
-          const [ref, fields] = [
-            documentIn('ptk-dedup', documentId),
-            fieldsOf(record, clock, keepMs),
-          ];
+          const ref = documentIn('ptk-dedup', documentId);
+          const fields = fieldsOf(record, clock, keepMs);
           if (expected === undefined) transaction.set(ref, fields);
           else transaction.update(ref, fields, unchangedSince(db, expected));
         }

@@ -29,11 +29,9 @@ const isDefinite = (error: unknown): boolean =>
  * `committed: 'unknown'`
  */
 export async function runUserTransaction<T>(
-  {
-    db,
-    clock,
-    collection,
-  }: { readonly db: Firestore; readonly clock: Pick<Clock, 'nowMs'>; readonly collection: string },
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  collection: string,
   work: (transaction: Transaction) => Promise<T>,
 ): Promise<T> {
   const ref = db.collection(collection).doc();

@@ -56,28 +56,14 @@ export function postgres(
 ): Database<Queryable> {
   checkValue('postgres', 'the pool', given, is.either(poolRule, pgliteRule));
   const settings = settingsOf(options);
-  if ('totalCount' in given) {
-    const openDriver: Open<Driver> = (...args) => poolDriver(given, ...args);
-    return databaseOf(settings, openDriver, (...args) =>
-      postgresStore(openDriver(...args), ...args),
-    );
-  }
+  const isPool = 'totalCount' in given;
   const unused = serverOptions.filter((name) => (options?.[name] ?? undefined) !== undefined);
-  const openStore: Open<OpenedStore<Queryable>> = (own, parts) => {
+  const openStore = (own: PostgresSettings, parts: DatabaseParts): OpenedStore<Queryable> => {
+    if (isPool) return postgresStore(poolDriver(given, own, parts), own, parts);
     if (unused.length > 0)
       parts.log.warn({ options: unused }, 'these options have no effect on PGlite; remove them');
     return pgliteStore(given, own, parts);
   };
-  return databaseOf(settings, (...args) => pgliteDriver(given, ...args), openStore);
-}
-
-type Open<T> = (settings: PostgresSettings, parts: DatabaseParts) => T;
-
-function databaseOf(
-  settings: PostgresSettings,
-  openDriver: Open<Driver>,
-  openStore: Open<OpenedStore<Queryable>>,
-): Database<Queryable> {
   return {
     openStore: (parts) => openStore(settings, parts),
     temporary() {
@@ -88,12 +74,15 @@ function databaseOf(
       return {
         openStore: (parts) => openStore(own, parts),
         async drop(parts) {
-          const driver = openDriver(own, parts);
-          await driver
-            .transaction('toolkit', ({ script }) =>
-              script(`DROP SCHEMA IF EXISTS "${own.schema}" CASCADE`),
-            )
-            .finally(driver.close);
+          const driver: Driver = isPool
+            ? poolDriver(given, own, parts)
+            : pgliteDriver(given, own, parts);
+          const drop = `DROP SCHEMA IF EXISTS "${own.schema}" CASCADE`;
+          try {
+            await driver.transaction('toolkit', ({ script }) => script(drop));
+          } finally {
+            await driver.close();
+          }
         },
       };
     },

@@ -90,17 +90,8 @@ export function postgresDelayTransactions(
     async claim(mark, dueAtMs) {
       const { id, ...rest } = mark;
       const record = { ...rest, v: 1, dueAtMs, attempts: mark.attempts + 1 } as const;
-      return (
-        (
-          await run(
-            marks.update(
-              [{ id, record, keepMs: 'forever', expected: versions.get(mark) ?? '' }],
-              newVersion(),
-              always,
-            ),
-          )
-        ).length > 0
-      );
+      const write = { id, record, keepMs: 'forever', expected: versions.get(mark) ?? '' } as const;
+      return (await run(marks.update([write], newVersion(), always))).length > 0;
     },
 
     unmark: async (id) => void (await run(marks.remove([id], always))),

@@ -10,7 +10,7 @@ import {
 import { storedName } from './decide.ts';
 import { extendedRecordStore, postgresRecordStore } from './records.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
-import { instant, millis, raw, type Sql, sql } from './sql.ts';
+import { always, instant, millis, raw, type Sql, sql } from './sql.ts';
 import { hasId, newVersion, storedOfRow } from './table.ts';
 import type { Tables } from './tables.ts';
 
@@ -73,26 +73,23 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
         UNION ALL SELECT next.* FROM heads, LATERAL (${lowestAfter(raw('heads.stream'))}) next
       ) SELECT ${parked.fields(false)}, ${millis('t.due_at')} AS due_ms FROM ${parked.name} t
       WHERE t.id = ANY (ARRAY(SELECT id FROM heads LIMIT ${streamsAtOnce})) ORDER BY t.stream`);
-    return rows.flatMap((row) => {
-      const record = parked.found(row)?.record;
-      return record
-        ? {
-            ...placeOf(record),
-            ...(record.v && { v: record.v }),
-            dueAtMs: Math.round(Number(row.due_ms)),
-          }
-        : [];
-    });
+    return rows
+      .flatMap((row) => parked.found(row) ?? [])
+      .map(({ record, row }) => ({
+        ...placeOf(record),
+        ...(record.v && { v: record.v }),
+        dueAtMs: Math.round(Number(row.due_ms)),
+      }));
   };
 
-  async function* headsBetween(consumer: string, after: string, until?: string) {
+  async function* dueHeads(consumer: string, nowMs: number, after: string, until?: string) {
     for (let last = after; ; ) {
       const page = await heads(consumer, last);
       for (const head of page) {
         if (until !== undefined && Buffer.compare(Buffer.from(head.stream), Buffer.from(until)) > 0)
           return;
         last = head.stream;
-        yield head;
+        if (head.dueAtMs <= nowMs) yield head;
       }
       if (page.length < streamsAtOnce) return;
     }
@@ -112,10 +109,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     async park(message) {
       const write = writeOf(message);
       for (;;) {
-        if (
-          (await run(parked.insert([write], newVersion(), 'skip', defaultLockTimeout))).length > 0
-        )
-          return undefined;
+        const created = await run(parked.insert([write], newVersion(), 'skip', defaultLockTimeout));
+        if (created.length > 0) return undefined;
         // This duplicate also needs the row, so change its version: another worker may be about to
         // delete the old version.
         const [row] = await run(sql`UPDATE ${parked.name} t SET version = ${newVersion()}::uuid
@@ -126,14 +121,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     },
 
     async unpark(place, seen) {
-      await run(
-        parked.remove(
-          [parkedId(place)],
-          seen === undefined
-            ? defaultLockTimeout
-            : sql`t.version::text = ${seen} AND ${defaultLockTimeout}`,
-        ),
-      );
+      const isSeen = seen === undefined ? always : sql`t.version::text = ${seen}`;
+      await run(parked.remove([parkedId(place)], sql`${isSeen} AND ${defaultLockTimeout}`));
     },
 
     async look(cursorKey, place) {
@@ -166,12 +155,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
         FROM ${parked.name} WHERE consumer = ${storedName(consumer)} AND due_at <= ${instant(nowMs)} ORDER BY due_at LIMIT 1`);
       if (!any) return;
       const start = after ?? parked.found(any)?.record.stream ?? '';
-      const ranges = [
-        headsBetween(consumer, start),
-        ...(after === undefined && start !== '' ? [headsBetween(consumer, '', start)] : []),
-      ];
-      for (const range of ranges)
-        for await (const head of range) if (head.dueAtMs <= nowMs) yield head;
+      yield* dueHeads(consumer, nowMs, start);
+      if (after === undefined && start !== '') yield* dueHeads(consumer, nowMs, '', start);
     },
 
     async lowest(consumer, stream) {

@@ -29,7 +29,7 @@ const latestFirst = raw(
 );
 
 /** `written_at` has microseconds, and `orderMs` drops them. */
-const transactionScopeOf = ({ group, untilOrderMs = Number.POSITIVE_INFINITY }: GroupRange): Sql =>
+const inRange = ({ group, untilOrderMs = Number.POSITIVE_INFINITY }: GroupRange): Sql =>
   sql`t.state = 'dead' AND ${compared('=', group)} AND t.written_at < ${instant(untilOrderMs + 1)}`;
 
 export function deadLetterQueries(
@@ -41,7 +41,7 @@ export function deadLetterQueries(
   return {
     deadLetter: async (id) => (await first(deadLetters, hasId([id]), 1, rowOf))[0],
     deadLetters: (query, limit, after) =>
-      page(deadLetters, { where: matching(query), order: [], limit, after }, rowOf),
+      page(deadLetters, matching(query), {}, limit, after, rowOf),
     countDeadLetters: (query, limit) =>
       count(deadLetters, sql`${matching(query)} ORDER BY t.id`, limit),
     nextDeadLetterGroup(after, subscription) {
@@ -51,15 +51,11 @@ export function deadLetterQueries(
         sql`t.state = 'dead' AND ${ofSubscription} AND ${after ? compared('<', after) : always}`,
       );
     },
-    latestOfDeadLetterGroup: (group) => last(transactionScopeOf({ group })),
+    latestOfDeadLetterGroup: (group) => last(inRange({ group })),
     deadLettersOfGroup: (range, limit, after) =>
-      page(
-        deadLetters,
-        { where: transactionScopeOf(range), order: [['written_at', 'time']], limit, after },
-        rowOf,
-      ),
+      page(deadLetters, inRange(range), { written_at: 'time' }, limit, after, rowOf),
     countDeadLetterGroup: (range, limit) =>
-      count(deadLetters, sql`${transactionScopeOf(range)} ORDER BY t.written_at`, limit),
+      count(deadLetters, sql`${inRange(range)} ORDER BY t.written_at`, limit),
   };
 }
 

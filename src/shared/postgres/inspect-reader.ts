@@ -2,14 +2,15 @@ import { errorCodeOf, malformed } from '../core/errors.ts';
 import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
 import { afterNames } from '../core/names.ts';
-import type { Count, LimitedRows, ReadSummary, RowPage, Written } from '../store/inspection.ts';
-import { nameIn, storedName } from './decide.ts';
+import type { Count, ReadSummary, RowPage } from '../store/inspection.ts';
+import { nameIn } from './decide.ts';
 import type { Row } from './driver.ts';
 import type { Server } from './server.ts';
-import { joined, list, millis, raw, type Sql, sql } from './sql.ts';
-import type { Found, Table } from './table.ts';
+import { always, joined, millis, raw, type Sql, sql } from './sql.ts';
+import { type Found, hasId, type Table } from './table.ts';
 
 export type Reader = ReturnType<typeof createReader>;
+type AnyTable = Pick<Table<never>, 'tableName' | 'name' | 'fields'>;
 type RowOf<R, Out> = (found: Found<R>) => Out | undefined;
 
 /**
@@ -33,7 +34,7 @@ const keyTypes = {
     value: (text: string) => sql`(${text} || ' microseconds')::interval + 'epoch'::timestamptz`,
   },
 };
-type Order = readonly (readonly [column: string, type: keyof typeof keyTypes])[];
+type KeyType = keyof typeof keyTypes;
 
 /**
  * Runs the queries of one inspection, counts the rows that they return and tracks the server's
@@ -58,53 +59,32 @@ export function createReader(server: Server) {
       return (found && rowOf(found)) ?? [];
     });
 
-  /**
-   * The first rows of a query, without those for which `rowOf` returns nothing.
-   * @param rest the clauses between `WHERE` and `LIMIT`
-   */
-  async function some<R, Out>(
-    table: Table<R>,
-    rest: Sql,
-    limit: number,
-    rowOf: RowOf<R, Out>,
-  ): Promise<LimitedRows<Out>> {
-    const rows = await run(
-      sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit + 1}`,
-    );
+  /** @param rest the clauses between `WHERE` and `LIMIT` */
+  const select = <R>({ name, fields }: Table<R>, rest: Sql, limit: number) =>
+    run(sql`SELECT ${fields(false)} FROM ${name} t WHERE ${rest} LIMIT ${limit}`);
+
+  /** The first rows of a query, without those for which `rowOf` returns nothing. */
+  const first = async <R, Out>(table: Table<R>, rest: Sql, limit: number, rowOf: RowOf<R, Out>) =>
+    rowsIn(table, await select(table, rest, limit), rowOf);
+
+  async function some<R, Out>(table: Table<R>, rest: Sql, limit: number, rowOf: RowOf<R, Out>) {
+    const rows = await select(table, rest, limit + 1);
     return { rows: rowsIn(table, rows.slice(0, limit), rowOf), isMore: rows.length > limit };
   }
-
-  const first = async <R, Out>(
-    table: Table<R>,
-    rest: Sql,
-    limit: number,
-    rowOf: RowOf<R, Out>,
-  ): Promise<Out[]> =>
-    rowsIn(
-      table,
-      await run(
-        sql`SELECT ${table.fields(false)} FROM ${table.name} t WHERE ${rest} LIMIT ${limit}`,
-      ),
-      rowOf,
-    );
 
   /** @param order the columns of an index; the id follows them */
   async function page<R, Out>(
     table: Table<R>,
-    {
-      where,
-      order,
-      limit,
-      after,
-    }: { where: Sql; order: Order; limit: number; after: string | undefined },
+    where: Sql,
+    order: Record<string, KeyType>,
+    limit: number,
+    after: string | undefined,
     rowOf: RowOf<R, Out>,
   ): Promise<RowPage<Out>> {
-    const keys: Order = [...order, ['id', 'text']];
+    const keys = Object.entries<KeyType>({ ...order, id: 'text' });
     const columns = raw(keys.map(([column]) => `t.${column}`).join(', '));
     const behind =
-      after === undefined
-        ? raw('true')
-        : sql`(${columns}) > (${joined(decodePageCursor(after, keys))})`;
+      after === undefined ? always : sql`(${columns}) > (${joined(decodePageCursor(after, keys))})`;
     const cursor = raw(
       `json_build_array(${keys.map(([column, type]) => keyTypes[type].select(column)).join(', ')})::text`,
     );
@@ -119,16 +99,11 @@ export function createReader(server: Server) {
    * The rows of several tables by id, from one snapshot.
    * @returns a function that looks up one of the rows
    */
-  async function byIds(
-    ...asked: readonly (readonly [
-      table: Pick<Table<never>, 'tableName' | 'name' | 'fields'>,
-      ids: readonly string[],
-    ])[]
-  ) {
+  async function byIds(...asked: [table: AnyTable, ids: readonly string[]][]) {
     const selects = asked.flatMap(([{ tableName, name, fields }, ids]) =>
       ids.length === 0
         ? []
-        : sql`SELECT ${tableName} AS source, ${fields(false)} FROM ${name} t WHERE t.id = ANY (${list(ids.map(storedName))})`,
+        : sql`SELECT ${tableName} AS source, ${fields(false)} FROM ${name} t WHERE ${hasId(ids)}`,
     );
     const rows = selects.length === 0 ? [] : await run(joined(selects, ' UNION ALL '));
     const byName = new Map(rows.map((row) => [`${row.source}/${nameIn(row.id)}`, row]));
@@ -139,11 +114,7 @@ export function createReader(server: Server) {
   /**
    * @param rest with an `ORDER BY` that an index serves, so that no plan reads more than the limit
    */
-  async function count(
-    { name }: Pick<Table<never>, 'name'>,
-    rest: Sql,
-    limit: number,
-  ): Promise<Count> {
+  async function count({ name }: AnyTable, rest: Sql, limit: number): Promise<Count> {
     const [row] = await run(
       sql`SELECT count(*)::text AS count FROM (SELECT FROM ${name} t WHERE ${rest} LIMIT ${limit + 1}) counted`,
     );
@@ -153,7 +124,7 @@ export function createReader(server: Server) {
 
   /** Ids begin with the consumer, so this jumps from one consumer to the next. */
   async function consumers(
-    { name }: Pick<Table<never>, 'name'>,
+    { name }: AnyTable,
     limit: number,
     after?: string,
   ): Promise<readonly string[]> {
@@ -177,7 +148,7 @@ export function createReader(server: Server) {
 }
 
 /** A row that is not a record must not hide a page's other rows. */
-function readable<R>(table: Table<R>, row: Row | undefined): Found<R> | undefined {
+export function readable<R>(table: Table<R>, row: Row | undefined): Found<R> | undefined {
   try {
     return table.found(row);
   } catch (error) {
@@ -186,13 +157,8 @@ function readable<R>(table: Table<R>, row: Row | undefined): Found<R> | undefine
   }
 }
 
-export const writtenOf = ({ createdAtMs, writtenAtMs }: Written): Written => ({
-  createdAtMs,
-  writtenAtMs,
-});
-
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
-function decodePageCursor(after: string, keys: Order): Sql[] {
+function decodePageCursor(after: string, keys: [string, KeyType][]): Sql[] {
   const parts = tryParseJson(after);
   const refuse = () => {
     throw malformed('invalid page cursor');

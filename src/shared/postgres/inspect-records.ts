@@ -1,4 +1,4 @@
-import type { RecordQueries } from '../store/inspection.ts';
+import type { CountQueries, RecordQueries } from '../store/inspection.ts';
 import {
   failedRowOf,
   retryingRowOf,
@@ -7,57 +7,51 @@ import {
   withOpenRuns,
 } from '../store/run-rows.ts';
 import { storedName } from './decide.ts';
-import { type Reader, writtenOf } from './inspect-reader.ts';
+import type { Reader } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
 import { hasId, storedOfRow } from './table.ts';
 import { ownerOf, type Tables } from './tables.ts';
 
 export function recordQueries(
-  { some, first, byIds, consumers, fetchNowMs }: Reader,
+  { some, first, byIds, count, consumers, fetchNowMs }: Reader,
   { dedup, duplicates, retries }: Tables,
-): RecordQueries {
+): RecordQueries & Pick<CountQueries, 'countRetrying'> {
+  async function retrying(consumer?: string) {
+    const isRecent = sql`t.retrying_until > ${instant(await fetchNowMs())}`;
+    return consumer === undefined
+      ? sql`t.retrying_kind IN ('failed', 'waiting') AND ${isRecent} ORDER BY t.retrying_kind, t.retrying_until`
+      : sql`t.retrying_consumer = ${storedName(consumer)} AND ${isRecent} ORDER BY t.retrying_until`;
+  }
   return {
     records: withOpenRuns(async (keys) => {
       const find = await byIds([dedup, keys]);
       return keys.map((key) => {
         const found = find(dedup, key);
-        return (
-          found && {
-            ...storedOfRow(found),
-            ...writtenOf(found),
-            record: { ...found.record, result: null },
-          }
-        );
+        if (!found) return undefined;
+        const { record, createdAtMs } = found;
+        return { ...storedOfRow(found), createdAtMs, record: { ...record, result: null } };
       });
     }),
     result: async (key) =>
       (await first(dedup, hasId([key]), 1, ({ record: { result } }) => ({ result })))[0],
     recordConsumers: (limit, after) => consumers(dedup, limit, after),
     failedRuns: (limit) =>
-      some(dedup, raw('t.failure IS NOT NULL ORDER BY t.failure'), limit, (found) =>
-        failedRowOf(found.id, found),
-      ),
-    async retryingRuns(limit) {
-      const rest = sql`t.retrying_kind IN ('failed', 'waiting') AND t.retrying_until > ${instant(await fetchNowMs())}
-        ORDER BY t.retrying_kind, t.retrying_until`;
-      return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
-    },
-    async retryingRunsOf(consumer, limit) {
-      const rest = sql`t.retrying_consumer = ${storedName(consumer)} AND t.retrying_until > ${instant(await fetchNowMs())}
-        ORDER BY t.retrying_until`;
-      return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
-    },
+      some(dedup, raw('t.failure IS NOT NULL ORDER BY t.failure'), limit, failedRowOf),
+    retryingRuns: async (limit) => some(dedup, await retrying(), limit, retryingRowOf),
+    retryingRunsOf: async (consumer, limit) =>
+      some(dedup, await retrying(consumer), limit, retryingRowOf),
+    countRetrying: async (limit, of) => count(dedup, await retrying(of?.consumer), limit),
     storedRetries: (limit, after) =>
       first(
         retries,
         sql`t.owner > ${after ? ownerOf(after) : ''} ORDER BY t.owner, t.due_at`,
         limit,
-        ({ record }) => storedRetryRowOf(record),
+        storedRetryRowOf,
       ),
     async longRuns(limit) {
       // The record of an open transaction expires with its lease.
       const rest = sql`t.renewed_at IS NOT NULL AND coalesce(t.expires_at, 'infinity') > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;
-      return some(dedup, rest, limit, (found) => runningRowOf(found.id, found));
+      return some(dedup, rest, limit, runningRowOf);
     },
     duplicates: (afterMs, limit) =>
       some(

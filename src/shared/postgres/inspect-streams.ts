@@ -1,24 +1,20 @@
-import { attribute, consumerIn, decodeName, encodeName } from '../core/message.ts';
+import { encodeName } from '../core/message.ts';
 import { afterNames } from '../core/names.ts';
 import { isReadable } from '../core/records.ts';
-import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
+import { cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
-import type { Counter } from '../outbox/decide.ts';
-import type {
-  BlockedRow,
-  ConsumerStream,
-  CounterRow,
-  ParkedRow,
-  StreamQueries,
-} from '../store/inspection.ts';
+import type { ConsumerStream, CountQueries, StreamQueries } from '../store/inspection.ts';
+import { blockedRowOf, counterPageOf, counterRowOf, parkedRowOf } from '../store/rows.ts';
 import { nameIn, storedName } from './decide.ts';
 import { inStream } from './fifo.ts';
-import { type Reader, writtenOf } from './inspect-reader.ts';
+import type { Reader } from './inspect-reader.ts';
 import { millis, raw, type Sql, sql } from './sql.ts';
 import { type Found, storedOfRow, type Table } from './table.ts';
 import type { Tables } from './tables.ts';
 
 const cursorIdOf = ({ consumer, stream }: ConsumerStream): string => cursorKeyOf(consumer, stream);
+const byDueTime = (consumer: string) =>
+  sql`t.consumer = ${storedName(consumer)} AND t.due_at IS NOT NULL ORDER BY t.due_at`;
 const byPlace = raw('ORDER BY t.stream, t.epoch, t.seq');
 
 const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
@@ -29,7 +25,7 @@ const withDueTime = <R>(table: Table<R>, dueMs: Sql): Table<R> => ({
 export function streamQueries(
   { run, some, first, byIds, count, consumers }: Reader,
   tables: Tables,
-): StreamQueries {
+): StreamQueries & Pick<CountQueries, 'countAllParked' | 'firstParkedAtMs'> {
   const { streams, cursors } = tables;
   // A sweep postpones a message by its column alone.
   const parked = withDueTime(tables.parked, millis('t.due_at'));
@@ -41,11 +37,7 @@ export function streamQueries(
           ? sql`t.id >= ${begin}`
           : sql`t.id > ${encodeName(after, 'the stream')}`;
       const range = sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
-      const { rows, isMore } = await some(streams, range, limit, (found) => {
-        const stream = decodeName(found.id);
-        return stream === undefined ? undefined : { stream, ...counterRowOf(found) };
-      });
-      return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined };
+      return counterPageOf(await some(streams, range, limit, (found) => found));
     },
     cursorConsumers: (limit, after) => consumers(cursors, limit, after),
     async progress(asked) {
@@ -73,7 +65,7 @@ export function streamQueries(
         const message = find(parked, parkedId(place));
         return {
           cursor: storedOfRow(find(cursors, cursorIdOf(place))),
-          parked: message && parkedRowOf(message),
+          parked: message && postponedRowOf(message),
         };
       });
     },
@@ -84,14 +76,14 @@ export function streamQueries(
         parked,
         sql`${inStream(consumer, stream)} AND (t.epoch, t.seq) >= (${epoch}, ${seq}) ${byPlace}`,
         limit,
-        parkedRowOf,
+        postponedRowOf,
       ),
     parkedByStream: ({ consumer, stream }, limit) =>
       first(
         parked,
         sql`t.consumer = ${storedName(consumer)} AND t.stream > ${storedName(stream)} ${byPlace}`,
         limit,
-        parkedRowOf,
+        postponedRowOf,
       ),
     async parkedByDueTime(afterConsumer, limit) {
       const rows = await run(sql`SELECT consumer, stream FROM ${parked.name}
@@ -101,34 +93,16 @@ export function streamQueries(
         stream: nameIn(stream),
       }));
     },
+    countAllParked: (limit, of) =>
+      count(parked, of ? byDueTime(of.consumer) : raw('true ORDER BY t.id'), limit),
+    firstParkedAtMs: async (consumer) =>
+      (await first(parked, byDueTime(consumer), 1, parkedRowOf))[0]?.parkedAtMs,
     countParked: ({ consumer, stream }, limit) =>
       count(parked, sql`${inStream(consumer, stream)} ${byPlace}`, limit),
   };
 }
 
-const counterRowOf = ({ record: { next, epoch, topic } }: Found<Counter>): CounterRow => ({
-  next,
-  epoch,
-  topic,
+const postponedRowOf = (found: Found<Parked>) => ({
+  ...parkedRowOf(found),
+  dueAtMs: Math.round(Number(found.row.due_ms)),
 });
-
-function blockedRowOf({ id, record }: Found<Cursor>): BlockedRow | undefined {
-  const [consumer, stream] = [consumerIn(id), decodeName(id.slice(id.indexOf('~') + 1))];
-  if (!record.blocked || !isReadable(record) || consumer === undefined || stream === undefined)
-    return undefined;
-  return { ...record.blocked, consumer, stream };
-}
-
-function parkedRowOf(found: Found<Parked>): ParkedRow {
-  const { message, ...parked } = found.record;
-  const [key, messageId] = [message?.attributes?.[attribute.key], message?.messageId];
-  const dueAtMs = Math.round(Number(found.row.due_ms));
-  return {
-    ...parked,
-    dueAtMs,
-    ...writtenOf(found),
-    key,
-    messageId,
-    body: `ptk-parked/${found.id}`,
-  };
-}

@@ -1,8 +1,7 @@
-import { malformed } from '../core/errors.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef } from '../core/ports.ts';
 import type { Inspection, Queries } from '../store/inspection.ts';
-import { countQueries } from './inspect-counts.ts';
+import { parseBodyPath } from '../store/rows.ts';
 import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { readHealth } from './inspect-health.ts';
@@ -19,15 +18,11 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
   begin() {
     const reader = createReader(server);
     const { nowMs, fetchNowMs, summary } = reader;
-    const lists = {
+    return {
       ...streamQueries(reader, tables),
       ...outboxQueries(reader, tables),
       ...delayQueries(reader, tables),
       ...recordQueries(reader, tables),
-      ...countQueries(reader, tables),
-    };
-    return {
-      ...lists,
       ...deadLetterQueries(reader, tables),
       nowMs,
       fetchNowMs,
@@ -44,12 +39,9 @@ type HasMessage = {
   readonly payload?: PayloadRef | null;
 };
 
-/** A row's `body` is `ptk-`, its table, a slash and its id. */
 async function readMessage(tables: Tables, body: string): ReturnType<Queries['message']> {
-  const [, table, id] = /^ptk-(parked|outbox|delays)\/([^/]+)$/s.exec(body) ?? [];
-  if (table === undefined || id === undefined)
-    throw malformed('no message or result is stored at this path');
-  const [found] = await tables[table as 'parked' | 'outbox' | 'delays'].select(hasId([id]));
+  const { table, id } = parseBodyPath(body);
+  const [found] = await tables[table].select(hasId([id]));
   const { message, payload } = (found?.record ?? {}) as HasMessage;
   if (!message) return payload ? { payload } : undefined;
   const { data, attributes, orderingKey } = message;

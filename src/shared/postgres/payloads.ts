@@ -13,14 +13,8 @@ import type { Tables } from './tables.ts';
 export function postgresPayloadStore({ run }: Server, { payloads }: Tables): PayloadStore {
   return {
     async put({ id, sha256 }, data, keepMs) {
-      await run(
-        payloads.insert(
-          [{ id, record: { v: 1, sha256, message: { data } }, keepMs }],
-          newVersion(),
-          'extend',
-          defaultLockTimeout,
-        ),
-      );
+      const write = { id, record: { v: 1, sha256, message: { data } }, keepMs } as const;
+      await run(payloads.insert([write], newVersion(), 'extend', defaultLockTimeout));
     },
     async get(ref) {
       const [stored] = await payloads.read([ref.id], run);

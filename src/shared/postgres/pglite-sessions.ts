@@ -10,6 +10,9 @@ export type OwnSession = Omit<Session<unknown>, 'client'>;
 
 type Connection = PGliteConnection & { exec(text: string): Promise<unknown> };
 
+const rethrowAfter = (cleanUp: () => Promise<unknown>) => (error: unknown) =>
+  cleanUp().then(() => Promise.reject(error));
+
 const retryMs = 10;
 /** A transaction that stays aborted for this many attempts is probably waiting for the toolkit. */
 const abortedTries = 50;
@@ -82,9 +85,7 @@ function createSessions(db: Connection) {
   const beginInAborted = async (): Promise<Nested> => {
     await send(db, 'ROLLBACK');
     const abort = () => send(db, 'BEGIN; SELECT 1 / 0').catch(() => {});
-    const nested = await nesting
-      .begin()
-      .catch((error: unknown) => abort().then(() => Promise.reject(error)));
+    const nested = await nesting.begin().catch(rethrowAfter(abort));
     return {
       ...nested,
       commit: async () => void (await nested.commit().then(abort)),
@@ -137,13 +138,11 @@ function createSessions(db: Connection) {
     });
     const end = (how: () => Promise<void>) =>
       step(() => how().finally(() => (isInOwnTransaction = false)));
-    const rollBackAndThrow = (error: unknown) =>
-      nested.rollback().then(() => Promise.reject(error));
     const result = await work({
       query: ({ text, values }) => step(() => send(db, text, values)),
       script: (text) => step(() => nested.script(text)),
-    }).catch((error: unknown) => end(nested.rollback).then(() => Promise.reject(error)));
-    await end(() => nested.commit().catch(rollBackAndThrow));
+    }).catch(rethrowAfter(() => end(nested.rollback)));
+    await end(() => nested.commit().catch(rethrowAfter(nested.rollback)));
     return result;
   };
 

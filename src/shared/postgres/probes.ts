@@ -6,7 +6,7 @@ import { storedName } from './decide.ts';
 import { postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
 import { instant, joined, list, raw, type Sql, sql } from './sql.ts';
-import { createTable, hasId, type Table } from './table.ts';
+import { createTable, hasId } from './table.ts';
 import type { Tables } from './tables.ts';
 
 const hourMs = 3_600_000;
@@ -19,13 +19,7 @@ const anyOf = (conditions: readonly Sql[]): Sql => joined([raw('false'), ...cond
 export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
   const locks = createTable<ProbeLock>(server, { name: tables.relays.tableName });
 
-  const rowsOf = ({
-    consumer,
-    streams,
-    unordered,
-    delayIds,
-    sinceMs,
-  }: ProbeNames): (readonly [Pick<Table<never>, 'name'>, Sql])[] => {
+  const rowsOf = ({ consumer, streams, unordered, delayIds, sinceMs }: ProbeNames) => {
     const scope = encodeName(consumer, 'the consumer');
     const counters = streams.map((stream) => encodeName(stream, 'the stream'));
     const entries = delayIds.map(ledgerKeyOf);
@@ -49,7 +43,7 @@ export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
       [tables.delays, hasId(entries)],
       [tables.marks, sql`t.entry = ANY (${list(entries)})`],
       [tables.duplicates, sql`${hours} AND strpos(t.record, ${`"${scope}~`}) > 0`],
-    ];
+    ] as const;
   };
 
   return {

@@ -1,6 +1,6 @@
 import type { Stored } from '../core/ports.ts';
 import type { ServiceStore } from '../services/store.ts';
-import type { Row } from './driver.ts';
+import { readable } from './inspect-reader.ts';
 import { postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
 import { sql } from './sql.ts';
@@ -11,21 +11,13 @@ const unreadable: Stored<unknown> = { record: {}, version: '', writtenAtMs: 0, n
 
 /** The registry in the table `services`. */
 export function postgresServiceStore(server: Server, { services }: Tables): ServiceStore {
-  /** A row that is invalid JSON must not hide the others. */
-  const storedIn = (row: Row): Stored<unknown> => {
-    try {
-      return storedOfRow(services.found(row)) ?? unreadable;
-    } catch {
-      return unreadable;
-    }
-  };
   return {
     ...postgresRecordStore(server, services),
-    list: async (limit) =>
-      (
-        await server.run(
-          sql`SELECT ${services.fields(false)} FROM ${services.name} t ORDER BY t.id LIMIT ${limit}`,
-        )
-      ).map(storedIn),
+    async list(limit) {
+      const rows = await server.run(
+        sql`SELECT ${services.fields(false)} FROM ${services.name} t ORDER BY t.id LIMIT ${limit}`,
+      );
+      return rows.map((row) => storedOfRow(readable(services, row)) ?? unreadable);
+    },
   };
 }

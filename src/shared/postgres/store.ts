@@ -1,5 +1,6 @@
+import { duplicatesKeepMs } from '../dedup/duplicates.ts';
 import type { DatabaseParts, OpenedStore } from '../store/database.ts';
-import { postgresDuplicates, postgresLatenessStore } from './counts.ts';
+import { hourlyCounts, postgresLatenessStore } from './counts.ts';
 import { postgresDelayLedger, postgresDelayTransactions } from './delays.ts';
 import type { Driver, Queryable } from './driver.ts';
 import { postgresExpiry } from './expiry.ts';
@@ -36,7 +37,7 @@ export function postgresStore<Client extends Queryable>(
     name: 'Postgres',
     location: `postgres:${settings.schema}/`,
     records: postgresRecordStore(server, tables.dedup),
-    duplicates: postgresDuplicates(server, tables),
+    duplicates: hourlyCounts(server, tables.duplicates, duplicatesKeepMs),
     inbox: postgresInbox(server, tables),
     handlerSlots: driver.handlerSlots,
     cursors: postgresFifoStore(server, tables),

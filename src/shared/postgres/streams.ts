@@ -1,6 +1,6 @@
 import { ToolkitError } from '../core/errors.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { type CounterState, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
+import { type Counter, type CounterState, counterFault, type Entry } from '../outbox/decide.ts';
 import {
   delayedIdOf,
   delayedKeepMs,
@@ -11,6 +11,7 @@ import {
   type StreamStore,
   untilUnreadable,
 } from '../outbox/store.ts';
+import type { StoredEntry } from '../store/rows.ts';
 import { counterIdOf, postgresAppend } from './append.ts';
 import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
 import type { Queryable, Row } from './driver.ts';
@@ -18,7 +19,7 @@ import { watchingDue } from './due.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, joined, list, millis, prepared, raw, type Sql, sql } from './sql.ts';
 import { type Found, hasId, newVersion, type Write } from './table.ts';
-import type { StoredEntry, Tables } from './tables.ts';
+import type { Tables } from './tables.ts';
 import { gathering, transactionScopeOf } from './transaction-scope.ts';
 
 /** Entries read at once to learn which streams are due. */
@@ -72,11 +73,6 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     );
   };
 
-  const entriesOf = (found: readonly Found<StoredEntry>[], ids: readonly string[]) => {
-    const byId = new Map(found.map((one) => [one.id, entryOf(one)]));
-    return ids.map((id) => byId.get(id));
-  };
-
   const inRange = async (range: SequenceRange, limit: number, withBody: boolean) => {
     const found = (await run(entriesIn(tables, range, limit, withBody))).flatMap(
       (row) => outbox.found(row) ?? [],
@@ -97,10 +93,8 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       );
       // A second statement, whose snapshot has what the last holder of a lock has committed.
       const ids = looks.flatMap((look) => look.ids);
-      return {
-        counters,
-        found: ids.length > 0 ? await outbox.select(hasId(ids), { run: inside.run }) : [],
-      };
+      const found = ids.length > 0 ? await outbox.select(hasId(ids), { run: inside.run }) : [];
+      return { counters, entries: new Map(found.map((one) => [one.id, entryOf(one)])) };
     },
   );
 
@@ -108,14 +102,14 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
    * The row locks exclude other transactions. This excludes another call in the same transaction,
    * whatever object or package copy it uses.
    */
-  const areUnchanged = (counters: readonly Write<Numbering['counter']>[]): Sql => {
+  const areUnchanged = (counters: readonly Write<Counter>[]): Sql => {
     const seen = list(counters.map(({ id, expected }) => `${expected} ${storedName(id)}`));
     return sql`NOT EXISTS (SELECT FROM ${streams.name} t WHERE ${hasId(counters.map(({ id }) => id))}
       AND t.record IS NOT NULL AND t.version || ' ' || t.id <> ALL (${seen}))`;
   };
 
   type Change = {
-    readonly counter?: Write<Numbering['counter']>;
+    readonly counter?: Write<Counter>;
     readonly entries: readonly Write<StoredEntry>[];
   };
   const write = gathering(async (inside, changes: readonly Change[]) => {
@@ -181,10 +175,9 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
         [streams, [counterId]],
         [outbox, ids],
       ]);
-      const found = ids.flatMap((id) => outbox.found(row(outbox, id)) ?? []);
       return {
         state: stateOf(row(streams, counterId) ?? { now: now ?? null }),
-        entries: entriesOf(found, ids),
+        entries: ids.map((id) => outbox.found(row(outbox, id))?.record as Entry | undefined),
       };
     },
 
@@ -192,8 +185,11 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
 
     async lookWithin(transaction, stream, group) {
       const ids = entryIdsOf(stream, group);
-      const { counters, found } = await lock(transaction, { stream, ids });
-      return { state: stateOf(counters.get(counterIdOf(stream))), entries: entriesOf(found, ids) };
+      const { counters, entries } = await lock(transaction, { stream, ids });
+      return {
+        state: stateOf(counters.get(counterIdOf(stream))),
+        entries: ids.map((id) => entries.get(id)),
+      };
     },
 
     appendWithin: (transaction, stream, { counter, expected, entries }) =>
@@ -220,14 +216,11 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       if (plain.length > 0)
         await run(prepared(outbox.insert(plain, newVersion(), 'replace', defaultLockTimeout)));
       if (conditional.length === 0) return;
-      await run(outbox.update(conditional, newVersion(), defaultLockTimeout)).catch(
-        (error: unknown) => {
-          if (sqlStateOf(error) !== sqlState.lockNotAvailable) throw error;
-          return run(
-            outbox.update(conditional, newVersion(), isUnlocked(conditional.map(({ id }) => id))),
-          );
-        },
-      );
+      const update = (condition: Sql) => run(outbox.update(conditional, newVersion(), condition));
+      await update(defaultLockTimeout).catch((error: unknown) => {
+        if (sqlStateOf(error) !== sqlState.lockNotAvailable) throw error;
+        return update(isUnlocked(conditional.map(({ id }) => id)));
+      });
     },
 
     find: async (stream, epoch, seq) =>
@@ -308,13 +301,8 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     },
 
     async note(pending, change) {
-      await run(
-        updating(
-          [{ ...pending, entry: { ...pending.entry, ...change } }],
-          newVersion(),
-          defaultLockTimeout,
-        ),
-      );
+      const changed = { ...pending, entry: { ...pending.entry, ...change } };
+      await run(updating([changed], newVersion(), defaultLockTimeout));
     },
   };
 }

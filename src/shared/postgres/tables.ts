@@ -8,14 +8,13 @@ import type { TaskMark } from '../delay/transactional.ts';
 import type { ConsumerRecord } from '../fifo/consumers.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked } from '../fifo/store.ts';
-import type { Counter, Entry, RelayLease } from '../outbox/decide.ts';
+import type { Counter, RelayLease } from '../outbox/decide.ts';
 import type { RetryRecord } from '../retries/store.ts';
 import type { ServiceRecord } from '../services/store.ts';
+import type { StoredEntry } from '../store/rows.ts';
 import type { Server } from './server.ts';
 import { createTable, type TableShape } from './table.ts';
 
-/** Only a pending entry has `nextAttemptAtMs`. */
-export type StoredEntry = Omit<Entry, 'nextAttemptAtMs'> & { readonly nextAttemptAtMs?: number };
 type StoredMark = Omit<TaskMark, 'id'> & { readonly v: 1; readonly dueAtMs: number };
 type StoredPayload = {
   readonly v: 1;

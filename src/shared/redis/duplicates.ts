@@ -1,4 +1,5 @@
 import { duplicatesKeepMs, hourNameOf, type KeepDuplicates } from '../dedup/duplicates.ts';
+import type { DuplicatesRow } from '../store/inspection.ts';
 import { type RedisClient, type SendScript, script, scriptsOn } from './client.ts';
 
 const keepScript = script(`redis.call('HSET',KEYS[1],ARGV[1],ARGV[2])
@@ -24,11 +25,7 @@ export function duplicatesInRedis(client: RedisClient, prefix: string) {
       ]);
     }) satisfies KeepDuplicates,
     /** Each process's counts for the hour that starts at `hourAtMs`. @throws STORE_UNAVAILABLE */
-    async read(
-      hourAtMs: number,
-    ): Promise<
-      readonly { readonly v?: number; readonly hourAtMs: number; readonly counts: unknown }[]
-    > {
+    async read(hourAtMs: number): Promise<readonly DuplicatesRow[]> {
       const text = await run(readScript, keyOf(hourAtMs), []);
       return text === '' ? [] : text.split('\n').map((line) => ({ ...JSON.parse(line), hourAtMs }));
     },

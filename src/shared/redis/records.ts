@@ -130,16 +130,11 @@ export function redisDoneCache<R extends DedupRecord = DedupRecord>(
  */
 export async function checkRedis(client: RedisClient, prefix: string): Promise<string | undefined> {
   const keepMs = 60_000;
+  const records = redisRecordStore(client, prefix);
+  const { run } = scriptsOn(client, 'checkRedis');
   const probe = async () => {
-    await redisRecordStore(client, prefix).put(
-      'probe',
-      { rev: 1, runId: 'probe' },
-      'absent',
-      keepMs,
-    );
-    return (await scriptsOn(client, 'checkRedis').run(probeScript, `${prefix}probe`, [])).split(
-      ' ',
-    );
+    await records.put('probe', { rev: 1, runId: 'probe' }, 'absent', keepMs);
+    return (await run(probeScript, `${prefix}probe`, [])).split(' ');
   };
   const first = await probe();
   // The probe of an earlier process may have expired between the two calls.
@@ -194,7 +189,7 @@ function answerOf<R extends Revised>(
   const jsonAt = text.indexOf('\n', keptAt) + 1;
   if (keptAt === 0 || jsonAt === 0) throw unreadableValueError(key, 'an unrecognised string');
   const version = text.slice(versionAt, keptAt - 1);
-  const record = fieldsOf(key, withMs(text.slice(jsonAt))) as R;
+  const record = parseRecord(key, withMs(text.slice(jsonAt))) as R;
   const writtenAtMs = writtenAtMsOf(
     text.slice(keptAt, jsonAt - 1),
     Number(text.slice(leftAt, versionAt - 1)),
@@ -216,10 +211,9 @@ function writtenAtMsOf(kept: string, leftMs: number, nowMs: number): number {
   return leftMs < 0 ? Number.NaN : nowMs - (Number(kept) - leftMs);
 }
 
-function fieldsOf(key: string, json: string): Readonly<Record<string, unknown>> {
+function parseRecord(key: string, json: string): object {
   const value = tryParseJson(json);
   if (value === undefined) throw unreadableValueError(key, 'an unrecognised string');
-  if (typeof value === 'object' && value !== null && !Array.isArray(value))
-    return value as Readonly<Record<string, unknown>>;
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value;
   throw unreadableValueError(key, Array.isArray(value) ? 'an array' : 'JSON of another shape');
 }

@@ -13,6 +13,7 @@ import type {
   RunningRow,
   StoredRetryRow,
 } from './inspection.ts';
+import type { Listed } from './rows.ts';
 
 // Converts dedup records to `RecordQueries` rows, for all databases.
 
@@ -22,15 +23,15 @@ function runOf(id: string, record: DedupRecord) {
   return { consumer, key: record.key, stream: record.seqRef?.stream, attempts: record.attempts };
 }
 
-export function failedRowOf(id: string, { record }: Stored<DedupRecord>): FailedRow | undefined {
+export function failedRowOf({ id, record }: Listed<DedupRecord>): FailedRow | undefined {
   const [run, { failure }] = [runOf(id, record), record];
   return run && failure
     ? { ...run, failure, ...(isGivenUp(record) && { givenUp: true }) }
     : undefined;
 }
 
-export function retryingRowOf(id: string, stored: Stored<DedupRecord>): RetryingRow | undefined {
-  const { record } = stored;
+export function retryingRowOf(stored: Listed<DedupRecord>): RetryingRow | undefined {
+  const { id, record } = stored;
   const run = runOf(id, record);
   if (!run || !isRetrying(stored)) return undefined;
   return {
@@ -43,7 +44,7 @@ export function retryingRowOf(id: string, stored: Stored<DedupRecord>): Retrying
   };
 }
 
-export function storedRetryRowOf(record: RetryRecord): StoredRetryRow {
+export function storedRetryRowOf({ record }: Stored<RetryRecord>): StoredRetryRow {
   const { consumer, subscription, dueAtMs, waitsUntilMs, failures, message, isCopy } = record;
   const isMessage = isReadable(record) && message && subscription !== '' && !isCopy;
   const key = isMessage
@@ -56,10 +57,10 @@ export function storedRetryRowOf(record: RetryRecord): StoredRetryRow {
   return { consumer, subscription, dueAtMs, waitsUntilMs, failures, key };
 }
 
-export function runningRowOf(id: string, stored: Stored<DedupRecord>): RunningRow | undefined {
+export function runningRowOf(stored: Listed<DedupRecord>): RunningRow | undefined {
   const { record, version, writtenAtMs, nowMs } = runOfNote(stored) ?? stored;
   const { leaseMs, firstSeenAtMs, startedAtMs = firstSeenAtMs, process: processName } = record;
-  const run = runOf(id, record);
+  const run = runOf(stored.id, record);
   if (!run || record.state !== 'running' || isGivenUp(record)) return undefined;
   return {
     record: {
