@@ -52,9 +52,10 @@ export function memoryFifoStore(
 ): FifoStore {
   const keyOf = ({ consumer, stream, epoch, seq }: StreamPosition) =>
     JSON.stringify([consumer, stream, epoch, seq]);
-  const lowestOf = (consumer: string, stream: string) =>
+  const lowestOf = (consumer: string, stream: string, from = { epoch: 0, seq: 0 }) =>
     [...park.values()]
       .filter((parked) => parked.consumer === consumer && parked.stream === stream)
+      .filter(({ epoch, seq }) => (epoch - from.epoch || seq - from.seq) >= 0)
       .sort((a, b) => a.epoch - b.epoch || a.seq - b.seq)[0];
   return {
     get: cursors.get,
@@ -104,6 +105,7 @@ export function memoryFifoStore(
       }
     },
     lowest: async (consumer, stream) => lowestOf(consumer, stream),
+    lowestFrom: async (place) => lowestOf(place.consumer, place.stream, place),
     async postpone(place, dueAtMs) {
       const parked = park.get(keyOf(place));
       if (parked) park.set(keyOf(place), { ...parked, dueAtMs });

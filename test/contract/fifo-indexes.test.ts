@@ -22,6 +22,8 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
   'what follows a place': (store) =>
     store.ahead({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, 10),
   'the lowest of a stream': (store) => store.lowest('c', 's'),
+  'the lowest after a gap': async (store) =>
+    store.lowestFrom?.({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }),
   'what is due': async (store) => {
     await store.park(
       parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, testMessage(), 'early', 0, 0),
@@ -95,6 +97,7 @@ describe('terraform/firestore.indexes.json', () => {
       'consumer, stream, epoch, seq': [
         'what follows a place',
         'the lowest of a stream',
+        'the lowest after a gap',
         'what is due',
         'how many wait',
       ],

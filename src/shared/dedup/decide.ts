@@ -277,6 +277,17 @@ export function decideSender(
     : { ...record, rev: record.rev + 1, runId: claim.runId, ttlMs };
 }
 
+/** The write that restarts the TTL of a finished record, once half of that TTL has passed. */
+export function decideExtension({
+  record,
+  writtenAtMs,
+  nowMs,
+}: Stored<DedupRecord>): DedupRecord | undefined {
+  const age = (nowMs - writtenAtMs) / record.ttlMs;
+  const isDone = record.state === 'done' && formatFault(record) === undefined;
+  return isDone && age >= 0.5 && age < 1 ? { ...record, rev: record.rev + 1 } : undefined;
+}
+
 /** What carries over from an expired record: the revision, and the markers that must be cleared. */
 const leftBy = ({ rev, givenUp, retrying, phase }: DedupRecord): Partial<DedupRecord> => ({
   rev,

@@ -153,7 +153,7 @@ type Begun = DedupDelivery & {
 /** What a fifo layer needs to tell a duplicate from a conflict. */
 type DedupView = {
   readonly rules: KeyRules & Pick<DedupParts, 'consumer' | 'options'>;
-  readonly store?: Pick<RecordStore<DedupRecord>, 'get'>;
+  readonly store?: RecordStore<DedupRecord>;
 };
 
 /** Runs messages once per key. Neither function rejects. */

@@ -1,12 +1,12 @@
 import { textOf } from '../core/errors.ts';
-import { hash, validSequenceRefOf } from '../core/message.ts';
+import { validSequenceRefOf } from '../core/message.ts';
 import type { Log, RecordStore, Stored, System, Version } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import type { Job } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
 import type { LongRun } from './long-runs.ts';
 import { isGivenUp } from './retrying.ts';
-import { consumerScope, recordIdOf } from './run.ts';
+import { dedupIdOf } from './run.ts';
 
 // A transactional handler in a stream is invisible until it commits, and its dedup record is
 // locked. A long run therefore writes a separate note.
@@ -64,7 +64,7 @@ export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
       | { readonly runId: string; version: Version | 'absent'; written: Promise<void> }
       | undefined;
 
-    const recordId = () => recordIdOf(consumerScope(consumer), hash(key), round);
+    const recordId = () => dedupIdOf({ consumer, key, round });
     /** Whether another run has finished the message since this one began. */
     const isOvertaken = async () => {
       const current = await (await parts.store()).get(recordId());

@@ -110,6 +110,12 @@ export function createClaims(
 export const recordIdOf = (scope: string, keyHash: string, round = 0): string =>
   `${scope}~${keyHash}${round === 0 ? '' : `~${round}`}`;
 
+export const dedupIdOf = (of: {
+  consumer: string;
+  key: string;
+  round?: number | undefined;
+}): string => recordIdOf(consumerScope(of.consumer), hash(of.key), of.round);
+
 export const unreadableRecord = (documentId: string, found: string): ToolkitError =>
   new ToolkitError(
     'RECORD_UNREADABLE',

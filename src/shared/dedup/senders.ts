@@ -2,7 +2,7 @@ import { checkedKey, fittingKey, hash, type Message, senderOf } from '../core/me
 import type { Stored } from '../core/ports.ts';
 import { type ReadingParts, type StoreParts, settledGet, settledPut } from '../core/records.ts';
 import { type DedupRecord, decideSender } from './decide.ts';
-import { consumerScope, type DedupClaim, type KeyedWork, recordIdOf } from './run.ts';
+import { type DedupClaim, dedupIdOf, type KeyedWork } from './run.ts';
 
 // All consumers of one message derive the same keys for what they send (protocol 1.10). At each
 // subscriber, the first sender owns such a key, and the messages of other senders are deduplicated
@@ -45,8 +45,25 @@ export async function readKeyOf(
 ): Promise<string> {
   const sender = senderOf(message, key);
   if (sender === undefined) return key;
-  const owner = await settledGet(parts, recordIdOf(consumerScope(consumer), hash(ownerKeyOf(key))));
+  const owner = await settledGet(parts, dedupIdOf({ consumer, key: ownerKeyOf(key) }));
   return keyGiven(owner?.record, sender, key);
+}
+
+/** The ids of all records that can make a message a duplicate. */
+export function recordIdsOf(
+  consumer: string,
+  message: Message,
+  key: string,
+  round?: number,
+): string[] {
+  const sender = senderOf(message, key);
+  const own = dedupIdOf({ consumer, key, round });
+  if (sender === undefined) return [own];
+  return [
+    own,
+    dedupIdOf({ consumer, key: keyUnderSender(sender, key), round }),
+    dedupIdOf({ consumer, key: ownerKeyOf(key) }),
+  ];
 }
 
 /** The dedup records of an open transaction. */

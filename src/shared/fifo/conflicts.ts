@@ -4,7 +4,7 @@ import { refuseUnreadable, settledGet } from '../core/records.ts';
 import { isSameContent } from '../dedup/decide.ts';
 import { validWorkOf } from '../dedup/dedup.ts';
 import type { Evidence } from '../dedup/outcomes.ts';
-import { consumerScope, type KeyedWork, recordIdOf } from '../dedup/run.ts';
+import { dedupIdOf, type KeyedWork } from '../dedup/run.ts';
 import { readKeyOf } from '../dedup/senders.ts';
 import { type Cursor, cursorOf } from './cursor.ts';
 import { arrivalOf, compareWithRecent, isConflictBehind, isReused } from './decide.ts';
@@ -39,8 +39,7 @@ async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message,
   if (!store) return { key: work.key, record: undefined };
   const records = { ...layer, store };
   const key = await readKeyOf(records, rules.consumer, message, work.key);
-  const id = recordIdOf(consumerScope(rules.consumer), hash(key), round);
-  const record = (await settledGet(records, id))?.record;
+  const record = (await settledGet(records, dedupIdOf({ ...rules, key, round })))?.record;
   if (record) refuseUnreadable(record, 'the dedup record');
   return { key, record };
 }

@@ -7,7 +7,7 @@ import {
 } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, hash, type Message } from '../core/message.ts';
+import { attribute, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
@@ -31,13 +31,7 @@ import {
 import { createInboxLayer, type InboxContext, type InboxStore, recordsOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import { verdictOfRefusal } from '../dedup/outcomes.ts';
-import {
-  consumerScope,
-  createClaims,
-  type RetryFacts,
-  recordIdOf,
-  unreadableRecord,
-} from '../dedup/run.ts';
+import { createClaims, dedupIdOf, type RetryFacts, unreadableRecord } from '../dedup/run.ts';
 import { createSenderKeys } from '../dedup/senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from '../dedup/shadow.ts';
 import type { Slot } from '../execution/admission.ts';
@@ -162,7 +156,7 @@ export function transactionalFifoWith<Transaction>(
     const idAt = (seq: number) => {
       const next = group.peek({ ...place, seq });
       const key = next && validWorkOf(next, parts)?.key;
-      return key === undefined ? [] : recordIdOf(consumerScope(consumer), hash(key), context.round);
+      return key === undefined ? [] : dedupIdOf({ consumer, key, round: context.round });
     };
     const marker = await step.marker(documentId, () =>
       Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat(),

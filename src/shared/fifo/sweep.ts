@@ -10,6 +10,7 @@ import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
 import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
 import type { FifoLayer } from './options.ts';
+import { createDuplicateCheck } from './parked-duplicates.ts';
 import type { Turn } from './run.ts';
 import type { StreamPosition } from './store.ts';
 import type { Drain, TakeTurn } from './turn.ts';
@@ -50,6 +51,7 @@ export function createSweep(
   const { consumer, store, clock, gapTimeoutMs, sweepAfterMs, owns } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
+  const duplicates = createDuplicateCheck(layer);
   /** The stream at which the last sweep was interrupted. The next sweep continues after it. */
   let from: string | undefined;
 
@@ -85,7 +87,8 @@ export function createSweep(
         throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
     };
     const checkAgainIn = async (place: StreamPosition, waitMs: number): Promise<void> => {
-      if (waitMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + waitMs);
+      const inMs = Math.min(waitMs, duplicates.nextInMs(stream));
+      if (inMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + inMs);
     };
     /**
      * Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to
@@ -118,6 +121,9 @@ export function createSweep(
       const extraMs = extraWaitMs(place, cursor);
       if (extraMs > 0) return await wakeIn(extraMs);
       const taken = await take(place, parked, 0, { cursor, isParked: true, waitingMs });
+      const sinceMs = Math.min(parkedAtMs, parked.publishTimeMs ?? parkedAtMs);
+      if (taken.kind !== 'turn' && duplicates.isDue(stream, sinceMs))
+        await duplicates.run(place, cursor?.record.round, bounds.mayContinue);
       switch (taken.kind) {
         case 'turn':
           if (await run(place, taken.turn)) continue;

@@ -156,6 +156,11 @@ export function firestoreFifoStore(
     async postpone(place, dueAtMs) {
       await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
     },
+    async lowestFrom({ consumer, stream, epoch, seq }) {
+      const first = ofStream(consumer, stream).startAt(epoch, seq).limit(1).select('epoch', 'seq');
+      const [found] = (await withStoreErrors(() => first.get())).docs;
+      return found && { consumer, stream, epoch: found.get('epoch'), seq: found.get('seq') };
+    },
     waiting: (consumer, stream) =>
       withStoreErrors(async () => (await ofStream(consumer, stream).count().get()).data().count),
     watchParked(consumer, onChange, onError) {

@@ -167,6 +167,14 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       return found && { ...placeOf(found.record), parkedAtMs: found.record.parkedAtMs };
     },
 
+    async lowestFrom({ consumer, stream, epoch, seq }) {
+      const [found] = await parked.select(
+        sql`${inStream(consumer, stream)} AND (t.epoch, t.seq) >= (${epoch}, ${seq}) ORDER BY t.epoch, t.seq LIMIT 1`,
+        { withBody: false },
+      );
+      return found && placeOf(found.record);
+    },
+
     async postpone(place, dueAtMs) {
       await run(sql`UPDATE ${parked.name} t SET due_at = ${instant(dueAtMs)}, version = ${newVersion()}::uuid
         WHERE ${hasId([parkedId(place)])} AND ${defaultLockTimeout}`);

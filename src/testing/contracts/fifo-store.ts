@@ -260,6 +260,11 @@ export function fifoStoreContract(
     const older = at(11, { epoch: 99 });
     for (const place of [at(10), at(9), older]) await store.park(parkedAt(place));
     assertPlace(await store.lowest(consumer, 's'), older);
+    if (store.lowestFrom) {
+      assertPlace(await store.lowestFrom(at(12, { epoch: 99 })), at(9));
+      assertPlace(await store.lowestFrom(at(10)), at(10));
+      assert.equal(await store.lowestFrom(at(11)), undefined);
+    }
     await store.unpark(older);
     assertPlace(await store.lowest(consumer, 's'), at(9));
   });

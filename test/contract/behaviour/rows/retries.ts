@@ -17,6 +17,27 @@ import {
 
 export const retryRows: readonly Row[] = [
   {
+    title: 'a duplicate that waits for longer than its key is remembered does not run',
+    where: isOrdered,
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, calls, emulator }) {
+      const day = 24 * 60 * minute;
+      const untilMs = emulator.time.nowMs() + 10 * day;
+      await start(
+        onB(({ atMs }) => (atMs < untilMs ? retry({ delayMs: 10 * day }) : undefined)),
+        threeAttempts,
+      );
+      await publish({ name: 'a', group: 'other' });
+      await expectResult(['a']);
+      await publish('b');
+      await expectResult(['a']);
+      await publish({ name: 'copy', key: 'a', text: '"a"' }, 'c');
+      for (let step = 0; step < 5; step++) await advance(2.5 * day);
+      await expectResult(abc);
+      expect(calls.flatMap(({ names }) => names)).not.toContain('copy');
+    },
+  },
+  {
     title: 'without the retry option, a message that fails is delivered again',
     tier: 'long',
     async run({ start, publish, advance, expectResult, runsOf, attemptsOf }) {

@@ -1,0 +1,66 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
+import { textOf } from '../core/errors.ts';
+import type { Message } from '../core/message.ts';
+import { readOptions } from '../core/options.ts';
+import { settledGet, settledPut } from '../core/records.ts';
+import { decideExtension } from '../dedup/decide.ts';
+import { validWorkOf } from '../dedup/dedup.ts';
+import { dedupOptions } from '../dedup/options.ts';
+import { recordIdsOf } from '../dedup/senders.ts';
+import type { FifoLayer } from './options.ts';
+import type { StreamPosition } from './store.ts';
+
+const checksPerTtl = 16;
+const pageSize = 20;
+const rememberedStreams = 100_000;
+
+/**
+ * A parked message may repeat the key of a finished message, and wait for longer than that key is
+ * remembered. So sweeps extend such dedup records (protocol 4.10).
+ */
+export function createDuplicateCheck(layer: FifoLayer) {
+  const { store, clock, log, dedup, sweepAfterMs } = layer;
+  const ttlMs = readOptions(dedupOptions, dedup.rules.options).ttlSeconds * 1_000;
+  const everyMs = Math.max(Math.ceil(ttlMs / checksPerTtl), sweepAfterMs);
+  const records = dedup.store && { ...layer, store: dedup.store };
+  /** When each stream's last check began, and where it continues if it was cut short. */
+  const checks = new BoundedCache<string, { atMs: number; next: StreamPosition | undefined }>(
+    rememberedStreams,
+  );
+
+  const extend = async (message: Message, round: number | undefined) => {
+    const key = validWorkOf(message, dedup.rules)?.key;
+    if (!records || key === undefined) return;
+    for (const id of recordIdsOf(dedup.rules.consumer, message, key, round)) {
+      const current = await settledGet(records, id);
+      const write = current && decideExtension(current);
+      if (write) await settledPut(records, id, write, current.version, write.ttlMs);
+    }
+  };
+
+  return {
+    /** @param sinceMs when the stream began to wait */
+    isDue(stream: string, sinceMs: number): boolean {
+      const { atMs = 0, next } = checks.get(stream) ?? {};
+      return Boolean(records && (next || clock.nowMs() >= Math.max(sinceMs, atMs) + everyMs));
+    },
+    /** The longest time until the stream's next sweep. */
+    nextInMs: (stream: string): number => (checks.get(stream)?.next ? sweepAfterMs : everyMs),
+    async run(lowest: StreamPosition, round: number | undefined, mayContinue: () => boolean) {
+      const { stream } = lowest;
+      let next: StreamPosition | undefined = checks.get(stream)?.next ?? lowest;
+      const atMs = clock.nowMs();
+      try {
+        while (next && mayContinue()) {
+          const page = await store.ahead(next, pageSize);
+          await Promise.all(page.map((message) => extend(message, round)));
+          const end: StreamPosition = { ...next, seq: next.seq + Math.max(page.length, 1) };
+          next = page.length === pageSize ? end : await store.lowestFrom?.(end);
+        }
+      } catch (error) {
+        log.warn({ stream, reason: textOf(error) }, 'parked messages not checked for duplicates');
+      }
+      checks.set(stream, { atMs, next });
+    },
+  };
+}

@@ -1,0 +1,90 @@
+import { expect, test, vi } from 'vitest';
+import { nackWithWait } from '../../../src/shared/core/delivery.ts';
+import { waitFor } from '../../../src/shared/core/wait.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import { createFifo } from '../../../src/shared/fifo/fifo.ts';
+import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
+import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
+import { manualSystem } from '../../support/manual-system.ts';
+import { context, numbered } from '../../support/memory-fifo-processes.ts';
+
+const hourMs = 3_600_000;
+const range = (first: number, last: number) =>
+  Array.from({ length: last - first + 1 }, (_, index) => first + index);
+
+/** Message 1 is done, and message 2 waits for 20 days. Keys are remembered for 8. */
+async function waitingStream(first: Record<string, string> = {}) {
+  const system = manualSystem();
+  const parts = { consumer: 'c', system, log: silentLog };
+  const records = memoryRecordStore<DedupRecord>(system.clock);
+  const store = memoryFifoStore(system.clock);
+  const runs: number[] = [];
+  const fifo = createFifo({
+    ...parts,
+    store,
+    deadLetters: keptDeadLetters(),
+    options: { holdMs: 0 },
+  })(
+    createDedup({ ...parts, store: records })(async ({ attributes }) =>
+      runs.push(Number(attributes['ptk-seq'])) === 2
+        ? nackWithWait(waitFor(480 * hourMs))
+        : undefined,
+    ),
+  );
+  const deliver = (seq: number, attributes = {}) =>
+    fifo({ ...numbered(seq, attributes), publishTimeMs: system.clock.nowMs() }, context());
+  const sweepHourly = async (hours: number) => {
+    for (const _ of range(1, hours)) {
+      await system.time.advance(hourMs);
+      await fifo.sweep();
+    }
+  };
+  await deliver(1, first);
+  await deliver(2);
+  return { store, records, runs, deliver, sweepHourly };
+}
+
+test.each([
+  ['directly behind the head', [], []],
+  ['behind a long backlog', range(3, 50), []],
+  ['behind a gap', [], [3, 4]],
+])(
+  'a duplicate that is parked %s for longer than the TTL does not run',
+  async (_, parked, late) => {
+    const { runs, deliver, sweepHourly } = await waitingStream();
+    const seq = 3 + parked.length + late.length;
+    for (const one of parked) await deliver(one);
+    await deliver(seq, { 'ptk-key': 'k1' });
+    await sweepHourly(500);
+    for (const one of [...late, seq + 1]) await deliver(one);
+    expect(runs).toEqual([1, 2, 2, ...parked, ...late, seq + 1]);
+  },
+);
+
+test('the owner of a derived key is remembered too', async () => {
+  const sentBy = (sender: string) => ({ 'ptk-key': 'k>0', 'ptk-sender': sender });
+  const { runs, deliver, sweepHourly } = await waitingStream(sentBy('first'));
+  await deliver(3, sentBy('second'));
+  await deliver(4, sentBy('first'));
+  await sweepHourly(500);
+  expect(runs).toEqual([1, 2, 2, 3]);
+});
+
+test('a parked message costs two record reads a day, and no write unless it is a duplicate', async () => {
+  const { records, deliver, sweepHourly } = await waitingStream();
+  await deliver(3);
+  const [gets, puts] = [vi.spyOn(records, 'get'), vi.spyOn(records, 'put')];
+  await sweepHourly(11);
+  expect(gets).not.toHaveBeenCalled();
+  await sweepHourly(240);
+  expect(gets).toHaveBeenCalledTimes(2 * 20);
+  expect(puts).not.toHaveBeenCalled();
+});
+
+test('a check that fails continues at the next sweep', async () => {
+  const { store, sweepHourly } = await waitingStream();
+  const reads = vi.spyOn(store, 'ahead').mockRejectedValueOnce(new Error('unavailable'));
+  await sweepHourly(15);
+  expect(reads).toHaveBeenCalledTimes(2);
+});
