@@ -64,7 +64,7 @@ export async function createOnce<Ref extends CreatableDocument>(
   const { clock } = system;
   const untilMs = clock.monotonicMs() + storeTimeoutMs;
   const bounded = <T>(what: string, work: Promise<T>) =>
-    withTimeout(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', what, work);
+    withTimeout(clock, Math.max(untilMs - clock.monotonicMs(), 1), what, work);
   for (;;) {
     try {
       await bounded('create', created(ref, data));

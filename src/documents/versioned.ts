@@ -24,7 +24,7 @@ import {
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Clock, Version } from '../shared/core/ports.ts';
 import { type Formatted, isReadable } from '../shared/core/records.ts';
-import { jittered, pause, withStoreTimeouts, withTimeout } from '../shared/core/time.ts';
+import { jittered, pause, waitAtMost, withStoreTimeouts } from '../shared/core/time.ts';
 import { versionedOptions } from '../shared/dedup/options.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
 import { keyUnderSender } from '../shared/dedup/senders.ts';
@@ -290,9 +290,7 @@ function createTurns(
   const last = new Map<string, Promise<unknown>>();
   return (id, work) => {
     const before = last.get(id);
-    const turn =
-      before &&
-      withTimeout(clock, mostMs, 'SERVICE_UNAVAILABLE', 'the event before', before).catch(() => {});
+    const turn = before && waitAtMost(clock, mostMs, before);
     const done = (turn ?? Promise.resolve()).then(work);
     const ended = done
       .catch(() => {})

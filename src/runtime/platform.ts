@@ -54,9 +54,9 @@ export function createPlatform(
       await withTimeout(
         system.clock,
         checkMs,
-        'SERVICE_UNAVAILABLE',
         'Cloud Tasks',
         receiver.check(),
+        'SERVICE_UNAVAILABLE',
       ).catch((error: unknown) =>
         log.warn(
           { reason: textOf(error) },

@@ -4,7 +4,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { readRetrying } from '../../src/console/reads/runs.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { deadLetter } from '../../src/entry/index.ts';
-import { dedupIdOf } from '../../src/shared/dead-letters/record.ts';
+import { dedupIdOf } from '../../src/shared/dedup/run.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import { readTotals } from '../../src/shared/overview/read.ts';
 import { connections } from '../support/connected.ts';

@@ -35,7 +35,7 @@ export function placeOf(
 }
 
 export const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>
-  withTimeout(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'it', work());
+  withTimeout(system.clock, timeoutMs, 'it', work(), 'SERVICE_UNAVAILABLE');
 
 /** The status of the call that went wrong, however the library wrapped it. */
 export function statusOf(error: unknown): unknown {

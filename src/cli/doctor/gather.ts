@@ -4,7 +4,7 @@ import { configOf } from '../../runtime/config/config.ts';
 import type { Settings } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { system, withTimeout } from '../../shared/core/time.ts';
+import { system, waitAtMost } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';
 import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
@@ -160,13 +160,7 @@ export async function gatherFacts({
       usesRedis: scope.usesRedis,
     };
   } finally {
-    await withTimeout(
-      system.clock,
-      closeMs,
-      'SERVICE_UNAVAILABLE',
-      'closing',
-      runtime.close(),
-    ).catch(() => {});
+    await waitAtMost(system.clock, closeMs, runtime.close());
   }
 }
 

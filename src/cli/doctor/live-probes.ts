@@ -6,7 +6,7 @@ import { attribute, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Log, Meter, Task } from '../../shared/core/ports.ts';
 import { selectionOf } from '../../shared/dead-letters/filter.ts';
-import { dedupIdOf } from '../../shared/dead-letters/record.ts';
+import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { createEntryTask, taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { ProbeRun } from '../../shared/store/probes.ts';

@@ -3,7 +3,7 @@ import { findProject, openRuntime } from '../../runtime/open.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
-import { system, withTimeout } from '../../shared/core/time.ts';
+import { system, waitAtMost } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';
 import { findIdentity } from '../../shared/google/identity.ts';
 import { UsageError } from '../command-line/failure.ts';
@@ -145,13 +145,7 @@ export async function runLive({
     }
   } finally {
     for (const signal of signals) process.off(signal, interrupt);
-    await withTimeout(
-      system.clock,
-      closeMs,
-      'SERVICE_UNAVAILABLE',
-      'closing',
-      runtime.close(),
-    ).catch(() => {});
+    await waitAtMost(system.clock, closeMs, runtime.close());
   }
   const outcome = merged(steps);
   const { aborted, reason } = stop.signal;

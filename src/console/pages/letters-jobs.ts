@@ -1,5 +1,5 @@
 import { failureOf, textOf } from '../../shared/core/errors.ts';
-import { withTimeout } from '../../shared/core/time.ts';
+import { waitAtMost } from '../../shared/core/time.ts';
 import { type Html, html } from '../view/html.ts';
 import type { View } from '../view/view.ts';
 
@@ -46,13 +46,7 @@ export function createJobs<Progress>() {
         .finally(() => {
           job.isRunning = false;
         });
-      await withTimeout(
-        view.system.clock,
-        patienceMs,
-        'SERVICE_UNAVAILABLE',
-        'the job',
-        ended,
-      ).catch(() => {});
+      await waitAtMost(view.system.clock, patienceMs, ended);
       return true;
     },
   };

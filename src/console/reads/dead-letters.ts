@@ -4,8 +4,8 @@ import {
   readDeadLetterGroups,
 } from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow, GroupKey, GroupRange } from '../../shared/dead-letters/inspection.ts';
-import { dedupIdOf } from '../../shared/dead-letters/record.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
+import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { resultName } from '../../shared/diagnosis/read-message.ts';
 import type { Sources } from '../../shared/diagnosis/sources.ts';
 import type { Count, ReadSummary, RowPage } from '../../shared/store/inspection.ts';

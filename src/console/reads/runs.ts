@@ -1,6 +1,5 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
-import { hash } from '../../shared/core/message.ts';
-import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
+import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { readOverdueRetries } from '../../shared/diagnosis/read-overdue.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
@@ -18,8 +17,7 @@ const [mostRetrying, mostRunning] = [40, 20];
  */
 const mostSearched = 100;
 
-const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string =>
-  recordIdOf(consumerScope(consumer), hash(key), 0);
+const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string => dedupIdOf({ consumer, key });
 
 /**
  * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was

@@ -77,7 +77,6 @@ export function createOperations<Transaction>(
           withTimeout(
             system.clock,
             storeTimeoutMs,
-            'STORE_UNAVAILABLE',
             'the diagnosis',
             diagnoseStream(limited, consumer, stream),
           ),

@@ -7,7 +7,7 @@ import {
   type VerdictHandler,
 } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { attribute, hasDueTime, type Message, traceIdOf } from '../../shared/core/message.ts';
+import { attribute, hasDueTime, logIdsOf, type Message } from '../../shared/core/message.ts';
 import { defaultBackOff, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { deadLetterRetryPolicy } from '../../shared/dead-letters/decide.ts';
 import type { KeyLayerOptions } from '../../shared/dedup/dedup.ts';
@@ -32,10 +32,6 @@ type DeliveryParts = {
  */
 const keptMs = 60_000;
 
-const aboutMessage = (message: Message) => ({
-  messageId: message.messageId,
-  traceId: traceIdOf(message),
-});
 const nearExpiry = (reason: string) =>
   `it was not handled (${reason}), and the retention of its subscription is about to end`;
 
@@ -50,7 +46,7 @@ export function createDelivery(
     if (verdict.kind !== 'deadLetter' || !(await deadLetters.refuses())) return verdict;
     const { reason, detail } = verdict;
     log.error(
-      { ...aboutMessage(message), reason, detail },
+      { ...logIdsOf(message), reason, detail },
       `message kept on its subscription: it can never be handled, and ${noTopic}`,
     );
     return nack('failed', keptMs);
@@ -72,7 +68,7 @@ export function createDelivery(
       if (verdict.kind === 'nack') verdict = await retries.keep(message, verdict, place);
     } catch (error) {
       log.warn(
-        { ...aboutMessage(message), reason: textOf(error) },
+        { ...logIdsOf(message), reason: textOf(error) },
         'retry not stored, or its wake-up not created; the message is nacked',
       );
       // Protection: a message is acked only if its wait is stored.

@@ -2,7 +2,7 @@ import type { AsyncResource } from 'node:async_hooks';
 import type { DeadLetter } from '../../shared/core/dead-letter.ts';
 import { failureOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
-import { withTimeout } from '../../shared/core/time.ts';
+import { waitAtMost } from '../../shared/core/time.ts';
 import type { Jobs } from '../../shared/execution/executor.ts';
 import type {
   FailedCall as AnyFailedCall,
@@ -62,9 +62,7 @@ export function hooksOf(
     const running = (async () => hook())().catch((error: unknown) =>
       log.error(failureOf(error), `${name} failed`),
     );
-    waitFor(
-      withTimeout(system.clock, hookMs, 'SERVICE_UNAVAILABLE', name, running).catch(() => {}),
-    );
+    waitFor(waitAtMost(system.clock, hookMs, running));
   };
   return {
     middleware: all.flatMap(({ middleware = [] }) => middleware) as AnyMiddleware[],

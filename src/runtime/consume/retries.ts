@@ -1,7 +1,7 @@
 import { ack, type Verdict, waitOf } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { attribute, type Message, traceIdOf } from '../../shared/core/message.ts';
+import { attribute, logIdsOf, type Message } from '../../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
 import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
@@ -133,10 +133,7 @@ export function createRetries<Transaction>(
     const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
     const reason = place?.last ? 'queued' : verdict.reason;
     meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
-    log.debug(
-      { messageId: message.messageId, traceId: traceIdOf(message), reason, dueAtMs },
-      'stored until its retry is due',
-    );
+    log.debug({ ...logIdsOf(message), reason, dueAtMs }, 'stored until its retry is due');
     // The messages before it may have finished while it was being written.
     await (place?.last ? listener?.offer(id) : listener?.expect(dueAtMs));
     return ack('scheduled');

@@ -1,5 +1,5 @@
 import { textOf } from '../../shared/core/errors.ts';
-import { type Message, traceIdOf } from '../../shared/core/message.ts';
+import { logIdsOf, type Message } from '../../shared/core/message.ts';
 import { claimedBy } from '../../shared/dedup/dedup.ts';
 import { lenient } from '../../shared/keys/key-rules.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -46,12 +46,7 @@ export function createShadow(
         const reason = 'malformed';
         meter.record('ptk.dedup.shadowed', { consumer, reason });
         context.log.info(
-          {
-            messageId: message.messageId,
-            traceId: traceIdOf(message),
-            reason,
-            detail: textOf(error),
-          },
+          { ...logIdsOf(message), reason, detail: textOf(error) },
           'would not have run',
         );
       }

@@ -18,13 +18,7 @@ export function createReadiness(
 ): () => Promise<boolean> {
   const check = async () => {
     try {
-      await withTimeout(
-        clock,
-        timeoutMs,
-        'STORE_UNAVAILABLE',
-        'a store',
-        Promise.all(probes.map((ask) => ask())),
-      );
+      await withTimeout(clock, timeoutMs, 'a store', Promise.all(probes.map((ask) => ask())));
       return true;
     } catch (error) {
       log.warn({ reason: textOf(error) }, 'not ready');
@@ -41,4 +35,4 @@ export function createReadiness(
 
 /** Limits a startup check to PROBE_TIMEOUT_MS. @throws STORE_UNAVAILABLE */
 export const probe = <T>(settings: Settings, clock: Clock, what: string, work: Promise<T>) =>
-  withTimeout(clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', what, work);
+  withTimeout(clock, Number(settings.PROBE_TIMEOUT_MS), what, work);

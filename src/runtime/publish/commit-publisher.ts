@@ -54,9 +54,9 @@ export function createCommitPublisher<Transaction>(
     const publishing = withTimeout(
       system.clock,
       afterCommitMs,
-      'SERVICE_UNAVAILABLE',
       'the outbox',
       finishing,
+      'SERVICE_UNAVAILABLE',
     )
       .catch((error: unknown) => {
         log.warn(

@@ -41,9 +41,9 @@ export function createOrderingKeys<Transaction>(context: RuntimeContext<Transact
       await withTimeout(
         system.clock,
         flushMs,
-        'SERVICE_UNAVAILABLE',
         'the earlier messages of an ordering key',
         work,
+        'SERVICE_UNAVAILABLE',
       );
     } catch (error) {
       // An earlier message that was permanently rejected does not block later messages.

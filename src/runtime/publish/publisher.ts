@@ -92,13 +92,7 @@ export function createPublishing<Transaction>(
         refuseOvertaken(entries, clock.monotonicMs() - calledAtMs),
       );
     });
-    const { published, written } = await withTimeout(
-      clock,
-      transactionMs,
-      'STORE_UNAVAILABLE',
-      store.name,
-      work,
-    );
+    const { published, written } = await withTimeout(clock, transactionMs, store.name, work);
     const haveTasks = await Promise.all(written.map((entry) => later.makeTask(entry)));
     if (haveTasks.includes(false)) leftCount += 1;
     return published;

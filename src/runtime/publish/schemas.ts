@@ -48,7 +48,7 @@ export function createSchemaCheck<Transaction>({
     if (minute.calls >= callsPerMinute)
       throw new Error(`a process makes at most ${callsPerMinute} such calls a minute`);
     minute.calls += 1;
-    return withTimeout(clock, answerMs, 'SERVICE_UNAVAILABLE', 'the schema service', call());
+    return withTimeout(clock, answerMs, 'the schema service', call(), 'SERVICE_UNAVAILABLE');
   };
 
   const lookUp = async (topic: string): Promise<Accepted> => {

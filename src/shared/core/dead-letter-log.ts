@@ -1,5 +1,5 @@
 import type { DeadLetter } from './dead-letter.ts';
-import { keyOrIdOf, type Message, traceIdOf } from './message.ts';
+import { keyOrIdOf, logIdsOf, type Message } from './message.ts';
 import type { DeadLetters, Log } from './ports.ts';
 
 /** Logs a message that has become a dead letter, with the key under which it is stored. */
@@ -13,8 +13,5 @@ export function logDeadLetter(
     reason,
     detail,
   } = verdict;
-  parts.log.warn(
-    { key, messageId: message.messageId, traceId: traceIdOf(message), reason, detail },
-    'dead letter',
-  );
+  parts.log.warn({ key, ...logIdsOf(message), reason, detail }, 'dead letter');
 }

@@ -10,7 +10,7 @@ import {
   keptFailureOf,
   textOf,
 } from './errors.ts';
-import { attribute, type Message, traceIdOf } from './message.ts';
+import { attribute, logIdsOf, type Message } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
 import type { Wait } from './wait.ts';
@@ -255,11 +255,7 @@ export function verdictOfError(error: unknown, failure = keptFailureOf(error)): 
 
 /** Logs an error that did not come from a handler, and maps it by its code. */
 export function notHandled(log: Log, message: Message, error: unknown): Verdict {
-  const about = {
-    messageId: message.messageId,
-    traceId: traceIdOf(message),
-    stream: message.attributes[attribute.stream],
-  };
+  const about = { ...logIdsOf(message), stream: message.attributes[attribute.stream] };
   log.warn({ ...about, ...failureOf(error) }, 'delivery not handled');
   return verdictOfError(error);
 }

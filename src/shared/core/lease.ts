@@ -18,12 +18,6 @@ export type ClaimedRecord<R> = {
 };
 
 /**
- * A run that exceeds `runMs` is abandoned: its signal aborts and renewals stop. If it finishes
- * anyway, its outcome is still recorded.
- */
-export type RunTimeLimit<R> = { readonly runMs: number; over(record: R): void };
-
-/**
  * `recordLost`: written, but the store had lost the claim, so another run may have had the key
  * meanwhile.
  */
@@ -80,8 +74,6 @@ export class Lease<R extends Leased> {
   #lostBecause: Error | undefined;
   /** Resolves when the renewal in flight succeeds or fails. */
   #renewing: Promise<void> | undefined;
-  readonly #longest: RunTimeLimit<R> | undefined;
-  readonly #beganAtMs: number;
   /** A locked lease is protected by its transaction, so it does not expire locally. */
   #isLocked = false;
   #stopBeat: () => void;
@@ -91,7 +83,6 @@ export class Lease<R extends Leased> {
     parts: StoreParts<R>,
     log: Log,
     { key, record, version, sentAtMs, keepMs }: ClaimedRecord<R>,
-    longest?: RunTimeLimit<R>,
   ) {
     this.#parts = parts;
     this.#log = log;
@@ -102,9 +93,7 @@ export class Lease<R extends Leased> {
     this.#sentRev = record.rev;
     this.#version = version;
     this.#sentAtMs = sentAtMs;
-    this.#longest = longest;
     const { clock } = parts.system;
-    this.#beganAtMs = clock.monotonicMs();
     this.#stopBeat = clock.after(
       Math.max(sentAtMs + record.leaseMs / 3 - clock.monotonicMs(), 0),
       () => this.#beat(),
@@ -324,11 +313,10 @@ export class Lease<R extends Leased> {
     return end !== 'lost';
   }
 
-  #giveUp({ runMs, over }: RunTimeLimit<R>): void {
-    this.#state = 'ended';
-    this.#stopDeadline?.();
-    this.#lose(`the run has taken longer than ${runMs} ms`);
-    over(this.#record);
+  /** Aborts the signal and stops renewing. If the run finishes anyway, `end` still records it. */
+  abandon(reason: string): void {
+    void this.drop();
+    this.#lose(reason);
   }
 
   #taken(): void {
@@ -340,13 +328,6 @@ export class Lease<R extends Leased> {
 
   /** The first renewal also starts the expiry timer, because the lease cannot expire earlier. */
   #beat(): void {
-    if (
-      this.#longest &&
-      this.#parts.system.clock.monotonicMs() - this.#beganAtMs >= this.#longest.runMs
-    ) {
-      this.#giveUp(this.#longest);
-      return;
-    }
     this.#watchDeadline();
     // Protection: a lease is renewed while its handler runs.
     this.renew()

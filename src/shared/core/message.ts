@@ -332,3 +332,9 @@ export function validSequenceRefOf(message: Pick<Message, 'attributes'>): Sequen
     return undefined;
   }
 }
+
+/** The fields that identify a message in the log. */
+export const logIdsOf = (message: Pick<Message, 'messageId' | 'attributes'>) => ({
+  messageId: message.messageId,
+  traceId: traceIdOf(message),
+});

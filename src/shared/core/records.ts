@@ -91,7 +91,7 @@ function patient({
         )
       );
     try {
-      const answer = await withTimeout(clock, leftMs, 'STORE_UNAVAILABLE', what, call());
+      const answer = await withTimeout(clock, leftMs, what, call());
       recoveries.get(store)?.answered();
       return answer;
     } catch (error) {
@@ -140,7 +140,7 @@ export const settledGet = <R extends Revised>(
   { store, system, storeTimeoutMs }: ReadingParts<R>,
   key: string,
 ): Promise<Stored<R> | undefined> =>
-  withTimeout(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'get', store.get(key));
+  withTimeout(system.clock, storeTimeoutMs, 'get', store.get(key));
 
 const firstPauseMs = 50;
 const longestPauseMs = 2_000;

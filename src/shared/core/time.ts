@@ -83,9 +83,9 @@ export const jittered = (system: Pick<System, 'random'>, delayMs: number): numbe
 export function withTimeout<T>(
   clock: Clock,
   timeoutMs: number,
-  code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
   what: string,
   work: Promise<T>,
+  code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE' = 'STORE_UNAVAILABLE',
 ): Promise<T> {
   return new Promise<T>((resolve, reject) => {
     const cancel = clock.after(timeoutMs, () =>
@@ -100,8 +100,7 @@ export const waitAtMost = (
   clock: Clock,
   timeoutMs: number,
   work: Promise<unknown>,
-): Promise<unknown> =>
-  withTimeout(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'the work', work).catch(() => {});
+): Promise<unknown> => withTimeout(clock, timeoutMs, 'the work', work).catch(() => {});
 
 /**
  * Wraps a store so that calls fail with STORE_UNAVAILABLE after a timeout, without being cancelled.
@@ -109,7 +108,7 @@ export const waitAtMost = (
  */
 export function withStoreTimeouts<S extends object>(store: S, clock: Clock, timeoutMs: number): S {
   const timed = <T>(name: PropertyKey, work: Promise<T>) =>
-    withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', String(name), work);
+    withTimeout(clock, timeoutMs, String(name), work);
   async function* eachTimed(name: PropertyKey, items: AsyncIterable<unknown>) {
     const iterator = items[Symbol.asyncIterator]();
     for (;;) {

@@ -1,9 +1,9 @@
 import { type DeadLetter, failureOfVerdict } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
-import { hash, keyOrIdOf, type Message, validSequenceRefOf } from '../core/message.ts';
+import { keyOrIdOf, type Message, validSequenceRefOf } from '../core/message.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { lastFailureOf } from '../dedup/retrying.ts';
-import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
 import { deadLetterIdOf, decideRecord, type NewDeadLetter, storedDetail } from './decide.ts';
 import { storeMessage } from './messages.ts';
@@ -84,9 +84,6 @@ async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) 
 }
 
 type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly round?: number };
-
-export const dedupIdOf = ({ consumer, key, round }: Keyed): string =>
-  recordIdOf(consumerScope(consumer), hash(key), round);
 
 /**
  * The runs under a key that is not done; the record of a finished key describes another message.

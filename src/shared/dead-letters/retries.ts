@@ -15,6 +15,7 @@ import type { Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { markingGivenUp } from '../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
 import {
@@ -30,7 +31,7 @@ import { asOriginal } from './copies.ts';
 import { afterRetry, decideStart, dueBehind, withoutRetryLease } from './decide.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
-import { dedupIdOf, runsOf } from './record.ts';
+import { runsOf } from './record.ts';
 import { createRetryOrder } from './retry-order.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
 

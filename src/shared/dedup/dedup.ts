@@ -28,10 +28,10 @@ import {
   hash,
   isTombstone,
   keyOrIdOf,
+  logIdsOf,
   originIdOf,
   senderOf,
   sequenceRefOf,
-  traceIdOf,
 } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Meter, RecordStore, Stored } from '../core/ports.ts';
@@ -400,9 +400,9 @@ export function createKeyLayer(
     return withTimeout(
       system.clock,
       executor.limit?.ms ?? options.maxRunMs,
-      'SERVICE_UNAVAILABLE',
       'reconcile',
       answer,
+      'SERVICE_UNAVAILABLE',
     );
   };
   const runUnderKey = createRunner(
@@ -418,10 +418,7 @@ export function createKeyLayer(
     const { message } = delivery;
     const key = reason === 'outage' ? delivery.claim.key : undefined;
     watched.count('ptk.dedup.unguarded', { reason });
-    log.warn(
-      { key, messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) },
-      'run without dedup',
-    );
+    log.warn({ key, ...logIdsOf(message), reason: textOf(error) }, 'run without dedup');
     return (await attemptOnce(delivery, undefined, key)).value;
   };
 

@@ -1,7 +1,7 @@
 import { textOf } from '../core/errors.ts';
 import { encodeName } from '../core/message.ts';
 import type { Log, Meter, System } from '../core/ports.ts';
-import { withTimeout } from '../core/time.ts';
+import { waitAtMost } from '../core/time.ts';
 
 /**
  * One process's duplicate counts for an hour, by consumer and kind. Replaces what the same process
@@ -94,14 +94,7 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
     async close() {
       isClosed = true;
       cancel();
-      if (!isWritten)
-        await withTimeout(
-          clock,
-          closeTimeoutMs,
-          'STORE_UNAVAILABLE',
-          'the last write',
-          write(),
-        ).catch(() => {});
+      if (!isWritten) await waitAtMost(clock, closeTimeoutMs, write());
     },
   };
 }

@@ -24,12 +24,11 @@ export async function markingGivenUp<T>(
 ): Promise<T> {
   const { store, system, log } = given;
   const bounded = <R>(work: Promise<R>) =>
-    withTimeout(system.clock, markTimeoutMs, 'STORE_UNAVAILABLE', 'the dedup record', work).catch(
-      (error: unknown) =>
-        log.warn(
-          { reason: textOf(error) },
-          'dead letter not marked in its dedup record; tools may list it as retrying for a while',
-        ),
+    withTimeout(system.clock, markTimeoutMs, 'the dedup record', work).catch((error: unknown) =>
+      log.warn(
+        { reason: textOf(error) },
+        'dead letter not marked in its dedup record; tools may list it as retrying for a while',
+      ),
     );
   const read = async () => {
     const id = await idOf();

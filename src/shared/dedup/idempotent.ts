@@ -1,7 +1,6 @@
 import { type Context, type LayerParts, lazyContext, telemetry } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import type { RunTimeLimit } from '../core/lease.ts';
 import { checkedKey } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
@@ -56,28 +55,27 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
   const store = meteredStore(parts.store, meter, system);
   const claimOf = createClaims(parts, options);
   type Asked = DedupClaim & { readonly work: (context: Context) => Promise<unknown> };
-  // The caller awaits its own work, so the limit only frees the key.
-  const longest: RunTimeLimit<DedupRecord> = {
-    runMs: maxRunMs,
-    over({ key }) {
-      watched.count('ptk.dedup.given_up');
-      log.error(
-        { key, runMs: maxRunMs },
-        'handler exceeded maxRunMs; its key is released when the lease expires',
-      );
-    },
-  };
   const runOnce = createRunner(
-    { ...parts, store, telemetry: watched, storeTimeoutMs, longest },
+    { ...parts, store, telemetry: watched, storeTimeoutMs },
     async ({ work, claim: { key } }: Asked, run): Promise<WorkEnd<unknown>> => {
-      const value = await work(
-        lazyContext(() => run.signal(), { fence: run.fence, idempotencyKey: key }),
-      );
-      return {
-        value,
-        state: 'done',
-        result: encodeResult({ maxResultBytes, telemetry: watched }, value, { key }),
-      };
+      // The caller awaits its own work, so the limit only frees the key.
+      const cancel = system.clock.after(maxRunMs, () => {
+        run.abandon(`the run has taken longer than ${maxRunMs} ms`);
+        watched.count('ptk.dedup.given_up');
+        log.error(
+          { key, runMs: maxRunMs },
+          'handler exceeded maxRunMs; its key is released when the lease expires',
+        );
+      });
+      try {
+        const value = await work(
+          lazyContext(() => run.signal(), { fence: run.fence, idempotencyKey: key }),
+        );
+        const result = encodeResult({ maxResultBytes, telemetry: watched }, value, { key });
+        return { value, state: 'done', result };
+      } finally {
+        cancel();
+      }
     },
   );
 

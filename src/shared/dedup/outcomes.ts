@@ -10,10 +10,10 @@ import {
 import { tombstoneOf, tombstoneOfReceived } from '../core/forwarded-messages.ts';
 import {
   attribute,
+  logIdsOf,
   type Message,
   type OutgoingMessage,
   type SequenceRef,
-  traceIdOf,
 } from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { plainTypes } from '../core/publishing.ts';
@@ -154,10 +154,7 @@ export function duplicateOf(
   const kind = duplicateKind(first, delivery.claim);
   telemetry.count('ptk.dedup.duplicates', { kind });
   const { message, claim } = delivery;
-  telemetry.log.debug(
-    { key: claim.key, messageId: message.messageId, traceId: traceIdOf(message), kind },
-    'duplicate',
-  );
+  telemetry.log.debug({ key: claim.key, ...logIdsOf(message), kind }, 'duplicate');
   return replay || claim.seqRef ? afterPassingOn(parts, first, delivery) : ack('duplicate');
 }
 

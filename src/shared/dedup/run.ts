@@ -1,6 +1,6 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
 import { errorCodeOf, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
-import { type ClaimedRecord, Lease, type LeaseEnd, type RunTimeLimit } from '../core/lease.ts';
+import { type ClaimedRecord, Lease, type LeaseEnd } from '../core/lease.ts';
 import { encodeName, hash, type Message } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
 import type { PayloadRef, Stored } from '../core/ports.ts';
@@ -184,7 +184,6 @@ const freedClaim: FreeClaim<DedupRecord> = (record, runId) =>
  *
  * Claiming a new key takes one write. If a record exists, `decideClaim` determines whether this run
  * may take the key. After a lost race it decides again, based on the winner's record.
- * @returns a function that
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error from `reconcile`
  */
 export function createRunner<
@@ -194,11 +193,7 @@ export function createRunner<
   },
   T,
 >(
-  parts: StoreParts<DedupRecord> &
-    Pick<Effects, 'reconcile'> & {
-      readonly telemetry: Telemetry;
-      readonly longest?: RunTimeLimit<DedupRecord>;
-    },
+  parts: StoreParts<DedupRecord> & Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry },
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
 ): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<RunOutcome<T>> {
   const { log, count } = parts.telemetry;
@@ -255,7 +250,7 @@ export function createRunner<
     claimed: ClaimedRecord<DedupRecord>,
   ): Promise<RunOutcome<T>> => {
     const { claim } = asked;
-    const lease = new Lease(parts, log, claimed, parts.longest);
+    const lease = new Lease(parts, log, claimed);
     // Protection: a process that was frozen renews its lease before it runs the handler.
     if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };
     const free = (release: Release) => {
@@ -355,34 +350,24 @@ export function createRunner<
       }
       const expected = current?.version ?? 'absent';
       // The first renewal, or a failure, creates the record.
-      if (asked.recordInCursor || asked.isOptimistic)
-        return await held(asked, {
-          key,
-          record,
-          version: expected,
-          sentAtMs: parts.system.clock.monotonicMs(),
-          keepMs,
-        });
+      if (asked.recordInCursor || asked.isOptimistic) {
+        sentAtMs = parts.system.clock.monotonicMs();
+        return await held(asked, { key, record, version: expected, sentAtMs, keepMs });
+      }
       const put = await settledPut(parts, key, record, expected, keepMs).catch((error: unknown) => {
         // Protection: a claim that is applied late is released.
         if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE')
           timedOutClaims.releaseIfApplied(key, claim, expected);
         throw error;
       });
+      ({ sentAtMs } = put);
       if (put.kind === 'applied') {
         if (record.state === 'done')
           return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
-        return await held(asked, {
-          key,
-          record,
-          version: put.version,
-          sentAtMs: put.sentAtMs,
-          keepMs,
-        });
+        return await held(asked, { key, record, version: put.version, sentAtMs, keepMs });
       }
       current = put.current;
       asking = claim;
-      sentAtMs = put.sentAtMs;
     }
   };
 }

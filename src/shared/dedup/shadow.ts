@@ -1,5 +1,5 @@
 import type { Telemetry } from '../core/delivery.ts';
-import { fittingKey, hash, traceIdOf } from '../core/message.ts';
+import { fittingKey, hash, logIdsOf } from '../core/message.ts';
 import type { Claim } from './decide.ts';
 import type { DedupDelivery } from './outcomes.ts';
 
@@ -20,8 +20,5 @@ export function reportShadowed(
   { claim: { key }, message }: DedupDelivery,
 ): void {
   count('ptk.dedup.shadowed', { reason });
-  log.info(
-    { key, messageId: message.messageId, traceId: traceIdOf(message), reason },
-    'would not have run',
-  );
+  log.info({ key, ...logIdsOf(message), reason }, 'would not have run');
 }

@@ -19,7 +19,7 @@ export async function checkStore(
 ): Promise<void> {
   const [key, first, second] = [`ptk-check~${randomId()}`, randomId(), randomId()];
   const answer = <T>(what: string, work: Promise<T>) =>
-    withTimeout(clock, answerTimeoutMs, 'STORE_UNAVAILABLE', what, work);
+    withTimeout(clock, answerTimeoutMs, what, work);
   /**
    * Returns the new version or the conflict. A client that retries internally may report its own
    * write as a conflict.

@@ -70,7 +70,7 @@ export function twoTierRecordStore<R extends DedupRecord = DedupRecord>(
 
   const unlessDown = async <T>(call: string, work: Promise<T>): Promise<T | undefined> => {
     try {
-      return await withTimeout(clock, fastTimeoutMs, 'STORE_UNAVAILABLE', 'the fast tier', work);
+      return await withTimeout(clock, fastTimeoutMs, 'the fast tier', work);
     } catch (error) {
       const nowMs = clock.monotonicMs();
       if (nowMs >= quietUntilMs) {

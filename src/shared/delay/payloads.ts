@@ -193,7 +193,7 @@ export function timedPayloads(
 ): PayloadStore {
   const timed = <T>(what: string, ref: PayloadRef, call: Promise<T>): Promise<T> => {
     const timeoutMs = storeTimeoutMs * Math.ceil(chunksOf(ref) / chunksAtOnce);
-    return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', `the ${what} of a payload`, call);
+    return withTimeout(clock, timeoutMs, `the ${what} of a payload`, call);
   };
   return {
     put: (ref, bytes, keepMs) => timed('put', ref, payloads.put(ref, bytes, keepMs)),

@@ -129,13 +129,7 @@ export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = '
       const counts = hours.get(hourAtMs) ?? {};
       unwritten.delete(hourAtMs);
       try {
-        await withTimeout(
-          clock,
-          writeEveryMs,
-          'STORE_UNAVAILABLE',
-          'put',
-          store.put({ counter, hourAtMs, counts }),
-        );
+        await withTimeout(clock, writeEveryMs, 'put', store.put({ counter, hourAtMs, counts }));
       } catch (error) {
         unwritten.add(hourAtMs);
         log.warn({ reason: textOf(error) }, 'lateness not written; it will be retried');
@@ -169,9 +163,8 @@ export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = '
       isClosed = true;
       cancel?.();
       cancel = undefined;
-      await withTimeout(clock, closeMs, 'STORE_UNAVAILABLE', 'the last write', writeNow()).catch(
-        (error: unknown) =>
-          log.warn({ reason: textOf(error) }, 'lateness not written before shutdown'),
+      await withTimeout(clock, closeMs, 'the last write', writeNow()).catch((error: unknown) =>
+        log.warn({ reason: textOf(error) }, 'lateness not written before shutdown'),
       );
     },
   };

@@ -1,6 +1,6 @@
 import { errorCodeOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
-import { dedupIdOf } from '../dead-letters/record.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import { type Cursor, cursorKeyOf, cursorOf } from '../fifo/cursor.ts';
 import { fifoOptions } from '../fifo/options.ts';
 import type { ConsumerStream, CounterRow, CursorRow, ParkedRow } from '../store/inspection.ts';

@@ -1,6 +1,6 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { checkedKey, type SequenceRef } from '../core/message.ts';
-import { dedupIdOf } from '../dead-letters/record.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import type {
   ConsumerStream,
   CursorRow,

@@ -1,6 +1,6 @@
 import type { Problem } from '../core/diagnosis.ts';
-import { dedupIdOf } from '../dead-letters/record.ts';
 import { lastFailureOf, redeliveryMs } from '../dedup/retrying.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import type { LimitedRows, Queries, StoredRetryRow } from '../store/inspection.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';

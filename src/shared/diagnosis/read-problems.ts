@@ -1,5 +1,5 @@
 import type { Cause, Problem, ProblemGroup, WaitState } from '../core/diagnosis.ts';
-import { dedupIdOf } from '../dead-letters/record.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, DelayRow, EntryRow, LimitedRows } from '../store/inspection.ts';
 import { diagnose, graceMs } from './decide.ts';
 import type { DelayFacts } from './facts.ts';

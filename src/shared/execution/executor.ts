@@ -11,7 +11,7 @@ import {
   verdictOf,
 } from '../core/delivery.ts';
 import { failureOf, invalid, isStoreFault } from '../core/errors.ts';
-import { type Message, positionOf, traceIdOf } from '../core/message.ts';
+import { logIdsOf, type Message, positionOf } from '../core/message.ts';
 import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
@@ -287,8 +287,7 @@ export function createExecutor(
     const { stream, sequence: seq } = positionOf(message);
     const fields = {
       key,
-      messageId: message.messageId,
-      traceId: traceIdOf(message),
+      ...logIdsOf(message),
       stream,
       seq,
       attempt: context.attempt,

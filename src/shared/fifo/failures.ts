@@ -9,7 +9,7 @@ import {
 } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { forwarded } from '../core/forwarded-messages.ts';
-import { keyOrIdOf, traceIdOf } from '../core/message.ts';
+import { keyOrIdOf, logIdsOf } from '../core/message.ts';
 import { backOffAfter } from '../core/retry-policy.ts';
 import { type Wait, waitFor } from '../core/wait.ts';
 import { decideNext, type Policy } from '../execution/decide.ts';
@@ -129,12 +129,7 @@ export function createFailures(layer: FifoLayer) {
       return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies SequenceDone;
     } catch (error) {
       log.error(
-        {
-          messageId: message.messageId,
-          traceId: traceIdOf(message),
-          stream: place.stream,
-          reason: textOf(error),
-        },
+        { ...logIdsOf(message), stream: place.stream, reason: textOf(error) },
         `${what} not published`,
       );
       return undefined;
@@ -158,14 +153,7 @@ export function createFailures(layer: FifoLayer) {
     const { stream, epoch, seq } = item.place;
     const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
-    const fields = {
-      stream,
-      epoch,
-      seq,
-      messageId: item.message.messageId,
-      traceId: traceIdOf(item.message),
-      attempts: maxAttempts,
-    };
+    const fields = { stream, epoch, seq, ...logIdsOf(item.message), attempts: maxAttempts };
     if (typeof onPoison !== 'object') {
       log.error(fields, 'stream blocked');
       return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));

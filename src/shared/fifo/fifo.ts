@@ -15,10 +15,10 @@ import { cursorKeyOf } from './cursor.ts';
 import { earlyRetryMs, isShortBackOff, streamLeaseRemainingMs } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createPassOver } from './pass-over.ts';
-import { createRun, type RunStream } from './run.ts';
-import { type ParkReason, parkedFor } from './store.ts';
+import { createRun, type RunStream, type Turn } from './run.ts';
+import type { ParkReason } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
-import { createDrain, createTakeTurn, type TakeTurn, type TurnTaken } from './turn.ts';
+import { createDrain, createTakeTurn, park, type TakeTurn, type TurnTaken } from './turn.ts';
 import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
 
 export type FifoHandler = VerdictHandler & {
@@ -85,7 +85,7 @@ export function createFifoHandler(
     onPoison = 'block',
   } = parts;
   const options = readOptions(fifoOptions, parts.options);
-  const { holdMs, holdMessages, sweepAfterMs } = options;
+  const { holdMs, holdMessages } = options;
   const { clock } = system;
   const deliveries = createLocalDeliveries(clock);
   parts.onHolds?.(deliveries.endHolds);
@@ -177,9 +177,8 @@ export function createFifoHandler(
     delta: number,
   ): Promise<TurnTaken | DeadLetter | 'parked' | 'passed'> => {
     const { place, message } = delivery;
-    deliveries.parks(place);
     // Protection: an early message is acked only after it is stored.
-    const there = await store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
+    const there = await park(layer, delivery, reason);
     const conflict = there && conflictWithParked(layer, there, delivery);
     if (conflict) return conflict;
     const head = { ...place, seq: place.seq - delta + 1 };
@@ -206,16 +205,10 @@ export function createFifoHandler(
    * removes it if its number is done. As a dead letter it would leave a gap in its stream.
    * @returns whether it is parked
    */
-  const parkExpiring = async (
-    layer: FifoLayer,
-    { place, message }: LocalDelivery,
-  ): Promise<boolean> => {
-    deliveries.parks(place);
+  const parkExpiring = async (layer: FifoLayer, delivery: LocalDelivery): Promise<boolean> => {
     try {
-      const there = await store.park(
-        parkedFor(place, message, 'busy', clock.nowMs(), sweepAfterMs),
-      );
-      return !there || !conflictWithParked(layer, there, { place, message });
+      const there = await park(layer, delivery, 'busy');
+      return !there || !conflictWithParked(layer, there, delivery);
     } catch (error) {
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
       return false;
@@ -232,21 +225,15 @@ export function createFifoHandler(
     const drain = createDrain(layer, take, runOf(layer));
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
-      let taken: TurnTaken | DeadLetter | 'answered' | 'parked' | 'passed' = await takeTurnHere(
-        take,
-        delivery,
-      );
-      const wait = taken !== 'answered' && taken.kind === 'waiting' && waitOfMs(taken.retryAfterMs);
-      const reason = taken !== 'answered' && reasonToPark(taken, delivery.message);
+      const first = await takeTurnHere(take, delivery);
+      if (first === 'answered') return await delivery.answer;
+      const wait = first.kind === 'waiting' && waitOfMs(first.retryAfterMs);
+      const reason = reasonToPark(first, delivery.message);
+      let taken: Awaited<ReturnType<typeof parkOrTake>> = first;
       if (reason && early === 'park') {
         try {
-          taken = await parkOrTake(
-            layer,
-            take,
-            delivery,
-            reason,
-            typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1,
-          );
+          const delta = first.kind === 'early' ? first.delta : 1;
+          taken = await parkOrTake(layer, take, delivery, reason, delta);
         } catch (error) {
           if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
           watched.count('ptk.fifo.not_parked');
@@ -256,32 +243,28 @@ export function createFifoHandler(
       if (taken === 'parked' && wait && (await parts.wake?.(delivery.place.stream, wait)) === false)
         return nack('storeUnavailable');
       if (taken === 'parked') return ack('parked');
-      if (taken === 'passed') {
-        // It has moved the cursor, perhaps up to a parked message.
-        delivery.verdict = ack('parked');
-        void drain(delivery);
-        return await delivery.answer;
-      }
-      if (taken === 'answered') return await delivery.answer;
+      const drained = (verdict: Verdict, turn?: Turn) => {
+        delivery.verdict = verdict;
+        void drain(delivery, turn);
+        return delivery.answer;
+      };
+      // It has moved the cursor, perhaps up to a parked message.
+      if (taken === 'passed') return await drained(ack('parked'));
       switch (taken.kind) {
         case 'turn':
-          void drain(delivery, taken.turn);
-          return await delivery.answer;
-        case 'old':
-        case 'lost':
-        case 'deadLetter':
-          if (taken.kind === 'old')
-            delivery.verdict =
-              (await conflictWithPassed(layer, taken.cursor, delivery.place, delivery.message)) ??
-              ack('old');
-          else
-            delivery.verdict =
-              taken.kind === 'lost' ? deadLetter(taken.reason, taken.detail) : taken;
+          return await drained(delivery.verdict, taken.turn);
+        case 'old': {
+          const { place, message } = delivery;
+          const conflict = await conflictWithPassed(layer, taken.cursor, place, message);
           // A process may have parked a duplicate and then crashed. If this cleanup fails, the
           // sweep removes the duplicate.
-          if (taken.kind === 'old') await clearPassed(layer, delivery.place).catch(() => {});
-          void drain(delivery);
-          return await delivery.answer;
+          await clearPassed(layer, place).catch(() => {});
+          return await drained(conflict ?? ack('old'));
+        }
+        case 'lost':
+          return await drained(deadLetter(taken.reason, taken.detail));
+        case 'deadLetter':
+          return await drained(taken);
         case 'early':
           return nack('early', earlyRetryMs(taken.delta));
         case 'busy':

@@ -32,7 +32,6 @@ export async function skipRefused(
   const lookUp = withTimeout(
     clock,
     storeTimeoutMs,
-    'STORE_UNAVAILABLE',
     'the outbox',
     gaps.ledger.find(stream, epoch, seq),
   );

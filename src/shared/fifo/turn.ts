@@ -28,7 +28,7 @@ import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
 import { crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
-import { parkedFor, type StreamPosition } from './store.ts';
+import { type ParkReason, parkedFor, type StreamPosition } from './store.ts';
 import type { Guard } from './waiting.ts';
 
 /** The leased stream, or the reason why the message cannot run now. */
@@ -60,12 +60,22 @@ export type TakeTurn = (
   },
 ) => Promise<TurnTaken>;
 
+/** @returns the message that was already parked at the position */
+export function park(
+  { store, deliveries, clock, sweepAfterMs }: FifoLayer,
+  { place, message }: Pick<Turn, 'place' | 'message'>,
+  reason: ParkReason,
+) {
+  deliveries.parks(place);
+  return store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
+}
+
 /**
  * Tries to lease a stream for a message. After a lost race, decides again based on what the winner
  * wrote.
  */
 export function createTakeTurn(layer: FifoLayer): TakeTurn {
-  const { consumer, store, system, clock, log, telemetry, leaseMs, startAt, sweepAfterMs } = layer;
+  const { consumer, store, system, clock, log, telemetry, leaseMs, startAt } = layer;
   const follows = layer.onNewEpoch === 'follow';
   const timedOutClaims = createTimedOutClaims<Cursor>(layer, log, (cursor, writeId) =>
     cursor.runId === ''
@@ -82,14 +92,11 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
    * can see it.
    */
   const start = async (key: string, place: StreamPosition, message: Message): Promise<void> => {
-    layer.deliveries.parks(place);
-    await store
-      .park(parkedFor(place, message, 'start', clock.nowMs(), sweepAfterMs))
-      .catch((error: unknown) => {
-        // Other deliveries cannot see a message that is too large to park, but this delivery still
-        // sees them.
-        if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-      });
+    await park(layer, { place, message }, 'start').catch((error: unknown) => {
+      // Other deliveries cannot see a message that is too large to park, but this delivery still
+      // sees them.
+      if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+    });
     await pause(clock, layer.startSettleMs);
     const parked = await store.lowest(consumer, place.stream);
     const lowest =
@@ -170,29 +177,18 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
               throw error;
             },
           );
-          if (put.kind === 'applied') {
-            const lease = new Lease<Cursor>(layer, log, {
-              ...put,
-              key,
-              record: cursor,
-              keepMs: 'forever',
-            });
-            const touched = current ? highestTouchedSequence(current.record) : 0;
-            return {
-              kind: 'turn',
-              turn: {
-                place,
-                message,
-                lease,
-                cursor,
-                touched,
-                readAtMs: current?.nowMs ?? 0,
-                isParked: seen?.isParked ?? false,
-              },
-            };
+          if (put.kind === 'lost') {
+            current = put.current;
+            continue;
           }
-          current = put.current;
-          continue;
+          const lease = new Lease(layer, log, { ...put, key, record: cursor, keepMs: 'forever' });
+          const touched = highestTouchedSequence(current?.record ?? {});
+          const readAtMs = current?.nowMs ?? 0;
+          const isParked = seen?.isParked ?? false;
+          return {
+            kind: 'turn',
+            turn: { place, message, lease, cursor, touched, readAtMs, isParked },
+          };
         }
         case 'unstarted':
           await start(key, place, message);

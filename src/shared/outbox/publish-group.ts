@@ -40,9 +40,9 @@ export async function publishInOrder(
       const messageIds = await withTimeout(
         clock,
         handoffMs / 2,
-        'SERVICE_UNAVAILABLE',
         'publish',
         publishRequest(publisher, request),
+        'SERVICE_UNAVAILABLE',
       );
       request.forEach(({ entry }, index) => void outcomes.set(entry.key, messageIds[index] ?? ''));
     } catch (error) {

@@ -100,9 +100,9 @@ export function publisherWithTopicBackOff(
         const messageIds = await withTimeout(
           clock,
           answerMs,
-          'SERVICE_UNAVAILABLE',
           `topic ${topic}`,
           publisher.publish(topic, messages),
+          'SERVICE_UNAVAILABLE',
         );
         silent.delete(topic);
         return messageIds;

@@ -22,8 +22,7 @@ export type Backend = { readonly pid?: unknown; readonly started?: unknown };
 export function createCanceller(own: Pool, clock: Clock, log: Log) {
   /** A connection without a pooler keeps its server process, so it is identified only once. */
   const direct = new WeakMap<PoolClient, Backend>();
-  const within = (ms: number, work: Promise<unknown>) =>
-    withTimeout(clock, ms, 'STORE_UNAVAILABLE', 'Postgres', work);
+  const within = (ms: number, work: Promise<unknown>) => withTimeout(clock, ms, 'Postgres', work);
   return {
     /** Sends the script that begins a transaction. */
     async begin(

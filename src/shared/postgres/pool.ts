@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import type { Pool, PoolClient, PoolConfig } from 'pg';
 import { ToolkitError, textOf, unknownCommit } from '../core/errors.ts';
-import { withTimeout } from '../core/time.ts';
+import { waitAtMost, withTimeout } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { type Backend, createCanceller } from './cancel.ts';
@@ -83,7 +83,6 @@ export function poolDriver(
     return withTimeout(
       clock,
       sessionTimeoutMs,
-      'STORE_UNAVAILABLE',
       'the pool of Postgres connections',
       connecting,
     ).catch((error: unknown) => {
@@ -144,12 +143,10 @@ export function poolDriver(
       if (loss) throw loss;
       const result =
         typeof statement === 'string' ? client.query(statement) : execute(client, statement);
-      return withTimeout(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', result).catch(
-        (error: unknown) => {
-          if (sqlStateOf(error) === undefined) onError(error);
-          throw error;
-        },
-      );
+      return withTimeout(clock, timeoutMs, 'Postgres', result).catch((error: unknown) => {
+        if (sqlStateOf(error) === undefined) onError(error);
+        throw error;
+      });
     };
     const script = async (text: string) => void (await send(text));
     let phase: 'begin' | 'work' | 'commit' = 'begin';
@@ -233,9 +230,7 @@ export function poolDriver(
     async close() {
       pool.off('error', onIdleError).setMaxListeners(Math.max(pool.getMaxListeners() - 1, 0));
       const ended = Promise.all([own.end(), listener?.stop()]);
-      await withTimeout(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(
-        () => {},
-      );
+      await waitAtMost(clock, closeTimeoutMs, ended);
       // A server that has stopped responding never closes its side, which would keep the process
       // alive.
       for (const socket of sockets) socket.destroy();

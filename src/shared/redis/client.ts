@@ -198,13 +198,7 @@ export function scriptsOn(
   if (!holdsBack) return { run, write: run };
 
   const bounded = (untilMs: number, work: Promise<string>) =>
-    withTimeout(
-      clock,
-      Math.max(untilMs - clock.monotonicMs(), 1),
-      'STORE_UNAVAILABLE',
-      'Redis',
-      work,
-    );
+    withTimeout(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'Redis', work);
   /**
    * The server's clock minus the local clock, measured when a reply arrives so that it is never
    * overestimated.

@@ -1,10 +1,9 @@
-import { hash } from '../core/message.ts';
 import type { RecordStore, Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { retryAtOf } from '../dedup/retrying.ts';
-import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { dedupIdOf } from '../dedup/run.ts';
 import { loadCopy } from './copies.ts';
 import { isHeld, retryIdOf } from './decide.ts';
 import {
@@ -31,7 +30,7 @@ export async function requestRetry(
   { consumer, key, attempts }: RetryNowRequest,
 ): Promise<RetryOwner | RetryNowRefusal> {
   const keyParts = { ...given, store: given.records };
-  const recordId = recordIdOf(consumerScope(consumer), hash(key));
+  const recordId = dedupIdOf({ consumer, key });
   let seen = attempts;
   for (let current = await settledGet(keyParts, recordId); ; ) {
     const refused = retryNowRefusalOf(current, seen);

@@ -9,7 +9,7 @@ import {
 } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
-import { type Message, traceIdOf } from '../core/message.ts';
+import { logIdsOf, type Message } from '../core/message.ts';
 import type { DeadLetters, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { withStoreClock } from '../core/time.ts';
@@ -229,7 +229,7 @@ async function verdictOfRun(
     : deadLetter('payloadMissing', 'its body is no longer stored');
   // Only the original becomes a dead letter, which also takes it off its subscription.
   if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;
-  const about = { messageId: message.messageId, traceId: traceIdOf(message) };
+  const about = logIdsOf(message);
   try {
     await parts.deadLetters.publish(message, verdict);
   } catch (error) {

@@ -53,7 +53,7 @@ export function createRenewal(own: Registration, { store: open, system, onFailur
     }
     const record = { v: 1, rev: (expected?.rev ?? 0) + 1, runId: '', ...own } as const;
     const put = store.put(key, record, expected?.version ?? 'absent', registrationRetentionMs(own));
-    const result = await withTimeout(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'put', put);
+    const result = await withTimeout(clock, storeTimeoutMs, 'put', put);
     if ('version' in result) written = { version: result.version, rev: record.rev };
     else return result.conflict ? renewalWaitMs(result.conflict, own, !isRegistered) : 0;
     isRegistered = true;

@@ -172,7 +172,7 @@ export function closeClient(
   return {
     closed: closed.catch(() => {}),
     async acksSent() {
-      await withTimeout(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch(
+      await withTimeout(clock, flushMs, 'the closing client', closed, 'SERVICE_UNAVAILABLE').catch(
         (error: unknown) =>
           log.warn(
             { subscription: subscription.name, reason: textOf(error) },

@@ -3,7 +3,7 @@ import { logDeadLetter } from '../core/dead-letter-log.ts';
 import { nack, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { type Message, traceIdOf } from '../core/message.ts';
+import { logIdsOf } from '../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
@@ -123,10 +123,6 @@ const leaveMs = 60_000;
 const fillWindowMs = 250;
 
 /** Ids for the log; never the payload. */
-const aboutMessage = (message: Message) => ({
-  messageId: message.messageId,
-  traceId: traceIdOf(message),
-});
 
 /**
  * Starts a streaming pull that handles up to `concurrency` messages at a time and acks or nacks
@@ -259,7 +255,7 @@ export function startSharedPull(
         logDeadLetter({ log, deadLetters }, message, verdict);
       }
     } catch (error) {
-      log.error({ ...aboutMessage(message), ...failureOf(error) }, 'delivery failed');
+      log.error({ ...logIdsOf(message), ...failureOf(error) }, 'delivery failed');
       verdict = nack('failed');
     }
     running.get(delivery)?.();
@@ -268,7 +264,7 @@ export function startSharedPull(
     fillSlots();
   };
   const settle = (delivery: PulledDelivery, verdict: Verdict) => {
-    const fields = { ...aboutMessage(delivery.message), reason: verdict.reason };
+    const fields = { ...logIdsOf(delivery.message), reason: verdict.reason };
     if (delivery.isSettled) return log.warn(fields, 'handler finished after it was abandoned');
     if (verdict.kind === 'nack') {
       log.debug(fields, 'not acked');
@@ -305,7 +301,7 @@ export function startSharedPull(
     },
     onLost(delivery, why, reason) {
       meter?.record('ptk.pull.extension_ended', { why });
-      log.warn({ ...aboutMessage(delivery.message), reason: reason.message }, 'delivery lost');
+      log.warn({ ...logIdsOf(delivery.message), reason: reason.message }, 'delivery lost');
       if (!running.has(delivery)) return delivery.nack();
       running.set(
         delivery,
@@ -315,7 +311,7 @@ export function startSharedPull(
     onAckFailed({ message }, error) {
       meter?.record('ptk.pull.ack_failed', {});
       log.error(
-        { ...aboutMessage(message), reason: textOf(error) },
+        { ...logIdsOf(message), reason: textOf(error) },
         'ack rejected; the message will be redelivered',
       );
     },
@@ -324,7 +320,7 @@ export function startSharedPull(
     running.delete(delivery);
     asides.forget(delivery);
     log.error(
-      aboutMessage(delivery.message),
+      logIdsOf(delivery.message),
       'handler abandoned: still running after its delivery was lost; slot released',
     );
     delivery.nack();
@@ -428,7 +424,7 @@ export function startSharedPull(
     await waitAtMost(clock, stopMs, idle.promise);
     for (const [delivery, cancelLeave] of running) {
       cancelLeave?.();
-      log.error(aboutMessage(delivery.message), 'handler abandoned: it did not stop');
+      log.error(logIdsOf(delivery.message), 'handler abandoned: it did not stop');
       delivery.nack();
     }
     if (isSweeping || sweepSlots > 0) log.error({}, 'sweep abandoned: it did not stop');

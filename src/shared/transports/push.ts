@@ -8,7 +8,7 @@ import {
 } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { instantMsOf, type Message, traceIdOf } from '../core/message.ts';
+import { instantMsOf, logIdsOf, type Message } from '../core/message.ts';
 import type { DeadLetters, Log, System } from '../core/ports.ts';
 import { isWithoutMetadata, type PushHeaders, unwrappedMessage } from './push-unwrapped.ts';
 
@@ -109,7 +109,7 @@ export async function answerPush(
   message: Message,
   context: Context,
 ): Promise<PushAnswer> {
-  const about = { messageId: message.messageId, traceId: traceIdOf(message) };
+  const about = logIdsOf(message);
   try {
     const verdict = transportVerdictOf(await handle(message, context));
     if (verdict.kind === 'deadLetter') {

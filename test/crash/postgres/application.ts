@@ -96,7 +96,7 @@ export function createApplication(parts: ApplicationParts) {
         [cell.id, name],
       );
       if (rowCount === 1) await work(client);
-      await withTimeout(system.clock, commitTimeoutMs, 'STORE_UNAVAILABLE', end, client.query(end));
+      await withTimeout(system.clock, commitTimeoutMs, end, client.query(end));
       client.off('error', ignore).release();
       return rowCount === 1;
     } catch (error) {
