@@ -112,9 +112,9 @@ export function shareCalls<Request, Response>(
   };
 
   return (request) => {
-    const waiting = { ...Promise.withResolvers<Response>(), request };
-    if (gathered.push(waiting) === 1) afterTurn(flush);
-    return waiting.promise;
+    const { promise, resolve, reject } = Promise.withResolvers<Response>();
+    if (gathered.push({ promise, resolve, reject, request }) === 1) afterTurn(flush);
+    return promise;
   };
 }
 

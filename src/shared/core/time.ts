@@ -91,7 +91,9 @@ export function withTimeout<T>(
     const cancel = clock.after(timeoutMs, () =>
       reject(new ToolkitError(code, `${what} gave no answer within ${Math.round(timeoutMs)} ms`)),
     );
-    Promise.resolve(work).finally(cancel).then(resolve, reject);
+    const promise = Promise.resolve(work);
+    promise.then(cancel, cancel);
+    promise.then(resolve, reject);
   });
 }
 

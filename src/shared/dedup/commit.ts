@@ -134,6 +134,7 @@ export function createTransactionalRun<Transaction>(
     await working;
 
     const isCommitted = answer === 'committed';
+    if (isCommitted) slot.release();
     const readsOnRetry = answer === 'contended' && !renews && moves.length === 0;
     // During an outage the read also holds the delivery back, which would otherwise be redelivered
     // at once.

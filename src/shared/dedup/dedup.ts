@@ -282,7 +282,7 @@ export function createKeyLayer(
     const phase = context.checkOnly
       ? 'waiting'
       : executor.phaseOfClaim(maxAttempts === 1 || base.effects === 'external');
-    const claim = { ...base, maxAttempts, execution: { phase } };
+    const claim = Object.assign(base, { maxAttempts, execution: { phase } });
     const delivery = {
       documentId,
       keyHash,

@@ -276,6 +276,8 @@ export function transactionalFifoWith<Transaction>(
     if (typeof answer === 'object')
       slot.abandon?.(new Error('the transaction has ended', { cause: answer.error }));
     await working;
+    // The connection is free, so another stream may use it while the cursor is read back.
+    if (answer === 'committed') slot.release();
 
     const state = await move?.settle(answer === 'committed');
     if (state === 'lost') throw streamLostError();

@@ -7,7 +7,7 @@ import { withParking } from './fifo.ts';
 import { conditionalWrites } from './records.ts';
 import { defaultLockTimeout, type RunStatement, type Server } from './server.ts';
 import { always, list, prepared, raw, type Sql, sql } from './sql.ts';
-import { hasId, newVersion } from './table.ts';
+import { hasId, newVersion, type Write } from './table.ts';
 import type { Tables } from './tables.ts';
 
 // The toolkit's last writes in the transaction of a handler.
@@ -54,12 +54,10 @@ export async function writeCommit(
   { records, read }: Marks,
   moves: readonly CursorMove[],
 ) {
-  const writes = [
-    ...new Map(records.map(({ documentId: id, ...write }) => [id, { id, ...write }])).values(),
-  ].map((write) => {
-    const marker = read.get(write.id);
-    return marker ? { ...write, expected: marker.version } : write;
-  });
+  const byId = new Map<string, Write<DedupRecord>>();
+  for (const { documentId: id, record, keepMs, expected } of records)
+    byId.set(id, { id, record, keepMs, expected: read.get(id)?.version ?? expected });
+  const writes = [...byId.values()];
   const marking = sql`WITH ${conditionalWrites(tables.dedup, writes, newVersion(), always)}`;
   const marked = raw('SELECT (SELECT count(*) FROM put)::text AS marked');
   const areExpected =

@@ -163,8 +163,9 @@ export function poolDriver(
         );
       });
       phase = 'commit';
-      // COMMIT alone would roll an aborted transaction back, and report no error.
-      await script('SELECT 1; COMMIT');
+      // COMMIT alone would roll an aborted transaction back, and report no error. A handler's
+      // transaction ends with a write of the toolkit, which has already checked that.
+      await script(isHandler ? 'COMMIT' : 'SELECT 1; COMMIT');
       return result;
     } catch (error) {
       const rollback = send('ROLLBACK', rollbackTimeoutMs).catch(onError);

@@ -30,11 +30,10 @@ export function conditionalWrites<R>(
   version: Version,
   condition: Sql,
 ): Sql {
-  const { created, changed } = Object.groupBy(writes, ({ expected }) =>
-    expected === undefined ? 'created' : 'changed',
-  );
-  const creating = created && table.insert(created, version, 'skip', condition);
-  const changing = changed && table.update(changed, version, condition);
+  const created = writes.filter(({ expected }) => expected === undefined);
+  const changed = writes.filter(({ expected }) => expected !== undefined);
+  const creating = created[0] && table.insert(created, version, 'skip', condition);
+  const changing = changed[0] && table.update(changed, version, condition);
   if (creating && changing)
     return sql`created AS (${creating}), changed AS (${changing}), put AS (TABLE created UNION ALL TABLE changed)`;
   return sql`put AS (${creating ?? changing ?? raw('SELECT NULL AS id WHERE false')})`;
@@ -83,7 +82,7 @@ function recordStoreOver<R extends Revised>(
         id,
         record,
         keepMs,
-        ...(expected !== 'absent' && { expected }),
+        expected: expected === 'absent' ? undefined : expected,
       });
       return version === undefined ? { conflict: await get(id) } : { version };
     },

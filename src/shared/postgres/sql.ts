@@ -1,8 +1,8 @@
 import type { Statement } from './driver.ts';
 
-/** Part of a statement. A string in `parts` is SQL text; an object is a parameter. */
+/** Part of a statement. `parts` holds SQL text, parameters and nested parts. */
 export type Sql = {
-  readonly parts: readonly (string | { readonly value: string | null })[];
+  readonly parts: readonly (string | { readonly value: string | null } | Sql)[];
   readonly isPrepared?: true;
 };
 
@@ -23,15 +23,17 @@ export function sql(
   values.forEach((value, index) => {
     if (typeof value === 'number') parts.push({ value: String(value) }, '::text::bigint');
     else if (typeof value === 'string' || value === null) parts.push({ value }, '::text');
-    else parts.push(...value.parts);
+    else parts.push(value);
     parts.push(texts[index + 1] ?? '');
   });
   return { parts };
 }
 
-export const joined = (items: readonly Sql[], separator = ', '): Sql => ({
-  parts: items.flatMap(({ parts }, index) => (index === 0 ? parts : [separator, ...parts])),
-});
+export function joined(items: readonly Sql[], separator = ', '): Sql {
+  const parts: (Sql | string)[] = [];
+  for (const item of items) parts.push(parts.length === 0 ? '' : separator, item);
+  return { parts };
+}
 
 /** A `text[]` parameter. */
 export function list(items: readonly (string | null)[]): Sql {
@@ -54,10 +56,15 @@ export const millis = (timestamp: Sql | string): Sql =>
  */
 export const prepared = ({ parts }: Sql): Sql => ({ parts, isPrepared: true });
 
-export function statementOf({ parts, isPrepared }: Sql): Statement {
+export function statementOf(statement: Sql): Statement {
   const values: Statement['values'] = [];
-  const text = parts
-    .map((part) => (typeof part === 'string' ? part : `$${values.push(part.value)}`))
-    .join('');
-  return { text, values, ...(isPrepared && { isPrepared }) };
+  let text = '';
+  const append = ({ parts }: Sql): void => {
+    for (const part of parts)
+      if (typeof part === 'string') text += part;
+      else if ('parts' in part) append(part);
+      else text += `$${values.push(part.value)}`;
+  };
+  append(statement);
+  return statement.isPrepared ? { text, values, isPrepared: true } : { text, values };
 }

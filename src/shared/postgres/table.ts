@@ -25,7 +25,7 @@ export type Write<R> = {
   readonly id: string;
   readonly record: R;
   readonly keepMs: number | 'forever';
-  readonly expected?: Version;
+  readonly expected?: Version | undefined;
 };
 
 /**
@@ -65,6 +65,10 @@ export function createTable<R>(
     ...Object.keys(columns),
   ];
 
+  const writtenNames = raw(written.join(', '));
+  const names = raw(['id, expected, record, body, keep_ms', ...Object.keys(columns)].join(', '));
+  const casts = derived.map(([column, [type]]) => raw(castOf(`r.${column}`, type)));
+
   /** The rows as a relation `r`, and the expressions for the columns `written`. */
   const given = (writes: readonly Write<R>[], version: Version) => {
     const encoded = writes.map(({ record }) => encode(record));
@@ -78,22 +82,10 @@ export function createTable<R>(
       ),
       ...derived.map(([, [, read]]) => writes.map(({ record }) => textOfColumn(read(record)))),
     ];
-    const names = raw(
-      ['id', 'expected', 'record', 'body', 'keep_ms', ...Object.keys(columns)].join(', '),
-    );
     const now = clock.now();
     const expiry = sql`${now} + r.keep_ms::float8 * interval '1 ms'`;
-    const common = [
-      sql`${version}::uuid`,
-      raw('r.record'),
-      raw("decode(r.body, 'base64')"),
-      now,
-      expiry,
-    ];
-    const values = [
-      ...common,
-      ...derived.map(([column, [type]]) => raw(castOf(`r.${column}`, type))),
-    ];
+    const common = sql`${version}::uuid, r.record, decode(r.body, 'base64'), ${now}, ${expiry}`;
+    const values = [common, ...casts];
     // These records make nothing due.
     if (!['dedup', 'duplicates', 'lateness', 'services'].includes(tableName))
       server.changes.countWrite();
@@ -179,7 +171,7 @@ export function createTable<R>(
       condition: Sql,
     ): Sql {
       const { from, values, now } = given(writes, version);
-      return sql`INSERT INTO ${name} AS t (id, created_at, ${raw(written.join(', '))})
+      return sql`INSERT INTO ${name} AS t (id, created_at, ${writtenNames})
         SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} ${raw(writes.length > 1 ? 'ORDER BY r.id COLLATE "C"' : '')}
         ${raw(conflictClauses[onConflict])} RETURNING t.id`;
     },
@@ -187,7 +179,7 @@ export function createTable<R>(
     /** Writes the rows that still have their expected version. */
     update(writes: readonly Write<R>[], version: Version, condition: Sql): Sql {
       const { from, values } = given(writes, version);
-      return sql`UPDATE ${name} t SET (${raw(written.join(', '))}) = ROW(${joined(values)}) FROM ${from}
+      return sql`UPDATE ${name} t SET (${writtenNames}) = ROW(${joined(values)}) FROM ${from}
         WHERE ${hasId(writes.map(({ id }) => id))} AND t.id = r.id AND t.version::text = r.expected AND ${condition} RETURNING t.id`;
     },
 
