@@ -1,5 +1,5 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import { textOf } from '../core/errors.ts';
+import { errorCodeOf, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import { settledGet, settledPut } from '../core/records.ts';
@@ -11,6 +11,8 @@ import type { FifoLayer } from './options.ts';
 import type { StreamPosition } from './store.ts';
 
 const checksPerTtl = 16;
+/** A record may have been written under a shorter TTL than the current one. */
+const longestIntervalMs = 12 * 3_600_000;
 const pageSize = 20;
 const rememberedStreams = 100_000;
 
@@ -21,7 +23,10 @@ const rememberedStreams = 100_000;
 export function createDuplicateCheck(layer: FifoLayer) {
   const { store, clock, log, dedup, sweepAfterMs } = layer;
   const ttlMs = readOptions(dedupOptions, dedup.rules.options).ttlSeconds * 1_000;
-  const everyMs = Math.max(Math.ceil(ttlMs / checksPerTtl), sweepAfterMs);
+  const everyMs = Math.max(
+    Math.min(Math.ceil(ttlMs / checksPerTtl), longestIntervalMs),
+    sweepAfterMs,
+  );
   const records = dedup.store && { ...layer, store: dedup.store };
   /** When each stream's last check began, and where it continues if it was cut short. */
   const checks = new BoundedCache<string, { atMs: number; next: StreamPosition | undefined }>(
@@ -53,7 +58,7 @@ export function createDuplicateCheck(layer: FifoLayer) {
       try {
         while (next && mayContinue()) {
           const page = await store.ahead(next, pageSize);
-          await Promise.all(page.map((message) => extend(message, round)));
+          await Promise.all(page.map((message) => extend(message, round).catch(skipUnreadable)));
           const end: StreamPosition = { ...next, seq: next.seq + Math.max(page.length, 1) };
           next = page.length === pageSize ? end : await store.lowestFrom?.(end);
         }
@@ -63,4 +68,9 @@ export function createDuplicateCheck(layer: FifoLayer) {
       checks.set(stream, { atMs, next });
     },
   };
+}
+
+/** Such a record is reported when its message has its turn. */
+function skipUnreadable(error: unknown): void {
+  if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
 }

@@ -80,7 +80,10 @@ export interface FifoStore extends RecordStore<Cursor> {
     consumer: string,
     stream: string,
   ): Promise<(StreamPosition & Pick<Parked, 'parkedAtMs'>) | undefined>;
-  /** The lowest parked position from this one on. Without it, sweeps look for duplicates only up to the first gap. */
+  /**
+   * The lowest parked position from this one on. Without it, sweeps look for duplicates only up to
+   * the first gap.
+   */
   lowestFrom?(place: StreamPosition): Promise<StreamPosition | undefined>;
   /** Sets when a sweep next checks the parked message. */
   postpone(place: StreamPosition, dueAtMs: number): Promise<void>;

@@ -122,8 +122,6 @@ const leaveMs = 60_000;
 /** Covers the client's batch of acks, and the deliveries that Pub/Sub sends for them. */
 const fillWindowMs = 250;
 
-/** Ids for the log; never the payload. */
-
 /**
  * Starts a streaming pull that handles up to `concurrency` messages at a time and acks or nacks
  * each delivery exactly once.

@@ -1,8 +1,10 @@
 import { expect, test, vi } from 'vitest';
 import { nackWithWait } from '../../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { waitFor } from '../../../src/shared/core/wait.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
@@ -14,7 +16,7 @@ const range = (first: number, last: number) =>
   Array.from({ length: last - first + 1 }, (_, index) => first + index);
 
 /** Message 1 is done, and message 2 waits for 20 days. Keys are remembered for 8. */
-async function waitingStream(first: Record<string, string> = {}) {
+async function waitingStream(first: Record<string, string> = {}, ttlSeconds = 691_200) {
   const system = manualSystem();
   const parts = { consumer: 'c', system, log: silentLog };
   const records = memoryRecordStore<DedupRecord>(system.clock);
@@ -26,7 +28,7 @@ async function waitingStream(first: Record<string, string> = {}) {
     deadLetters: keptDeadLetters(),
     options: { holdMs: 0 },
   })(
-    createDedup({ ...parts, store: records })(async ({ attributes }) =>
+    createDedup({ ...parts, store: records, options: { ttlSeconds } })(async ({ attributes }) =>
       runs.push(Number(attributes['ptk-seq'])) === 2
         ? nackWithWait(waitFor(480 * hourMs))
         : undefined,
@@ -87,4 +89,27 @@ test('a check that fails continues at the next sweep', async () => {
   const reads = vi.spyOn(store, 'ahead').mockRejectedValueOnce(new Error('unavailable'));
   await sweepHourly(15);
   expect(reads).toHaveBeenCalledTimes(2);
+});
+
+test('an unreadable record does not keep other messages from being checked', async () => {
+  const { records, runs, deliver, sweepHourly } = await waitingStream();
+  for (const seq of range(3, 50)) await deliver(seq, seq === 50 ? { 'ptk-key': 'k1' } : {});
+  const { get } = records;
+  vi.spyOn(records, 'get').mockImplementation(async (id) => {
+    if (id !== dedupIdOf({ consumer: 'c', key: 'k30' })) return get(id);
+    throw new ToolkitError('RECORD_UNREADABLE', 'not a record');
+  });
+  await sweepHourly(500);
+  expect(runs).toEqual([1, 2, ...range(2, 49)]);
+});
+
+test('a record from before the TTL was raised is extended in time', async () => {
+  const { records, runs, deliver, sweepHourly } = await waitingStream({}, 8_640_000);
+  const id = dedupIdOf({ consumer: 'c', key: 'k1' });
+  const { record, version } = (await records.get(id)) ?? expect.unreachable();
+  await records.put(id, { ...record, ttlMs: 48 * hourMs }, version, 48 * hourMs);
+  await deliver(3, { 'ptk-key': 'k1' });
+  await deliver(4);
+  await sweepHourly(500);
+  expect(runs).toEqual([1, 2, 2, 4]);
 });
