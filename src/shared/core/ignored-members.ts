@@ -10,7 +10,6 @@ const keyRules = ['keyOf', 'fingerprintOf', 'formerFingerprintsOf'] as const;
 const effects = ['effects', 'reconcile'] as const;
 const fifo = [
   ...layer,
-
   'store',
   'deadLetters',
   'blocksOnDeadLetter',

@@ -1,4 +1,3 @@
-import { allCells } from './cells.ts';
-import { testTable } from './table.ts';
+import { testAllCellsOf } from './all-cells.ts';
 
-testTable(allCells.filter(({ store }) => store === 'postgres'));
+testAllCellsOf('postgres');

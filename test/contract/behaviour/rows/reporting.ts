@@ -1,6 +1,7 @@
 import { expect, onTestFinished } from 'vitest';
 import { newProjectId } from '../../../support/unique-names.ts';
 import { deadAfter, minute, type Row, second } from '../row.ts';
+import { openStore } from '../stores.ts';
 
 function failWithCause(): never {
   const cause = Object.assign(new Error('violates the constraint positive_total'), {
@@ -45,11 +46,15 @@ export const reportingRows: readonly Row[] = [
     where: ({ transport, order, transaction, batch }) =>
       transport === 'pull' && order === 'plain' && !transaction && !batch,
     tier: 'nightly',
-    async run({ subscription, newWorker, emulator }) {
+    async run({ subscription, newWorker, emulator, cell }) {
+      // Other connections to the same database would release the message, or give it a task.
+      const projectId = newProjectId();
+      const store = await openStore[cell.store](projectId, emulator.time);
+      onTestFinished(store.close);
       const { CLOUD_TASKS_EMULATOR_HOST: _, ...env } = emulator.env;
       const worker = await newWorker({
-        // Other connections to the same project would hand the message to their queue.
-        projectId: newProjectId(),
+        ...store.options(),
+        projectId,
         emulator: { ...emulator, env } as typeof emulator,
         queues: undefined,
         cpu: 'requests',
