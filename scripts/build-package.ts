@@ -95,15 +95,19 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
  * Files that a module reads by a relative path are written into it: users bundle the package too.
  * @param files gets their paths
  */
-const withTexts = (code: string, folder: string, files: string[]): string =>
-  code.replace(
-    /readFileSync\(\s*new URL\('(\.\.?\/[^']+)', import\.meta\.url\),\s*'utf8',?\s*\)/g,
+function withTexts(code: string, folder: string, files: string[]): string {
+  const inlined = code.replace(
+    /readFileSync\(\s*new URL\(\s*'(\.\.?\/[^']+)',\s*import\.meta\.url,?\s*\),\s*'utf8',?\s*\)/g,
     (_, file: string) => {
       files.push(join(folder, file));
       const text = readFileSync(join(folder, file), 'utf8');
       return JSON.stringify(file.endsWith('.json') ? JSON.stringify(JSON.parse(text)) : text);
     },
   );
+  const [left] = /new URL\([^()]*import\.meta\.url/.exec(inlined) ?? [];
+  if (left) throw new Error(`a module in ${folder} needs a file that was not inlined: ${left}`);
+  return inlined;
+}
 
 /**
  * What an older Node lacks is asked for when a module runs, and no longer when it is linked: before
