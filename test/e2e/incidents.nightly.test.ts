@@ -170,7 +170,8 @@ describe.each(ways)('fixed by the %s', (way) => {
       fixesOf(stage, told, 'Recreate task'),
       async () => (await findingsOf(stage)).length === 0,
     );
-    await stage.service();
+    // Manual time waits only for due work that the new service has already read.
+    await (await stage.service()).settled();
     expect(stage.effects).toEqual([]);
     await stage.time.advance(61 * minute);
     expect(stage.effects).toEqual(['call']);
