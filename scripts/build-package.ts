@@ -104,7 +104,7 @@ function withTexts(code: string, folder: string, files: string[]): string {
       return JSON.stringify(file.endsWith('.json') ? JSON.stringify(JSON.parse(text)) : text);
     },
   );
-  const [left] = /new URL\([^()]*import\.meta\.url/.exec(inlined) ?? [];
+  const [left] = /readFileSync\(\s*new URL\([^()]*import\.meta\.url/.exec(inlined) ?? [];
   if (left) throw new Error(`a module in ${folder} needs a file that was not inlined: ${left}`);
   return inlined;
 }
