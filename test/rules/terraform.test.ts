@@ -96,7 +96,7 @@ describe('terraform/firestore.indexes.json', () => {
   );
 
   test('exempts every field of each collection that the code has', () => {
-    const named = [...source.matchAll(/refix\}(ptk-[a-z-]+)`/g)].map(
+    const named = [...source.matchAll(/refix\}(ptk-[a-z-]+)[`/]/g)].map(
       ([, collection]) => collection,
     );
     const exempt = fieldOverrides.filter(
