@@ -1,12 +1,14 @@
+import { matchesGlob } from 'node:path';
 import { parseArgs } from 'node:util';
 import { startPostgresServer } from '../demo/postgres-server.ts';
 import { startRedisServer } from '../test/support/redis-server.ts';
-import { firestoreTransactionFloor, postgresFloor, redisFloor } from './connect/floors.ts';
+import { firestoreFloor, postgresFloor, redisFloor } from './connect/floors.ts';
 import { bullmq, graphileWorker, pgBoss } from './connect/peers.ts';
 import { loneMs, type Side, throughput } from './connect/round.ts';
 import { backlog, instances, processes } from './connect/scale.ts';
 import { bareClient as bare, toolkit } from './connect/sides.ts';
 import { slowLink, slowUrl } from './connect/slow-link.ts';
+import { createWorkerParts, workerRows, workerTargets } from './connect/workers/rows.ts';
 import { benchmark as delay } from './delay.ts';
 import { startOurs } from './emulator/servers.ts';
 import { benchmark as functions } from './function.ts';
@@ -25,6 +27,7 @@ const targets = {
   orderedRatio: { atLeast: 0.1 },
   orderedTransactionRatio: { atLeast: 0.1 },
   redisRatio: { atLeast: 0.6 },
+  redisRatioToFloor: { atLeast: 0.8 },
   redisRatioToBullmq: { atLeast: 1 },
   postgresRatio: { atLeast: 2 },
   postgresOrderedRatio: { atLeast: 2 },
@@ -34,6 +37,7 @@ const targets = {
   latenessRatio: { atMost: 2 },
   threeProcessesRatio: { atLeast: 2.7 },
   heapMillionRatio: { atMost: 1.1 },
+  ...workerTargets,
 } satisfies Record<string, Target>;
 
 type Setup = {
@@ -41,6 +45,7 @@ type Setup = {
   readonly messages: number;
   readonly streams: number;
   readonly latencyMs: number;
+  readonly scale: number;
   readonly profile: boolean;
 };
 
@@ -73,6 +78,12 @@ async function rates<Name extends string>(
 const picked = (figures: Figures | undefined, names: Readonly<Record<string, string>>): Figures =>
   Object.fromEntries(Object.entries(names).map(([name, from]) => [name, figures?.[from] ?? null]));
 
+/** The ratio of a mode to its minimal equivalent. */
+const toFloor = <Mode extends string>(
+  rounds: Record<NoInfer<Mode | `${Mode}Floor`>, readonly number[]>,
+  mode: Mode,
+) => ratioWithSpread(`${mode}RatioToFloor`, rounds[mode], rounds[`${mode}Floor`]);
+
 const faster = (one: readonly number[], other: readonly number[]) =>
   median(one) > median(other) ? one : other;
 
@@ -86,14 +97,23 @@ const onPostgres =
     }
   };
 
+const workers = createWorkerParts();
+
 const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   async firestore(setup) {
     const { rounds, medians } = await rates(setup, {
       bare,
       once: toolkit({}),
-      transactionFloor: firestoreTransactionFloor,
+      onceFloor: firestoreFloor({}),
+      transaction: toolkit({ transaction: true }),
+      transactionFloor: firestoreFloor({ transaction: true }),
     });
-    return { ...medians, ...ratioWithSpread('onceRatio', rounds.once, rounds.bare) };
+    return {
+      ...medians,
+      ...ratioWithSpread('onceRatio', rounds.once, rounds.bare),
+      ...toFloor(rounds, 'once'),
+      ...toFloor(rounds, 'transaction'),
+    };
   },
 
   async firestoreOrdered(setup) {
@@ -102,10 +122,14 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
     const { rounds, medians } = await rates(setup, {
       bareBesideOrdered: bare,
       ordered,
+      orderedFloor: firestoreFloor({ isOrdered: true }),
       orderedTransaction,
+      orderedTransactionFloor: firestoreFloor({ isOrdered: true, transaction: true }),
     });
     return {
       ...medians,
+      ...toFloor(rounds, 'ordered'),
+      ...toFloor(rounds, 'orderedTransaction'),
       ...ratioWithSpread('orderedRatio', rounds.ordered, rounds.bareBesideOrdered),
       ...ratioWithSpread(
         'orderedTransactionRatio',
@@ -122,12 +146,13 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
       const sides = {
         bareBesideRedis: bare,
         redis: toolkit({ redisUrl }),
-        bullmq: bullmq(redisUrl),
         redisFloor: redisFloor(redisUrl),
+        bullmq: bullmq(redisUrl),
       };
       const { rounds, medians } = await rates(setup, sides);
       return {
         ...medians,
+        ...toFloor(rounds, 'redis'),
         ...ratioWithSpread('redisRatio', rounds.redis, rounds.bareBesideRedis),
         ...ratioWithSpread('redisRatioToBullmq', rounds.redis, rounds.bullmq),
       };
@@ -145,6 +170,7 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
     });
     return {
       ...medians,
+      ...toFloor(rounds, 'postgres'),
       ...ratioWithSpread('postgresRatio', rounds.postgres, faster(rounds.pgBoss, rounds.graphile)),
     };
   }),
@@ -152,11 +178,16 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   postgresOrdered: onPostgres(async (setup, postgresUrl) => {
     const { rounds, medians } = await rates(setup, {
       postgresOrdered: toolkit({ postgresUrl, transaction: true, isOrdered: true }),
+      postgresOrderedFloor: postgresFloor(postgresUrl, true),
       pgBossOrdered: pgBoss(postgresUrl, true),
       graphileOrdered: graphileWorker(postgresUrl, true),
     });
     const peer = faster(rounds.pgBossOrdered, rounds.graphileOrdered);
-    return { ...medians, ...ratioWithSpread('postgresOrderedRatio', rounds.postgresOrdered, peer) };
+    return {
+      ...medians,
+      ...toFloor(rounds, 'postgresOrdered'),
+      ...ratioWithSpread('postgresOrderedRatio', rounds.postgresOrdered, peer),
+    };
   }),
 
   async lone({ repeats }) {
@@ -198,7 +229,23 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   processes,
   instances,
   backlog,
+  ...workers.parts,
 };
+
+const defaultParts = Object.keys(parts).filter(
+  (name) => !workerRows.some((row) => row.name === name && row.isOptional),
+);
+
+function partsMatching(pattern: string): string[] {
+  const names = Object.keys(parts).filter((name) => matchesGlob(name, pattern));
+  if (names.length > 0) return names;
+  throw new Error(`no part matches "${pattern}"; there are: ${Object.keys(parts).join(', ')}`);
+}
+
+function positive(flag: string, text: string): number {
+  if (Number.isFinite(Number(text)) && Number(text) > 0) return Number(text);
+  throw new Error(`--${flag} is "${text}"; it must be a number above 0`);
+}
 
 function whole(flag: string, text: string, least: number): number {
   if (/^\d+$/.test(text) && Number(text) >= least) return Number(text);
@@ -206,25 +253,28 @@ function whole(flag: string, text: string, least: number): number {
 }
 
 /**
- * From `publish` to the handler with default settings, beside Google's bare client and beside other
- * job queues.
+ * From `publish` to the handler with default settings, compared with minimal equivalents, Google's
+ * client and other job queues, and with one, two and four workers.
  */
 export const benchmark: Benchmark = async (args) => {
   const options = {
-    only: { type: 'string', multiple: true, default: Object.keys(parts) },
+    only: { type: 'string', multiple: true, default: defaultParts },
     repeats: { type: 'string', default: '3' },
     messages: { type: 'string', default: '4000' },
     streams: { type: 'string', default: '64' },
     'latency-ms': { type: 'string', default: '0' },
+    scale: { type: 'string', default: '1' },
     profile: { type: 'boolean', default: false },
   } as const;
   const { values } = parseArgs({ args: [...args], options });
+  const names = [...new Set(values.only.flatMap(partsMatching))];
   const streams = whole('streams', values.streams, 1);
   const setup: Setup = {
     repeats: whole('repeats', values.repeats, 1),
     messages: Math.max(whole('messages', values.messages, 1), streams),
     streams,
     latencyMs: whole('latency-ms', values['latency-ms'], 0),
+    scale: positive('scale', values.scale),
     profile: values.profile,
   };
   const emulator = await startOurs(['--max-old-space-size=4000']);
@@ -234,8 +284,8 @@ export const benchmark: Benchmark = async (args) => {
     setup.latencyMs,
   );
   try {
-    return await measureParts(parts, values.only, setup, targets);
+    return await measureParts(parts, names, setup, targets);
   } finally {
-    await emulator.stop();
+    await Promise.all([emulator.stop(), workers.stop()]);
   }
 };

@@ -3,10 +3,10 @@ import pg from 'pg';
 import { createClient } from 'redis';
 import { realTime } from '../../src/emulator/core/time.ts';
 import { createLimiter } from '../../src/shared/outbox/limiter.ts';
-import { guardedClient, projectId } from './sides.ts';
+import { guardedClient, type Position, projectId } from './sides.ts';
 
-// The fewest calls that deduplicate a message on each store, sent bare: no leases, retries, order
-// or diagnostics. They show what limits the toolkit.
+// Minimal equivalents of the toolkit's modes, written directly against each store's client. They
+// have no leases, retries, outbox or diagnostics, and they keep order only within one process.
 
 /** A claim before the handler, and a completion after it. */
 export const redisFloor = (url: string) =>
@@ -22,42 +22,70 @@ export const redisFloor = (url: string) =>
     };
   });
 
-/** BEGIN, one INSERT and COMMIT, on a pool of the default size. */
-export const postgresFloor = (connectionString: string) =>
+const tables = `CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY);
+  CREATE TABLE IF NOT EXISTS counters (stream text PRIMARY KEY, sequence int);
+  CREATE TABLE IF NOT EXISTS cursors (stream text PRIMARY KEY, sequence int)`;
+const increment = `INSERT INTO counters VALUES ($1, 1)
+  ON CONFLICT (stream) DO UPDATE SET sequence = counters.sequence + 1 RETURNING sequence`;
+const insertKey = 'INSERT INTO inbox VALUES ($1) ON CONFLICT DO NOTHING';
+const insertKeyAndAdvance = `WITH advanced AS (INSERT INTO cursors VALUES ($2, $3)
+  ON CONFLICT (stream) DO UPDATE SET sequence = $3) ${insertKey}`;
+
+/** BEGIN, one statement and COMMIT, on a pool of the default size. */
+export const postgresFloor = (connectionString: string, isOrdered = false) =>
   guardedClient(async () => {
     const pool = new pg.Pool({ connectionString });
-    await pool.query('CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY)');
+    await pool.query(tables);
     return {
-      async once(key, run) {
+      nextSequence: async (stream) => (await pool.query(increment, [stream])).rows[0].sequence,
+      async once(key, run, position) {
         const client = await pool.connect();
         await client.query('BEGIN');
-        if (
-          (await client.query('INSERT INTO inbox VALUES ($1) ON CONFLICT DO NOTHING', [key]))
-            .rowCount
-        )
-          run();
+        const { rowCount } = await (position
+          ? client.query(insertKeyAndAdvance, [key, position.stream, position.sequence])
+          : client.query(insertKey, [key]));
+        if (rowCount) run();
         await client.query('COMMIT');
         client.release();
       },
       close: () => pool.end(),
     };
-  });
+  }, isOrdered);
 
-/** A transaction that reads a document and creates it, 100 at a time as with `subscribe`. */
-export const firestoreTransactionFloor = guardedClient(async () => {
-  const db = new Firestore({ projectId });
-  const limited = createLimiter(realTime(), 100, Number.POSITIVE_INFINITY);
-  await db.doc('inbox/none').get();
-  return {
-    once: (key, run) =>
-      limited(() =>
-        db.runTransaction(async (transaction) => {
-          const marker = db.doc(`inbox/${key}`);
-          if ((await transaction.get(marker)).exists) return;
-          run();
-          transaction.create(marker, {});
+/**
+ * A claim and a completion, or a transaction that reads a document and creates it. Like
+ * `subscribe`, it handles 100 messages at a time.
+ */
+export const firestoreFloor = ({ isOrdered = false, transaction = false }) =>
+  guardedClient(async () => {
+    const db = new Firestore({ projectId });
+    const limited = createLimiter(realTime(), 100, Number.POSITIVE_INFINITY);
+    await db.doc('inbox/none').get();
+    const withClaim = async (key: string, run: () => void, position?: Position) => {
+      const marker = db.doc(`inbox/${key}`);
+      await marker.create({ state: 'running' });
+      run();
+      const batch = db.batch().set(marker, { state: 'done' });
+      if (position) batch.set(db.doc(`cursors/${position.stream}`), position);
+      await batch.commit();
+    };
+    const inTransaction: typeof withClaim = (key, run, position) =>
+      db.runTransaction(async (writes) => {
+        const marker = db.doc(`inbox/${key}`);
+        if ((await writes.get(marker)).exists) return;
+        run();
+        writes.create(marker, {});
+        if (position) writes.set(db.doc(`cursors/${position.stream}`), position);
+      });
+    return {
+      nextSequence: (stream) =>
+        db.runTransaction(async (writes) => {
+          const counter = db.doc(`counters/${stream}`);
+          const sequence = ((await writes.get(counter)).get('sequence') ?? 0) + 1;
+          writes.set(counter, { sequence });
+          return sequence;
         }),
-      ),
-    close: () => db.terminate(),
-  };
-});
+      once: (...args) => limited(() => (transaction ? inTransaction : withClaim)(...args)),
+      close: () => db.terminate(),
+    };
+  }, isOrdered);

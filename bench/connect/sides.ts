@@ -8,15 +8,37 @@ import type { Job, Side } from './round.ts';
 
 export const projectId = 'bench';
 
-/** Runs a message's handler unless its key is known. */
-export type Guard = { once(key: string, run: () => void): unknown; close(): unknown };
+export type Position = { readonly stream: string; readonly sequence: number };
+
+export type Guard = {
+  /** Increments a stream's counter. Only ordered sides need it. */
+  nextSequence?(stream: string): Promise<number>;
+  /** Runs a message's handler unless its key is known, and stores its position if it has one. */
+  once(key: string, run: () => void, position?: Position): unknown;
+  close(): unknown;
+};
+
+/** Runs the work of each position after that of its predecessor. Sequences start at 1. */
+function createSequencer() {
+  const completions = new Map<string, PromiseWithResolvers<void>>();
+  const completionOf = (id: string) => {
+    const completion = completions.get(id) ?? Promise.withResolvers<void>();
+    completions.set(id, completion);
+    return completion;
+  };
+  return async ({ stream, sequence }: Position, work: () => unknown) => {
+    if (sequence > 1) await completionOf(`${stream} ${sequence - 1}`).promise;
+    await work();
+    completionOf(`${stream} ${sequence}`).resolve();
+  };
+}
 
 /**
  * Google's client with a guard. The client's default batch waits for 10 ms, which would cap 64
  * publishers at 6,400 messages a second.
  */
-export const guardedClient = (openGuard: () => Promise<Guard>): Side => ({
-  isOrdered: false,
+export const guardedClient = (openGuard: () => Promise<Guard>, isOrdered = false): Side => ({
+  isOrdered,
   async open(name, handle) {
     const guard = await openGuard();
     const pubsub = new PubSub({ projectId });
@@ -24,9 +46,11 @@ export const guardedClient = (openGuard: () => Promise<Guard>): Side => ({
     const topic = pubsub.topic(name, { batching: { maxMilliseconds: 1 } });
     const [subscription] = await topic.createSubscription(name);
     const running = new Set<unknown>();
+    const inOrder = createSequencer();
     subscription.on('message', async (message) => {
-      const job: Job = JSON.parse(message.data.toString());
-      const work = guard.once(`${name}-${job.index}`, () => handle(job));
+      const job: Job & { position?: Position } = JSON.parse(message.data.toString());
+      const once = () => guard.once(`${name}-${job.index}`, () => handle(job), job.position);
+      const work = job.position ? inOrder(job.position, once) : once();
       if (work instanceof Promise) {
         running.add(work);
         await work;
@@ -39,7 +63,17 @@ export const guardedClient = (openGuard: () => Promise<Guard>): Side => ({
       await subscription.close();
       await Promise.all([pubsub.close(), guard.close()]);
     };
-    return { send: (json) => topic.publishMessage({ json }), close };
+    const increments = new Map<string, Promise<unknown>>();
+    const sendInOrder = async ({ index, stream }: Job) => {
+      // One increment per stream at a time, because concurrent transactions would abort each other.
+      const sequence = Promise.resolve(increments.get(stream)).then(() =>
+        guard.nextSequence?.(stream),
+      );
+      increments.set(stream, sequence);
+      const position = { stream, sequence: await sequence };
+      return topic.publishMessage({ json: { index, stream, position } });
+    };
+    return { send: isOrdered ? sendInOrder : (json) => topic.publishMessage({ json }), close };
   },
 });
 
