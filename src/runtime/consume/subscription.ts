@@ -165,7 +165,7 @@ export async function openSubscriptionConsumer<Transaction>(
     mayExpire,
     isPushed: given.isPushed ?? false,
     isTransactional: consumer.mode === 'inbox',
-    hasAttemptLimit: consumer.retry !== undefined,
+    hasAttemptLimit: consumer.retry !== undefined || known?.deadLetterTopic !== undefined,
     dedup,
   });
   const hooks = hooksOf(context, controls, config.hooks ?? [], parts.waitForHook);
