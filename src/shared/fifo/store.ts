@@ -54,8 +54,10 @@ export interface FifoStore extends RecordStore<Cursor> {
   /**
    * Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the
    * place.
+   * @param isFrequent many streams make such reads, so sharing a call matters more than the cost of
+   * reading absent messages
    */
-  ahead(place: StreamPosition, limit: number): Promise<readonly Message[]>;
+  ahead(place: StreamPosition, limit: number, isFrequent?: boolean): Promise<readonly Message[]>;
   /**
    * The cursor store, in which each `put` also applies these changes to the parked messages in the
    * same commit.
@@ -186,3 +188,7 @@ export interface FifoTransactions<Transaction> {
 /** The sequence number is zero-padded because ids sort as strings (**wire**). */
 export const parkedId = ({ consumer, stream, epoch, seq }: StreamPosition): string =>
   documentId(hash(cursorKeyOf(consumer, stream)), String(epoch), String(seq).padStart(16, '0'));
+
+/** The ids of `count` consecutive positions. */
+export const parkedIdsFrom = (place: StreamPosition, count: number): string[] =>
+  Array.from({ length: count }, (_, index) => parkedId({ ...place, seq: place.seq + index }));

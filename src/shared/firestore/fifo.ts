@@ -6,7 +6,13 @@ import { sizeOf } from '../core/message-limits.ts';
 import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { type Cursor, isSmall } from '../fifo/cursor.ts';
-import { type FifoStore, type Parked, parkedId, type StreamPosition } from '../fifo/store.ts';
+import {
+  type FifoStore,
+  type Parked,
+  parkedId,
+  parkedIdsFrom,
+  type StreamPosition,
+} from '../fifo/store.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { createKnownRecords } from './known-records.ts';
 import { oldestFirst } from './oldest-first.ts';
@@ -62,6 +68,22 @@ export function firestoreFifoStore(
       for (const place of change.unpark) batch.delete(documentOf(place));
       if (change.park) batch.set(documentOf(change.park), parkedFields(change.park, clock));
     });
+  const readRange = (place: StreamPosition, limit: number) =>
+    calls.read(parkedIdsFrom(place, limit).map((id) => park.doc(id)));
+  /** A query needs its own call, but Firestore does not bill the absent documents. */
+  const queryRange = async ({ consumer, stream, epoch, seq }: StreamPosition, limit: number) => {
+    const inOrder = ofConsumer(consumer)
+      .where('stream', '==', stream)
+      .where('epoch', '==', epoch)
+      .orderBy('seq');
+    // Bounded, because any number of messages may be parked behind a gap.
+    return (
+      await inOrder
+        .startAt(seq)
+        .endBefore(seq + limit)
+        .get()
+    ).docs;
+  };
   return {
     ...cursorsWith(),
     beside,
@@ -69,7 +91,9 @@ export function firestoreFifoStore(
       const document = documentOf(parked);
       const fields = parkedFields(parked, clock);
       for (;;) {
-        if (await unlessConflict(() => document.create(fields))) return undefined;
+        const batch = db.batch();
+        batch.create(document, fields);
+        if (await unlessConflict(() => calls.commit(batch))) return undefined;
         const there = storedOf<DocumentData>(await withStoreErrors(() => document.get()));
         const message = there && parkedMessageOf(there.record);
         // This duplicate also needs the document, so change its version: another worker may be
@@ -99,22 +123,16 @@ export function firestoreFifoStore(
         parkedVersion: there?.version,
       };
     },
-    ahead: ({ consumer, stream, epoch, seq }, limit) =>
+    ahead: (place, limit, isFrequent) =>
       withStoreErrors(async () => {
-        const inOrder = ofConsumer(consumer)
-          .where('stream', '==', stream)
-          .where('epoch', '==', epoch)
-          .orderBy('seq');
-        // Bounded, because any number of messages may be parked behind a gap.
-        const to = seq + limit;
-        const found = await inOrder.startAt(seq).endBefore(to).get();
-        const gap = found.docs.findIndex(
-          (document, index) =>
-            document.get('seq') !== seq + index || !isReadable({ v: document.get('v') }),
-        );
-        return found.docs
-          .slice(0, gap === -1 ? found.size : gap)
-          .map((document) => parkedMessageOf(document.data()));
+        const found = await (isFrequent || limit === 1 ? readRange : queryRange)(place, limit);
+        const messages: Message[] = [];
+        for (const document of found) {
+          const fields = document.data();
+          if (fields?.seq !== place.seq + messages.length || !isReadable(fields)) break;
+          messages.push(parkedMessageOf(fields));
+        }
+        return messages;
       }),
     async *due(consumer, nowMs, after) {
       const dueTimes = ofConsumer(consumer).select('dueAt');

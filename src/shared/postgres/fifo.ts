@@ -1,17 +1,19 @@
 import { encodeName, hash, type Message } from '../core/message.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
+import type { Cursor } from '../fifo/cursor.ts';
 import {
   type CursorWrite,
   type FifoStore,
   type Parked,
   parkedId,
+  parkedIdsFrom,
   type StreamPosition,
 } from '../fifo/store.ts';
 import { storedName } from './decide.ts';
-import { extendedRecordStore, postgresRecordStore } from './records.ts';
+import { extendedRecordStore, recordStoreOver, sharePuts } from './records.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
-import { always, instant, millis, raw, type Sql, sql } from './sql.ts';
-import { hasId, newVersion, storedOfRow } from './table.ts';
+import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
+import { hasId, newVersion, storedOfRow, type Write } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** Streams whose lowest parked message one query reads. */
@@ -52,6 +54,18 @@ export function withParking(
   return sql`written AS (${write})${unparking}${parking}`;
 }
 
+type UnparkingWrite = Write<Cursor> & Pick<CursorWrite, 'unpark'>;
+
+/** Deletes the parked messages of each cursor that a shared statement has written. */
+function unparkingEach({ parked }: Tables, writes: readonly UnparkingWrite[]): Sql {
+  const ids = writes.flatMap(({ unpark }) => unpark.map(parkedId));
+  if (ids.length === 0) return raw('');
+  const cursorIds = writes.flatMap(({ id, unpark }) => unpark.map(() => storedName(id)));
+  const isWritten = sql`t.id IN (SELECT u.id FROM unnest(${list(ids)}, ${list(cursorIds)}) AS u (id, cursor_id)
+    JOIN put ON put.id = u.cursor_id)`;
+  return sql`, unparked AS (${parked.remove(ids, isWritten)})`;
+}
+
 /**
  * Cursors in the table `cursors`, and waiting messages in `parked`, whose due time is the column
  * `due_at`.
@@ -59,7 +73,13 @@ export function withParking(
 export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   const { run } = server;
   const { cursors, parked } = tables;
-  const records = postgresRecordStore(server, cursors);
+  const createParked = sharePuts(server, parked);
+  const putCursor = sharePuts(server, cursors, (writes: readonly UnparkingWrite[]) =>
+    unparkingEach(tables, writes),
+  );
+  const cursorsUnparking = (unpark: CursorWrite['unpark']) =>
+    recordStoreOver(server, cursors, (write) => putCursor({ ...write, unpark }));
+  const records = cursorsUnparking([]);
 
   /**
    * The lowest parked message of each stream after `after`. It jumps from stream to stream, so a
@@ -97,20 +117,19 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
 
   return {
     ...records,
-    beside: (change) =>
-      change.park || change.unpark.length > 0
-        ? extendedRecordStore(
-            server,
-            cursors,
-            (write) => sql`WITH ${withParking(tables, write, change)} SELECT id FROM written`,
-          )
-        : records,
+    beside(change) {
+      if (!change.park) return change.unpark.length > 0 ? cursorsUnparking(change.unpark) : records;
+      return extendedRecordStore(
+        server,
+        cursors,
+        (write) => sql`WITH ${withParking(tables, write, change)} SELECT id FROM written`,
+      );
+    },
 
     async park(message) {
       const write = writeOf(message);
       for (;;) {
-        const created = await run(parked.insert([write], newVersion(), 'skip', defaultLockTimeout));
-        if (created.length > 0) return undefined;
+        if (await createParked(write)) return undefined;
         // This duplicate also needs the row, so change its version: another worker may be about to
         // delete the old version.
         const [row] = await run(sql`UPDATE ${parked.name} t SET version = ${newVersion()}::uuid
@@ -136,15 +155,16 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       return { cursor, parked: there && messageOf(there.record), parkedVersion: there?.version };
     },
 
-    async ahead({ consumer, stream, epoch, seq }, limit) {
-      const range = sql`t.epoch = ${epoch} AND t.seq >= ${seq} AND t.seq < ${seq + limit}`;
-      const found = await parked.select(
-        sql`${inStream(consumer, stream)} AND ${range} ORDER BY t.seq`,
-      );
-      const gap = found.findIndex(
-        ({ record }, index) => record.seq !== seq + index || !isReadable(record),
-      );
-      return found.slice(0, gap === -1 ? found.length : gap).map(({ record }) => messageOf(record));
+    async ahead(place, limit) {
+      const ids = parkedIdsFrom(place, limit);
+      const { row } = await server.read([[parked, ids]]);
+      const messages: Message[] = [];
+      for (const id of ids) {
+        const found = parked.found(row(parked, id));
+        if (!found || !isReadable(found.record)) break;
+        messages.push(messageOf(found.record));
+      }
+      return messages;
     },
 
     async *due(consumer, nowMs, after) {

@@ -40,18 +40,20 @@ export function conditionalWrites<R>(
 }
 
 /**
+ * @param also further members of the `WITH` clause, in which `put` has the written ids
  * @returns a function that writes a record in a statement that it may share, and resolves to its
  * new version; `undefined` after a conflict
  */
-function sharePuts<R>(
+export function sharePuts<R, W extends Write<R> = Write<R>>(
   server: Server,
   table: Table<R>,
-): (write: Write<R>) => Promise<Version | undefined> {
-  const putAll = async (writes: readonly Write<R>[], condition: Sql) => {
+  also: (writes: readonly W[]) => Sql = () => raw(''),
+): (write: W) => Promise<Version | undefined> {
+  const putAll = async (writes: readonly W[], condition: Sql) => {
     const version = newVersion();
     const rows = await server.run(
       prepared(
-        sql`WITH ${conditionalWrites(table, writes, version, condition)} SELECT id FROM put`,
+        sql`WITH ${conditionalWrites(table, writes, version, condition)}${also(writes)} SELECT id FROM put`,
       ),
     );
     const written = new Set(rows.map(({ id }) => id));
@@ -66,7 +68,7 @@ function sharePuts<R>(
 }
 
 /** @param write resolves to the new version; `undefined` after a conflict */
-function recordStoreOver<R extends Revised>(
+export function recordStoreOver<R extends Revised>(
   server: Server,
   table: Table<R>,
   write: (write: Write<R>) => Promise<Version | undefined>,
