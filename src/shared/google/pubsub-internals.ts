@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream';
 import type { Message, v1 } from '@google-cloud/pubsub';
 
 // Every use of a private member of Google's Pub/Sub client.
@@ -57,6 +58,42 @@ export const orderingReportedByStream = (subscription: object): boolean | undefi
 export function isBetweenStreams(subscription: object): boolean {
   const streams: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
   return Array.isArray(streams) && streams.every(({ stream }) => !stream);
+}
+
+type StreamTracker = {
+  readonly stream?: Duplex;
+  receivedStatus?: boolean;
+};
+
+/**
+ * Half-closes the streams of a subscription, so that Pub/Sub ends them after the messages in
+ * transit. The public `close` cancels the streams, and those messages then wait for their ack
+ * deadline.
+ * @param onEnded called when the last stream has ended; it must close the subscription at once,
+ * before the client reports an error or opens new streams
+ * @returns false if no stream is open; `onEnded` is then never called
+ */
+export function halfCloseStreams(subscription: object, onEnded: () => void): boolean {
+  const trackers: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
+  let open = 0;
+  for (const tracker of Array.isArray(trackers) ? (trackers as StreamTracker[]) : []) {
+    const { stream } = tracker;
+    if (!stream || tracker.receivedStatus) continue;
+    open += 1;
+    // Otherwise the client may write a keepalive to the ended stream.
+    tracker.receivedStatus = true;
+    // The client pauses a stream at its flow control limit. Each read emits a buffered response.
+    const readAll = () => {
+      while (stream.read() !== null);
+    };
+    stream.on('readable', readAll);
+    stream.prependOnceListener('status', () => {
+      readAll();
+      if (--open === 0) onEnded();
+    });
+    stream.end();
+  }
+  return open > 0;
 }
 
 /**

@@ -5,7 +5,7 @@ import type { Message } from '../core/message.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { withTimeout } from '../core/time.ts';
-import { onExtensionRefused } from '../google/pubsub-internals.ts';
+import { halfCloseStreams, onExtensionRefused } from '../google/pubsub-internals.ts';
 
 /**
  * The first version whose subscription can be closed without dropping the acks of what is being
@@ -142,7 +142,12 @@ function messageOf(received: PubsubMessage, subscription: string): Message {
 /** Time for the client to send its last batch: a 100 ms delay plus the request. */
 const flushMs = 2_000;
 
+/** How long a half-closed stream may take to end before it is cancelled. */
+const halfCloseMs = 1_000;
+
 export type ClosingClient = {
+  /** Resolves once the messages in transit have arrived. */
+  readonly streamsEnded: Promise<unknown>;
   /** Resolves once the client has closed; never rejects. */
   readonly closed: Promise<unknown>;
   /**
@@ -153,23 +158,38 @@ export type ClosingClient = {
 };
 
 /**
- * Closes the client's streams immediately, but lets it extend and ack unsettled deliveries. By
- * default the client nacks messages in progress and drops later acks (`docs/internals/facts.md`
- * A.4).
+ * Closes the client's streams, but lets it extend and ack unsettled deliveries. By default the
+ * client nacks messages in progress and drops later acks (`docs/internals/facts.md` A.4).
  * @param busyMs the time within which every delivery will be settled
+ * @param hasReceived if false, the streams are cancelled, because they may still be connecting
  */
 export function closeClient(
   subscription: PulledSubscription,
   clock: Clock,
   log: Log,
   busyMs: number,
+  hasReceived = true,
 ): ClosingClient {
   // This replaces all options, which is safe because an open client no longer reads the others.
   subscription.setOptions({
     closeOptions: { behavior: 'WAIT', timeout: clientDuration(busyMs + flushMs) },
   });
-  const closed = subscription.close();
+  const { promise: closed, resolve } = Promise.withResolvers<unknown>();
+  const streamsEnded = Promise.withResolvers<void>();
+  let isOpen = true;
+  let cancelTimeout = () => {};
+  const close = () => {
+    if (!isOpen) return;
+    isOpen = false;
+    cancelTimeout();
+    resolve(subscription.close());
+    streamsEnded.resolve();
+  };
+  if (hasReceived && halfCloseStreams(subscription, close))
+    cancelTimeout = clock.after(halfCloseMs, close);
+  else close();
   return {
+    streamsEnded: streamsEnded.promise,
     closed: closed.catch(() => {}),
     async acksSent() {
       await withTimeout(clock, flushMs, 'the closing client', closed, 'SERVICE_UNAVAILABLE').catch(

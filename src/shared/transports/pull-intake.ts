@@ -26,7 +26,9 @@ export function createIntake(
   { extraStream, system, ...parts }: IntakeParts,
 ) {
   const { clock } = system;
+  let hasReceived = false;
   const receive = (received: PubsubMessage) => {
+    hasReceived = true;
     connection.received();
     parts.receive(received);
   };
@@ -59,11 +61,12 @@ export function createIntake(
       cancelOpening();
       connection.stop();
       const clients = [
-        closeClient(subscription, clock, parts.log, busyMs),
+        closeClient(subscription, clock, parts.log, busyMs, hasReceived),
         ...(window?.close(busyMs) ?? []),
       ];
       const detach = () => void subscription.off('message', receive);
       return {
+        streamsEnded: Promise.all(clients.map(({ streamsEnded }) => streamsEnded)),
         closed: Promise.all(clients.map(({ closed }) => closed)).then(detach),
         acksSent: () => Promise.all(clients.map(({ acksSent }) => acksSent())).then(detach),
       };

@@ -3,7 +3,7 @@ import { logDeadLetter } from '../core/dead-letter-log.ts';
 import { nack, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { logIdsOf } from '../core/message.ts';
+import { attribute, logIdsOf } from '../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
@@ -101,6 +101,11 @@ export type PullRules = {
   readonly pace?: Pace | undefined;
   /** How long the client collects acks and nacks; by default it follows the concurrency. */
   readonly ackDelayMs?: number | undefined;
+  /**
+   * Whether a closing pull passes the messages of streams to `handle`, which parks them, instead of
+   * nacking them.
+   */
+  readonly parksOnClose?: boolean;
 };
 
 type Sweeper = NonNullable<PullParts['handle']['sweep']>;
@@ -144,7 +149,7 @@ export function startPull(parts: PullParts): Pull {
 /** `startPull` with the additional controls that `subscribe` needs. */
 export function startSharedPull(
   parts: PullParts,
-  { ordering = false, pace, ackDelayMs }: PullRules = {},
+  { ordering = false, pace, ackDelayMs, parksOnClose }: PullRules = {},
 ) {
   checkParts('startPull', parts, {
     subscription: 'subscription',
@@ -169,13 +174,19 @@ export function startSharedPull(
   let unsettled = 0;
   let toldOrdering: boolean | undefined;
   const isOrdered = () => (ordering === 'unknown' ? (toldOrdering ?? true) : ordering);
+  /** Leaves a delivery that has not started to other workers. */
+  const decline = (delivery: PulledDelivery) => {
+    const isParked = parksOnClose && isClosing && attribute.stream in delivery.message.attributes;
+    if (isParked && !delivery.isSettled) void run(delivery);
+    else delivery.nack();
+  };
   const admit = (delivery: PulledDelivery) => {
-    if (isClosing || !intake) delivery.nack();
+    if (isClosing || !intake) decline(delivery);
     else waiting.push(delivery);
   };
   const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
-    if (isClosing) return received.nack();
+    if (isClosing && !(parksOnClose && isReceiving)) return received.nack();
     if (ordering === 'unknown') toldOrdering ??= intake?.toldOrdering();
     unsettled += 1;
     (received.orderingKey && isOrdered() ? keyQueues.add : admit)(
@@ -210,6 +221,8 @@ export function startSharedPull(
   let isPaused = false;
   let cancelPause = () => {};
   let isClosing = false;
+  /** False once a closing pull has received the messages that were in transit. */
+  let isReceiving = true;
   let closed: Promise<void> | undefined;
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
@@ -239,7 +252,7 @@ export function startSharedPull(
       waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
     intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
     admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
-    if (isClosing && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
+    if (!isReceiving && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
     const { message, context } = delivery;
@@ -372,7 +385,7 @@ export function startSharedPull(
     intake = undefined;
     if (closing) draining.add(closing);
     void closing?.closed.then(() => draining.delete(closing));
-    for (const delivery of waiting.splice(0)) delivery.nack();
+    for (const delivery of waiting.splice(0)) decline(delivery);
     for (const release of held) release();
     asides.close(new Error(why));
     fillSlots();
@@ -415,7 +428,13 @@ export function startSharedPull(
     stopIntake(timeoutMs + stopMs, 'the pull is closing');
     const clients = [...draining];
     keyQueues.close();
+    void Promise.all(clients.map(({ streamsEnded }) => streamsEnded)).then(() => {
+      isReceiving = false;
+      fillSlots();
+    });
     await waitAtMost(clock, timeoutMs, idle.promise);
+    isReceiving = false;
+    fillSlots();
     const why = new Error(`the pull is closing, and its ${timeoutMs} ms timeout has expired`);
     for (const delivery of running.keys()) delivery.stop(why);
     stopSweep.abort(why);
