@@ -23,13 +23,24 @@ function readsOf(what: string, answer: unknown): number {
 /**
  * Processes of one service in virtual time: the real runtime and store, on documents in memory. A
  * subscription gets the topic of its own name. Each call to a service takes `callMs`. A nacked
- * message comes again after `redeliverMs`; by default never.
+ * message comes again after `redeliverMs`; by default never. The newest pull gets every message,
+ * unless `route` chooses among the open pulls.
  */
-export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFINITY } = {}) {
+export function virtualService({
+  callMs = 20,
+  redeliverMs = Number.POSITIVE_INFINITY,
+  route = (pulls: number) => pulls - 1,
+} = {}) {
   const time = virtualTime(Date.UTC(2026, 0, 1));
   const documents = createDocuments(time.nowMs);
   const topics = recordingPublisher();
-  const pulls = new Map<string, EventEmitter>();
+  const pulls = new Map<string, EventEmitter[]>();
+  const closed = new Set<EventEmitter>();
+  const pullOf = (topic: string) => {
+    const all = pulls.get(topic.replace(/.*\//, '')) ?? [];
+    const open = all.filter((pull) => !closed.has(pull));
+    return open[route(open.length)] ?? all.at(-1);
+  };
   const warnings: string[] = [];
   let ids = 0;
 
@@ -41,7 +52,7 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
     { data, attributes, orderingKey }: OutgoingMessage,
   ) => {
     const emit = () =>
-      void pulls.get(topic.replace(/.*\//, ''))?.emit('message', {
+      void pullOf(topic)?.emit('message', {
         id,
         data: Buffer.from(data),
         attributes,
@@ -101,9 +112,11 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
     };
     const pull = async (name: string) => {
       const events = new EventEmitter();
-      pulls.set(name.replace(/.*\//, ''), events);
+      const id = name.replace(/.*\//, '');
+      pulls.set(id, [...(pulls.get(id) ?? []), events]);
+      const close = async () => void closed.add(events);
       return {
-        subscription: Object.assign(events, { name, open() {}, setOptions() {}, async close() {} }),
+        subscription: Object.assign(events, { name, open() {}, setOptions() {}, close }),
         system,
       };
     };
@@ -127,6 +140,7 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
         load: async () => {},
       } as never,
       system,
+      meter: options.meter,
       log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
     });
     return Object.assign(state, {

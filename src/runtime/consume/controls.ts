@@ -46,6 +46,7 @@ export function createControls(
     admission,
     batches,
     scope: captureScope(),
+    isClosing: () => isClosing,
     pace: rate && { ...rate, running: () => calls.running.size },
     /**
      * Resolves to the result of work that needs a concurrency slot, or to `undefined` on a pause,

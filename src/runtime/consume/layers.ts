@@ -43,6 +43,7 @@ export type FifoConfig = Partial<
     | 'receives'
     | 'wake'
     | 'onHolds'
+    | 'isHandingOver'
     | 'options'
   > &
     Pick<Gaps, 'onMissing'>

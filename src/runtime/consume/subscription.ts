@@ -176,17 +176,22 @@ export async function openSubscriptionConsumer<Transaction>(
   );
   const holdEnds: (() => void)[] = [];
   const onHolds = (end: () => void) => void holdEnds.push(end);
+  // A pull without a retry policy gets a nacked message again at once.
+  const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
+  const parksOnClose =
+    rules !== undefined &&
+    rules.early !== 'nack' &&
+    (isBackedOff || known.deadLetterTopic !== undefined);
   const fifo = rules && {
     ...rules,
     wake: waits.wake,
     onHolds,
+    isHandingOver: () => parksOnClose && controls.isClosing(),
     isExpiring: (message: Message) => isExpiring(message, true),
   };
   const onDatabase = async () =>
     void (await Promise.all([parts.startBackground(), waits.useDatabase()]));
-  // In shadow mode the redelivery would run again after its copy. A pull without a retry policy
-  // gets the message again at once.
-  const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
+  // In shadow mode the redelivery would run again after its copy.
   const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
   const retryNow = {
     subscription: owner.subscription,
@@ -257,6 +262,7 @@ export async function openSubscriptionConsumer<Transaction>(
     /** Takes the deliveries of the transport. */
     deliver: delivery.fromBroker,
     sweep: layers.sweep,
+    parksOnClose,
     forgetRetention,
     deadLetters,
     waits,

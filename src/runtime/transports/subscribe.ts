@@ -47,6 +47,7 @@ export async function subscribe<Transaction>(
     ordering: known?.facts.ordering ?? 'unknown',
     pace: batch ? undefined : controls.pace,
     ackDelayMs,
+    parksOnClose: consuming.parksOnClose,
   } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options }, pullRules);

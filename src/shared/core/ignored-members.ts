@@ -27,6 +27,7 @@ const fifo = [
   'retryFacts',
   'wake',
   'onHolds',
+  'isHandingOver',
 ] as const;
 const inboxFifo = [
   ...fifo,

@@ -185,6 +185,21 @@ export const streamLeaseRemainingMs = (current: Stored<Cursor> | undefined): num
     : 0;
 
 /**
+ * Whether another worker holds a stream, or has written its cursor since this worker started. An
+ * older write may come from the process that this worker replaced.
+ * @param workerId the prefix of this worker's run and write ids, if it has created any
+ */
+export function isWrittenByPeer(
+  cursor: Stored<Cursor>,
+  workerId: string | undefined,
+  uptimeMs: number,
+): boolean {
+  const [writer] = String(cursor.record.runId || cursor.record.opId).split('.');
+  if (writer === workerId) return false;
+  return streamLeaseRemainingMs(cursor) > 0 || cursor.nowMs - cursor.writtenAtMs <= uptimeMs;
+}
+
+/**
  * Whether a message may take its stream on a cursor that was read some time ago, without a new
  * read. The write is conditional on that version, so only the age of the read could mislead:
  * nothing in the cursor may depend on the clock.

@@ -2,9 +2,11 @@ import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../c
 import { ack, deadLetter, nack, nackWithWait, neverThrowing, telemetry } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
+import { memoized } from '../core/lazy.ts';
 import { type Message, sequenceRefOf } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
+import { shareCalls } from '../core/shared-calls.ts';
 import { withStoreTimeouts } from '../core/time.ts';
 import { waitFor as waitOfMs } from '../core/wait.ts';
 import { type KeyLayer, keyLayers } from '../dedup/dedup.ts';
@@ -15,6 +17,7 @@ import { cursorKeyOf } from './cursor.ts';
 import { earlyRetryMs, isShortBackOff, streamLeaseRemainingMs } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createPassOver } from './pass-over.ts';
+import { createPeers } from './peers.ts';
 import { createRun, type RunStream, type Turn } from './run.ts';
 import type { ParkReason } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
@@ -89,6 +92,7 @@ export function createFifoHandler(
   const { clock } = system;
   const deliveries = createLocalDeliveries(clock);
   parts.onHolds?.(deliveries.endHolds);
+  const peers = createPeers(system, early === 'park', deliveries.handOver);
   const watched = telemetry(parts);
   const store = withStoreTimeouts(parts.store, clock, options.storeTimeoutMs);
   const base: Omit<FifoLayer, 'dedup'> = {
@@ -98,6 +102,7 @@ export function createFifoHandler(
     clock,
     telemetry: watched,
     deliveries,
+    peers,
     early,
     startAt,
     onPoison,
@@ -111,9 +116,14 @@ export function createFifoHandler(
   const mayWait = ({ places = Number.POSITIVE_INFINITY, signal }: Context): boolean =>
     deliveries.waiting() < Math.min(holdMessages, places - 1) && !signal.aborted;
 
+  const handOver = ({ place }: LocalDelivery): void => {
+    if (peers.exist()) deliveries.handOver(place.stream);
+  };
+
   /**
    * Waits up to `holdMs` for the delivery's turn. Meanwhile a local run may take the delivery and
-   * settle it.
+   * settle it. With several workers it waits only for such a run, because only a poll would tell it
+   * that another worker has finished the predecessor.
    */
   const takeTurnHere = async (
     take: TakeTurn,
@@ -125,7 +135,7 @@ export function createFifoHandler(
     const room = () =>
       aside?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? aside : undefined;
     const leftMs = () => {
-      if (delivery.isHoldOver) return 0;
+      if (delivery.isHoldOver || (peers.exist() && !delivery.staysLocal())) return 0;
       if (room())
         return Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs - clock.monotonicMs();
       return mayWait(context) ? sinceMs + holdMs - clock.monotonicMs() : 0;
@@ -140,7 +150,10 @@ export function createFifoHandler(
       const taken = looks ? await take(place, message, place.seq) : undefined;
       const waitMs = taken ? waitFor(taken, leftMs(), context) : leftMs();
       if (taken && waitMs <= 0) return taken;
-      const woken = await delivery.wait(waitMs, room());
+      const waiting = delivery.wait(waitMs, room());
+      // It has started no run, so later deliveries must not wait for it.
+      if (taken) handOver(delivery);
+      const woken = await waiting;
       if (woken === 'answered') return woken;
       if (aside && context.signal.aborted) {
         delivery.settle(nack('inProgress'));
@@ -200,19 +213,41 @@ export function createFifoHandler(
     return first;
   };
 
+  /** The messages of a stream that are parked together share one write of its timer. */
+  const wakeNow = shareCalls<string, unknown>({
+    clock,
+    limits: { items: Number.POSITIVE_INFINITY, bytes: 0 },
+    sizeOf: () => ({ items: 1, bytes: 0 }),
+    isDueToOne: () => false,
+    sendAlone: async (stream) => parts.wake?.(stream, waitOfMs(0)),
+    sendTogether(streams) {
+      const wakeOnce = memoized(this.sendAlone);
+      return Promise.all(streams.map(async (stream) => ({ response: await wakeOnce(stream) })));
+    },
+  });
+
   /**
-   * Parks a message that Pub/Sub may delete before it delivers it again; a sweep runs it, or
-   * removes it if its number is done. As a dead letter it would leave a gap in its stream.
-   * @returns whether it is parked
+   * Parks a message if a nack would leave a gap in its stream: for good, because Pub/Sub may delete
+   * the message first, or for a back-off, only because this worker closes. A sweep runs the message,
+   * or removes it if its sequence number is done.
    */
-  const parkExpiring = async (layer: FifoLayer, delivery: LocalDelivery): Promise<boolean> => {
+  const parkInsteadOfNack = async (
+    layer: FifoLayer,
+    delivery: LocalDelivery,
+    verdict: Verdict,
+  ): Promise<Verdict> => {
+    const isHandedOver = verdict.reason === 'inProgress' && parts.isHandingOver?.();
+    const isExpiring = parts.isExpiring?.(delivery.message);
+    if (!isHandedOver && !isExpiring) return verdict;
     try {
       const there = await park(layer, delivery, 'busy');
-      return !there || !conflictWithParked(layer, there, delivery);
+      if (there && conflictWithParked(layer, there, delivery)) return verdict;
     } catch (error) {
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-      return false;
+      return verdict;
     }
+    const hasTimer = isHandedOver && (await wakeNow(delivery.place.stream)) !== false;
+    return hasTimer || isExpiring ? ack('parked') : verdict;
   };
 
   return (runOf, dedup) => {
@@ -231,6 +266,8 @@ export function createFifoHandler(
       const reason = reasonToPark(first, delivery.message);
       let taken: Awaited<ReturnType<typeof parkOrTake>> = first;
       if (reason && early === 'park') {
+        delivery.isHoldOver = true;
+        handOver(delivery);
         try {
           const delta = first.kind === 'early' ? first.delta : 1;
           taken = await parkOrTake(layer, take, delivery, reason, delta);
@@ -284,13 +321,14 @@ export function createFifoHandler(
       if (!ref) return dedup.deliver(message, context);
       const { stream, epoch, sequence: seq } = ref;
       const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
+      peers.onMessage(seq);
       try {
-        const verdict = await inTurn(delivery);
-        const mayBeDeleted =
-          verdict.kind === 'nack' && early === 'park' && parts.isExpiring?.(message);
-        return mayBeDeleted && (await parkExpiring(layer, delivery)) ? ack('parked') : verdict;
+        const verdict = parts.isHandingOver?.() ? nack('inProgress') : await inTurn(delivery);
+        if (verdict.kind !== 'nack' || early !== 'park') return verdict;
+        return await parkInsteadOfNack(layer, delivery, verdict);
       } finally {
         delivery.leave();
+        handOver(delivery);
       }
     };
     const handle = neverThrowing(log, deliver);

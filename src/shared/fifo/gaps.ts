@@ -72,7 +72,7 @@ export function createCloseGap(
       streamLeaseRemainingMs(current) > 0
     )
       return false;
-    const write = skippedNext(cursor, layer.system.randomId());
+    const write = skippedNext(cursor, layer.peers.newId());
     return (await settledPut(layer, key, write, current.version, 'forever')).kind === 'applied';
   };
 

@@ -11,6 +11,7 @@ import type { StreamStore } from '../outbox/store.ts';
 import type { Cursor } from './cursor.ts';
 import type { BackOff, StartAt } from './decide.ts';
 import type { Membership } from './membership.ts';
+import type { Peers } from './peers.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 import type { LocalDeliveries } from './waiting.ts';
 
@@ -29,7 +30,7 @@ export const fifoOptions = {
     max: 30_000,
     env: 'FIFO_HOLD_MS',
     about:
-      'How long an early message waits in memory for its predecessor before it is parked or nacked. Except with `subscribe`, a waiting message can occupy a concurrency slot.',
+      'How long an early message waits in memory for its predecessor before it is parked or nacked. With several workers, a message whose predecessor is not in this process is parked at once. Except with `subscribe`, a waiting message can occupy a concurrency slot.',
   },
   holdMessages: {
     default: 50,
@@ -149,6 +150,11 @@ export type FifoParts = LayerParts & {
    */
   readonly onHolds?: ((end: () => void) => void) | undefined;
   /**
+   * Set by `connect`: whether the subscription is closing, and a nack would delay the redelivery.
+   * Messages that have not started are then parked, and `wake` lets another worker run them.
+   */
+  readonly isHandingOver?: (() => boolean) | undefined;
+  /**
    * If several subscriptions share the consumer name, decides whether this layer's sweep may run a
    * parked message.
    */
@@ -262,5 +268,6 @@ export type FifoLayer = Options<typeof fifoOptions> &
     /** Set if handlers get the cursor's revision as their fence. */
     readonly fencesByCursor?: boolean;
     readonly deliveries: LocalDeliveries;
+    readonly peers: Peers;
     readonly passOver?: PassOver | undefined;
   };

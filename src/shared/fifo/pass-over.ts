@@ -178,7 +178,7 @@ export function createPassOver(
     if (seq === from) return 'expected';
     const { next, fate } = await search({ ...place, seq }, from, reach);
     if (next === from) return fate === 'undecided' ? fate : 'expected';
-    const write = passedOver(cursor, layer.system.randomId(), next - 1);
+    const write = passedOver(cursor, layer.peers.newId(), next - 1);
     const key = cursorKeyOf(consumer, stream);
     const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
     if (put.kind === 'applied')

@@ -42,7 +42,7 @@ export async function skipRefused(
     );
   });
   if (entry?.state !== 'dead') return false;
-  const write = skippedNext(cursor, layer.system.randomId());
+  const write = skippedNext(cursor, layer.peers.newId());
   const put = await settledPut(
     layer,
     cursorKeyOf(consumer, stream),

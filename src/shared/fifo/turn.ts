@@ -75,7 +75,7 @@ export function park(
  * wrote.
  */
 export function createTakeTurn(layer: FifoLayer): TakeTurn {
-  const { consumer, store, system, clock, log, telemetry, leaseMs, startAt } = layer;
+  const { consumer, store, peers, clock, log, telemetry, leaseMs, startAt } = layer;
   const follows = layer.onNewEpoch === 'follow';
   const timedOutClaims = createTimedOutClaims<Cursor>(layer, log, (cursor, writeId) =>
     cursor.runId === ''
@@ -105,7 +105,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     await settledPut(
       layer,
       key,
-      { ...freshCursor(lowest.epoch, lowest.seq), rev: 1, opId: system.randomId() },
+      { ...freshCursor(lowest.epoch, lowest.seq), rev: 1, opId: peers.newId() },
       'absent',
       'forever',
     );
@@ -120,7 +120,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     current: Stored<Cursor>,
     { stream, epoch, seq }: StreamPosition,
   ): Promise<'changed' | 'waits'> => {
-    const rules = { writeId: system.randomId(), follows, startAt, nowMs: clock.nowMs() };
+    const rules = { writeId: peers.newId(), follows, startAt, nowMs: clock.nowMs() };
     const write = decideNewEpoch(current, { epoch, sequence: seq }, rules);
     if (!write) return 'waits';
     const put = await settledPut(layer, key, write, current.version, 'forever');
@@ -138,7 +138,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
   return async (place, message, by, seen) => {
     const key = cursorKeyOf(consumer, place.stream);
     const taking = {
-      runId: system.randomId(),
+      runId: peers.newId(),
       leaseMs,
       by,
       nowMs: clock.nowMs(),
@@ -150,6 +150,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
     let hasPassed = false;
     for (;;) {
+      peers.onCursor(current);
       // A run that never started holds no lease and does not count as an attempt.
       if (current?.record.runId && timedOutClaims.has(key, current.record.runId))
         current = { ...current, record: { ...current.record, runId: '' } };
@@ -230,7 +231,7 @@ export type Drain = (guard: Guard, turn?: Turn) => Promise<number>;
  * guard is redelivered and checks again.
  */
 export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): Drain {
-  const { consumer, store, system, leaseMs, backOffMs, passOver, log, deliveries } = layer;
+  const { consumer, store, system, leaseMs, backOffMs, passOver, log, deliveries, peers } = layer;
 
   /**
    * While the stream was held, a message could not skip the unreachable sequence numbers before it,
@@ -258,6 +259,8 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       const place = { ...after, seq };
       const { cursor, parked } = await store.look(cursorKeyOf(consumer, after.stream), place);
       if (cursor) refuseUnreadable(cursor.record, 'the cursor of the stream');
+      peers.onCursor(cursor);
+      if (parked && !deliveries.mayHaveParked(place)) peers.found();
       if (!cursor || cursor.record.epoch !== after.epoch) return guard.verdict;
       if (cursor.record.last + 1 !== seq) {
         seq = cursor.record.last + 1;
@@ -319,6 +322,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
     }
     // If sequence numbers can be skipped, the next delivery may not have the next sequence number.
     deliveries.wake(last.stream, (passOver && deliveries.lowestAfter(last)) ?? last.seq + 1);
+    if (peers.exist()) deliveries.handOver(last.stream);
     return count;
   };
 }

@@ -15,6 +15,7 @@ import type { KeyedWork } from '../dedup/run.ts';
 import type { Outcome } from '../execution/job.ts';
 import type { Cursor } from './cursor.ts';
 import { canClaimWithCachedCursor } from './decide.ts';
+import type { Peers } from './peers.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 
 /**
@@ -65,7 +66,12 @@ export type LocalDelivery = Guard & {
    * meanwhile.
    */
   isInLine(): boolean;
-  /** Set by `endHolds`. */
+  /**
+   * Whether it may wait although there are other workers: a run of this process is active or about
+   * to start, or the message may be too large to park.
+   */
+  staysLocal(): boolean;
+  /** Set once the delivery is to be parked instead of waiting longer. */
   isHoldOver: boolean;
   leave(): void;
 };
@@ -73,7 +79,8 @@ export type LocalDelivery = Guard & {
 export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
 
 /**
- * How often the lowest delivery of a stream polls the cursor. Later deliveries are woken instead.
+ * How often the lowest waiting delivery of a stream polls the cursor. Later deliveries are woken
+ * instead. Workers that know of each other do not wait for this poll: they park.
  */
 const pollMs = 250;
 
@@ -99,6 +106,8 @@ type Stream = {
 const maxAheadBytes = 64_000_000;
 /** The maximum size of a parked message. The actual size is known only after the read. */
 const maxParkedBytes = 1_048_576;
+/** Every store can park a message of this size. */
+const isParkable = (message: Message): boolean => sizeOf(message) <= 1_000_000;
 /** How many recently parked sequence numbers a process remembers. */
 const rememberedParked = 2_000;
 /** How many stream cursors a process caches. */
@@ -132,6 +141,20 @@ export function createLocalDeliveries(clock: Clock) {
     for (const other of deliveries)
       if (other.state !== 'taken' && other.place.seq < place.seq) return false;
     return true;
+  };
+
+  /** The lowest sequence number whose delivery runs the stream, or is about to try. */
+  const lowestActive = ({ deliveries }: Stream): number => {
+    let lowest = Number.POSITIVE_INFINITY;
+    for (const { state, isWoken, isHoldOver, place } of deliveries)
+      if (!isHoldOver && (state !== 'waiting' || isWoken)) lowest = Math.min(lowest, place.seq);
+    return lowest;
+  };
+  const endHold = (delivery: Entered): void => {
+    if (delivery.state !== 'waiting' || delivery.isHoldOver) return;
+    delivery.isHoldOver = true;
+    delivery.isWoken = true;
+    delivery.wakeUp();
   };
 
   /** Resolves to true if woken, false on timeout. */
@@ -199,6 +222,8 @@ export function createLocalDeliveries(clock: Clock) {
           }
         },
         isInLine: () => stream.runs > 0 || !isLowest(delivery, stream),
+        staysLocal: () =>
+          stream.runs > 0 || lowestActive(stream) < place.seq || !isParkable(message),
         leave() {
           stream.deliveries.delete(delivery);
           const copies = stream.bySeq.get(place.seq)?.filter((other) => other !== delivery) ?? [];
@@ -290,12 +315,21 @@ export function createLocalDeliveries(clock: Clock) {
      */
     endHolds(): void {
       for (const { deliveries, runs } of streams.values())
-        for (const delivery of runs === 0 ? deliveries : []) {
-          if (delivery.state !== 'waiting' || delivery.isHoldOver) continue;
-          delivery.isHoldOver = true;
-          delivery.isWoken = true;
-          delivery.wakeUp();
-        }
+        if (runs === 0) deliveries.forEach(endHold);
+    },
+    /**
+     * Ends the hold of each waiting delivery that no run of this process will take, so that it is
+     * parked for the worker that gets its predecessor.
+     * @param name the stream; by default all streams
+     */
+    handOver(name?: string): void {
+      for (const stream of name === undefined ? streams.values() : [streams.get(name)]) {
+        if (stream?.runs !== 0) continue;
+        const active = lowestActive(stream);
+        for (const one of stream.deliveries)
+          if (!one.isHoldOver && one.place.seq <= active && !one.isWoken && isParkable(one.message))
+            endHold(one);
+      }
     },
     /** Called before this process parks a message. */
     parks({ stream, seq }: StreamPosition): void {
@@ -362,26 +396,38 @@ const readAtOnce = 50;
 type FollowingParts = {
   readonly store: FifoStore;
   readonly deliveries: LocalDeliveries;
+  readonly peers: Peers;
   readonly log: Log;
 };
 
 /**
  * Supplies the messages after the running one, prefetching parked messages while handlers run.
- * @param mayBeParked parked messages are read only if this is set, and only up to the first gap. A
- * stream that never waits therefore costs no query. The check after the run finds anything that was
- * missed
+ * @param mayBeParked parked messages are read only if this is set or other workers have received
+ * the next messages, and only up to the first gap. A stream that never waits therefore costs no
+ * query. The check after the run finds anything that was missed
  */
-export function createPrefetcher({ store, deliveries, log }: FollowingParts, mayBeParked: boolean) {
+export function createPrefetcher(
+  { store, deliveries, peers, log }: FollowingParts,
+  mayBeParked: boolean,
+) {
   /** The size of the next read; 0 once a read has found nothing. */
-  let wanted = mayBeParked ? readFirst : 0;
+  let wanted = mayBeParked ? (peers.exist() ? 1 : readFirst) : 0;
   let from = 0;
   let reading: Promise<readonly Message[]> | undefined;
   let known: readonly Message[] = [];
+  /** Other workers have probably parked the messages up to the next local delivery. */
+  const sizeAt = (place: StreamPosition): number => {
+    const local = peers.exist() ? deliveries.lowestAfter(place) : undefined;
+    if (local === undefined) return wanted;
+    return Math.min(local - place.seq, Math.max(wanted, readFirst));
+  };
   const read = (place: StreamPosition): Promise<readonly Message[]> => {
     if (reading && from === place.seq) return reading;
     from = place.seq;
     known = [];
-    reading = deliveries.readAhead(place.stream, wanted, (limit) => store.ahead(place, limit));
+    reading = deliveries.readAhead(place.stream, sizeAt(place), (limit) =>
+      store.ahead(place, limit, peers.exist()),
+    );
     // `next` awaits it, and logs the error.
     reading.catch(() => {});
     return reading;
@@ -399,6 +445,7 @@ export function createPrefetcher({ store, deliveries, log }: FollowingParts, may
     }
     reading = undefined;
     wanted = Math.min(2 * known.length, readAtOnce);
+    if (known[0] && !deliveries.mayHaveParked(place)) peers.found();
     return known[0];
   };
   return {
@@ -406,7 +453,8 @@ export function createPrefetcher({ store, deliveries, log }: FollowingParts, may
     peek: (place: StreamPosition): Message | undefined =>
       deliveries.messageOf(place) ?? known[place.seq - from],
     prefetch(place: StreamPosition): void {
-      if (wanted > 0 && !known[place.seq - from] && !deliveries.messageOf(place)) void read(place);
+      if (!known[place.seq - from] && !deliveries.messageOf(place) && sizeAt(place) > 0)
+        void read(place);
     },
     /**
      * Takes the message from a waiting delivery, or from the parked messages if the guard may
@@ -421,7 +469,7 @@ export function createPrefetcher({ store, deliveries, log }: FollowingParts, may
           delivery,
           mayBeParked: known[place.seq - from] !== undefined,
         };
-      if (wanted === 0 || !guard.mayContinue()) return undefined;
+      if (sizeAt(place) === 0 || !guard.mayContinue()) return undefined;
       const message = await parked(place);
       return message && { place, message, delivery: undefined, mayBeParked: true };
     },

@@ -184,10 +184,8 @@ describe('a run', () => {
     expect((await records.get('c~s'))?.record.rev).toBe(2 + 1 + 4);
   });
 
-  test('reads ahead only what is not in hand, first little and then more, with no read for what was found before', async () => {
-    const { system, store, deadLetters, process } = fifoProcesses('park');
-    for (const number of [2, ...upTo(20).map((index) => index + 5)])
-      await process()(recording())(numbered(number), context());
+  test('prefetches in growing reads, and reads no message that is already in memory', async () => {
+    const { system, store, deadLetters } = fifoProcesses('park');
     const asked: number[][] = [];
     const ahead: typeof store.ahead = (place, limit) => {
       asked.push([place.seq, limit]);
@@ -202,6 +200,10 @@ describe('a run', () => {
       deadLetters,
     };
     const deliver = createFifo({ ...parts, options: { holdMs: 5_000 } })(handle);
+    const early = [2, ...upTo(20).map((index) => index + 5)].map((number) =>
+      deliver(numbered(number), context()),
+    );
+    await settled(system, Promise.all(early));
     const deliveries = [5, 3, 4].map((number) => deliver(numbered(number), context()));
     await system.time.advance(0);
     await settled(system, Promise.all([...deliveries, deliver(numbered(1), context())]));

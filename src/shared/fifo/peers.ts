@@ -1,0 +1,48 @@
+import { hash } from '../core/message.ts';
+import type { Stored, System } from '../core/ports.ts';
+import type { Cursor } from './cursor.ts';
+import { isWrittenByPeer } from './decide.ts';
+
+/** After this many messages without a sign of another worker, a worker counts as alone again. */
+const aloneAfterMessages = 1_000;
+
+export type Peers = ReturnType<typeof createPeers>;
+
+/**
+ * Detects whether other workers receive messages of this consumer's streams, from what this worker
+ * reads anyway. The result decides only how soon an early message is parked, so a wrong result
+ * costs a write or a poll and never affects the order (protocol 4.6).
+ * @param canPark false if early messages are nacked; the worker then always counts as alone
+ * @param onFound called when a worker that counted as alone finds another worker
+ */
+export function createPeers(system: System, canPark: boolean, onFound: () => void) {
+  const { clock } = system;
+  const startedAtMs = clock.monotonicMs();
+  let workerId: string | undefined;
+  let messagesLeft = 0;
+
+  const found = (): void => {
+    if (!canPark) return;
+    const wasAlone = messagesLeft <= 0;
+    messagesLeft = aloneAfterMessages;
+    if (wasAlone) onFound();
+  };
+
+  return {
+    exist: (): boolean => messagesLeft > 0,
+    /** A unique id for a run or a cursor write, which this worker recognizes as its own. */
+    newId(): string {
+      const id = system.randomId();
+      workerId ??= hash(id).slice(0, 8);
+      return `${workerId}.${id}`;
+    },
+    found,
+    onCursor(cursor: Stored<Cursor> | undefined): void {
+      if (cursor && isWrittenByPeer(cursor, workerId, clock.monotonicMs() - startedAtMs)) found();
+    },
+    /** The first message of a stream has no predecessor, and so says nothing about other workers. */
+    onMessage(seq: number): void {
+      if (seq > 1) messagesLeft -= 1;
+    },
+  };
+}

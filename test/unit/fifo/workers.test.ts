@@ -1,0 +1,131 @@
+import { describe, expect, test } from 'vitest';
+import { virtualService } from '../../support/memory-runtimes.ts';
+
+const upTo = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
+/** A waiting delivery polls its cursor at this interval. */
+const pollMs = 250;
+
+/** Workers that receive each message at random, in virtual time. A nack costs ten seconds. */
+function fleet(options: object, { seed = 1, handlerMs = 5 } = {}) {
+  let state = seed;
+  const random = (below: number) => {
+    state = (state * 48_271) % 2_147_483_647;
+    return state % below;
+  };
+  const service = virtualService({ callMs: 2, redeliverMs: 10_000, route: random });
+  const handled: Record<string, number[]> = {};
+  const attempts = new Set<number>();
+  const counts = { parked: 0 };
+  const meter = { record: (name: string) => void (name === 'ptk.fifo.parked' && counts.parked++) };
+  const handle = async (received: never, { attempt = 1 }) => {
+    attempts.add(attempt);
+    for (const { stream, sequence } of [received].flat())
+      handled[stream] = [...(handled[stream] ?? []), sequence];
+    await service.pause(handlerMs);
+  };
+  return {
+    ...service,
+    random,
+    handled,
+    attempts,
+    counts,
+    async add() {
+      const { ptk } = service.start({ meter });
+      await service.settled(
+        ptk.subscribe('orders', handle as never, { fifo: { startAt: 1 }, ...options }),
+      );
+      return ptk;
+    },
+    send: (stream: string, sequences: number[]) =>
+      service.deliver(
+        'orders',
+        sequences.map((seq) => ({
+          data: Buffer.from('x'),
+          attributes: {
+            'ptk-stream': stream,
+            'ptk-seq': `${seq}`,
+            'ptk-epoch': '1',
+            'ptk-key': `${stream}/${seq}`,
+          },
+        })),
+      ),
+  };
+}
+
+const batch = { size: 10, waitMs: 10 };
+
+describe.each([
+  ['a plain handler', {}],
+  ['transactions', { transaction: true }],
+  ['batches', { batch }],
+  ['batches in transactions', { batch, transaction: true }],
+])('with %s', (_, options) => {
+  test('no handover between four workers waits for a poll', async () => {
+    const { add, send, advance, handled, random, unacked } = fleet(options);
+    for (const _worker of upTo(4)) await add();
+    for (const seq of upTo(30)) {
+      await send('steady', [seq]);
+      await advance(20);
+    }
+    await advance(pollMs / 2);
+    expect(handled.steady).toEqual(upTo(30));
+
+    for (const order of upTo(30)) {
+      for (const left = upTo(5); left.length > 0; await advance(random(8)))
+        await send(`order-${order}`, left.splice(random(left.length), 1));
+      await advance(pollMs - 50);
+      expect([handled[`order-${order}`], unacked()]).toEqual([upTo(5), 0]);
+    }
+  });
+
+  test('a single worker parks no message that arrives out of order, also after a restart', async () => {
+    const { add, send, advance, settled, handled, counts } = fleet(options);
+    for (const last of [0, 6]) {
+      const worker = await add();
+      for (const seq of [3, 2, 1, 6, 5, 4]) {
+        await send('s', [last + seq]);
+        await advance(300);
+      }
+      await settled(worker.close());
+    }
+    expect([handled.s, counts.parked]).toEqual([upTo(12), 0]);
+  });
+
+  test.each([1, 3])(
+    'replacing %i workers under load stalls no stream and uses no attempt',
+    async (size) => {
+      const all = fleet({ ...options, concurrency: 3 }, { seed: size, handlerMs: 15 });
+      const workers = [];
+      for (const _worker of upTo(size)) workers.push(await all.add());
+      for (const round of upTo(8)) {
+        workers.push(await all.add());
+        for (const seq of upTo(4))
+          for (const stream of 'abcde') await all.send(stream, [4 * (round - 1) + seq]);
+        await all.advance(all.random(60));
+        void workers.shift()?.close();
+        await all.advance(1_500);
+        expect(Object.values(all.handled)).toEqual(Array(5).fill(upTo(4 * round)));
+      }
+      expect([all.attempts, all.unacked()]).toEqual([new Set([1]), 0]);
+    },
+  );
+});
+
+test('a worker that is left alone stops parking', async () => {
+  const { add, send, advance, settled, counts, handled } = fleet({ batch: { waitMs: 10 } });
+  const [first] = [await add(), await add()];
+  await send('shared', upTo(20));
+  await advance(1_000);
+  await settled(first.close());
+  expect(counts.parked).toBeGreaterThan(0);
+  for (const stream of upTo(11)) {
+    await send(`alone-${stream}`, upTo(100));
+    await advance(100);
+  }
+  counts.parked = 0;
+  for (const seq of [2, 1]) {
+    await send('s', [seq]);
+    await advance(100);
+  }
+  expect([handled.s, counts.parked]).toEqual([[1, 2], 0]);
+});
