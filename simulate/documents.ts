@@ -245,6 +245,26 @@ export function documentsClient(
     return { docs, size: docs.length, empty: docs.length === 0, readTime: documents.now() };
   };
 
+  /** Reports a result at once, and whenever a commit changes its version. */
+  const listen = <T>(
+    collection: string,
+    get: () => T,
+    versionOf: (result: T) => string,
+    onNext: (result: T) => void,
+  ) => {
+    let last: string | undefined;
+    const look = () => {
+      const result = get();
+      const seen = versionOf(result);
+      if (seen === last) return;
+      last = seen;
+      here(() => onNext(result));
+    };
+    const end = documents.onCommit(collection, look);
+    look();
+    return end;
+  };
+
   const documentRef = (parent: string, id: string) => {
     const ref = { parent, id, path: `${parent}/${id}`, firestore: client };
     const write = (kind: Write['kind'], fields: Fields = {}, only: Precondition = {}) =>
@@ -258,6 +278,13 @@ export function documentsClient(
       set: (fields: Fields) => write('set', fields),
       update: (fields: Fields, only?: Precondition) => write('update', fields, only),
       delete: (only?: Precondition) => write('delete', {}, only),
+      onSnapshot: (onNext: (answer: ReturnType<typeof read>) => void) =>
+        listen(
+          parent,
+          () => read(ref),
+          ({ updateTime }) => String(Number(updateTime)),
+          onNext,
+        ),
     };
   };
 
@@ -299,21 +326,13 @@ export function documentsClient(
             data: () => ({ count: documents.find(asked).length }),
           })),
       }),
-      onSnapshot(onNext: (answer: ReturnType<typeof answerOf>) => void) {
-        let last: string | undefined;
-        const look = () => {
-          const answer = answerOf(asked);
-          const seen = answer.docs
-            .map(({ id, updateTime }) => `${id} ${Number(updateTime)}`)
-            .join();
-          if (seen === last) return;
-          last = seen;
-          here(() => onNext(answer));
-        };
-        const end = documents.onCommit(asked.collection, look);
-        look();
-        return end;
-      },
+      onSnapshot: (onNext: (answer: ReturnType<typeof answerOf>) => void) =>
+        listen(
+          asked.collection,
+          () => answerOf(asked),
+          ({ docs }) => docs.map(({ id, updateTime }) => `${id} ${Number(updateTime)}`).join(),
+          onNext,
+        ),
     };
   };
 

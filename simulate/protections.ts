@@ -90,6 +90,10 @@ const shopProtections: readonly Protection[] = [
   { name: 'a delayed message is acked only after its task exists', bug: skipAwait },
   { name: 'a transaction stores a mark for each task to be created', bug: remove },
   { name: 'a mark is deleted only after its task exists', bug: skipAwait },
+  {
+    name: 'a relay on standby sweeps for abandoned entries',
+    bug: rewrite('$isSweep && !$_ && $_', '$isSweep'),
+  },
   { name: 'the relay publishes what a publisher left behind', bug: force(true) },
   {
     name: 'an entry is marked only after its message is published',

@@ -1,9 +1,8 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { headStartMs, standbyRules } from '../../src/shared/outbox/decide.ts';
+import { headStartMs } from '../../src/shared/outbox/decide.ts';
 import { slowMs } from '../../src/shared/outbox/publishing.ts';
 import { type RelayPass, startRelay } from '../../src/shared/outbox/relay.ts';
-import { createStandby } from '../../src/shared/outbox/standby.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
@@ -72,27 +71,6 @@ const withoutTimePassing = <T>(read: () => T) =>
 
 /** None is woken by its poll, which comes after ten minutes, but where it is said. */
 describe('a running relay', () => {
-  test('that stands by leaves a new entry to its writer, and publishes it once it is abandoned', async () => {
-    const { strict, running, passes } = setUp('manual time');
-    const standby = createStandby(manual.time);
-    for (let count = 0; count < standbyRules.idleWakeupCount; count++)
-      standby.passed({ published: 0, failed: 0, held: 1 });
-    await strict.publish(draft('k1'));
-    let rests = 0;
-    const watching: typeof standby.watching =
-      (...parts) =>
-      (...call) => {
-        rests += 1;
-        return standby.watching(...parts)(...call);
-      };
-    running({ standby: { ...standby, watching } });
-    await expect.poll(() => rests).toBe(1);
-    expect(passes).toEqual([]);
-    await manual.time.advance(standbyRules.pollMs);
-    await withoutTimePassing(() => passes).toMatchObject([{ published: 1 }]);
-    expect(standby.isOn()).toBe(false);
-  });
-
   test('publishes what is there when it starts, and is woken from its rest by what comes after', async () => {
     const { strict, db, streams, outbox, running, publisher, passes } = setUp('real time');
     await strict.publish(draft('k1'));

@@ -30,6 +30,7 @@ export function virtualService({
   callMs = 20,
   redeliverMs = Number.POSITIVE_INFINITY,
   route = (pulls: number) => pulls - 1,
+  random = (): number => 0.5,
 } = {}) {
   const time = virtualTime(Date.UTC(2026, 0, 1));
   const documents = createDocuments(time.nowMs);
@@ -81,6 +82,7 @@ export function virtualService({
       reads: 0,
       isDead: false,
       isPubsubDown: false,
+      isDenied: false,
       afterCall: (_what: string): unknown => undefined,
     };
     const clock: Clock = {
@@ -88,7 +90,7 @@ export function virtualService({
       monotonicMs: time.nowMs,
       after: (delayMs, run) => time.at(time.nowMs() + delayMs, () => state.isDead || run()),
     };
-    const system = { clock, randomId: () => `id-${++ids}`, random: () => 0.5 };
+    const system = { clock, randomId: () => `id-${++ids}`, random };
     const pause = (ms: number) => new Promise<void>((resolve) => void clock.after(ms, resolve));
     const firestore = documentsClient(documents, {
       pause,
@@ -108,6 +110,7 @@ export function virtualService({
     const publish: Publisher['publish'] = async (...call) => {
       await pause(callMs);
       if (state.isPubsubDown) throw new Error('Pub/Sub is down');
+      if (state.isDenied) throw Object.assign(new Error('permission denied'), { code: 7 });
       return deliver(...call);
     };
     const pull = async (name: string) => {

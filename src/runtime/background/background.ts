@@ -7,8 +7,12 @@ import type { TasksPass } from '../../shared/delay/missing-tasks.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { createOutboxFlush } from '../../shared/outbox/flush.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
-import { createRelay, type RelayPass, startRelay } from '../../shared/outbox/relay.ts';
-import { createStandby } from '../../shared/outbox/standby.ts';
+import {
+  createRelay,
+  type RelayPass,
+  type RuntimeRelay,
+  startRuntimeRelay,
+} from '../../shared/outbox/relay.ts';
 import type { StreamStore } from '../../shared/outbox/store.ts';
 import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
 import { allEnded, runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
@@ -56,11 +60,8 @@ export function createBackground<Transaction>(
     return call.finally(() => (relayCalls -= 1));
   };
 
-  /**
-   * An in-process emulator is free to query, and its clock may be frozen. `pubsub-toolkit relay`
-   * writes no entries itself.
-   */
-  const standby = config.relays && !context.emulator ? createStandby(system.clock) : undefined;
+  /** The running relay, if it may stand by and so must be told about commits. */
+  let ownRelay: RuntimeRelay | undefined;
 
   const expiry = expirySource(context, expiryBatchesInPass);
 
@@ -78,24 +79,38 @@ export function createBackground<Transaction>(
       runDue: () =>
         relayPass().then(({ published, failed }) => ({ done: published, failed, more: false })),
       nextDueAtMs: () => nextRelayAtMs(streams, delayTransactions.nowMs()),
-      start: () =>
-        startRelay({
-          ...parts,
-          ...(config.emulators.pubsub && {
-            streams: {
-              ...parts.streams,
-              claimUnordered: (...call) => counted(parts.streams.claimUnordered(...call)),
-            },
-            publisher: { publish: (...call) => counted(publisher.publish(...call)) },
-          }),
-          ...(onPass && { onPass }),
-          ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
-          // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
-          ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
-          ...(standby && store.billsReads && { standby }),
-          // Other processes may use compact numbering even if this one does not.
-          watchesCounters: true,
-        }),
+      start() {
+        // An in-process emulator is free to query, and its clock may be frozen.
+        const fleet = context.emulator
+          ? undefined
+          : { alwaysListens: !config.relays, watchLease: store.watchRelayLease };
+        const started = startRuntimeRelay(
+          {
+            ...parts,
+            ...(config.emulators.pubsub && {
+              streams: {
+                ...parts.streams,
+                claimUnordered: (...call) => counted(parts.streams.claimUnordered(...call)),
+              },
+              publisher: { publish: (...call) => counted(publisher.publish(...call)) },
+            }),
+            ...(onPass && { onPass }),
+            ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
+            // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
+            ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
+            // Other processes may use compact numbering even if this one does not.
+            watchesCounters: true,
+          },
+          fleet,
+        );
+        if (fleet) ownRelay = started;
+        return {
+          stop() {
+            if (ownRelay === started) ownRelay = undefined;
+            return started.stop();
+          },
+        };
+      },
       async settle() {
         await relayPass();
         for await (const stream of streams.dueStreams(system.clock.nowMs())) {
@@ -215,7 +230,7 @@ export function createBackground<Transaction>(
 
   return {
     run,
-    standby,
+    ownRelay: () => ownRelay,
     /**
      * For `settled`: runs the timers' work immediately. A message that cannot be published backs
      * off, and is then no longer due.

@@ -1,4 +1,5 @@
 import { BoundedCache } from '../../shared/core/bounded-cache.ts';
+import type { EntryRef } from '../../shared/outbox/committed-entries.ts';
 import { type Entry, isAfter } from '../../shared/outbox/decide.ts';
 import type { OwnEntries } from '../../shared/outbox/flush.ts';
 import type { Store } from '../../shared/store/store.ts';
@@ -83,10 +84,26 @@ export function createOwnWrites() {
     return writes;
   };
   const both = (transaction: unknown) => [all, of(transaction)];
+  const untaken = new WeakMap<object, EntryRef[]>();
+  const addEntry = (transaction: unknown, { state, stream, epoch, seq }: Entry, id = '') => {
+    if (state !== 'pending') return;
+    const entries = untaken.get(Object(transaction)) ?? [];
+    untaken.set(Object(transaction), entries);
+    entries.push(stream === '' ? { id } : { stream, epoch, seq });
+  };
 
   return {
     ...all,
     of,
+    /**
+     * The pending entries that were written since the last call. `of` cannot tell these apart: a
+     * Postgres client carries one transaction after another.
+     */
+    takeEntries(transaction: unknown): readonly EntryRef[] {
+      const entries = untaken.get(Object(transaction)) ?? [];
+      untaken.delete(Object(transaction));
+      return entries;
+    },
     /**
      * Records entries that a transaction has found under its keys. Their publisher may have died
      * before it published them.
@@ -108,12 +125,14 @@ export function createOwnWrites() {
           },
           appendWithin(transaction, stream, numbering) {
             for (const writes of both(transaction)) writes.addNumbered(stream, numbering.entries);
+            for (const entry of numbering.entries) addEntry(transaction, entry);
             return streams.appendWithin(transaction, stream, numbering);
           },
           setWithin(transaction, id, entry) {
             for (const writes of both(transaction))
               if (entry.stream === '') writes.addUnordered(id, entry);
               else writes.addNumbered(entry.stream, [entry]);
+            addEntry(transaction, entry, id);
             return streams.setWithin(transaction, id, entry);
           },
         },

@@ -1,7 +1,7 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { waitAtMost, withTimeout } from '../../shared/core/time.ts';
-import type { Standby } from '../../shared/outbox/standby.ts';
+import type { RuntimeRelay } from '../../shared/outbox/relay.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
 
@@ -21,7 +21,7 @@ type CommitParts = {
    * rejects.
    */
   check(): Promise<void>;
-  readonly standby?: Standby | undefined;
+  ownRelay(): RuntimeRelay | undefined;
 };
 
 /** Longer than the lease of a relay that has died. */
@@ -30,12 +30,12 @@ const transactionStallMs = 45_000;
 const afterCommitMs = 5_000;
 
 /**
- * Publishes the messages of a transaction directly after its commit if the process may lose its CPU
- * or its relay is on standby.
+ * Publishes the messages of a transaction directly after its commit. The transaction waits for that
+ * if it is `ptk.transaction`, or if the process may lose its CPU.
  */
 export function createCommitPublisher<Transaction>(
   context: RuntimeContext<Transaction>,
-  { finish, mayLoseCpu, check, standby }: CommitParts,
+  { finish, mayLoseCpu, check, ownRelay }: CommitParts,
 ) {
   const { ownWrites, system, log } = context;
   const handled = new WeakSet<object>();
@@ -110,16 +110,19 @@ export function createCommitPublisher<Transaction>(
     /** Call this after each write of messages into a transaction. */
     written(transaction: Transaction): void {
       const store = context.store.current();
+      const entries = ownWrites.takeEntries(transaction);
+      if (!store || handled.has(Object(transaction))) return;
       const risk = mayLoseCpu();
-      if (handled.has(Object(transaction)) || !(risk || (standby && store?.billsReads))) return;
-      handled.add(Object(transaction));
-      const afterCommit = async () => {
-        if (risk) await publishAfterCommit(transaction);
-        else if (standby?.isLikely()) void publishAfterCommit(transaction);
-      };
-      if (store?.afterCommit?.(transaction, afterCommit)) return;
-      standby?.needed();
+      if (risk && store.afterCommit?.(transaction, () => publishAfterCommit(transaction))) {
+        handled.add(Object(transaction));
+        return;
+      }
       if (risk === 'certain') void warnOfNoHook();
+      const relay = ownRelay();
+      if (!relay || entries.length === 0) return;
+      if (store.afterCommit?.(transaction, async () => relay.publish(entries))) return;
+      if (store.watchCommit) store.watchCommit(transaction, () => relay.publish(entries));
+      else relay.keepListening();
     },
     /** Waits for the publishing that has begun so far. */
     ended: async (): Promise<void> => void (await Promise.all(running)),

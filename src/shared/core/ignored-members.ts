@@ -97,7 +97,7 @@ export const knownMembers = {
   createPublisher: ['publisher', 'topic', 'system'],
   createOutbox: ['streams', 'system', 'keepBodies'],
   createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder', 'onLeft'],
-  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own', 'standby'],
+  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own'],
   createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
   createDelays: [...delay, 'targets', 'calendar', 'queueOf'],
   createRelease: [...delay, 'store', 'calendar', 'deadLetters', 'meter', 'onPublished'],

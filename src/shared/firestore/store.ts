@@ -4,6 +4,7 @@ import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { duplicatesKeepMs } from '../dedup/duplicates.ts';
 import { codeOf } from '../google/grpc.ts';
+import type { RelayLease } from '../outbox/decide.ts';
 import type { Store } from '../store/store.ts';
 import { firestoreDeadLetterStore } from './dead-letters.ts';
 import { firestoreDelayLedger, firestoreLatenessStore } from './delays.ts';
@@ -44,7 +45,6 @@ export function firestoreStore(
   return {
     records: recordStoreFactory(db, clock, keys, { known })(),
     name: 'Firestore',
-    billsReads: true,
     location: `${db.databaseId}/${prefix}`,
     duplicates: hourlyCounts(
       (id, fields) => db.doc(`${prefix}ptk-duplicates/${id}`).set(fields),
@@ -57,6 +57,11 @@ export function firestoreStore(
     batchTransactions: firestoreBatchTransactions(db, clock, prefix),
     streams: firestoreStreamStore(db, clock, prefix),
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
+    watchRelayLease: (key, onNext, onError) =>
+      db
+        .collection(`${prefix}ptk-relays`)
+        .doc(key)
+        .onSnapshot((snapshot) => onNext(snapshot.data() as RelayLease | undefined), onError),
     delays: firestoreDelayLedger(db, clock, prefix),
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
     releases: firestoreRecordStore(db, clock, `${prefix}ptk-releases`),

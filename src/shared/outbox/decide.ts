@@ -356,7 +356,15 @@ export type RelayLease = Revised & {
    * entry is in back-off.
    */
   readonly restMs?: number;
+  /** Only in the alert record (protocol 3.13). */
+  readonly alert?: RelayAlert;
 };
+
+/**
+ * Why a relay asks the others to listen (**wire**). `failed`: it cannot publish an entry.
+ * `stopped`: it will miss its sweep. `handover`: it has stopped publishing for other processes.
+ */
+export type RelayAlert = 'failed' | 'stopped' | 'handover';
 
 /**
  * The lease to write, or `undefined` if another relay holds the stream or its lowest entry is in
@@ -405,18 +413,58 @@ export const headStartMs = 2_000;
 export const isInHeadStart = (entry: Pick<Entry, 'nextAttemptAtMs'>, nowMs: number): boolean =>
   Math.abs(nowMs - entry.nextAttemptAtMs) < headStartMs;
 
-/** When a relay enters standby (`docs/internals/cost-model.md`). */
+/** When a relay enters and leaves standby (protocol 3.13). */
 export const standbyRules = {
   /** Standby begins after this many needless wake-ups within `idleWakeupWindowMs`. */
   idleWakeupCount: 3,
-  idleWakeupWindowMs: 5_000,
-  durationMs: 60_000,
-  pollMs: 2_000,
+  idleWakeupWindowMs: 10_000,
+  /** Standby ends after this many sweeps of the relay. */
+  sweepCount: 20,
+  /** The interval between the sweeps of all relays together. */
+  sweepEveryMs: 3_000,
+  /** Each relay sweeps at least this often, in case all others have died. */
+  longestWaitMs: 60_000,
   /** An entry that has been due for this long is not being published by its writer. */
-  abandonedMs: 2_000,
-  /** After an abandoned entry or a failure, the relay listens for this long. */
-  neededMs: 600_000,
+  abandonedMs: 1_000,
+  /** After it has published an abandoned entry, a relay listens for this long. */
+  neededMs: 60_000,
+  /** It listens for as long again if more than this share of its wake-ups were useful. */
+  usefulShare: 0.2,
+  /** The least interval between alerts about failures, from all relays together. */
+  alertEveryMs: 60_000,
+  /** All relays listen for this long after such an alert, so that each gets to try. */
+  alertMs: 10_000,
 } as const;
+
+/**
+ * Plans a relay's next sweep. The schedule holds only the last reservation, at `restMs` after its
+ * write, so a relay that dies costs one missed sweep and needs no clean-up.
+ */
+export function planSweep(
+  schedule: Stored<RelayLease> | undefined,
+  relayId: string,
+): { readonly waitMs: number; readonly reserves: boolean } {
+  const { sweepEveryMs, longestWaitMs } = standbyRules;
+  if (!schedule) return { waitMs: sweepEveryMs, reserves: true };
+  const { record, writtenAtMs, nowMs } = schedule;
+  // No other relay has reserved a sweep since this one did.
+  if (record.opId === relayId) return { waitMs: sweepEveryMs, reserves: false };
+  const waitMs = Math.round(Math.max(writtenAtMs + (record.restMs ?? 0) - nowMs, 0)) + sweepEveryMs;
+  return { waitMs: Math.min(waitMs, longestWaitMs), reserves: waitMs <= longestWaitMs };
+}
+
+/**
+ * `published` and `failed` count messages and requests. The rest counts streams: those that had a
+ * turn, that were `held` by another relay or a back-off, and that this process was publishing
+ * already after its `own` commit.
+ */
+export type RoundCounts = Readonly<
+  Record<'published' | 'failed' | 'streams' | 'held' | 'own', number>
+>;
+
+/** Whether a round was mostly work that no one else was doing. */
+export const isUsefulRound = ({ published, streams, held, own }: RoundCounts): boolean =>
+  published > 0 && streams > held + own;
 
 /**
  * @param idleWakeupsAtMs when the relay was woken by entries that it did not publish

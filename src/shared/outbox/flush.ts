@@ -5,10 +5,12 @@ import { type Entry, isAfter, type Position } from './decide.ts';
 import {
   createStreamRelay,
   emptyTurn,
+  entriesAtOnce,
   publishClaimed,
   type RelayParts,
   type RelayTurn,
   resolveRelayParts,
+  streamsAtOnce,
 } from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
 
@@ -30,8 +32,6 @@ export type OwnEntries = {
   hasUnordered(pending: PendingEntry): boolean;
 };
 
-const streamsAtOnce = 16;
-const entriesAtOnce = 100;
 /** Longer than any hand-off, claim or back-off, so that every pending entry is due by then. */
 const horizonMs = 3_600_000;
 /**

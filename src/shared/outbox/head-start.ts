@@ -1,5 +1,5 @@
 import type { Clock, Publisher } from '../core/ports.ts';
-import { type Entry, isInHeadStart } from './decide.ts';
+import { type Entry, headStartMs, isInHeadStart } from './decide.ts';
 
 /** The streams and topics for which a process has written outbox entries. */
 export type OwnOutbox = { hasStream(stream: string): boolean; hasTopic(topic: string): boolean };
@@ -13,9 +13,15 @@ export type HeadStart = ReturnType<typeof createHeadStart>;
  */
 export function createHeadStart(own: OwnOutbox, clock: Pick<Clock, 'nowMs'>) {
   const relayedTopics = new Set<string>();
+  let suspendedUntilMs = Number.NEGATIVE_INFINITY;
   return {
+    /** For a handover: the process that published these entries so far has stopped. */
+    suspend(): void {
+      suspendedUntilMs = clock.nowMs() + headStartMs;
+    },
     mayApplyTo: (stream: string): boolean => !own.hasStream(stream),
     appliesTo: (entry: Entry): boolean =>
+      clock.nowMs() >= suspendedUntilMs &&
       !own.hasTopic(entry.topic) &&
       !relayedTopics.has(entry.topic) &&
       isInHeadStart(entry, clock.nowMs()),

@@ -48,9 +48,11 @@ export function resolveRelayParts(given: RelayParts) {
  * `denials`: the topics that this relay leaves alone. Without it every topic is tried, and the
  * caller reports a denial.
  */
-type TurnParts = ReturnType<typeof resolveRelayParts> & {
+export type TurnParts = ReturnType<typeof resolveRelayParts> & {
   readonly denials?: Denials;
   readonly headStart?: HeadStart | undefined;
+  /** How long before its due time the entry of a stream may be published. */
+  readonly earlyMs?: number;
 };
 
 /**
@@ -62,6 +64,8 @@ export type RelayTurn = {
   failed: number;
   dead: number;
   isLeft: boolean;
+  /** The lowest pending entry is not due yet. */
+  isWaiting?: boolean;
   error?: unknown;
 };
 
@@ -72,7 +76,8 @@ export const emptyTurn = (): RelayTurn => ({ published: 0, failed: 0, dead: 0, i
  * publish.
  */
 const turnMs = 1_000;
-const entriesAtOnce = 100;
+export const entriesAtOnce = 100;
+export const streamsAtOnce = 16;
 /** An expired lease can be deleted, because an idle stream needs none. */
 const leaseKeepMs = 86_400_000;
 /** If another relay claims some of the entries first, the next read returns different entries. */
@@ -94,6 +99,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
   const { streams, publisher, mark, system, log, relayLeaseMs: leaseMs } = parts;
   const { clock } = system;
   const storeParts = { ...parts, store: parts.leases };
+  const earlyMs = isAsked ? Number.POSITIVE_INFINITY : (parts.earlyMs ?? 0);
 
   const isDenied = (pending: PendingEntry | undefined) =>
     pending && parts.denials?.has(pending.entry.topic);
@@ -181,7 +187,8 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     while (!turn.isLeft) {
       const pending = await streams.pending(stream, entriesAtOnce);
       const entries = pending.map(({ entry }) => entry);
-      const plan = planRelay(entries, isAsked ? Number.POSITIVE_INFINITY : clock.nowMs());
+      const plan = planRelay(entries, clock.nowMs() + earlyMs);
+      turn.isWaiting = plan.kind === 'wait' && entries.length > 0;
       if (plan.kind === 'wait') return plan.restMs;
       for (const { entries, error } of relayRequestsOf(pending))
         if ((await bisect(entries, (part) => attempt(part, error))) === 'stop') return restMs;
@@ -262,8 +269,13 @@ export async function publishClaimed(
 /**
  * Publishes entries without a stream. A relay claims entries by postponing them for the lease
  * duration, so no separate lease record is needed. A failing entry does not block others.
+ * @param isTaken whether this process is publishing an entry already
  */
-export async function relayUnordered(parts: TurnParts, signal: AbortSignal): Promise<RelayTurn> {
+export async function relayUnordered(
+  parts: TurnParts,
+  signal: AbortSignal,
+  isTaken: (id: string) => boolean,
+): Promise<RelayTurn> {
   const { streams, relayLeaseMs, denials, headStart } = parts;
   const { clock } = parts.system;
   const turn = emptyTurn();
@@ -271,7 +283,7 @@ export async function relayUnordered(parts: TurnParts, signal: AbortSignal): Pro
   /** Entries that were locked. They must not hide those behind them. */
   const locked = new Set<string>();
   const accepts = ({ id, entry }: PendingEntry) =>
-    !denials?.has(entry.topic) && !headStart?.appliesTo(entry) && !locked.has(id);
+    !denials?.has(entry.topic) && !headStart?.appliesTo(entry) && !locked.has(id) && !isTaken(id);
   for (let tries = 0; tries < claimTries && !turn.isLeft && !signal.aborted; ) {
     // A user's store may ignore the filter.
     const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts)).filter(accepts);

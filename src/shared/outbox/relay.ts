@@ -6,6 +6,7 @@ import type { Clock } from '../core/ports.ts';
 import { forEachConcurrently, requestRunMs, waitAtMost, withStoreClock } from '../core/time.ts';
 import { type DueWork, type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import { createUnloading } from './carrying.ts';
+import { createCommittedEntries, type EntryRef } from './committed-entries.ts';
 import { standbyRules } from './decide.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';
 import { outboxOptions } from './options.ts';
@@ -16,8 +17,10 @@ import {
   type RelayTurn,
   relayUnordered,
   resolveRelayParts,
+  streamsAtOnce,
 } from './relay-turns.ts';
-import type { Standby } from './standby.ts';
+import { startStandby } from './standby.ts';
+import type { WatchRelayLease } from './store.ts';
 
 /**
  * The counts of one relay pass. `failed`: requests that will be retried. `dead`: permanently
@@ -31,8 +34,6 @@ export type RelayPass = {
   readonly streams: number;
 };
 
-/** Streams that one pass works on at a time. */
-const streamsAtOnce = 16;
 /** A watch of the counters that has failed is not opened again for this long. */
 const counterRetryMs = 30_000;
 
@@ -60,7 +61,7 @@ export function createRelay(
     const pass = { published: 0, failed: 0, dead: 0, streams: 0 };
     try {
       for (;;) {
-        const { isLeft, streams, ...counts } = await round(over, true);
+        const { isLeft, streams, ...counts } = await round(over, 'whole');
         add(pass, counts);
         pass.streams = Math.max(pass.streams, streams);
         if (!isLeft || over.aborted) return pass;
@@ -93,14 +94,40 @@ export function startRelay(
     readonly idlePollMs?: number;
     readonly watchesCounters?: boolean;
     readonly own?: OwnOutbox;
-    /** Set by `connect`. */
-    readonly standby?: Standby;
   },
 ): RunningRelay {
-  const { streams, log, onPass } = parts;
+  return { stop: startRuntimeRelay(parts).stop };
+}
+
+/** A running relay that is told about the transactions of its process. */
+export type RuntimeRelay = RunningRelay & {
+  /** Publishes entries that this process has committed. */
+  publish(entries: readonly EntryRef[]): void;
+  /** For a transaction whose commit cannot be observed. */
+  keepListening(): void;
+};
+
+/**
+ * `startRelay` for the runtime. Not exported from the package.
+ * @param fleet makes the relay share its work with the other relays of the database
+ */
+export function startRuntimeRelay(
+  parts: Parameters<typeof startRelay>[0],
+  fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRelayLease | undefined },
+): RuntimeRelay {
+  const { streams, leases, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
-  const { idlePollMs = relayPollMs, watchesCounters, standby } = parts;
-  const { round, hasAbandoned, atWork, denials, clock } = createRounds(parts, parts.own);
+  const { idlePollMs = relayPollMs, watchesCounters } = parts;
+  const { round, committed, atWork, denials, headStart, system } = createRounds(
+    parts,
+    parts.own,
+    ({ failed }) => failed > 0 && standby?.failed(),
+  );
+  const { clock } = system;
+  const onHandover = (): void => headStart?.suspend();
+  const standby: ReturnType<typeof startStandby> | undefined =
+    fleet && startStandby({ ...fleet, leases, system, log, onHandover });
+  let roundAtMs = clock.monotonicMs();
   const counters = watchesCounters ? createCounterWatch(streams, clock) : undefined;
   let hasUnfinished = false;
   const pollMs = () => {
@@ -112,29 +139,35 @@ export function startRelay(
   const work = startDueWork({
     name: 'the relay',
     async pass(signal) {
-      if (standby?.isOn()) {
-        hasUnfinished = false;
-        if (!(await hasAbandoned(signal))) return false;
-        standby.needed();
-      }
-      const { isLeft: _, held, ...done } = await round(signal);
-      standby?.passed({ ...done, held });
+      const isSweep = standby?.isOn() === true;
+      const isScheduled = isSweep && standby.isSweepDue();
+      // Protection: a relay on standby sweeps for abandoned entries.
+      if (isSweep && !isScheduled && clock.monotonicMs() - roundAtMs < idlePollMs) return false;
+      roundAtMs = clock.monotonicMs();
+      if (isScheduled) await standby.scheduleNextSweep();
+      const { isLeft: _, held, own, ...done } = await round(signal, isSweep ? 'sweep' : 'due');
+      standby?.passed({ ...done, held, own }, isSweep);
+      const isDenied = isSweep && done.streams > 0 && done.published === 0 && denials.hasAny();
+      if (done.failed > 0 || isDenied) standby?.failed();
       hasUnfinished = held + done.failed > 0;
       const moved = done.published + done.dead;
       if (moved + done.failed > 0) onPass?.(done);
       return moved > 0;
     },
-    watch: standby?.watching(watch, () => clock.nowMs()) ?? watch,
+    watch: standby?.watching(watch) ?? watch,
     pollMs,
     recheckMs: relayPollMs,
     clock,
     log,
   });
   return {
+    publish: committed.add,
+    keepListening: () => standby?.keepListening(),
     async stop() {
-      await work.stop();
+      await Promise.all([work.stop(), committed.stop()]);
       counters?.stop();
       await Promise.all(atWork.values());
+      await standby?.stop();
     },
   };
 }
@@ -190,7 +223,11 @@ function createCounterWatch(
  * @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`:
  * turns that are not over
  */
-function createRounds(given: RelayParts, own?: OwnOutbox) {
+function createRounds(
+  given: RelayParts,
+  own?: OwnOutbox,
+  onOwnTurn: (turn: RelayTurn) => void = () => {},
+) {
   checkParts('a relay', given, {
     streams: 'streams',
     leases: 'records',
@@ -205,6 +242,7 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
   const parts = { ...resolveRelayParts({ ...given, publisher }), denials, headStart };
   const { streams, log } = parts;
   const relayStream = createStreamRelay(parts);
+  const committed = createCommittedEntries(parts, onOwnTurn);
   const unloadDue = createUnloading({ ...parts, clock });
 
   /**
@@ -213,14 +251,16 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
    */
   let from: string | undefined;
   const atWork = new Map<string | symbol, Promise<void>>();
-  /** `held`: streams with due entries that another relay holds, or that back off. */
-  const nothing = { published: 0, failed: 0, dead: 0, streams: 0, held: 0, isLeft: false };
+  const nothing = { published: 0, failed: 0, dead: 0, streams: 0, held: 0, own: 0, isLeft: false };
   /** The totals of the turns that finished since the last round ended. */
   let done = { ...nothing };
 
   const takeTurn = async (stream: string, signal: AbortSignal) => {
     // A failing stream must not block the others.
-    const relaying = stream === '' ? relayUnordered(parts, signal) : relayStream(stream, signal);
+    const relaying =
+      stream === ''
+        ? relayUnordered(parts, signal, committed.hasUnordered)
+        : relayStream(stream, signal);
     const turn = await relaying.catch((error: unknown) => {
       log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
       return { ...nothing, failed: 1 };
@@ -235,15 +275,26 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
   };
 
   /**
-   * @param isWhole whether to wait for every turn. Otherwise slow turns continue alongside later
-   * rounds
+   * @param kind a `whole` round waits for every turn; otherwise slow turns continue alongside later
+   * rounds. A `sweep` takes only streams with abandoned entries
    */
-  const round = async (signal: AbortSignal, isWhole = false): Promise<typeof nothing> => {
+  const round = async (
+    signal: AbortSignal,
+    kind: 'whole' | 'due' | 'sweep',
+  ): Promise<typeof nothing> => {
+    const isWhole = kind === 'whole';
     const after = from;
     const work = async (stream: string) => {
       // Protection: the relay publishes what a publisher left behind.
       if (atWork.has(stream)) return;
       from = stream;
+      const ownTurn = committed.turnOf(stream);
+      if (ownTurn !== undefined) {
+        done.own += 1;
+        // Otherwise the watch would report the same entries again.
+        await waitAtMost(clock, slowMs, ownTurn);
+        if (stream !== '') return;
+      }
       // Entries without a stream are claimed individually, so several turns can process them
       // concurrently.
       const name = stream || Symbol();
@@ -256,7 +307,7 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
     done.failed += notUnloaded;
     await forEachConcurrently(
       streamsAtOnce,
-      streams.dueStreams(clock.nowMs(), after),
+      streams.dueStreams(clock.nowMs() - (kind === 'sweep' ? standbyRules.abandonedMs : 0), after),
       work,
       () => !signal.aborted,
     );
@@ -266,13 +317,7 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
     done = { ...nothing };
     return ended;
   };
-  /** Whether an entry has been due for so long that its writer is not publishing it. */
-  const hasAbandoned = async (signal: AbortSignal): Promise<boolean> => {
-    await unloadDue(signal, false);
-    for await (const _ of streams.dueStreams(clock.nowMs() - standbyRules.abandonedMs)) return true;
-    return false;
-  };
-  return { round, hasAbandoned, atWork, denials, clock };
+  return { round, committed, atWork, denials, headStart, system: parts.system };
 }
 
 type Counts = Pick<RelayTurn, 'published' | 'failed' | 'dead'>;

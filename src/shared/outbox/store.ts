@@ -7,6 +7,7 @@ import {
   type Entry,
   keptAttributesOf,
   type Numbering,
+  type RelayLease,
   type Unnumbered,
 } from './decide.ts';
 import { outboxOptions } from './options.ts';
@@ -206,6 +207,16 @@ export interface StreamStore<Transaction = unknown> {
     onError: (error: unknown) => void,
   ): () => void;
 }
+
+/**
+ * Reports a record of the relay leases, at once and after each write that has an `alert`.
+ * @returns a function that stops watching
+ */
+export type WatchRelayLease = (
+  key: string,
+  onNext: (record: RelayLease | undefined) => void,
+  onError: (error: unknown) => void,
+) => () => void;
 
 /**
  * How long the entry of a delayed message is kept: until it is due, and then as long as any other

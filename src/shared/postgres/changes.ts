@@ -61,7 +61,7 @@ export function createChanges(
         state = 'resting';
         if (!watches.has(watch)) return;
         if (isOutdated) look();
-        else cancel = clock.after(pollMs, look);
+        else cancel = clock.after(pollMs, () => wake(undefined));
       };
       const look = (): void => {
         const isResting = state === 'resting';

@@ -43,16 +43,17 @@ export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
  * rows that it could not finish.
  */
 export const watchingDue =
-  ({ run, clock, changes }: Server, table: DueTable, isPending: Sql = always) =>
+  ({ poll, changes }: Server, table: DueTable, isPending: Sql = always) =>
   (fromMs: number, onNext: OnNext, onError: OnError) => {
     const read = async (isFirst: boolean) => {
       const from = instant(fromMs);
-      const [row] =
-        await run(sql`SELECT ${earliest(table, sql`${isPending} AND due_at >= ${from}`)} AS next,
-        ${isFirst ? sql`${null}` : earliest(table, sql`${isPending} AND due_at < ${from}`)} AS earlier, ${millis(clock.now())} AS now`);
-      const dueAtMs = dueAtIn(row?.next);
-      const isDue = dueAtMs !== undefined && dueAtMs <= Number(row?.now);
-      return row?.earlier && !isDue ? fromMs : dueAtMs;
+      const { values, nowMs } = await poll(
+        earliest(table, sql`${isPending} AND due_at >= ${from}`),
+        isFirst ? sql`NULL` : earliest(table, sql`${isPending} AND due_at < ${from}`),
+      );
+      const [dueAtMs, earlierMs] = values.map(dueAtIn);
+      const isDue = dueAtMs !== undefined && dueAtMs <= nowMs;
+      return earlierMs !== undefined && !isDue ? fromMs : dueAtMs;
     };
     return changes.watch(table.tableName, read, onNext, onError);
   };

@@ -3,11 +3,13 @@ import { jittered, pause } from '../core/time.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { createChanges } from './changes.ts';
 import { serverClock } from './clock.ts';
+import { createCommitWatch } from './commit-watch.ts';
 import { isContention, postgresStoreError, sqlStateOf } from './decide.ts';
 import type { Driver, Queryable, Row } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
+import { sharePolls } from './shared-polls.ts';
 import { shareReads } from './shared-statements.ts';
-import { raw, type Sql, sql, statementOf } from './sql.ts';
+import { millis, raw, type Sql, sql, statementOf } from './sql.ts';
 
 /** Runs a statement: on a connection of the toolkit, or in a transaction. */
 export type RunStatement = (statement: Sql) => Promise<readonly Row[]>;
@@ -51,7 +53,13 @@ export function serverOf<Client extends Queryable>(
   const checkOpen = () => {
     if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
   };
-  const changes = createChanges(driver, settings, system.clock);
+  const commits = createCommitWatch((statement) => run(statement), system, settings.pollMs);
+  const listen: Driver['listen'] = (channel, onPayload) =>
+    driver.listen(channel, (payload) => {
+      commits.notified(payload);
+      onPayload(payload);
+    });
+  const changes = createChanges({ listen }, settings, system.clock);
 
   /**
    * Runs a statement in its own transaction. A column `now` corrects the clock.
@@ -83,11 +91,14 @@ export function serverOf<Client extends Queryable>(
     clock,
     run,
     changes,
+    commits,
     checkOpen,
     read: shareReads(system.clock, run),
+    poll: sharePolls(run, () => millis(clock.now())),
     close(): Promise<void> {
       isClosed = true;
       changes.stop();
+      commits.stop();
       return driver.close();
     },
     /** The qualified name of a table. */

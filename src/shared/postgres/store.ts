@@ -10,6 +10,7 @@ import type { PostgresSettings } from './options.ts';
 import { postgresPayloadStore } from './payloads.ts';
 import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
+import { postgresRelays } from './relays.ts';
 import { checkBroker, checkSchema, migrate } from './schema.ts';
 import { serverOf } from './server.ts';
 import { postgresServiceStore } from './services.ts';
@@ -45,7 +46,7 @@ export function postgresStore<Client extends Queryable>(
     cursorTransactions: postgresFifoTransactions(server, tables),
     batchTransactions: postgresBatchTransactions(server, tables),
     streams: postgresStreamStore(server, tables),
-    relayLeases: postgresRecordStore(server, tables.relays),
+    ...postgresRelays(server, tables),
     delays: postgresDelayLedger(server, tables),
     delayTransactions: postgresDelayTransactions(server, tables),
     releases: postgresRecordStore(server, tables.releases),
@@ -61,6 +62,10 @@ export function postgresStore<Client extends Queryable>(
       const { afterCommit } = transactionScopeOf(transaction);
       afterCommit?.(work);
       return afterCommit !== undefined;
+    },
+    watchCommit(transaction, work) {
+      const id = transactionScopeOf(transaction).id?.();
+      if (id) server.commits.watch(id, work);
     },
     ready: () => server.run(sql`SELECT 1`),
     migrate: () => migrate(server),

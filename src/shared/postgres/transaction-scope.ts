@@ -17,6 +17,8 @@ export type TransactionScope = {
   wrote(table: string): void;
   /** Absent if the toolkit cannot observe the commit. */
   afterCommit?(work: () => Promise<void>): void;
+  /** For a transaction that the user has begun: its id, during a call. */
+  id?(): string | null;
 };
 
 /** Registered, so that another copy of this package knows it too. */
@@ -94,6 +96,7 @@ function withinUsers(client: Queryable): TransactionScope {
       );
     },
     wrote() {},
+    id: () => id,
   };
 }
 

@@ -12,7 +12,7 @@ import type { Semaphore } from '../execution/semaphore.ts';
 import type { ConsumerRecord } from '../fifo/consumers.ts';
 import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
 import type { RelayLease } from '../outbox/decide.ts';
-import type { StreamStore } from '../outbox/store.ts';
+import type { StreamStore, WatchRelayLease } from '../outbox/store.ts';
 import type { RetryStore } from '../retries/store.ts';
 import type { ServiceRecord, ServiceStore } from '../services/store.ts';
 import type { Inspection } from './inspection.ts';
@@ -48,10 +48,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly name: string;
   /** Equal for two stores exactly if they hold the same data within a project. */
   readonly location: string;
-  /**
-   * Whether each read costs money, also one that a listener reports. Relays then stand by while
-   * other processes publish their own entries.
-   */
+  /** @deprecated Relays now stand by on every database. */
   readonly billsReads?: boolean;
   readonly inbox: InboxStore<Transaction>;
   /** Limits how many handlers have a transaction at once. */
@@ -62,6 +59,8 @@ export interface Store<Transaction> extends KeyStore {
   readonly batchTransactions: BatchTransactions<Transaction>;
   readonly streams: StreamStore<Transaction>;
   readonly relayLeases: RecordStore<RelayLease>;
+  /** Without it, the work of a relay that stops or fails waits for the next sweep. */
+  readonly watchRelayLease?: WatchRelayLease;
   readonly delays: DelayLedger;
   readonly delayTransactions: DelayTransactions<Transaction>;
   readonly releases: RecordStore<ReleaseRecord>;
@@ -90,6 +89,11 @@ export interface Store<Transaction> extends KeyStore {
    * @returns false if the end of this transaction cannot be observed
    */
   afterCommit?(transaction: Transaction, work: () => Promise<void>): boolean;
+  /**
+   * For a transaction that `afterCommit` cannot observe, and that has just written outbox entries:
+   * calls `work` soon after its commit. The transaction does not wait for that.
+   */
+  watchCommit?(transaction: Transaction, work: () => void): void;
   /** One read that proves that the database answers. @throws the error of the database client */
   ready(): Promise<unknown>;
   /**

@@ -117,6 +117,7 @@ test('the wait after a commit ends after 5 s, whatever progress the publishing m
     finish: () => new Promise(() => {}),
     mayLoseCpu: () => 'possible',
     check: async () => {},
+    ownRelay: () => undefined,
   }).written({});
   const ended = vi.fn();
   void afterCommit().then(ended);
