@@ -72,20 +72,20 @@ function createStreams(parts: WindowParts, firstLimit: number) {
     cancelNarrowing = undefined;
   };
   return {
-    /** Includes streams that are closing. */
-    extraCount: () => extras.size,
+    /** What `narrowLater` would take away. */
+    newestLimit: () => open().at(-1)?.limit ?? 0,
     /** The sum of the limits of the open streams. */
     limit: () => open().reduce((sum, { limit }) => sum + limit, firstLimit),
     keepWide,
     widen(limit: number): void {
-      if (isClosing) return;
+      if (isClosing || limit <= 0) return;
       const stream = extraStream();
       const extra = { stream, limit };
       extras.add(extra);
       stream.setOptions(optionsFor(limit));
       // The first stream gets the same error, and reports it.
       stream.on('error', (error: unknown) =>
-        log.debug({ subscription: stream.name, reason: textOf(error) }, 'second stream closed'),
+        log.debug({ subscription: stream.name, reason: textOf(error) }, 'extra stream closed'),
       );
       stream.on('close', () => {
         stream.off('message', receive);
@@ -115,8 +115,9 @@ function createStreams(parts: WindowParts, firstLimit: number) {
  * Flow control based on the concurrency. Messages held here are unavailable to other workers, so
  * the process takes only enough to keep its handlers busy.
  *
- * Waiting deliveries could fill this small window and block all other messages, so a second stream
- * stays open while they wait.
+ * Waiting deliveries could fill this small window and block all other messages, so further streams
+ * double it until the handlers have work. A larger step would let one worker take a backlog that
+ * the others could share.
  *
  * With a rate, the window begins with about a second's worth of messages, and doubles only while it
  * is full and the rate is not used up, as with slow handlers.
@@ -130,15 +131,17 @@ export function createWindow(parts: WindowParts) {
   const messages = Math.max(widest.messages, narrow + spare);
   const first = perSecond ? Math.min(pacedWindowOf(perSecond, maxExtensionMs), narrow) : narrow;
   const streams = createStreams(parts, first);
+  const double = () => streams.widen(Math.min(streams.limit(), messages - streams.limit()));
   const followWaiting = ({ aside }: Load) => {
-    if (aside < spare) return streams.narrowLater();
+    const needed = aside + concurrency;
+    if (needed < narrow || needed < streams.limit() - streams.newestLimit())
+      return streams.narrowLater();
     streams.keepWide();
-    if (streams.extraCount() === 0) streams.widen(messages - narrow);
+    if (needed >= streams.limit()) double();
   };
   const followRate = ({ all, busy, isRateUnused }: Load): void => {
     const limit = streams.limit();
-    if (isRateUnused && all >= limit && limit < messages)
-      streams.widen(Math.min(limit, messages - limit));
+    if (isRateUnused && all >= limit) double();
     if (busy >= limit / 2) streams.keepWide();
     else streams.narrowLater();
   };

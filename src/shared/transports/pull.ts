@@ -61,7 +61,7 @@ export type PullParts = {
   /**
    * Creates another subscription object: `() => pubsub.subscription('orders')`. If set, the pull
    * overrides the subscription's options to use one stream and hold about twice `concurrency`
-   * messages, so that other workers get their share. A second stream opens only while many messages
+   * messages, so that other workers get their share. Further streams open only while many messages
    * are waiting for their turn.
    */
   readonly extraStream?: () => PulledSubscription;

@@ -1,19 +1,22 @@
 import { EventEmitter } from 'node:events';
+import type { SubscriptionOptions } from '@google-cloud/pubsub';
 import { expect, test } from 'vitest';
 import { createWindow } from '../../../src/shared/transports/pull-window.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
-test('the second stream is open while many deliveries wait, and closes 30 s after they no longer do', async () => {
+test('the window doubles while waiting deliveries fill it, and narrows 30 s after they no longer do', async () => {
   const { clock, time } = manualSystem();
   const streams: EventEmitter[] = [];
+  const limits: unknown[] = [];
   const extraStream = () => {
     const events = new EventEmitter();
     streams.push(events);
     return Object.assign(events, {
       name: 's',
       open() {},
-      setOptions() {},
+      setOptions: ({ flowControl }: SubscriptionOptions) =>
+        flowControl && limits.push(flowControl.maxMessages),
       close: async () => events.emit('close'),
     }) as never;
   };
@@ -38,6 +41,11 @@ test('the second stream is open while many deliveries wait, and closes 30 s afte
     await openAfter(9, 60_000),
   ]).toEqual([0, 1, 1, 1]);
   expect([await openAfter(0, 30_000), await openAfter(5, 0)]).toEqual([0, 1]);
+  for (const waiting of [10, 11, 22, 23, 23]) await openAfter(waiting, 0);
+  expect(limits.splice(0)).toEqual([6, 6, 6, 12, 24]);
+  expect(await openAfter(22, 30_000)).toBe(2);
+  for (let step = 0; step < 9; step++) await openAfter(999, 0);
+  expect(limits).toEqual([24, 48, 96, 192, 384, 232]);
   window.close(0);
   expect(await openAfter(9, 0)).toBe(0);
 });
