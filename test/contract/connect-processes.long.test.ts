@@ -73,7 +73,6 @@ test('two processes handle one stream in order, and need no sweep for it', async
   const { got, handle, until } = recorder();
   for (const ptk of processes)
     await ptk.subscribe('ledger', handle, {
-      fifo: { holdMs: 100 },
       pull: { sweepEveryMs: 3_600_000 },
     });
   emulator().faults.replace([{ kind: 'reorder', probability: 0.3, delayMs: 200 }]);

@@ -4,7 +4,7 @@
  */
 
 import { inspect } from 'node:util';
-import { type Message, PubSub } from '@google-cloud/pubsub';
+import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
@@ -13,6 +13,8 @@ import {
   outstandingOf,
   publisherClientOf,
 } from '../../src/shared/google/pubsub-internals.ts';
+import { closeClient } from '../../src/shared/transports/pull-client.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { listenTo } from '../support/received.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
@@ -60,6 +62,38 @@ test('_subscriber: no public member of a subscription returns its flow control l
     Object.getOwnPropertyNames(object),
   );
   expect(members.filter((name) => !/^_|_$/.test(name) && !reviewed.includes(name))).toEqual([]);
+});
+
+test.each([
+  ['the public close drops them', (subscription: Subscription) => subscription.close(), 1],
+  [
+    'closeClient receives them',
+    (subscription: Subscription) =>
+      closeClient(subscription, manualTime(), silentLog, 1_000).closed,
+    2,
+  ],
+])('_streams: with messages in transit, %s', async (_, close, expected) => {
+  const [topic] = await pubsub.createTopic('transit');
+  await topic.createSubscription('transit');
+  // At its limit the client stops reading, but Pub/Sub sends the next message.
+  const subscription = pubsub.subscription('transit', {
+    flowControl: { maxMessages: 1 },
+    useLegacyFlowControl: true,
+  });
+  const received: Message[] = [];
+  subscription.on('message', (message) => received.push(message));
+  await topic.publishMessage({ data: Buffer.from('1') });
+  await expect.poll(() => received).toHaveLength(1);
+  await topic.publishMessage({ data: Buffer.from('2') });
+  const [{ stream }] = Object(subscription)._subscriber._stream._streams;
+  await expect.poll(() => stream.read(0) ?? stream.readableLength).toBe(1);
+
+  subscription.on('message', (message) => message.ack());
+  const closed = close(subscription);
+  await expect.poll(() => subscription.isOpen).toBe(false);
+  received[0]?.ack();
+  await closed;
+  expect(received).toHaveLength(expected);
 });
 
 test('modAckWithResponse: the client extends deadlines through it, and no event identifies a delivery whose extension is refused', async () => {

@@ -83,6 +83,8 @@ export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
  * instead. Workers that know of each other do not wait for this poll: they park.
  */
 const pollMs = 250;
+/** A new worker does not know of other workers yet, so its first four polls come sooner. */
+const firstPollsMs = [10, 20, 40, 80];
 
 type Entered = LocalDelivery & {
   state: 'looking' | 'waiting' | 'taken';
@@ -122,6 +124,7 @@ export function createLocalDeliveries(clock: Clock) {
   const watchers = new Map<string, Set<() => void>>();
   const parkedHere = new BoundedCache<string, true>(rememberedParked);
   const lastCursors = new BoundedCache<string, Stored<Cursor>>(rememberedCursors);
+  const earlyPollsMs = [...firstPollsMs];
   let waiting = 0;
   const streamOf = (name: string): Stream => {
     const known = streams.get(name) ?? {
@@ -207,7 +210,9 @@ export function createLocalDeliveries(clock: Clock) {
               const leftMs = untilMs - clock.monotonicMs();
               if (signal.aborted || leftMs <= 0) return 'over';
               if (delivery.isWoken) return 'again';
-              const isDue = !(await woken(delivery, Math.min(leftMs, pollMs)));
+              const isEarly = earlyPollsMs.length > 0 && !delivery.isInLine();
+              const inMs = (isEarly && earlyPollsMs.shift()) || pollMs;
+              const isDue = !(await woken(delivery, Math.min(leftMs, inMs)));
               if ((delivery.state as Entered['state']) === 'taken') return 'answered';
               if (isDue && !delivery.isInLine()) return 'again';
             }

@@ -24,7 +24,9 @@ function fleet(options: object, { seed = 1, handlerMs = 5 } = {}) {
     await service.pause(handlerMs);
   };
   return {
-    ...service,
+    advance: service.advance,
+    settled: service.settled,
+    unacked: service.unacked,
     random,
     handled,
     attempts,
@@ -76,6 +78,16 @@ describe.each([
       await advance(pollMs - 50);
       expect([handled[`order-${order}`], unacked()]).toEqual([upTo(5), 0]);
     }
+  });
+
+  test('new workers find each other within a poll interval', async () => {
+    const { add, send, advance, handled } = fleet(options);
+    for (const _worker of upTo(4)) await add();
+    await send('s', [3, 2]);
+    await advance(5);
+    await send('s', [1]);
+    await advance(pollMs - 50);
+    expect(handled.s).toEqual(upTo(3));
   });
 
   test('a single worker parks no message that arrives out of order, also after a restart', async () => {
