@@ -1,6 +1,6 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { textOf } from '../core/errors.ts';
-import { waitAtMost } from '../core/time.ts';
+import { pause, waitAtMost } from '../core/time.ts';
 import { isAfter, type Position } from './decide.ts';
 import { createLimiter } from './limiter.ts';
 import { slowMs } from './publishing.ts';
@@ -21,6 +21,8 @@ export type EntryRef = (Position & { readonly stream: string }) | { readonly id:
 const mostWaits = 10;
 /** An entry is due from its commit, which may be ahead of the local estimate of the store's clock. */
 const clockErrorMs = 500;
+/** While turns overlap, new ones start together at this interval, and so share store calls. */
+const gatherMs = 25;
 
 /** `turn` ends with the stream's current or next turn. */
 type QueuedStream = { last: Position; hasNew: boolean; turn?: Promise<unknown> };
@@ -54,6 +56,12 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
     endsOfWaits.delete(resolve);
   };
 
+  let gathering: Promise<void> | undefined;
+  const gathered = () =>
+    (gathering ??= pause(clock, gatherMs).then(() => {
+      gathering = undefined;
+    }));
+
   const queued = new Map<string, QueuedStream>();
 
   const takeTurn = async (stream: string, state: QueuedStream, isRepeat: boolean) => {
@@ -67,12 +75,13 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
     return relayStream(stream, signal);
   };
 
-  const publishStream = async (stream: string, state: QueuedStream) => {
+  const publishStream = async (stream: string, state: QueuedStream, isBusy: boolean) => {
+    let start = isBusy ? gathered() : undefined;
     try {
       for (let waits = 0; waits <= mostWaits && !signal.aborted; ) {
         // A slow turn continues, but gives up its slot.
         const started = limited(async () => {
-          await undefined;
+          await start;
           const result = takeTurn(stream, state, waits > 0);
           await waitAtMost(clock, slowMs, result);
           return { result };
@@ -83,6 +92,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
         if (!turn || turn.isWaiting) await backOff(waits++);
         else if (turn.failed === 0 && (turn.isLeft || state.hasNew)) waits = 0;
         else return;
+        start = waits === 0 ? gathered() : undefined;
       }
     } finally {
       queued.delete(stream);
@@ -119,26 +129,28 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
       for (const id of ids) waitingIds.delete(id);
       batch = { ids: new Set(ids), turn: run('', publishBatch(ids)) };
       await waitAtMost(clock, slowMs, batch.turn);
+      if (waitingIds.size > 0 && waitingIds.size < entriesAtOnce) await gathered();
     }
     batch = undefined;
     isPublishingIds = false;
   };
 
-  const addToStream = (stream: string, last: Position) => {
+  const addToStream = (stream: string, last: Position, isBusy: boolean) => {
     const known = queued.get(stream);
     const state = known ?? { last, hasNew: true };
     state.hasNew = true;
     if (isAfter(last, state.last)) state.last = last;
     queued.set(stream, state);
-    if (!known) void run(stream, publishStream(stream, state));
+    if (!known) void run(stream, publishStream(stream, state, isBusy));
   };
 
   return {
     add(entries: readonly EntryRef[]): void {
       if (signal.aborted) return;
+      const isBusy = queued.size > 0;
       for (const entry of entries)
         if ('id' in entry) waitingIds.add(entry.id);
-        else addToStream(entry.stream, entry);
+        else addToStream(entry.stream, entry, isBusy);
       if (waitingIds.size > 0 && !isPublishingIds) void run('', publishIds());
     },
     /** The turn in which a stream is being published; `''` means entries without a stream. */

@@ -1,5 +1,6 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import type { System } from '../core/ports.ts';
+import { pause } from '../core/time.ts';
 import type { Row } from './driver.ts';
 import { list, type Sql, sql } from './sql.ts';
 
@@ -52,6 +53,8 @@ export function createCommitWatch(
     // The relay reports an outage, and the next poll tries again.
     void read()
       .catch(() => undefined)
+      // While transactions overlap, their commits share a read.
+      .then(() => (open.size > 0 && isNotified ? pause(system.clock, firstPollMs) : undefined))
       .then(() => {
         const isOutdated = state === 'outdated';
         state = 'resting';
