@@ -18,6 +18,7 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
   let taken = 0;
   let isPaused = false;
   let isClosing = false;
+  let isDraining = false;
 
   const refuseWaiting = () => {
     for (const admit of waiting) admit(false);
@@ -94,6 +95,8 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
     isIdle: () => requests.size === 0,
     isPaused: () => isPaused,
     isClosing: () => isClosing,
+    /** Whether `close` is in progress and will still wait for a new request. */
+    isDraining: () => isDraining,
     pause(): void {
       isPaused = true;
       refuseWaiting();
@@ -107,8 +110,10 @@ export function createPushSlots(concurrency: number, clock: Clock, pace?: Pace) 
      */
     async close(timeoutMs: number): Promise<number> {
       isClosing = true;
+      isDraining = true;
       refuseWaiting();
       await endedWithin(timeoutMs);
+      isDraining = false;
       for (const stop of requests.values())
         stop.abort(
           new Error(`the receiver is closing, and its ${timeoutMs} ms timeout has expired`),
