@@ -56,11 +56,16 @@ export type Subscription = {
   readonly isOrdered?: boolean;
   /** Its metadata show no retry policy. */
   readonly hasNoPolicy?: boolean;
+  /** The minimum back-off of its retry policy. */
+  readonly minBackOffMs?: number | undefined;
 };
 
 /** After so many deliveries a nacked message has a longer back-off. */
 const quickAttempts = 6;
 const longestBackOffMs = 60_000;
+
+const minBackOffMsOf = ({ hasNoPolicy, minBackOffMs }: Subscription): number =>
+  hasNoPolicy || minBackOffMs === undefined ? 100 : minBackOffMs;
 
 export type Broker = {
   readonly publisher: Publisher;
@@ -169,7 +174,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   };
 
   const backOffMs = ({ attempts, subscription }: Taken) =>
-    100 +
+    minBackOffMsOf(subscription) +
     dice.below(
       attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000,
     );
@@ -253,7 +258,10 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
         retryPolicy: found.hasNoPolicy
           ? null
           : {
-              minimumBackoff: { nanos: 100e6 },
+              minimumBackoff: {
+                seconds: Math.floor(minBackOffMsOf(found) / 1_000),
+                nanos: (minBackOffMsOf(found) % 1_000) * 1e6,
+              },
               maximumBackoff: { seconds: longestBackOffMs / 1_000 },
             },
         enableMessageOrdering: found.isOrdered ?? false,

@@ -105,7 +105,8 @@ const ends = {
 } as const;
 
 /** What Google's clients throw for a service that gave no answer. */
-const unavailable = () => Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
+export const unavailable = () =>
+  Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
 
 export function createMachine({
   name,

@@ -1,6 +1,7 @@
 import { emptyBody, force, remove, rewrite, setValue, skipAwait } from './planting/mutations.ts';
 import type { Protection } from './protection.ts';
 import { retriesProtections } from './retries/protections.ts';
+import { rolloutProtections } from './rollout/protections.ts';
 import { serverlessProtections } from './serverless/protections.ts';
 import { teamsProtections } from './teams/protections.ts';
 
@@ -156,4 +157,5 @@ export const protections: readonly Protection[] = [
   ...teamsProtections.map((one): Protection => ({ ...one, scenario: 'teams' })),
   ...retriesProtections.map((one): Protection => ({ ...one, scenario: 'retries' })),
   ...serverlessProtections.map((one): Protection => ({ ...one, scenario: 'serverless' })),
+  ...rolloutProtections,
 ];

@@ -4,6 +4,9 @@ import type { Broker, Receiver } from './broker.ts';
 import type { Machine } from './machine.ts';
 import { maxExtensionMs } from './shop.ts';
 
+/** Longer than a message is in transit to its machine. */
+const halfCloseMs = 12;
+
 /**
  * A subscription of Google's client, as `startPull` uses it. It extends the ack deadline of each
  * delivery while its machine runs.
@@ -42,10 +45,23 @@ export function streamingPull(
     },
   });
   let detach: (() => void) | undefined;
+  /** The client's private list of gRPC streams, through which the toolkit half-closes them. */
+  const trackers: { readonly stream: EventEmitter }[] = [];
   const open = () => {
-    detach ??= broker.attach(name, receiverOf(++streams));
+    if (detach) return;
+    detach = broker.attach(name, receiverOf(++streams));
+    const stream = Object.assign(new EventEmitter(), {
+      read: () => null,
+      end() {
+        detach?.();
+        machine.system.clock.after(halfCloseMs, () => stream.emit('status'));
+      },
+    });
+    trackers.push({ stream });
   };
+  const internals = { _subscriber: { _stream: { _streams: trackers } } };
   return {
+    ...internals,
     name,
     open,
     on(event, listener) {
@@ -57,6 +73,7 @@ export function streamingPull(
     async close() {
       detach?.();
       detach = undefined;
+      trackers.length = 0;
     },
   };
 }

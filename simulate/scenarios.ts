@@ -7,6 +7,9 @@ import { planOf as retriesPlanOf } from './retries/plan.ts';
 import { promises as retriesPromises } from './retries/promises.ts';
 import { situations as retriesSituations } from './retries/situations.ts';
 import { simulate as simulateRetries } from './retries/world.ts';
+import { pullPlanOf, pushPlanOf } from './rollout/plan.ts';
+import { rolloutPromise } from './rollout/promises.ts';
+import { pullSituations, pushSituations } from './rollout/situations.ts';
 import { type ScenarioName, scenarioNameOf } from './seeds.ts';
 import { planOf as serverlessPlanOf } from './serverless/plan.ts';
 import { promises as serverlessPromises } from './serverless/promises.ts';
@@ -118,6 +121,22 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     situations: serverlessSituations,
     lists: ['items', 'disasters'],
     leastPlaces: 1,
+  }),
+  'pull-rollout': scenario({
+    planOf: pullPlanOf,
+    simulate: simulateRetries,
+    promises: [...retriesPromises, rolloutPromise],
+    situations: pullSituations,
+    lists: ['items', 'disasters'],
+    leastPlaces: 2,
+  }),
+  'push-rollout': scenario({
+    planOf: pushPlanOf,
+    simulate: simulateServerless,
+    promises: [...serverlessPromises, rolloutPromise],
+    situations: pushSituations,
+    lists: ['items', 'disasters'],
+    leastPlaces: 2,
   }),
 };
 

@@ -19,14 +19,24 @@ export type TroubledPlan = Troubles & {
   readonly handler: Omit<HandlerTrouble, 'failover'>;
   /** A message kills the process that handles it. */
   readonly hasCrashes?: boolean;
+  /** The chance of a fault directly after an open or a closing process has parked a message. */
+  readonly parkingFaults?: { readonly open: number; readonly closing: number };
 };
 
 /**
  * No call fails, no clock is wrong, and no process stops without `close`. Such a run is held to
  * exact counts and times.
  */
-export const isCalm = ({ calls, disasters, handler, skewsMs, hasCrashes }: TroubledPlan): boolean =>
+export const isCalm = ({
+  calls,
+  disasters,
+  handler,
+  skewsMs,
+  hasCrashes,
+  parkingFaults,
+}: TroubledPlan): boolean =>
   !hasCrashes &&
+  !parkingFaults &&
   [...Object.values(calls), ...skewsMs, handler.killed, handler.frozen].every(
     (value) => value === 0,
   ) &&

@@ -9,6 +9,7 @@ import { hostOf } from '../ports.ts';
 import { gapTimeoutMs, maxExtensionMs } from '../shop.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { handlerOf, timeoutOf } from './handler.ts';
+import { watchParkings } from './parkings.ts';
 import type { Setup, Subscriber } from './plan.ts';
 import type { World } from './world.ts';
 
@@ -45,7 +46,7 @@ export function optionsOf(
 
 /** A process that publishes, relays, and subscribes to every subscription. */
 export function startApp(world: World, place: number): App {
-  const { plan, seen, apps, documents, redis, broker, queue, sinceMs, tell } = world;
+  const { plan, seen, apps, redis, broker, queue, sinceMs, tell } = world;
   const { store, isCompact, subscribers } = plan.setup;
   const name = `${'ABC'[place]}${apps.filter((app) => app.place === place).length + 1}`;
   const skewMs = plan.skewsMs[place] ?? 0;
@@ -56,6 +57,7 @@ export function startApp(world: World, place: number): App {
   const noted = (fields: object, text: string) =>
     tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
+  const documents = watchParkings(world, machine, place);
   const host = hostOf(
     machine,
     { documents, redis, broker, publisher: broker.publisher, queue },

@@ -1,3 +1,4 @@
+import type { ParkReason } from '../../src/shared/fifo/store.ts';
 import type { Machine } from '../machine.ts';
 import { startMs } from '../plan.ts';
 import type { Item, Plan, Subscriber } from './plan.ts';
@@ -45,6 +46,17 @@ export type Letter = {
   readonly atMs: number;
 };
 
+export const parkingFaults = ['kill', 'freeze', 'lost response'] as const;
+
+export type Parking = {
+  readonly id: string;
+  readonly reason: ParkReason;
+  /** What was injected directly after the write. */
+  readonly fault: (typeof parkingFaults)[number] | undefined;
+  readonly machine: Machine;
+  readonly atMs: number;
+};
+
 export type Seen = {
   /** By id, the messages whose publisher was told that they are published. */
   readonly accepted: Map<string, Item>;
@@ -59,6 +71,7 @@ export type Seen = {
   readonly paused: { readonly machine: Machine; readonly fromMs: number; untilMs: number }[];
   /** When each process called `close`. */
   readonly closing: { readonly machine: Machine; readonly atMs: number }[];
+  readonly parkings: Parking[];
   /** Messages whose effect has committed without the record that they are done. */
   readonly unrecorded: Delivery[];
 };
@@ -71,6 +84,7 @@ export const nothingSeen = (): Seen => ({
   machines: [],
   paused: [],
   closing: [],
+  parkings: [],
   unrecorded: [],
 });
 
@@ -78,6 +92,8 @@ export type Outcome = Seen & {
   readonly plan: Plan;
   /** The ids of the messages in the topic, in its order and with copies. */
   readonly published: readonly string[];
+  /** By id, when the first copy of each message reached the topic. */
+  readonly publishedAtMs: ReadonlyMap<string, number>;
   readonly letters: readonly Letter[];
   /** How much later than a timer the request may come in which the retry of a run begins. */
   readonly wakeDelayMs?: (run: Run) => number;

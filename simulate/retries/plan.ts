@@ -61,6 +61,8 @@ export type Setup = {
    * which takes much less real time.
    */
   readonly awakeMs: number;
+  /** The minimum back-off of the subscriptions that have a retry policy. */
+  readonly minBackOffMs?: number;
 };
 
 /** A process pauses all its subscriptions. */

@@ -73,6 +73,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       hidesAttempts,
       isOrdered,
       hasNoPolicy,
+      minBackOffMs: plan.setup.minBackOffMs,
     });
   }
   for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
@@ -100,6 +101,11 @@ export function outcomeOf(world: Handling): Outcome {
     misfortunes,
     left: leftIn(world),
     published: inTopic('orders').map(({ outgoing }) => textOf(outgoing.data)),
+    publishedAtMs: new Map(
+      inTopic('orders')
+        .toReversed()
+        .map(({ outgoing, publishTimeMs }) => [textOf(outgoing.data), publishTimeMs - startMs]),
+    ),
     letters: inTopic('dead').map(
       ({ outgoing: { data, attributes }, publishTimeMs }): Letter => ({
         id: textOf(data),

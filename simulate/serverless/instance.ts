@@ -6,6 +6,7 @@ import { type Host, hostOf } from '../ports.ts';
 import { optionsOf } from '../retries/apps.ts';
 import { handlerOf } from '../retries/handler.ts';
 import { isOf, type Run } from '../retries/outcome.ts';
+import { watchParkings } from '../retries/parkings.ts';
 import { queue as queueName } from '../shop.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { endpointOf } from './callers.ts';
@@ -22,7 +23,7 @@ export type Program = Host & {
 
 export type Instance = Pick<Host, 'machine'> & {
   readonly place: number;
-  /** Alive, and nobody has called `close`. */
+  /** Alive, and the front end still routes requests to it. */
   isOpen(): boolean;
   /** Runs a request once the program has started. */
   serve<T>(purpose: Purpose, work: (program: Program) => Promise<T>): Promise<T>;
@@ -31,6 +32,8 @@ export type Instance = Pick<Host, 'machine'> & {
 };
 
 export const graceMs = 10_000;
+/** The longest time that a request takes from the front end to an instance. */
+const routingMs = 10;
 
 const mayStart = ({ kind, subscription }: Purpose, { subscriber }: Run): boolean =>
   kind === 'tick' || subscription === subscriber.name;
@@ -52,7 +55,8 @@ export function startInstance(world: World, place: number): Instance {
     if (text === 'wake-up not created; the next tick finishes what is left') world.askForTick();
   };
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
-  const host = hostOf(machine, servicesOf(world, name), log);
+  const documents = watchParkings(world, machine, place);
+  const host = hostOf(machine, servicesOf({ ...world, documents }, name), log);
   const options = {
     store,
     relay: true,
@@ -66,6 +70,7 @@ export function startInstance(world: World, place: number): Instance {
 
   const unanswered = new Set<Purpose>();
   let state: 'open' | 'closing' | 'closed' = 'open';
+  let isRouted = true;
   const isCovered = (run: Run) => [...unanswered].some((purpose) => mayStart(purpose, run));
 
   const receivers = new Map<string, Receiver>();
@@ -117,10 +122,34 @@ export function startInstance(world: World, place: number): Instance {
     if (state === 'closed') machine.exit();
   };
 
+  const sendSigterm = () => {
+    state = 'closing';
+    const close: World['seen']['closes'][number] = {
+      machine,
+      atMs: sinceMs(),
+      wasBusy: unanswered.size > 0,
+    };
+    seen.closes.push(close);
+    tell(() => `${name} gets SIGTERM`);
+    machine.resume();
+    machine.here(async () => {
+      seen.closing.push({ machine, atMs: sinceMs() });
+      await toolkit.close();
+      close.tookMs = sinceMs() - close.atMs;
+      state = 'closed';
+      if (unanswered.size === 0) machine.exit();
+    });
+    time.at(time.nowMs() + graceMs, () => {
+      if (!machine.isAlive()) return;
+      tell(() => `${name} is killed, ${graceMs} ms after SIGTERM`);
+      machine.kill();
+    });
+  };
+
   return {
     machine,
     place,
-    isOpen: () => machine.isAlive() && state === 'open',
+    isOpen: () => machine.isAlive() && isRouted,
     async serve(purpose, work) {
       unanswered.add(purpose);
       try {
@@ -135,27 +164,9 @@ export function startInstance(world: World, place: number): Instance {
       }
     },
     terminate() {
-      state = 'closing';
-      const close: World['seen']['closes'][number] = {
-        machine,
-        atMs: sinceMs(),
-        wasBusy: unanswered.size > 0,
-      };
-      seen.closes.push(close);
-      tell(() => `${name} gets SIGTERM`);
-      machine.resume();
-      machine.here(async () => {
-        seen.closing.push({ machine, atMs: sinceMs() });
-        await toolkit.close();
-        close.tookMs = sinceMs() - close.atMs;
-        state = 'closed';
-        if (unanswered.size === 0) machine.exit();
-      });
-      time.at(time.nowMs() + graceMs, () => {
-        if (!machine.isAlive()) return;
-        tell(() => `${name} is killed, ${graceMs} ms after SIGTERM`);
-        machine.kill();
-      });
+      isRouted = false;
+      if (!plan.setup.waitsForRouted) return sendSigterm();
+      void started.then(() => time.pause(routingMs)).then(sendSigterm);
     },
   };
 }

@@ -27,6 +27,8 @@ export type Setup = retries.Setup & {
   readonly keepsCpu: boolean;
   /** A push has no CPU once its ack deadline is over. */
   readonly endsAtDeadline: boolean;
+  /** SIGTERM comes only after the requests that were routed to an instance have reached its program. */
+  readonly waitsForRouted?: boolean;
 };
 
 export type Plan = Omit<retries.Plan, 'setup' | 'items'> & {

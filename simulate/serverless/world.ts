@@ -95,6 +95,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       hidesAttempts,
       isOrdered,
       hasNoPolicy,
+      minBackOffMs: plan.setup.minBackOffMs,
     });
     broker.attach(names.name, pushTo(world, front, name));
   }

@@ -126,6 +126,7 @@ export async function receive<Transaction>(
       });
       // Parking needs no slot, and a rejected push would stall its stream for a back-off.
       const mayPark = current.parksOnClose && attribute.stream in message.attributes;
+      // Protection: a closing receiver parks the messages that have no slot.
       if (result === notNow && mayPark && slots.isDraining())
         result = await current.answer(message, signal);
       await parts.beforeAnswer();

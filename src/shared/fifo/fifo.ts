@@ -240,12 +240,14 @@ export function createFifoHandler(
     const isExpiring = parts.isExpiring?.(delivery.message);
     if (!isHandedOver && !isExpiring) return verdict;
     try {
+      // Protection: a closing worker acks a message only after parking it.
       const there = await park(layer, delivery, 'busy');
       if (there && conflictWithParked(layer, there, delivery)) return verdict;
     } catch (error) {
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
       return verdict;
     }
+    // Protection: a closing worker sets the timer of a stream that it parks.
     const hasTimer = isHandedOver && (await wakeNow(delivery.place.stream)) !== false;
     return hasTimer || isExpiring ? ack('parked') : verdict;
   };

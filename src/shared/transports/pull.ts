@@ -176,6 +176,7 @@ export function startSharedPull(
   const isOrdered = () => (ordering === 'unknown' ? (toldOrdering ?? true) : ordering);
   /** Leaves a delivery that has not started to other workers. */
   const decline = (delivery: PulledDelivery) => {
+    // Protection: a closing pull parks the messages that have no slot.
     const isParked = parksOnClose && isClosing && attribute.stream in delivery.message.attributes;
     if (isParked && !delivery.isSettled) void run(delivery);
     else delivery.nack();

@@ -5,16 +5,19 @@ import { released } from '../../../simulate/released.ts';
 import { planOf as retriesPlanOf } from '../../../simulate/retries/plan.ts';
 import { followedIn } from '../../../simulate/retries/waiting-promises.ts';
 import { simulate as simulateRetries } from '../../../simulate/retries/world.ts';
+import { pullPlanOf, pushPlanOf } from '../../../simulate/rollout/plan.ts';
+import { isAtOnce, isOnClose } from '../../../simulate/rollout/situations.ts';
 import { scenarios } from '../../../simulate/scenarios.ts';
 import { type ScenarioName, scenarioNameOf, scenarioNames } from '../../../simulate/seeds.ts';
+import { simulate as simulateServerless } from '../../../simulate/serverless/world.ts';
 import { planOf as teamsPlanOf } from '../../../simulate/teams/plan.ts';
 import { simulate as simulateTeams } from '../../../simulate/teams/world.ts';
 
 const old = released('0.3.0');
 const seedsOf = (name: ScenarioName) =>
-  Array.from({ length: 200 }, (_, index) => index + 1).filter(
-    (seed) => scenarioNameOf(seed) === name,
-  );
+  Array.from({ length: 3_200 }, (_, index) => index + 1)
+    .filter((seed) => scenarioNameOf(seed) === name)
+    .slice(0, 50);
 
 test('version 0.3.0 has every function that a machine needs, and loads from its own commit', () => {
   expect(Object.keys(old)).toEqual(expect.arrayContaining(Object.keys(currentLibrary)));
@@ -94,3 +97,25 @@ test.for([
     expect([...missing]).toEqual([]);
   },
 );
+
+const rollouts = {
+  'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), isMixed: true }),
+  'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), isMixed: true }),
+};
+
+test.for([
+  ['a worker parked at once', 'pull-rollout', isAtOnce],
+  ['a closing pull parked', 'pull-rollout', isOnClose],
+  ['a closing receiver parked', 'push-rollout', isOnClose],
+] as const)('version 0.3.0 runs a message that %s', { timeout: 90_000 }, async ([, name, fits]) => {
+  let isFound = false;
+  for (const seed of seedsOf(name)) {
+    const outcome = await rollouts[name](seed);
+    const ids = outcome.parkings.filter((one) => fits(one, outcome)).map(({ id }) => id);
+    isFound = outcome.effects.some(
+      ({ id, machine }) => machine.library === old && ids.includes(id),
+    );
+    if (isFound) break;
+  }
+  expect(isFound).toBe(true);
+});

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';
 import { situations as retriesSituations } from '../../../simulate/retries/situations.ts';
+import { rolloutPromise } from '../../../simulate/rollout/promises.ts';
+import { pullSituations, pushSituations } from '../../../simulate/rollout/situations.ts';
 import { scenarioOf, scenarios } from '../../../simulate/scenarios.ts';
 import recorded from '../../../simulate/seeds.json' with { type: 'json' };
 import { scenarioNameOf } from '../../../simulate/seeds.ts';
@@ -97,15 +99,19 @@ test('each program runs, under the preset of connect or of functions, and some r
 });
 
 test.for([
-  ['teams', teamsSituations],
-  ['retries', retriesSituations],
-  ['serverless', serverlessSituations],
+  ['teams', teamsSituations, scenarios.teams.rows],
+  ['retries', retriesSituations, scenarios.retries.rows],
+  ['serverless', serverlessSituations, scenarios.serverless.rows],
+  ['pull-rollout', pullSituations, [rolloutPromise.row]],
+  ['push-rollout', pushSituations, [rolloutPromise.row]],
 ] as const)(
   'the runs of %s bring about every situation, put every promise to the test, and break none',
   { timeout: 90_000 },
-  async ([name, situations]) => {
-    const missing = new Set([...Object.keys(situations), ...scenarios[name].rows]);
-    for (const seed of seeds(1, 800).filter((one) => scenarioNameOf(one) === name)) {
+  async ([name, situations, rows]) => {
+    const missing = new Set([...Object.keys(situations), ...rows]);
+    for (const seed of seeds(1, 6_400)
+      .filter((one) => scenarioNameOf(one) === name)
+      .slice(0, 200)) {
       const report = await scenarios[name].run(seed);
       expect(
         report.checks.flatMap(({ broken }) => broken),
@@ -121,7 +127,7 @@ test.for([
 );
 
 test('a seed is the same run again, to the last event', async () => {
-  for (const seed of seeds(1, 8)) {
+  for (const seed of [...seeds(1, 8), 15, 32]) {
     const [first, again] = [
       await scenarioOf(seed).run(seed, true),
       await scenarioOf(seed).run(seed, true),
