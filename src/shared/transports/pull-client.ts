@@ -161,14 +161,14 @@ export type ClosingClient = {
  * Closes the client's streams, but lets it extend and ack unsettled deliveries. By default the
  * client nacks messages in progress and drops later acks (`docs/internals/facts.md` A.4).
  * @param busyMs the time within which every delivery will be settled
- * @param hasReceived if false, the streams are cancelled, because they may still be connecting
+ * @param isConnected if false, the streams are cancelled, because they may still be connecting
  */
 export function closeClient(
   subscription: PulledSubscription,
   clock: Clock,
   log: Log,
   busyMs: number,
-  hasReceived = true,
+  isConnected = true,
 ): ClosingClient {
   // This replaces all options, which is safe because an open client no longer reads the others.
   subscription.setOptions({
@@ -185,7 +185,7 @@ export function closeClient(
     resolve(subscription.close());
     streamsEnded.resolve();
   };
-  if (hasReceived && halfCloseStreams(subscription, close))
+  if (isConnected && halfCloseStreams(subscription, close))
     cancelTimeout = clock.after(halfCloseMs, close);
   else close();
   return {

@@ -19,7 +19,7 @@ const recreatedMs = 1_000;
 /**
  * Pub/Sub does not confirm a stream. One that it has not ended after this time counts as accepted.
  */
-const acceptedMs = 2_000;
+export const acceptedMs = 2_000;
 /** Pub/Sub ends streams routinely, and the client opens a new one after 100 ms. */
 const reconnectMs = 1_000;
 

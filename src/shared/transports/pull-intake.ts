@@ -3,7 +3,7 @@ import type { System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { orderingReportedByStream, outstandingOf } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient } from './pull-client.ts';
-import { keepOpen } from './pull-connection.ts';
+import { acceptedMs, keepOpen } from './pull-connection.ts';
 import { createWindow, type Load, type WindowParts } from './pull-window.ts';
 
 export type IntakeParts = Pick<
@@ -26,6 +26,7 @@ export function createIntake(
   { extraStream, system, ...parts }: IntakeParts,
 ) {
   const { clock } = system;
+  const createdAtMs = clock.monotonicMs();
   let hasReceived = false;
   const receive = (received: PubsubMessage) => {
     hasReceived = true;
@@ -59,9 +60,10 @@ export function createIntake(
     /** As `closeClient`, for all streams. */
     close(busyMs: number): ClosingClient {
       cancelOpening();
+      const isAccepted = clock.monotonicMs() - createdAtMs >= acceptedMs && !connection.fault();
       connection.stop();
       const clients = [
-        closeClient(subscription, clock, parts.log, busyMs, hasReceived),
+        closeClient(subscription, clock, parts.log, busyMs, hasReceived || isAccepted),
         ...(window?.close(busyMs) ?? []),
       ];
       const detach = () => void subscription.off('message', receive);
