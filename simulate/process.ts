@@ -26,7 +26,8 @@ export type Program = {
   readonly post?: (path: string) => Promise<unknown>;
   /**
    * How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries
-   * and the retries of stored dead letters, and one for all registrations.
+   * and the retries of stored dead letters, three for the checks of the listeners that they share,
+   * and one for all registrations.
    */
   readonly subscriberTimers: number;
 };
@@ -67,7 +68,7 @@ export function startProgram({
   };
   if (billedBy === 'connect') {
     subscribeBilling(host, toolkit, setup, handle);
-    return { ...app, subscriberTimers: billingSubscriptions(setup).length * 3 + 1 };
+    return { ...app, subscriberTimers: billingSubscriptions(setup).length * 3 + 4 };
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));

@@ -30,6 +30,11 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
     );
     return collected(store.due('c', 5));
   },
+  'the watch of several consumers': (store) => {
+    const { promise, resolve, reject } = Promise.withResolvers();
+    const stops = ['a', 'b'].map((consumer) => store.watchParked?.(consumer, resolve, reject));
+    return promise.finally(() => stops.map((stop) => stop?.()));
+  },
   'how many wait': (store) => store.waiting('c', 's'),
   'the streams that stand still': (store) => store.blockedStreams('c'),
 };
@@ -93,7 +98,7 @@ describe('terraform/firestore.indexes.json', () => {
       without.map(async ([name, left]) => [name, await refusedBy(await databaseWith(left))]),
     );
     expect(Object.fromEntries(refused)).toEqual({
-      'consumer, dueAt': ['what is due'],
+      'consumer, dueAt': ['what is due', 'the watch of several consumers'],
       'consumer, stream, epoch, seq': [
         'what follows a place',
         'the lowest of a stream',

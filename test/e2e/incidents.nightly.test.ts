@@ -170,8 +170,7 @@ describe.each(ways)('fixed by the %s', (way) => {
       fixesOf(stage, told, 'Recreate task'),
       async () => (await findingsOf(stage)).length === 0,
     );
-    // Manual time waits only for due work that the new service has already read.
-    await (await stage.service()).settled();
+    await stage.service();
     expect(stage.effects).toEqual([]);
     await stage.time.advance(61 * minute);
     expect(stage.effects).toEqual(['call']);

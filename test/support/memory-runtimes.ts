@@ -80,6 +80,9 @@ export function virtualService({
   const start = (options: ConnectOptions = {}) => {
     const state = {
       reads: 0,
+      listeners: 0,
+      /** While set, listeners report nothing. */
+      isDeaf: false,
       isDead: false,
       isPubsubDown: false,
       isDenied: false,
@@ -92,21 +95,32 @@ export function virtualService({
     };
     const system = { clock, randomId: () => `id-${++ids}`, random };
     const pause = (ms: number) => new Promise<void>((resolve) => void clock.after(ms, resolve));
-    const firestore = documentsClient(documents, {
-      pause,
-      async call(what, apply) {
-        await pause(callMs);
-        const answer = apply();
-        state.reads += readsOf(what, answer);
-        await state.afterCall(what);
-        return answer;
+    const onCommit: typeof documents.onCommit = (collection, listener) => {
+      const stop = documents.onCommit(collection, () => state.isDeaf || listener());
+      state.listeners += 1;
+      return () => {
+        state.listeners -= 1;
+        stop();
+      };
+    };
+    const firestore = documentsClient(
+      { ...documents, onCommit },
+      {
+        pause,
+        async call(what, apply) {
+          await pause(callMs);
+          const answer = apply();
+          state.reads += readsOf(what, answer);
+          await state.afterCall(what);
+          return answer;
+        },
+        // The runtime listens only to queries for one document, so each snapshot is one read.
+        here(run) {
+          state.reads += 1;
+          clock.after(callMs, run);
+        },
       },
-      // The runtime listens only to queries for one document, so each snapshot is one read.
-      here(run) {
-        state.reads += 1;
-        clock.after(callMs, run);
-      },
-    });
+    );
     const publish: Publisher['publish'] = async (...call) => {
       await pause(callMs);
       if (state.isPubsubDown) throw new Error('Pub/Sub is down');
@@ -147,6 +161,7 @@ export function virtualService({
       log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
     });
     return Object.assign(state, {
+      clock,
       firestore,
       ptk: toolkitOf(runtime, { pubsub: {} as never, firestore: () => firestore }).toolkit,
     });

@@ -10,6 +10,9 @@ import type { RuntimeContext } from '../context/context.ts';
 /** While nothing is parked, a sweep only covers a listener that has stopped responding. */
 const idleSweepMs = 1_800_000;
 
+/** The most sweeps that a consumer which keeps parking messages makes without a listener. */
+const maxUnwatchedSweeps = 15;
+
 /** The result of a sweep that did not query the store. */
 export const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
@@ -58,7 +61,7 @@ export const parkedSource = <Transaction>(
 /**
  * Skips the periodic sweeps of a consumer while a listener reports that it has no parked message.
  * The listener is closed at the first one, because each change would cost a read, and opened again
- * after the next sweep.
+ * after the next sweep. While messages keep being parked, it stays closed for more and more sweeps.
  */
 export function skippingIdleSweeps<Transaction>(
   { store, system: { clock } }: Pick<RuntimeContext<Transaction>, 'store' | 'system'>,
@@ -69,6 +72,7 @@ export function skippingIdleSweeps<Transaction>(
   let isIdle = false;
   let isStopped = false;
   let nextSweepAtMs = 0;
+  let unwatched = { sweeps: 0, left: 0 };
 
   const closeWatch = () => {
     isIdle = false;
@@ -76,19 +80,25 @@ export function skippingIdleSweeps<Transaction>(
     stopWatch = undefined;
   };
   const onParked = (isAnyParked: boolean) => {
-    if (isAnyParked) closeWatch();
-    else isIdle = true;
+    isIdle = !isAnyParked;
+    if (isIdle) return;
+    closeWatch();
+    const { sweeps } = unwatched;
+    unwatched = { left: sweeps, sweeps: Math.min(2 * sweeps + 1, maxUnwatchedSweeps) };
   };
 
   return {
     async sweep(stream, slots) {
       if (stream !== undefined) return sweepAll(stream, slots);
+      if (isIdle) unwatched.sweeps = 0;
       if (isIdle && clock.monotonicMs() < nextSweepAtMs) return noSweep;
       nextSweepAtMs = clock.monotonicMs() + idleSweepMs;
       const found = await sweepAll(stream, slots);
       if (found === noSweep) return found;
       const { cursors } = await store();
-      if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
+      if (cursors.pollsWatches) nextSweepAtMs = Number.POSITIVE_INFINITY;
+      if (unwatched.left > 0) unwatched.left -= 1;
+      else if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
       return found;
     },
     async stop() {

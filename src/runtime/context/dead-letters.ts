@@ -275,12 +275,13 @@ export async function retryPartsOf(
   // Opening Firestore sends no request, so it fails only if the settings rule out a database.
   const parts = await deadLetterPartsOf(context, false).catch(() => undefined);
   if (!parts) return undefined;
-  const { get, put, page, count } = parts.store;
+  const { get, put, page, count, pollsWatches } = parts.store;
   const store: DeadLetterParts['store'] = {
     get,
     put,
     page,
     count,
+    pollsWatches,
     due: async (...query) =>
       (await storeSetup.exists().catch(() => false)) ? parts.store.due(...query) : [],
     watch(...listeners) {

@@ -7,8 +7,8 @@ import { waitAtMost } from '../../shared/core/time.ts';
 import { toolkitVersion } from '../../shared/core/version.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
-import { registrationKeyOf } from '../../shared/services/decide.ts';
-import { createRenewal, type RenewalParts } from '../../shared/services/renewal.ts';
+import { registrationKeyOf, renewalGroupOf } from '../../shared/services/decide.ts';
+import { createRenewal, type Renewal, type RenewalParts } from '../../shared/services/renewal.ts';
 import type { KeyStoreKind, Registration, ServiceFacts } from '../../shared/services/store.ts';
 import type { Config } from '../config/config.ts';
 import type { KnownSubscription } from './resources.ts';
@@ -40,11 +40,9 @@ export function createRegistration(
 ) {
   const { clock } = system;
   const { projectId, keyStore, delays, deadLetterTopic } = config;
-  const renewals = new Map<
-    string,
-    { readonly renew: ReturnType<typeof createRenewal>; readonly isPulled: boolean }
-  >();
+  const renewals = new Map<string, Renewal & { readonly isPulled: boolean }>();
   const running = new Set<Promise<void>>();
+  let group = renewalGroupOf([]);
   let cancelTimer: (() => void) | undefined;
   let isPublisher = false;
   let hasWarned = false;
@@ -74,12 +72,24 @@ export function createRegistration(
 
   const touch = (): void => {
     if (isOff) return;
-    for (const { renew } of renewals.values()) {
-      const renewal = renew();
+    const first = renewals.get(group.firstKey);
+    const isLeftToOther = first?.isLeftToOther(group.id);
+    // Records that are written at the same moment share a request.
+    const isGroupDue = first?.isWriteDue() ?? false;
+    for (const one of renewals.values()) {
+      if (isLeftToOther && one !== first && one.isPulled && one.isRegistered()) continue;
+      const renewal = one.renew(one === first ? group.id : '', isGroupDue && one.isPulled);
       if (!renewal || running.has(renewal)) continue;
       running.add(renewal);
-      void renewal.then(() => running.delete(renewal));
+      void renewal.then(() => {
+        running.delete(renewal);
+        if (isLeftToOther && !first?.isLeftToOther(group.id)) touch();
+      });
     }
+  };
+
+  const regroup = (): void => {
+    group = renewalGroupOf([...renewals].flatMap(([key, { isPulled }]) => (isPulled ? key : [])));
   };
 
   const setTimer = (): void => {
@@ -98,20 +108,24 @@ export function createRegistration(
     const registration = { service, subscription: null, delays: null, ...role };
     const key = registrationKeyOf(registration);
     const own = {
-      renew: createRenewal(registration, { store, system, onFailure }),
+      ...createRenewal(registration, { store, system, onFailure }),
       isPulled: role.subscription?.delivery === 'pull',
     };
     renewals.set(key, own);
+    regroup();
     touch();
     setTimer();
     return () => {
       if (renewals.get(key) === own) renewals.delete(key);
+      regroup();
       setTimer();
     };
   };
 
   const ended = async (): Promise<void> => {
-    if (running.size > 0) await waitAtMost(clock, patienceMs, Promise.all(running));
+    // The renewal of a group's first record may start the others.
+    const all = () => Promise.all(running);
+    if (running.size > 0) await waitAtMost(clock, patienceMs, all().then(all));
   };
 
   const leaseKeys = typeof keyStore === 'object' ? 'custom' : (keyStore as KeyStoreKind);

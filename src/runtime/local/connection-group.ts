@@ -103,6 +103,8 @@ export function createConnectionGroup() {
    * advance reads nothing.
    */
   let lastSeen = { writes: -1, hasWaiting: false };
+  /** The owners whose job has run. Any other may not have read its due work yet. */
+  const known = new WeakSet<object>();
 
   const runs = () => [...members].reduce((sum, member) => sum + member.runs(), 0);
   const writes = () => Math.max(0, ...[...members].map((member) => member.writes()));
@@ -113,6 +115,7 @@ export function createConnectionGroup() {
 
   const start = ({ owner, run, ...job }: Job): JobRun => {
     const { what } = job;
+    known.add(owner);
     const ended = run()
       .then((isLeft) => (isLeft ? what : undefined))
       .catch((error: unknown) => `${what} (${textOf(error)})`)
@@ -218,7 +221,8 @@ export function createConnectionGroup() {
     return async (step: Step): Promise<void> => {
       if (step === 'timers') return waitOnce(false);
       const count = writes();
-      const isChanged = count !== lastSeen.writes;
+      const jobs = [...members].flatMap((member) => member.jobs(false));
+      const isChanged = count !== lastSeen.writes || jobs.some(({ owner }) => !known.has(owner));
       await waitOnce(isChanged || (step === 'end' && lastSeen.hasWaiting));
       if (!isChanged) return;
       const answers = await Promise.all(

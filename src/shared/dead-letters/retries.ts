@@ -58,7 +58,8 @@ export function deadLetterRetries(parts: RetryParts): LeasedRecords {
   return {
     ...parts,
     name: `the dead-letter retries of ${owner.subscription}`,
-    due: (limit) => store.due(owner, system.clock.nowMs() + clockLagMs, limit),
+    due: (limit, fromMs) => store.due(owner, system.clock.nowMs() + clockLagMs, limit, fromMs),
+    isWatchPolled: store.pollsWatches,
     async nextDueAtMs() {
       const [id] = await store.due(owner, system.clock.nowMs() + horizonMs, 1);
       return id === undefined ? undefined : ((await settledGet(parts, id))?.record.dueAtMs ?? 0);
@@ -92,7 +93,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
       const lease = leaseOf(parts, { key: id, record, ...put, keepMs: record.keepMs });
       return () => run(parts, id, lease).finally(() => lease.drop());
     }
-    if (!isNext || put.current?.record.starts !== 0) return true;
+    if (!isNext || put.current?.record.starts !== 0) return 'lost';
     ({ current } = put);
   }
   return false;

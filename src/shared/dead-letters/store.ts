@@ -96,8 +96,9 @@ export interface DeadLetterStore extends RecordStore<DeadLetterRecord> {
   /**
    * The ids of up to `limit` of the owner's `retrying` records that are due at `nowMs`, earliest
    * first.
+   * @param fromMs a hint: the store may skip records that were due earlier
    */
-  due(owner: RetryOwner, nowMs: number, limit: number): Promise<readonly string[]>;
+  due(owner: RetryOwner, nowMs: number, limit: number, fromMs?: number): Promise<readonly string[]>;
   /**
    * Reports when the owner's earliest `retrying` record is due, immediately and on each change.
    * @returns a function that stops watching
@@ -107,4 +108,9 @@ export interface DeadLetterStore extends RecordStore<DeadLetterRecord> {
     onNext: (dueAtMs: number | undefined) => void,
     onError: (error: unknown) => void,
   ): () => void;
+  /**
+   * Whether the store itself polls for changes that `watch` has missed. Otherwise each idle
+   * subscription queries it every hour.
+   */
+  readonly pollsWatches?: boolean | undefined;
 }

@@ -29,6 +29,8 @@ const longestClaimMs = 300_000;
 const marksAtOnce = 100;
 /** A running publisher creates its own tasks within this time. */
 const graceMs = 1_500;
+/** For a process that writes marks too: its own next mark waits until the grace period ends. */
+const shortGraceMs = 300;
 const retryMs = 10_000;
 /** Longer than any claim, so that every mark is due by then. */
 const horizonMs = 3_600_000;
@@ -165,7 +167,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
         signal.removeEventListener('abort', end);
         resolve();
       };
-      const cancel = clock.after(graceMs, end);
+      const cancel = clock.after(own.hasMarks() ? shortGraceMs : graceMs, end);
       signal.addEventListener('abort', end);
       if (signal.aborted) end();
     });
@@ -195,21 +197,27 @@ export function createMissingTasks(parts: MissingTasksParts) {
      */
     start(idlePollMs: number): RunningWork {
       let isAnyDue = false;
+      /** Whether this process created a task the last time that it tried other processes' marks. */
+      let isNeeded = false;
       return startDueWork({
         name: 'task creation',
         async pass(signal) {
           const atMs = clock.nowMs();
           let marks = await openMarks(atMs);
-          // A process that delays nothing itself does not load Cloud Tasks' client for a mark whose
-          // publisher is running.
-          if (marks.length > 0 && !own.hasMarks() && usable.size === 0) {
+          // A running publisher creates its own tasks. Other processes neither race with it nor
+          // load Cloud Tasks' client.
+          const areForeign = marks.length > 0 && !marks.some(({ id }) => own.hasMark(id));
+          if (areForeign && !isNeeded) {
             await afterGrace(signal);
             marks = signal.aborted ? [] : await openMarks(atMs);
           }
           isAnyDue = marks.length > 0;
-          return !signal.aborted && (await createAll(marks)).includes('created');
+          const hasCreated = !signal.aborted && (await createAll(marks)).includes('created');
+          if (areForeign) isNeeded = hasCreated;
+          return hasCreated;
         },
         watch: transactions.watch,
+        isWatchExact: true,
         pollMs: () =>
           isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs),
         clock,

@@ -3,6 +3,7 @@ import { errorCodeOf, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import { settledGet, settledPut } from '../core/records.ts';
+import { warnOnce } from '../core/warn-once.ts';
 import { decideExtension } from '../dedup/decide.ts';
 import { validWorkOf } from '../dedup/dedup.ts';
 import { dedupOptions } from '../dedup/options.ts';
@@ -18,7 +19,8 @@ const rememberedStreams = 100_000;
 
 /**
  * A parked message may repeat the key of a finished message, and wait for longer than that key is
- * remembered. So sweeps extend such dedup records (protocol 4.10).
+ * remembered. So sweeps extend such dedup records (protocol 4.10). The wait is divided into
+ * periods, and the first sweep of each period runs the check, in whichever process.
  */
 export function createDuplicateCheck(layer: FifoLayer) {
   const { store, clock, log, dedup, sweepAfterMs } = layer;
@@ -43,16 +45,31 @@ export function createDuplicateCheck(layer: FifoLayer) {
     }
   };
 
+  const periodStartMs = (sinceMs: number) =>
+    sinceMs + Math.floor(Math.max(clock.nowMs() - sinceMs, 0) / everyMs) * everyMs;
+
   return {
-    /** @param sinceMs when the stream began to wait */
-    isDue(stream: string, sinceMs: number): boolean {
+    /**
+     * @param sinceMs when the stream began to wait
+     * @param dueAtMs when the lowest message was due for this sweep, if known. Every sweep moves
+     * it, so it shows whether another process has swept the stream in this period.
+     */
+    isDue(stream: string, sinceMs: number, parkedAtMs: number, dueAtMs = 0): boolean {
       const { atMs = 0, next } = checks.get(stream) ?? {};
-      return Boolean(records && (next || clock.nowMs() >= Math.max(sinceMs, atMs) + everyMs));
+      const fromMs = periodStartMs(sinceMs);
+      const sweptAtMs = parkedAtMs < fromMs ? dueAtMs - sweepAfterMs : 0;
+      return Boolean(records && (next || Math.max(sinceMs, atMs, sweptAtMs) < fromMs));
     },
     /** The longest time until the stream's next sweep. */
-    nextInMs: (stream: string): number => (checks.get(stream)?.next ? sweepAfterMs : everyMs),
+    nextInMs: (stream: string, sinceMs: number): number =>
+      checks.get(stream)?.next ? sweepAfterMs : periodStartMs(sinceMs) + everyMs - clock.nowMs(),
     async run(lowest: StreamPosition, round: number | undefined, mayContinue: () => boolean) {
       const { stream } = lowest;
+      if (!store.lowestFrom)
+        warnOnce(
+          log,
+          'a duplicate that is parked behind a gap may outlast its dedup record and run again: implement lowestFrom in the FifoStore',
+        );
       let next: StreamPosition | undefined = checks.get(stream)?.next ?? lowest;
       const atMs = clock.nowMs();
       try {

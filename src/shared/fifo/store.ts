@@ -101,6 +101,11 @@ export interface FifoStore extends RecordStore<Cursor> {
     onChange: (isAnyParked: boolean) => void,
     onError: (error: unknown) => void,
   ): () => void;
+  /**
+   * Whether the store itself polls for changes that `watchParked` has missed. Otherwise each idle
+   * subscription queries it twice an hour.
+   */
+  readonly pollsWatches?: boolean | undefined;
   /** The streams of a consumer that are blocked or diverted. */
   blockedStreams(
     consumer: string,

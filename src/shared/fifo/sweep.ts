@@ -34,6 +34,7 @@ const streamMs = 60_000;
 /** The shortest delay after a run that ended with a nack. */
 const afterNackMs = 1_000;
 
+type Listed = StreamPosition & Formatted & { readonly dueAtMs: number };
 type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
 
 /**
@@ -81,14 +82,11 @@ export function createSweep(
     stream: string,
     found: Found,
     bounds: Pick<Guard, 'context' | 'mayContinue'>,
+    listed?: Listed,
   ): Promise<void> => {
     const wakeIn = async (waitMs: number): Promise<void> => {
       if ((await layer.wake?.(stream, waitFor(waitMs))) === false)
         throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
-    };
-    const checkAgainIn = async (place: StreamPosition, waitMs: number): Promise<void> => {
-      const inMs = Math.min(waitMs, duplicates.nextInMs(stream));
-      if (inMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + inMs);
     };
     /**
      * Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to
@@ -122,8 +120,18 @@ export function createSweep(
       if (extraMs > 0) return await wakeIn(extraMs);
       const taken = await take(place, parked, 0, { cursor, isParked: true, waitingMs });
       const sinceMs = Math.min(parkedAtMs, parked.publishTimeMs ?? parkedAtMs);
-      if (taken.kind !== 'turn' && duplicates.isDue(stream, sinceMs))
+      const isListed = listed?.epoch === place.epoch && listed.seq === place.seq;
+      const dueAtMs = isListed ? listed.dueAtMs : undefined;
+      const takenAtMs = clock.monotonicMs();
+      if (taken.kind !== 'turn' && duplicates.isDue(stream, sinceMs, parkedAtMs, dueAtMs))
         await duplicates.run(place, cursor?.record.round, bounds.mayContinue);
+      const checkMs = Math.floor(clock.monotonicMs() - takenAtMs);
+      /** What is left of a wait that was read before the duplicate check. */
+      const leftOf = (waitMs: number) => Math.max(waitMs - checkMs, 0);
+      const checkAgainIn = async (waitMs: number): Promise<void> => {
+        const inMs = Math.min(leftOf(waitMs), duplicates.nextInMs(stream, sinceMs));
+        if (inMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + inMs);
+      };
       switch (taken.kind) {
         case 'turn':
           if (await run(place, taken.turn)) continue;
@@ -151,7 +159,7 @@ export function createSweep(
         case 'early': {
           // The message at the head is too large to be parked, and waits elsewhere.
           const restMs = restOfWaitMs(cursor) ?? 0;
-          if (restMs > 0) return await checkAgainIn(place, restMs);
+          if (restMs > 0) return await checkAgainIn(restMs);
           found.gaps += 1;
           if (taken.hasPassed) return;
           if (waitingMs < gapTimeoutMs) return reportIfStuck(layer, stream, cursor);
@@ -167,15 +175,15 @@ export function createSweep(
             waitingMs,
           );
           if (gap === 'closed') continue;
-          return await checkAgainIn(place, gap);
+          return await checkAgainIn(gap);
         }
         case 'backOff':
           reportIfStuck(layer, stream, cursor);
-          await wakeIn(taken.retryAfterMs);
-          return await checkAgainIn(place, Math.min(taken.retryAfterMs, gapTimeoutMs));
+          await wakeIn(leftOf(taken.retryAfterMs));
+          return await checkAgainIn(Math.min(taken.retryAfterMs, gapTimeoutMs));
         case 'waiting':
-          await wakeIn(taken.retryAfterMs);
-          return await checkAgainIn(place, taken.retryAfterMs);
+          await wakeIn(leftOf(taken.retryAfterMs));
+          return await checkAgainIn(taken.retryAfterMs);
         case 'blocked':
         case 'newEpoch':
           found.blocked += 1;
@@ -183,7 +191,7 @@ export function createSweep(
           return;
         default:
           // The run that holds the stream may have crashed.
-          await wakeIn(taken.retryAfterMs);
+          await wakeIn(leftOf(taken.retryAfterMs));
           return reportIfStuck(layer, stream, cursor);
       }
     }
@@ -205,7 +213,7 @@ export function createSweep(
       return found;
     }
     let isLeft = false;
-    const look = async (lowest: StreamPosition & Formatted): Promise<void> => {
+    const look = async (lowest: Listed): Promise<void> => {
       const { stream } = lowest;
       from = stream;
       const hasTurn = requestTimeLimit(clock);
@@ -220,7 +228,7 @@ export function createSweep(
         // Postpone first, so that a stream that crashes this process cannot keep the next sweep
         // from reaching other streams.
         await store.postpone(lowest, clock.nowMs() + sweepAfterMs);
-        await sweepStream(stream, found, bounds);
+        await sweepStream(stream, found, bounds, lowest);
         isLeft ||= !hasTurn();
       } catch (error) {
         log.error({ stream, reason: textOf(error) }, 'stream not swept');
@@ -230,7 +238,7 @@ export function createSweep(
      * Resolves once the sweep can move to another stream. A slower handler keeps its concurrency
      * slot until it ends.
      */
-    const lookOrLeave = (lowest: StreamPosition & Formatted): Promise<void> =>
+    const lookOrLeave = (lowest: Listed): Promise<void> =>
       new Promise((resolve, reject) => {
         inPlace(() => look(lowest).finally(clock.after(streamMs, resolve))).then(resolve, reject);
       });

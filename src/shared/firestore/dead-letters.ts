@@ -6,9 +6,9 @@ import type { GroupKey } from '../dead-letters/inspection.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
 import {
   dueBy,
-  firstDueAtMs,
   orderOf,
   retryOrderOf,
+  watchingOwners,
   withOrders,
   withoutOrders,
 } from './due-order.ts';
@@ -61,15 +61,12 @@ export function firestoreDeadLetterStore(
       }),
     count: (query) =>
       withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),
-    due: (owner, nowMs, limit) =>
+    due: (owner, nowMs, limit, fromMs) =>
       withStoreErrors(async () =>
-        (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(
+        (await dueBy(collection, owner, nowMs, fromMs).limit(limit).select().get()).docs.map(
           ({ id }) => id,
         ),
       ),
-    watch: (owner, onNext, onError) =>
-      dueBy(collection, owner)
-        .limit(1)
-        .onSnapshot((found) => onNext(firstDueAtMs(found)), onError),
+    ...watchingOwners(collection, clock),
   };
 }

@@ -51,3 +51,32 @@ export function changedFields(record: object, stored: object | undefined): objec
     ),
   );
 }
+
+/** Both ends are included. */
+export type ScopeRange = { readonly first: string; readonly last: string };
+
+/** The order of strings in Firestore's indexes. */
+export const compareUtf8 = (a: string, b: string): number =>
+  Buffer.compare(Buffer.from(a), Buffer.from(b));
+
+export const isInRange = ({ first, last }: ScopeRange, scope: string): boolean =>
+  first === last
+    ? scope === first
+    : compareUtf8(first, scope) <= 0 && compareUtf8(scope, last) <= 0;
+
+/** The fewest ranges that cover the watched scopes, such that no occupied scope shares a range. */
+export function listenerRanges(
+  scopes: readonly string[],
+  occupied: ReadonlySet<string>,
+): ScopeRange[] {
+  const watched = new Set(scopes);
+  const ranges: ScopeRange[] = [];
+  let isAfterEmpty = false;
+  for (const scope of [...new Set([...watched, ...occupied])].sort(compareUtf8)) {
+    const isEmpty = !occupied.has(scope);
+    const extended = isEmpty && isAfterEmpty ? ranges.pop() : undefined;
+    if (watched.has(scope)) ranges.push({ first: extended?.first ?? scope, last: scope });
+    isAfterEmpty = isEmpty;
+  }
+  return ranges;
+}

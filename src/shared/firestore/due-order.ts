@@ -1,8 +1,11 @@
-import type { Query, QuerySnapshot } from '@google-cloud/firestore';
+import type { Query, QueryDocumentSnapshot, QuerySnapshot } from '@google-cloud/firestore';
 import { hash } from '../core/message.ts';
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
-import type { RetryOwner } from '../dead-letters/store.ts';
+import type { SharingClock } from '../core/shared-calls.ts';
+import type { DeadLetterStore, RetryOwner } from '../dead-letters/store.ts';
 import type { DueWork } from '../scheduling/timer-driver.ts';
+import { shareListeners } from './shared-listeners.ts';
+import type { storeClock } from './store-clock.ts';
 
 /**
  * A name and a number in one string that sorts by both (**wire**). A query on it needs no composite
@@ -20,15 +23,49 @@ const scopeOf = ({ consumer, subscription }: RetryOwner): string =>
 export const retryOrderOf = (owner: RetryOwner, dueAtMs: number): string =>
   orderOf(scopeOf(owner), dueAtMs);
 
-/** An owner's documents that are due at a timestamp, earliest first. */
-export const dueBy = (all: Query, owner: RetryOwner, atMs = Number.MAX_SAFE_INTEGER): Query =>
-  all
-    .where('retryOrder', '>=', retryOrderOf(owner, 0))
-    .where('retryOrder', '<=', retryOrderOf(owner, atMs))
-    .orderBy('retryOrder');
+const inRetryOrder = (all: Query, first: string, last: string): Query =>
+  all.where('retryOrder', '>=', first).where('retryOrder', '<=', last).orderBy('retryOrder');
+
+/**
+ * An owner's documents that are due at a timestamp, earliest first.
+ * @param fromMs skips the deleted documents before it, which stay in the index for a while
+ */
+export const dueBy = (
+  all: Query,
+  owner: RetryOwner,
+  atMs = Number.MAX_SAFE_INTEGER,
+  fromMs = 0,
+): Query =>
+  inRetryOrder(all, retryOrderOf(owner, Math.min(fromMs, atMs)), retryOrderOf(owner, atMs));
+
+const dueAtMsOf = (document: QueryDocumentSnapshot): number =>
+  Number(document.get('retryOrder').split('~')[1]);
 
 export const firstDueAtMs = ({ docs: [first] }: Pick<QuerySnapshot, 'docs'>): number | undefined =>
-  first && Number(first.get('retryOrder').split('~')[1]);
+  first && dueAtMsOf(first);
+
+/** Watches the earliest due time of each owner. */
+export function watchingOwners(
+  all: Query,
+  clock: SharingClock,
+  asked?: ReturnType<typeof storeClock>['asked'],
+): Pick<DeadLetterStore, 'watch' | 'pollsWatches'> {
+  const { watch, pollsWatches } = shareListeners(
+    {
+      between: (first, last) =>
+        inRetryOrder(all, orderOf(first, 0), orderOf(last, Number.MAX_SAFE_INTEGER)),
+      scopeOf: (document) => document.get('retryOrder').split('~')[0],
+      reportOf: dueAtMsOf,
+      checkEveryMs: 3_600_000,
+    },
+    clock,
+    asked,
+  );
+  return {
+    pollsWatches,
+    watch: (owner, onNext, onError) => watch(scopeOf(owner), onNext, onError),
+  };
+}
 
 /** Watches the earliest value of a timestamp field. */
 export const watchingField =

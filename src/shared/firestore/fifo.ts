@@ -25,6 +25,7 @@ import {
   storedOf,
 } from './records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
+import { shareListeners } from './shared-listeners.ts';
 import { unchangedSince } from './versions.ts';
 
 /** Messages read at once to learn which streams are due. */
@@ -62,7 +63,21 @@ export function firestoreFifoStore(
   const calls = sharedCallsOf(db, clock);
   const earliestOf = memoized((_consumer: string) => oldestFirst(clock));
   const documentOf = (place: StreamPosition) => park.doc(parkedId(place));
-  const { ofConsumer, ofStream, byStream, byDueTime } = parkedQueries(park);
+  const { ofConsumer, ofStream, byStream } = parkedQueries(park);
+  const listeners = shareListeners<boolean>(
+    {
+      between: (first, last) =>
+        park
+          .where('consumer', '>=', first)
+          .where('consumer', '<=', last)
+          .orderBy('consumer')
+          .orderBy('dueAt'),
+      scopeOf: (document) => document.get('consumer'),
+      reportOf: () => true,
+      checkEveryMs: 1_800_000,
+    },
+    clock,
+  );
   const beside: FifoStore['beside'] = (change) =>
     cursorsWith((batch) => {
       for (const place of change.unpark) batch.delete(documentOf(place));
@@ -181,10 +196,9 @@ export function firestoreFifoStore(
     },
     waiting: (consumer, stream) =>
       withStoreErrors(async () => (await ofStream(consumer, stream).count().get()).data().count),
-    watchParked(consumer, onChange, onError) {
-      const first = byDueTime(consumer).limit(1);
-      return first.onSnapshot(({ docs }) => onChange(docs.length > 0), onError);
-    },
+    pollsWatches: listeners.pollsWatches,
+    watchParked: (consumer, onChange, onError) =>
+      listeners.watch(consumer, (isAnyParked = false) => onChange(isAnyParked), onError),
     blockedStreams: (consumer) =>
       withStoreErrors(async () => {
         const scope = `${encodeName(consumer, 'the consumer')}~`;

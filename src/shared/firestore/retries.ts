@@ -6,6 +6,7 @@ import {
   firstDueAtMs,
   orderOf,
   retryOrderOf,
+  watchingOwners,
   withOrders,
   withoutOrders,
 } from './due-order.ts';
@@ -36,18 +37,15 @@ export function firestoreRetryStore(
     remove: async (id, version) =>
       (await unlessConflict(() => collection.doc(id).delete(unchangedSince(db, version)))) !==
       undefined,
-    async due(owner, limit) {
+    async due(owner, limit, fromMs) {
       const { docs } = await asked(() =>
-        dueBy(collection, owner, nowMs()).limit(limit).select().get(),
+        dueBy(collection, owner, nowMs(), fromMs).limit(limit).select().get(),
       );
       return docs.map(({ id }) => id);
     },
     nextDueAtMs: async (owner) =>
       firstDueAtMs(await asked(() => dueBy(collection, owner).limit(1).select('retryOrder').get())),
-    watch: (owner, onNext, onError) =>
-      dueBy(collection, owner)
-        .limit(1)
-        .onSnapshot((found) => onNext(firstDueAtMs(found)), onError),
+    ...watchingOwners(collection, clock, asked),
     async endOf(queue, end) {
       const inQueue = collection
         .where('queueOrder', '>=', orderOf(queue, 0))

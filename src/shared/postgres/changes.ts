@@ -2,7 +2,21 @@ import type { Clock } from '../core/ports.ts';
 import type { Driver } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 
-type Watch = { readonly table: string; look(): void; stop(): void };
+type Poll = { readonly table: string; look(): void; notify(): void; stop(): void };
+
+type Watcher<T> = {
+  readonly key: string;
+  onNext(value: T): void;
+  onError(error: unknown): void;
+  last?: { readonly value: T } | 'failed';
+};
+
+type PollRules = {
+  /** Shortens the interval of `pollMs`. */
+  readonly longestPollMs?: number;
+  /** The shortest time between two reads that notifications cause. */
+  readonly notifyGapMs?: number;
+};
 
 /** Writes of all stores in this process, as `Store.writeCount` reports them. */
 let writes = 0;
@@ -16,12 +30,103 @@ export function createChanges(
   { schema, listen, pollMs }: PostgresSettings,
   clock: Clock,
 ) {
-  const watches = new Set<Watch>();
+  const polls = new Set<Poll>();
   let isListening = false;
 
+  const pollsOf = (table: string | undefined) =>
+    [...polls].filter((poll) => table === undefined || poll.table === table);
   const wake = (table: string | undefined) => {
-    for (const watch of watches) if (table === undefined || watch.table === table) watch.look();
+    for (const poll of pollsOf(table)) poll.look();
   };
+  const onNotification = (table: string | undefined) => {
+    for (const poll of pollsOf(table)) poll.notify();
+  };
+
+  /**
+   * Watches any number of keys with one statement.
+   * @param read resolves to a function that returns the value of each key
+   * @returns a function like `watch`, for one key
+   */
+  function watchKeys<T>(
+    table: string,
+    read: (keys: readonly string[], isFirst: boolean) => Promise<(key: string) => T>,
+    { longestPollMs = pollMs, notifyGapMs = 0 }: PollRules = {},
+  ) {
+    const watchers = new Set<Watcher<T>>();
+    let state: 'resting' | 'reading' | 'outdated' = 'resting';
+    let cancel = () => {};
+    let gap: { isNotified: boolean; cancel(): void } | undefined;
+
+    const report = (watcher: Watcher<T>, value: T) => {
+      const { last } = watcher;
+      if (!watchers.has(watcher) || (typeof last === 'object' && last.value === value)) return;
+      watcher.last = { value };
+      watcher.onNext(value);
+    };
+    const fail = (watcher: Watcher<T>, error: unknown) => {
+      if (!watchers.has(watcher) || watcher.last === 'failed') return;
+      watcher.last = 'failed';
+      watcher.onError(error);
+    };
+    const rest = () => {
+      const isOutdated = state === 'outdated';
+      state = 'resting';
+      if (watchers.size === 0) return;
+      if (isOutdated) look();
+      else if (longestPollMs < pollMs) cancel = clock.after(longestPollMs, look);
+      // Tables are polled at the same moment, so that their reads can share a statement.
+      else cancel = clock.after(pollMs, () => wake(undefined));
+    };
+    const look = (): void => {
+      const isResting = state === 'resting';
+      state = isResting ? 'reading' : 'outdated';
+      cancel();
+      if (!isResting) return;
+      // A watcher that is added during this read waits for the next one.
+      const asking = [...watchers];
+      const isFirst = asking.every(({ last }) => last === undefined);
+      void read([...new Set(asking.map(({ key }) => key))], isFirst)
+        .then(
+          (valueAt) => {
+            for (const watcher of asking) report(watcher, valueAt(watcher.key));
+          },
+          (error: unknown) => {
+            for (const watcher of asking) fail(watcher, error);
+          },
+        )
+        .finally(rest);
+    };
+    const endGap = () => {
+      const isNotified = gap?.isNotified;
+      gap = undefined;
+      if (isNotified) notify();
+    };
+    const notify = (): void => {
+      if (gap) gap.isNotified = true;
+      else look();
+      if (notifyGapMs > 0) gap ??= { isNotified: false, cancel: clock.after(notifyGapMs, endGap) };
+    };
+    const stop = () => {
+      watchers.clear();
+      polls.delete(poll);
+      cancel();
+      gap?.cancel();
+      gap = undefined;
+    };
+    const poll: Poll = { table, look, notify, stop };
+
+    return (key: string, onNext: (value: T) => void, onError: (error: unknown) => void) => {
+      const watcher = { key, onNext, onError };
+      watchers.add(watcher);
+      polls.add(poll);
+      if (listen && !isListening) driver.listen(schema, onNotification);
+      isListening = true;
+      look();
+      return () => {
+        if (watchers.delete(watcher) && watchers.size === 0) stop();
+      };
+    };
+  }
 
   return {
     /** Reports that this process has committed new work to a table. */
@@ -30,6 +135,7 @@ export function createChanges(
       writes += 1;
     },
     writeCount: () => writes,
+    watchKeys,
 
     /**
      * Reports what `read` returns, at once and whenever the result changes. It reports the first
@@ -42,52 +148,13 @@ export function createChanges(
       onNext: (value: T) => void,
       onError: (error: unknown) => void,
     ) {
-      let last: { readonly value: T } | 'failed' | undefined;
-      let state: 'resting' | 'reading' | 'outdated' = 'resting';
-      let cancel = () => {};
-
-      const report = (value: T) => {
-        if (!watches.has(watch) || (typeof last === 'object' && last.value === value)) return;
-        last = { value };
-        onNext(value);
-      };
-      const fail = (error: unknown) => {
-        if (!watches.has(watch) || last === 'failed') return;
-        last = 'failed';
-        onError(error);
-      };
-      const rest = () => {
-        const isOutdated = state === 'outdated';
-        state = 'resting';
-        if (!watches.has(watch)) return;
-        if (isOutdated) look();
-        else cancel = clock.after(pollMs, () => wake(undefined));
-      };
-      const look = (): void => {
-        const isResting = state === 'resting';
-        state = isResting ? 'reading' : 'outdated';
-        cancel();
-        if (isResting)
-          void read(last === undefined)
-            .then(report, fail)
-            .finally(rest);
-      };
-      const stop = () => {
-        watches.delete(watch);
-        cancel();
-      };
-      const watch: Watch = { table, look, stop };
-
-      watches.add(watch);
-      if (listen && !isListening) driver.listen(schema, wake);
-      isListening = true;
-      look();
-      return stop;
+      const watch = watchKeys(table, (_, isFirst) => read(isFirst).then((value) => () => value));
+      return watch('', onNext, onError);
     },
 
     stop(): void {
       isListening = true;
-      for (const watch of watches) watch.stop();
+      for (const poll of polls) poll.stop();
     },
   };
 }

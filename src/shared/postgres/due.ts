@@ -1,13 +1,16 @@
 import type { RetryOwner } from '../dead-letters/store.ts';
-import { nameIn } from './decide.ts';
+import { nameIn, storedName } from './decide.ts';
 import type { Server } from './server.ts';
-import { always, instant, millis, type Sql, sql } from './sql.ts';
+import { always, instant, list, millis, type Sql, sql } from './sql.ts';
 import { ownerOf } from './tables.ts';
 
 /** A table with a column `due_at`. */
 type DueTable = { readonly tableName: string; readonly name: Sql };
 type OnNext = (dueAtMs: number | undefined) => void;
 type OnError = (error: unknown) => void;
+
+/** Every stored retry notifies every process, so a burst of them shares its reads. */
+const notifyGapMs = 100;
 
 const earliest = ({ name }: DueTable, condition: Sql): Sql =>
   sql`(SELECT ${millis('due_at')} FROM ${name} WHERE ${condition} ORDER BY due_at LIMIT 1)`;
@@ -17,14 +20,17 @@ const dueAtIn = (text: string | null | undefined): number | undefined =>
 
 /** The queries for the due rows of a table that has an `owner`. */
 export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
-  const nextDueAtMs = async (owner: RetryOwner) => {
-    const next = earliest(table, sql`owner = ${ownerOf(owner)} AND due_at IS NOT NULL`);
-    return dueAtIn(
-      (await run(sql`SELECT ${next} AS next, ${millis(clock.now())} AS now`))[0]?.next,
-    );
+  /** One index lookup for each owner, so a backlog costs nothing and hides no other owner. */
+  const readNext = async (owners: readonly string[]) => {
+    const next = earliest(table, sql`owner = asked.key AND due_at IS NOT NULL`);
+    const rows = await run(sql`SELECT asked.key, ${next} AS next, ${millis(clock.now())} AS now
+      FROM unnest(${list(owners)}) AS asked (key)`);
+    const byOwner = new Map(rows.map((row) => [row.key, row.next]));
+    return (owner: string) => dueAtIn(byOwner.get(owner));
   };
+  const watch = changes.watchKeys(table.tableName, readNext, { notifyGapMs });
   return {
-    nextDueAtMs,
+    nextDueAtMs: async (owner: RetryOwner) => (await readNext([ownerOf(owner)]))(ownerOf(owner)),
     async due(owner: RetryOwner, until: Sql, limit: number): Promise<string[]> {
       const due = sql`owner = ${ownerOf(owner)} AND due_at <= ${until}`;
       return (
@@ -32,8 +38,21 @@ export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
       ).map(({ id }) => nameIn(id));
     },
     watch: (owner: RetryOwner, onNext: OnNext, onError: OnError) =>
-      changes.watch(table.tableName, () => nextDueAtMs(owner), onNext, onError),
+      watch(ownerOf(owner), onNext, onError),
   };
+}
+
+/** `FifoStore.watchParked`. Parking sends no notification, so only a poll reports it. */
+export function watchingParked({ run, changes }: Server, parked: DueTable) {
+  const read = async (consumers: readonly string[]) => {
+    const rows =
+      await run(sql`SELECT asked.key FROM unnest(${list(consumers.map(storedName))}) AS asked (key)
+      WHERE ${earliest(parked, sql`consumer = asked.key`)} IS NOT NULL`);
+    const found = new Set(rows.map(({ key }) => key));
+    return (consumer: string) => found.has(storedName(consumer));
+  };
+  // Sweeps depend on this poll, so a long `pollMs` must not suspend them.
+  return changes.watchKeys(parked.tableName, read, { longestPollMs: 30_000 });
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   type StreamPosition,
 } from '../fifo/store.ts';
 import { storedName } from './decide.ts';
+import { watchingParked } from './due.ts';
 import { extendedRecordStore, recordStoreOver, sharePuts } from './records.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
@@ -201,6 +202,9 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     },
 
     waiting: (consumer, stream) => parked.count(inStream(consumer, stream)),
+
+    watchParked: watchingParked(server, parked),
+    pollsWatches: true,
 
     async blockedStreams(consumer) {
       const scope = `${encodeName(consumer, 'the consumer')}~`;

@@ -20,6 +20,7 @@ export function postgresRetryStore(server: Server, { retries }: Tables): RetrySt
     ...notifyingRecordStore(server, retries, ({ runId }) => runId === ''),
     nextDueAtMs,
     watch,
+    pollsWatches: true,
     nowMs: server.clock.nowMs,
     due: (owner, limit) => due(owner, server.clock.start(), limit),
     async remove(id, version) {
@@ -69,6 +70,7 @@ export function postgresDeadLetterStore(server: Server, { deadLetters }: Tables)
       ({ state, runId }) => state === 'retrying' && runId === '',
     ),
     watch,
+    pollsWatches: true,
     due: (owner, nowMs, limit) => due(owner, instant(nowMs), limit),
     page: async (query, limit, after = '') =>
       (

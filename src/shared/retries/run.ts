@@ -53,7 +53,8 @@ export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
   return {
     ...parts,
     name: `the retries of ${owner.subscription}`,
-    due: (limit) => store.due(owner, limit),
+    due: (limit, fromMs) => store.due(owner, limit, fromMs),
+    isWatchPolled: store.pollsWatches,
     nextDueAtMs: () => store.nextDueAtMs(owner),
     watch: (_, onNext, onError) => store.watch(owner, onNext, onError),
     claim: (id, run) => claim({ ...parts, ...run }, id),
@@ -100,7 +101,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     };
     const put = await settledPut(parts, id, claimed, version, 'forever');
     if (put.kind === 'lost') {
-      if (!put.current?.record.isQueued) return true;
+      if (!put.current?.record.isQueued) return 'lost';
       ({ current } = put);
       continue;
     }

@@ -59,8 +59,9 @@ export interface RetryStore extends RecordStore<RetryRecord> {
   /**
    * The ids of up to `limit` of the owner's records that are due by the store's clock, earliest
    * first.
+   * @param fromMs a hint: the store may skip records that were due earlier
    */
-  due(owner: RetryOwner, limit: number): Promise<readonly string[]>;
+  due(owner: RetryOwner, limit: number, fromMs?: number): Promise<readonly string[]>;
   /** When the owner's earliest record is due. */
   nextDueAtMs(owner: RetryOwner): Promise<number | undefined>;
   /**
@@ -72,6 +73,11 @@ export interface RetryStore extends RecordStore<RetryRecord> {
     onNext: (dueAtMs: number | undefined) => void,
     onError: (error: unknown) => void,
   ): () => void;
+  /**
+   * Whether the store itself polls for changes that `watch` has missed. Otherwise each idle
+   * subscription queries it every hour.
+   */
+  readonly pollsWatches?: boolean | undefined;
   /** The record with the lowest or highest position of a queue. */
   endOf(queue: string, end: 'first' | 'last'): Promise<ListedRetry | undefined>;
 }

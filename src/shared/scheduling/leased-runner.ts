@@ -6,6 +6,7 @@ import type { StoreParts } from '../core/records.ts';
 import { requestTimeLimit } from '../core/time.ts';
 import { createBodyLimit } from './body-limit.ts';
 import type { DueSource, Scope } from './due-source.ts';
+import { createHeadStart } from './head-start.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
@@ -26,15 +27,16 @@ export type RunEnd = {
 
 /**
  * The work for a record that this process has claimed; or, if there is none, whether the record was
- * changed.
+ * changed. `lost`: another process changed it first.
  */
-export type Claimed = (() => Promise<RunEnd>) | boolean;
+export type Claimed = (() => Promise<RunEnd>) | boolean | 'lost';
 
 /** Stored records that each run under a lease. `system` has the store's clock. */
-export type LeasedRecords = Pick<DueWork, 'name' | 'watch' | 'log'> & {
+export type LeasedRecords = Pick<DueWork, 'name' | 'watch' | 'isWatchPolled' | 'log'> & {
   readonly system: System;
   readonly payloads: PayloadStore;
-  due(limit: number): Promise<readonly string[]>;
+  /** @param fromMs records that were due earlier may be skipped */
+  due(limit: number, fromMs?: number): Promise<readonly string[]>;
   nextDueAtMs(): Promise<number | undefined>;
   claim(id: string, run: Run): Promise<Claimed>;
   /** Makes the next record of a queue due, for any process to run. */
@@ -59,6 +61,11 @@ export type LeasedRunner = ReturnType<typeof createLeasedRunner>;
 const pageSize = 100;
 /** The store reports each change, so this only covers a report that was lost. */
 const pollMs = 3_600_000;
+/**
+ * For how long after a wake-up queries start at the reported due time. During a backlog, this bounds
+ * the wait of a record that is stored with an earlier time.
+ */
+const lowerBoundMs = 10_000;
 /** How far the estimate of the store's clock may lag. */
 export const clockLagMs = 1_000;
 
@@ -90,10 +97,11 @@ export const isRefusal = ({ reason }: Verdict, scope: Scope): boolean =>
  * ids.
  */
 export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, wake }: Driver) {
-  const { name, log, countOf = () => 'done' } = records;
+  const { name, log, isWatchPolled, countOf = () => 'done' } = records;
   const { clock } = records.system;
   const bodies = createBodyLimit(records.payloads);
   const limitDelay = limitImmediateRetries(log);
+  const headStart = createHeadStart(records.system);
   const inFlight = new Set<Promise<unknown>>();
   const onStop = new Set<(none: []) => void>();
   let hasTimers = false;
@@ -116,7 +124,9 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       const isNext: boolean = id !== first;
       const claimed = await records.claim(id, { scope, payloads, limitDelay, isNext });
       onClaim?.(claimed !== false);
-      if (typeof claimed === 'boolean') return;
+      if (claimed === false || claimed === 'lost') return;
+      headStart.claimed();
+      if (claimed === true) return;
       const end: RunEnd = await claimed().finally(release);
       const count = countOf(end);
       if (count) counts[count] += 1;
@@ -168,9 +178,9 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
    * pass.
    */
   let passing: Promise<boolean> | undefined;
-  const pass = () =>
+  const pass = (fromMs?: number) =>
     (passing ??= records
-      .due(pageSize)
+      .due(pageSize, fromMs)
       .then((ids) =>
         unlessStopped(
           timers && hasTimers ? ids.map((id) => begin(id, timers.scope).isChanged) : [],
@@ -213,16 +223,49 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     armed = { dueAtMs, cancel: timers.alarm(dueAtMs, ring) };
   };
 
+  /** The earliest due time in the last report, and when the first pass after it began. */
+  let reported: { readonly dueAtMs?: number | undefined; passAtMs?: number } = {};
+
+  const watch: DueWork['watch'] = (fromMs, onNext, onError) => {
+    reported = {};
+    const report = (dueAtMs: number | undefined) => {
+      reported = { dueAtMs };
+      headStart.reported(dueAtMs);
+      expect(dueAtMs);
+      onNext(dueAtMs);
+    };
+    return records.watch(fromMs, report, onError);
+  };
+
+  /** The watch is closed during a head start. Its next report shows whether work is left. */
+  const passOnTimer = (): Promise<boolean> => {
+    const { dueAtMs } = reported;
+    if (dueAtMs === undefined || dueAtMs > clock.nowMs() + clockLagMs) return pass();
+    const waitMs = headStart.give();
+    if (waitMs > 0) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      return unlessStopped([promise])
+        .finally(clock.after(waitMs, resolve))
+        .then(() => false);
+    }
+    reported.passAtMs ??= clock.monotonicMs();
+    return pass(clock.monotonicMs() - reported.passAtMs < lowerBoundMs ? dueAtMs : undefined);
+  };
+
   const start = () => {
     hasTimers = timers !== undefined;
-    const watch: DueWork['watch'] = (fromMs, onNext, onError) => {
-      const report = (dueAtMs: number | undefined) => {
-        expect(dueAtMs);
-        onNext(dueAtMs);
-      };
-      return records.watch(fromMs, report, onError);
-    };
-    const work = timers && startDueWork({ name, pass, watch, pollMs: () => pollMs, clock, log });
+    const work =
+      timers &&
+      startDueWork({
+        name,
+        pass: passOnTimer,
+        watch,
+        isWatchExact: true,
+        isWatchPolled,
+        pollMs: () => pollMs,
+        clock,
+        log,
+      });
     return {
       async stop() {
         hasTimers = false;

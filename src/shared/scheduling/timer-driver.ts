@@ -19,6 +19,10 @@ export type DueWork = {
     onNext: (dueAtMs: number | undefined) => void,
     onError: (error: unknown) => void,
   ) => () => void;
+  /** Whether each report replaces the previous one, so that work that has gone causes no pass. */
+  readonly isWatchExact?: boolean | undefined;
+  /** Whether the watch finds lost reports itself. No pass then runs while it reports nothing due. */
+  readonly isWatchPolled?: boolean | undefined;
   /** The current maximum interval between passes. */
   readonly pollMs: () => number;
   /**
@@ -53,7 +57,12 @@ const firstPauseMs = 100;
 const lateCommitMs = 5_000;
 
 /** A watch of the store, with the last due time that it reported. */
-type Watch = { stop(): void; dueAtMs: number | undefined; hasFailed: boolean };
+type Watch = {
+  stop(): void;
+  dueAtMs: number | undefined;
+  hasReported: boolean;
+  hasFailed: boolean;
+};
 
 /**
  * Runs passes while there is work, then sleeps until the store reports due work or `pollMs`
@@ -64,6 +73,8 @@ export function startDueWork({
   name,
   pass,
   watch = () => () => {},
+  isWatchExact,
+  isWatchPolled,
   pollMs,
   recheckMs = 10_000,
   firstPassMs,
@@ -78,9 +89,10 @@ export function startDueWork({
   let onReport: (() => void) | undefined;
 
   const openWatch = (fromMs: number): Watch => {
-    const opened: Watch = { stop() {}, dueAtMs: undefined, hasFailed: false };
+    const opened: Watch = { stop() {}, dueAtMs: undefined, hasReported: false, hasFailed: false };
     const onNext = (dueAtMs: number | undefined) => {
       opened.dueAtMs = dueAtMs;
+      opened.hasReported = true;
       if (opened === watching) onReport?.();
     };
     const onError = (error: unknown) => {
@@ -131,6 +143,8 @@ export function startDueWork({
       cancels.push(clock.after(longestMs, () => wake(isIdle())));
       onReport = () => {
         const { dueAtMs, hasFailed } = current;
+        // The first timer is the poll.
+        if (isWatchExact && !hasFailed) for (const cancel of cancels.splice(1)) cancel();
         if (hasFailed) wakeAfter(recheckMs);
         if (dueAtMs === undefined) return;
         stuckPasses = dueAtMs === seenDueAtMs && dueAtMs <= fromMs ? stuckPasses + 1 : 0;
@@ -151,8 +165,10 @@ export function startDueWork({
         idlePasses = 0;
         return false;
       });
-      const isIdle =
+      let isIdle =
         !hadWork && (await rest(fromMs, exponentialBackOff(idlePasses, recheckMs, pollMs())));
+      while (isIdle && isWatchPolled && watching?.hasReported)
+        isIdle = await rest(fromMs, exponentialBackOff(++idlePasses, recheckMs, pollMs()));
       idlePasses = isIdle ? idlePasses + 1 : 0;
       // Restart the watch from the last pass. Otherwise it would keep reporting stuck work and hide
       // the next due time.

@@ -55,6 +55,15 @@ export function registrationKeyOf({ service, subscription, delays }: Registratio
 }
 
 /**
+ * The records of a process's pull subscriptions. The first carries the group's id (**wire**), so
+ * an instance with the same subscriptions needs to read only that one.
+ */
+export function renewalGroupOf(keys: readonly string[]) {
+  const sorted = keys.toSorted();
+  return { firstKey: sorted[0] ?? '', id: keys.length > 1 ? hash(JSON.stringify(sorted)) : '' };
+}
+
+/**
  * How long a process waits before it checks a registration again; 0 to write it now. Differing
  * content is corrected only on the first check, so two revisions that run side by side do not keep
  * overwriting each other.

@@ -5,6 +5,7 @@ import { waitFor } from '../../../src/shared/core/wait.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
+import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
@@ -18,33 +19,36 @@ const range = (first: number, last: number) =>
 /** Message 1 is done, and message 2 waits for 20 days. Keys are remembered for 8. */
 async function waitingStream(first: Record<string, string> = {}, ttlSeconds = 691_200) {
   const system = manualSystem();
-  const parts = { consumer: 'c', system, log: silentLog };
+  const warn = vi.fn();
+  const parts = { consumer: 'c', system, log: { ...silentLog, warn } };
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const store = memoryFifoStore(system.clock);
   const runs: number[] = [];
-  const fifo = createFifo({
-    ...parts,
-    store,
-    deadLetters: keptDeadLetters(),
-    options: { holdMs: 0 },
-  })(
-    createDedup({ ...parts, store: records, options: { ttlSeconds } })(async ({ attributes }) =>
-      runs.push(Number(attributes['ptk-seq'])) === 2
-        ? nackWithWait(waitFor(480 * hourMs))
-        : undefined,
-    ),
-  );
+  const newWorker = () =>
+    createFifo({
+      ...parts,
+      store,
+      deadLetters: keptDeadLetters(),
+      options: { holdMs: 0 },
+    })(
+      createDedup({ ...parts, store: records, options: { ttlSeconds } })(async ({ attributes }) =>
+        runs.push(Number(attributes['ptk-seq'])) === 2
+          ? nackWithWait(waitFor(480 * hourMs))
+          : undefined,
+      ),
+    );
+  const fifo = newWorker();
   const deliver = (seq: number, attributes = {}) =>
     fifo({ ...numbered(seq, attributes), publishTimeMs: system.clock.nowMs() }, context());
-  const sweepHourly = async (hours: number) => {
+  const sweepHourly = async (hours: number, worker = () => fifo) => {
     for (const _ of range(1, hours)) {
       await system.time.advance(hourMs);
-      await fifo.sweep();
+      await worker().sweep();
     }
   };
   await deliver(1, first);
   await deliver(2);
-  return { store, records, runs, deliver, sweepHourly };
+  return { store, records, runs, deliver, sweepHourly, newWorker, system, warn };
 }
 
 test.each([
@@ -82,6 +86,34 @@ test('a parked message costs two record reads a day, and no write unless it is a
   await sweepHourly(240);
   expect(gets).toHaveBeenCalledTimes(2 * 20);
   expect(puts).not.toHaveBeenCalled();
+});
+
+test('a blocked stream is checked twice a day, however many workers sweep it', async () => {
+  const { store, sweepHourly, newWorker } = await waitingStream();
+  const key = cursorKeyOf('c', numbered(1).attributes['ptk-stream'] ?? '');
+  const { record, version } = (await store.get(key)) ?? expect.unreachable();
+  const blocked = { seq: 2, sinceMs: 0, reason: 'attempts' } as never;
+  await store.put(key, { ...record, blocked }, version, 'forever');
+  const reads = vi.spyOn(store, 'ahead');
+  await sweepHourly(49, newWorker);
+  expect(reads).toHaveBeenCalledTimes(4);
+});
+
+test('a slow check does not lengthen the wait of a stream', async () => {
+  const { store, system, sweepHourly } = await waitingStream({}, 400_000);
+  const dueAtMs = system.clock.nowMs() + 480 * hourMs;
+  await system.time.advance(478.5 * hourMs);
+  vi.spyOn(store, 'ahead').mockImplementationOnce(() => system.time.advance(3_000).then(() => []));
+  const postpone = vi.spyOn(store, 'postpone');
+  await sweepHourly(1);
+  expect(postpone.mock.lastCall?.[1]).toBe(dueAtMs);
+});
+
+test('a store without lowestFrom gets one warning', async () => {
+  const { store, warn, sweepHourly } = await waitingStream();
+  delete store.lowestFrom;
+  await sweepHourly(30);
+  expect(warn.mock.calls.filter(([, text]) => text.includes('lowestFrom'))).toHaveLength(1);
 });
 
 test('a check that fails continues at the next sweep', async () => {

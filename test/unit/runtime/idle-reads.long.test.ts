@@ -24,10 +24,9 @@ const uses: [string, number, (ptk: Toolkit) => Promise<unknown>][] = [
   ['only publishes', 290, (ptk) => ptk.publish('orders-0', { text: 'a', stream: 's' })],
   ['has one subscription', 390, (ptk) => subscribe(ptk, 1)],
   ['has one subscription and a delayed message', 390, subscribeAndDelay],
-  ['has 10 subscriptions', 1_250, (ptk) => subscribe(ptk, 10)],
-  ['has 50 subscriptions', 5_100, (ptk) => subscribe(ptk, 50)],
-  ['has one message parked behind a delayed one', 5_300, (ptk) => parkBehindDelay(ptk, 1)],
-  ['has three messages parked behind a delayed one', 14_600, (ptk) => parkBehindDelay(ptk, 3)],
+  ['has 10 subscriptions', 390, (ptk) => subscribe(ptk, 10)],
+  ['has one message parked behind a delayed one', 3_500, (ptk) => parkBehindDelay(ptk, 1)],
+  ['has three messages parked behind a delayed one', 12_800, (ptk) => parkBehindDelay(ptk, 3)],
 ];
 
 // docs/internals/cost-model.md states these figures.

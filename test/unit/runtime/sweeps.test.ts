@@ -26,6 +26,18 @@ test('an idle consumer is swept twice an hour, and one with a parked message eve
   expect([stop.mock.calls.length, await sweepsIn(3)]).toEqual([1, 3]);
 });
 
+test('a consumer that keeps parking messages rarely listens for them', async () => {
+  const watchParked = vi.fn((_consumer: string, onChange: (isAnyParked: boolean) => void) => {
+    queueMicrotask(() => onChange(true));
+    return () => {};
+  });
+  const store = (async () => ({ cursors: { watchParked } })) as never;
+  const sweepAll = vi.fn(async () => emptySweep);
+  const { sweep } = skippingIdleSweeps({ store, system: manualSystem() }, 'billing', sweepAll);
+  for (let count = 0; count < 60; count++) await sweep();
+  expect([sweepAll.mock.calls.length, watchParked.mock.calls.length]).toEqual([60, 7]);
+});
+
 test('a pull can sweep at its start', async () => {
   const sweep = vi.fn(async () => emptySweep);
   const handle = Object.assign(async () => ack('processed'), { sweep });
