@@ -8,6 +8,7 @@ import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
+import { system } from '../../src/shared/core/time.ts';
 import {
   onExtensionRefused,
   outstandingOf,
@@ -64,37 +65,49 @@ test('_subscriber: no public member of a subscription returns its flow control l
   expect(members.filter((name) => !/^_|_$/.test(name) && !reviewed.includes(name))).toEqual([]);
 });
 
-test.each([
-  ['the public close drops them', (subscription: Subscription) => subscription.close(), 1],
-  [
-    'closeClient receives them',
-    (subscription: Subscription) =>
-      closeClient(subscription, manualTime(), silentLog, 1_000).closed,
-    2,
-  ],
-])('_streams: with messages in transit, %s', async (_, close, expected) => {
-  const [topic] = await pubsub.createTopic('transit');
-  await topic.createSubscription('transit');
-  // At its limit the client stops reading, but Pub/Sub sends the next message.
-  const subscription = pubsub.subscription('transit', {
-    flowControl: { maxMessages: 1 },
-    useLegacyFlowControl: true,
-  });
-  const received: Message[] = [];
-  subscription.on('message', (message) => received.push(message));
-  await topic.publishMessage({ data: Buffer.from('1') });
-  await expect.poll(() => received).toHaveLength(1);
-  await topic.publishMessage({ data: Buffer.from('2') });
-  const [{ stream }] = Object(subscription)._subscriber._stream._streams;
-  await expect.poll(() => stream.read(0) ?? stream.readableLength).toBe(1);
+/** Only immediate timers fire, so a slow machine does not reach the time limit. */
+const patientClock = {
+  ...system.clock,
+  after: (ms: number, run: () => void) => system.clock.after(ms && 60_000, run),
+};
+const closeGracefully = (subscription: Subscription) =>
+  closeClient(subscription, patientClock, silentLog, 1_000).closed;
 
-  subscription.on('message', (message) => message.ack());
-  const closed = close(subscription);
-  await expect.poll(() => subscription.isOpen).toBe(false);
-  received[0]?.ack();
-  await closed;
-  expect(received).toHaveLength(expected);
-});
+test.each([
+  ['the public close drops them', (subscription: Subscription) => subscription.close(), false, 1],
+  ['closeClient receives them', closeGracefully, false, 2],
+  ['closeClient receives them with exactly-once delivery', closeGracefully, true, 2],
+])(
+  '_streams: with messages in transit, %s',
+  async (_, close, enableExactlyOnceDelivery, expected) => {
+    const [topic] = await pubsub.createTopic('transit');
+    await topic.createSubscription('transit', { enableExactlyOnceDelivery });
+    // At its limit the client stops reading, but Pub/Sub sends the next message.
+    const subscription = pubsub.subscription('transit', {
+      flowControl: { maxMessages: 1 },
+      useLegacyFlowControl: true,
+    });
+    const received: Message[] = [];
+    subscription.on('message', (message) => received.push(message));
+    await topic.publishMessage({ data: Buffer.from('1') });
+    await expect.poll(() => received).toHaveLength(1);
+    await topic.publishMessage({ data: Buffer.from('2') });
+    const [{ stream }] = Object(subscription)._subscriber._stream._streams;
+    await expect.poll(() => stream.read(0) ?? stream.readableLength).toBe(1);
+
+    const whileOpen: boolean[] = [];
+    subscription.on('message', (message) => {
+      whileOpen.push(subscription.isOpen);
+      message.ack();
+    });
+    const closed = close(subscription);
+    await expect.poll(() => subscription.isOpen).toBe(false);
+    received[0]?.ack();
+    await closed;
+    expect(received).toHaveLength(expected);
+    expect(whileOpen).not.toContain(false);
+  },
+);
 
 test('modAckWithResponse: the client extends deadlines through it, and no event identifies a delivery whose extension is refused', async () => {
   const [topic] = await pubsub.createTopic('refused');

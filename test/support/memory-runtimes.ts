@@ -29,6 +29,7 @@ function readsOf(what: string, answer: unknown): number {
 export function virtualService({
   callMs = 20,
   redeliverMs = Number.POSITIVE_INFINITY,
+  ordering = false,
   route = (pulls: number) => pulls - 1,
   random = (): number => 0.5,
 } = {}) {
@@ -140,7 +141,11 @@ export function virtualService({
     const subscription = (name: string) => ({
       name,
       getMetadata: async () => [
-        { topic: `projects/shop/topics/${name.replace(/.*\//, '')}`, retryPolicy: {} },
+        {
+          topic: `projects/shop/topics/${name.replace(/.*\//, '')}`,
+          retryPolicy: {},
+          enableMessageOrdering: ordering,
+        },
       ],
     });
     const schedule = () => pause(callMs);

@@ -105,6 +105,8 @@ export function createWakeUps<Transaction>(
       void (await ensure(() => dueAtMs, isNameUsed)),
     /** For work that is due. @returns whether a wake-up or a timer follows */
     now: async (): Promise<boolean> => (await ensure(() => 0)) || timers !== undefined,
+    /** Like `now`, for a process whose own timers have stopped. @returns whether a task follows */
+    anyInstance: (): Promise<boolean> => ensure(() => 0),
     /** For a caller whose work is done, and which must not fail just because the wake-up failed. */
     orNextTick: (waking: Promise<void>): Promise<void> =>
       waking.catch((error: unknown) =>

@@ -47,6 +47,7 @@ export function createControls(
     batches,
     scope: captureScope(),
     isClosing: () => isClosing,
+    isPaused: () => isPaused,
     pace: rate && { ...rate, running: () => calls.running.size },
     /**
      * Resolves to the result of work that needs a concurrency slot, or to `undefined` on a pause,

@@ -43,7 +43,7 @@ export type FifoConfig = Partial<
     | 'receives'
     | 'wake'
     | 'onHolds'
-    | 'isHandingOver'
+    | 'handover'
     | 'options'
   > &
     Pick<Gaps, 'onMissing'>

@@ -33,7 +33,7 @@ type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
    * them over one at a time.
    */
   readonly isOrdered: () => boolean;
-  /** Whether the option `retry` is set, or the subscription has a dead-letter policy. */
+  /** Whether the option `retry` is set. */
   readonly hasAttemptLimit: boolean;
   /**
    * A consumer with transactions has a database, even if other consumers of its program use only
@@ -99,7 +99,7 @@ export function createRetries<Transaction>(
   const { config, system, log, meter, storeSetup } = context;
   let hasDatabase = config.hasDatabase || rules.isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend
-  // on the database for that, unless its attempts are limited.
+  // on the database for that, unless it asks for retries.
   const storesQueues = hasDatabase || rules.hasAttemptLimit;
   let start: Start | undefined;
   let listener: RetryListener | undefined;

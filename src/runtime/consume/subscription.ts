@@ -1,18 +1,21 @@
 import type { BatchLimits } from '../../shared/batch/options.ts';
 import { invalid } from '../../shared/core/errors.ts';
-import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
+import { attribute, fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
+import { waitFor } from '../../shared/core/wait.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { Admission } from '../../shared/execution/admission.ts';
 import type { UserHandler } from '../../shared/execution/executor.ts';
+import type { Handover } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
 import type { Pass } from '../../shared/scheduling/request-driver.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
+import { queueKeyOf } from '../../shared/transports/pull-ordering.ts';
 import {
   checkStreamAttempts,
   checkSubscription,
@@ -119,6 +122,10 @@ type TransportRules = {
   /** Applies without the option `retry`. */
   readonly defaultPolicy: RetryPolicy | undefined;
   readonly isPushed?: boolean;
+  /** Whether the transport has stopped, and leaves its streams to other workers. */
+  isHandingOver(): boolean;
+  /** Set if other workers do not watch the stored timers. @returns whether a worker will be called */
+  wakeOthers?(): Promise<boolean>;
 };
 
 export type SubscriptionConsumer = Awaited<ReturnType<typeof openSubscriptionConsumer>>;
@@ -165,7 +172,7 @@ export async function openSubscriptionConsumer<Transaction>(
     mayExpire,
     isPushed: given.isPushed ?? false,
     isTransactional: consumer.mode === 'inbox',
-    hasAttemptLimit: consumer.retry !== undefined || known?.deadLetterTopic !== undefined,
+    hasAttemptLimit: consumer.retry !== undefined,
     dedup,
   });
   const hooks = hooksOf(context, controls, config.hooks ?? [], parts.waitForHook);
@@ -178,15 +185,23 @@ export async function openSubscriptionConsumer<Transaction>(
   const onHolds = (end: () => void) => void holdEnds.push(end);
   // A pull without a retry policy gets a nacked message again at once.
   const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
-  const parksOnClose =
-    rules !== undefined &&
-    rules.early !== 'nack' &&
-    (isBackedOff || known.deadLetterTopic !== undefined);
+  const avoidsNacks =
+    rules && rules.early !== 'nack' && (isBackedOff || known.deadLetterTopic !== undefined);
+  const handover: Handover = {
+    isInKeyOrder: (message) => queueKeyOf(message) !== '' && given.isOrdered(),
+    applies: (message) =>
+      given.isHandingOver() &&
+      avoidsNacks === true &&
+      attribute.stream in message.attributes &&
+      !handover.isInKeyOrder(message),
+    wakeOthers: async (stream) =>
+      (await waits.wake(stream, waitFor(0))) && ((await given.wakeOthers?.()) ?? true),
+  };
   const fifo = rules && {
     ...rules,
     wake: waits.wake,
     onHolds,
-    isHandingOver: () => parksOnClose && controls.isClosing(),
+    handover,
     isExpiring: (message: Message) => isExpiring(message, true),
   };
   const onDatabase = async () =>
@@ -262,7 +277,7 @@ export async function openSubscriptionConsumer<Transaction>(
     /** Takes the deliveries of the transport. */
     deliver: delivery.fromBroker,
     sweep: layers.sweep,
-    parksOnClose,
+    handsOver: handover.applies,
     forgetRetention,
     deadLetters,
     waits,

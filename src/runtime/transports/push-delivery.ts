@@ -46,6 +46,9 @@ export async function openPushDelivery<Transaction>(
       known,
       controls,
       isPushed: true,
+      // Pushes continue during a pause, and only a task can call another instance.
+      isHandingOver: () => controls.isClosing() && context.config.delays.hasQueue,
+      wakeOthers: wakes.anyInstance,
       // Pub/Sub pushes one message of an ordering key at a time.
       isOrdered: () => known?.facts.ordering ?? true,
       // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.

@@ -1,6 +1,6 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { attribute, fullSubscriptionName, type Message } from '../../shared/core/message.ts';
+import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
@@ -125,7 +125,7 @@ export async function receive<Transaction>(
         result = await current.answer(message, signal);
       });
       // Parking needs no slot, and a rejected push would stall its stream for a back-off.
-      const mayPark = current.parksOnClose && attribute.stream in message.attributes;
+      const mayPark = current.handsOver(message);
       // Protection: a closing receiver parks the messages that have no slot.
       if (result === notNow && mayPark && slots.isDraining())
         result = await current.answer(message, signal);

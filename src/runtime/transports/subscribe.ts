@@ -32,6 +32,7 @@ export async function subscribe<Transaction>(
     known,
     controls,
     isOrdered: (): boolean => pull.isOrdered(),
+    isHandingOver: () => controls.isPaused() || controls.isClosing(),
     defaultPolicy: defaultPolicyOf(context, known),
   };
   const consuming = await openSubscriptionConsumer(context, config, parts, rules);
@@ -47,7 +48,7 @@ export async function subscribe<Transaction>(
     ordering: known?.facts.ordering ?? 'unknown',
     pace: batch ? undefined : controls.pace,
     ackDelayMs,
-    parksOnClose: consuming.parksOnClose,
+    handsOver: consuming.handsOver,
   } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options }, pullRules);

@@ -27,7 +27,7 @@ const fifo = [
   'retryFacts',
   'wake',
   'onHolds',
-  'isHandingOver',
+  'handover',
 ] as const;
 const inboxFifo = [
   ...fifo,

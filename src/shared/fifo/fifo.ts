@@ -83,6 +83,7 @@ export function createFifoHandler(
     system,
     log,
     receives,
+    handover,
     early = 'park',
     startAt = 1,
     onPoison = 'block',
@@ -90,7 +91,7 @@ export function createFifoHandler(
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages } = options;
   const { clock } = system;
-  const deliveries = createLocalDeliveries(clock);
+  const deliveries = createLocalDeliveries(clock, handover?.isInKeyOrder);
   parts.onHolds?.(deliveries.endHolds);
   const peers = createPeers(system, early === 'park', deliveries.handOver);
   const watched = telemetry(parts);
@@ -116,7 +117,7 @@ export function createFifoHandler(
   const mayWait = ({ places = Number.POSITIVE_INFINITY, signal }: Context): boolean =>
     deliveries.waiting() < Math.min(holdMessages, places - 1) && !signal.aborted;
 
-  const handOver = ({ place }: LocalDelivery): void => {
+  const releaseFollowers = ({ place }: LocalDelivery): void => {
     if (peers.exist()) deliveries.handOver(place.stream);
   };
 
@@ -152,7 +153,7 @@ export function createFifoHandler(
       if (taken && waitMs <= 0) return taken;
       const waiting = delivery.wait(waitMs, room());
       // It has started no run, so later deliveries must not wait for it.
-      if (taken) handOver(delivery);
+      if (taken) releaseFollowers(delivery);
       const woken = await waiting;
       if (woken === 'answered') return woken;
       if (aside && context.signal.aborted) {
@@ -219,7 +220,7 @@ export function createFifoHandler(
     limits: { items: Number.POSITIVE_INFINITY, bytes: 0 },
     sizeOf: () => ({ items: 1, bytes: 0 }),
     isDueToOne: () => false,
-    sendAlone: async (stream) => parts.wake?.(stream, waitOfMs(0)),
+    sendAlone: async (stream) => handover?.wakeOthers(stream),
     sendTogether(streams) {
       const wakeOnce = memoized(this.sendAlone);
       return Promise.all(streams.map(async (stream) => ({ response: await wakeOnce(stream) })));
@@ -228,7 +229,7 @@ export function createFifoHandler(
 
   /**
    * Parks a message if a nack would leave a gap in its stream: for good, because Pub/Sub may delete
-   * the message first, or for a back-off, only because this worker closes. A sweep runs the message,
+   * the message first, or for a back-off, only because this worker stops. A sweep runs the message,
    * or removes it if its sequence number is done.
    */
   const parkInsteadOfNack = async (
@@ -236,7 +237,7 @@ export function createFifoHandler(
     delivery: LocalDelivery,
     verdict: Verdict,
   ): Promise<Verdict> => {
-    const isHandedOver = verdict.reason === 'inProgress' && parts.isHandingOver?.();
+    const isHandedOver = verdict.reason === 'inProgress' && handover?.applies(delivery.message);
     const isExpiring = parts.isExpiring?.(delivery.message);
     if (!isHandedOver && !isExpiring) return verdict;
     try {
@@ -269,7 +270,7 @@ export function createFifoHandler(
       let taken: Awaited<ReturnType<typeof parkOrTake>> = first;
       if (reason && early === 'park') {
         delivery.isHoldOver = true;
-        handOver(delivery);
+        releaseFollowers(delivery);
         try {
           const delta = first.kind === 'early' ? first.delta : 1;
           taken = await parkOrTake(layer, take, delivery, reason, delta);
@@ -325,12 +326,12 @@ export function createFifoHandler(
       const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
       peers.onMessage(seq);
       try {
-        const verdict = parts.isHandingOver?.() ? nack('inProgress') : await inTurn(delivery);
+        const verdict = handover?.applies(message) ? nack('inProgress') : await inTurn(delivery);
         if (verdict.kind !== 'nack' || early !== 'park') return verdict;
         return await parkInsteadOfNack(layer, delivery, verdict);
       } finally {
         delivery.leave();
-        handOver(delivery);
+        releaseFollowers(delivery);
       }
     };
     const handle = neverThrowing(log, deliver);

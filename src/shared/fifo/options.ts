@@ -149,11 +149,8 @@ export type FifoParts = LayerParts & {
    * waiting for `holdMs`.
    */
   readonly onHolds?: ((end: () => void) => void) | undefined;
-  /**
-   * Set by `connect`: whether the subscription is closing, and a nack would delay the redelivery.
-   * Messages that have not started are then parked, and `wake` lets another worker run them.
-   */
-  readonly isHandingOver?: (() => boolean) | undefined;
+  /** Set by `connect`. */
+  readonly handover?: Handover | undefined;
   /**
    * If several subscriptions share the consumer name, decides whether this layer's sweep may run a
    * parked message.
@@ -164,6 +161,19 @@ export type FifoParts = LayerParts & {
    */
   readonly receives?: SubscriptionParts | undefined;
   readonly options?: Partial<Options<typeof fifoOptions>>;
+};
+
+/** How a subscription leaves the messages of streams to other workers. */
+export type Handover = {
+  /**
+   * Whether the message is parked unless it has started, because the subscription is paused or
+   * closing and a nack would delay the redelivery.
+   */
+  applies(message: Message): boolean;
+  /** Whether an early ack would let messages of other streams overtake it in its ordering key. */
+  isInKeyOrder(message: Message): boolean;
+  /** @returns whether another worker will sweep the stream now */
+  wakeOthers(stream: string): Promise<boolean>;
 };
 
 export type SubscriptionParts = {

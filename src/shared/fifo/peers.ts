@@ -1,4 +1,4 @@
-import { hash } from '../core/message.ts';
+import { hash, type Message } from '../core/message.ts';
 import type { Stored, System } from '../core/ports.ts';
 import type { Cursor } from './cursor.ts';
 import { isWrittenByPeer } from './decide.ts';
@@ -18,6 +18,7 @@ export type Peers = ReturnType<typeof createPeers>;
 export function createPeers(system: System, canPark: boolean, onFound: () => void) {
   const { clock } = system;
   const startedAtMs = clock.monotonicMs();
+  const uptimeMs = () => clock.monotonicMs() - startedAtMs;
   let workerId: string | undefined;
   let messagesLeft = 0;
 
@@ -36,9 +37,12 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
       workerId ??= hash(id).slice(0, 8);
       return `${workerId}.${id}`;
     },
-    found,
+    /** An older message may have been parked by the process that this worker replaced. */
+    onForeignParked({ publishTimeMs = 0 }: Message): void {
+      if (clock.nowMs() - publishTimeMs <= uptimeMs()) found();
+    },
     onCursor(cursor: Stored<Cursor> | undefined): void {
-      if (cursor && isWrittenByPeer(cursor, workerId, clock.monotonicMs() - startedAtMs)) found();
+      if (cursor && isWrittenByPeer(cursor, workerId, uptimeMs())) found();
     },
     /** The first message of a stream has no predecessor, and so says nothing about other workers. */
     onMessage(seq: number): void {

@@ -242,6 +242,7 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
           sweepAfterMs,
         )
       : undefined;
+  if (park) deliveries.parks(park);
   const end: GroupEnd = { passed, stops, guard, isHeld };
   // The sweep removes parked copies that are unknown to this run.
   const parked = passed.flatMap(({ item }) =>

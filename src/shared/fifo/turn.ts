@@ -260,7 +260,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       const { cursor, parked } = await store.look(cursorKeyOf(consumer, after.stream), place);
       if (cursor) refuseUnreadable(cursor.record, 'the cursor of the stream');
       peers.onCursor(cursor);
-      if (parked && !deliveries.mayHaveParked(place)) peers.found();
+      if (parked && !deliveries.mayHaveParked(place)) peers.onForeignParked(parked);
       if (!cursor || cursor.record.epoch !== after.epoch) return guard.verdict;
       if (cursor.record.last + 1 !== seq) {
         seq = cursor.record.last + 1;

@@ -68,7 +68,7 @@ export type LocalDelivery = Guard & {
   isInLine(): boolean;
   /**
    * Whether it may wait although there are other workers: a run of this process is active or about
-   * to start, or the message may be too large to park.
+   * to start, or the message's size or ordering key is a reason not to park it.
    */
   staysLocal(): boolean;
   /** Set once the delivery is to be parked instead of waiting longer. */
@@ -109,7 +109,7 @@ const maxAheadBytes = 64_000_000;
 /** The maximum size of a parked message. The actual size is known only after the read. */
 const maxParkedBytes = 1_048_576;
 /** Every store can park a message of this size. */
-const isParkable = (message: Message): boolean => sizeOf(message) <= 1_000_000;
+const parkableBytes = 1_000_000;
 /** How many recently parked sequence numbers a process remembers. */
 const rememberedParked = 2_000;
 /** How many stream cursors a process caches. */
@@ -119,7 +119,9 @@ const rememberedCursors = 2_000;
  * Tracks this process's deliveries by stream. A run takes its next message from here, so messages
  * that arrive together need neither parking nor redelivery.
  */
-export function createLocalDeliveries(clock: Clock) {
+export function createLocalDeliveries(clock: Clock, isInKeyOrder?: (message: Message) => boolean) {
+  const isParkable = (message: Message) =>
+    sizeOf(message) <= parkableBytes && !isInKeyOrder?.(message);
   const streams = new Map<string, Stream>();
   const watchers = new Map<string, Set<() => void>>();
   const parkedHere = new BoundedCache<string, true>(rememberedParked);
@@ -450,7 +452,7 @@ export function createPrefetcher(
     }
     reading = undefined;
     wanted = Math.min(2 * known.length, readAtOnce);
-    if (known[0] && !deliveries.mayHaveParked(place)) peers.found();
+    if (known[0] && !deliveries.mayHaveParked(place)) peers.onForeignParked(known[0]);
     return known[0];
   };
   return {

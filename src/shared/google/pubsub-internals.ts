@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Message, v1 } from '@google-cloud/pubsub';
+import type { Clock } from '../core/ports.ts';
 
 // Every use of a private member of Google's Pub/Sub client.
 // `test/contract/pubsub-internals.test.ts` fails when one is no longer needed.
@@ -60,40 +61,41 @@ export function isBetweenStreams(subscription: object): boolean {
   return Array.isArray(streams) && streams.every(({ stream }) => !stream);
 }
 
-type StreamTracker = {
-  readonly stream?: Duplex;
-  receivedStatus?: boolean;
-};
-
 /**
  * Half-closes the streams of a subscription, so that Pub/Sub ends them after the messages in
  * transit. The public `close` cancels the streams, and those messages then wait for their ack
- * deadline.
- * @param onEnded called when the last stream has ended; it must close the subscription at once,
- * before the client reports an error or opens new streams
- * @returns false if no stream is open; `onEnded` is then never called
+ * deadline. The client does not notice the end, so the caller must close the subscription.
+ * @returns resolves once those messages are emitted; `undefined` if no stream is open
  */
-export function halfCloseStreams(subscription: object, onEnded: () => void): boolean {
-  const trackers: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
-  let open = 0;
-  for (const tracker of Array.isArray(trackers) ? (trackers as StreamTracker[]) : []) {
-    const { stream } = tracker;
-    if (!stream || tracker.receivedStatus) continue;
-    open += 1;
-    // Otherwise the client may write a keepalive to the ended stream.
-    tracker.receivedStatus = true;
-    // The client pauses a stream at its flow control limit. Each read emits a buffered response.
-    const readAll = () => {
-      while (stream.read() !== null);
-    };
-    stream.on('readable', readAll);
-    stream.prependOnceListener('status', () => {
-      readAll();
-      if (--open === 0) onEnded();
-    });
-    stream.end();
-  }
-  return open > 0;
+export function halfCloseStreams(subscription: object, clock: Clock): Promise<unknown> | undefined {
+  const subscriber = Reflect.get(subscription, '_subscriber');
+  const trackers: unknown = subscriber?._stream?._streams;
+  const streams: Duplex[] = Array.isArray(trackers)
+    ? trackers.flatMap(({ stream }) => stream ?? [])
+    : [];
+  if (streams.length === 0) return undefined;
+  return Promise.all(streams.map(halfClose)).then(async () => {
+    if (!subscriber.isExactlyOnceDelivery) return;
+    // The client then emits a message only after Pub/Sub has confirmed its first extension.
+    await subscriber._waitForFlush?.();
+    await new Promise<void>((resolve) => clock.after(0, resolve));
+  });
+}
+
+function halfClose(stream: Duplex): Promise<void> {
+  // The client pauses a stream at its flow control limit. Each read emits a buffered response.
+  const readAll = () => {
+    while (stream.read() !== null);
+  };
+  stream.on('readable', readAll);
+  // The client would report the end as an error or reopen the stream, and write keepalives to it.
+  stream
+    .removeAllListeners('status')
+    .removeAllListeners('error')
+    .on('error', () => {});
+  stream.write = () => true;
+  stream.end();
+  return new Promise((resolve) => stream.once('status', resolve)).then(readAll);
 }
 
 /**

@@ -4,7 +4,7 @@ import { invalid, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
-import { withTimeout } from '../core/time.ts';
+import { waitAtMost, withTimeout } from '../core/time.ts';
 import { halfCloseStreams, onExtensionRefused } from '../google/pubsub-internals.ts';
 
 /**
@@ -146,8 +146,8 @@ const flushMs = 2_000;
 const halfCloseMs = 1_000;
 
 export type ClosingClient = {
-  /** Resolves once the messages in transit have arrived. */
-  readonly streamsEnded: Promise<unknown>;
+  /** Resolves once the messages in transit have arrived; absent if the streams were cancelled. */
+  readonly streamsEnded: Promise<unknown> | undefined;
   /** Resolves once the client has closed; never rejects. */
   readonly closed: Promise<unknown>;
   /**
@@ -161,7 +161,7 @@ export type ClosingClient = {
  * Closes the client's streams, but lets it extend and ack unsettled deliveries. By default the
  * client nacks messages in progress and drops later acks (`docs/internals/facts.md` A.4).
  * @param busyMs the time within which every delivery will be settled
- * @param isConnected if false, the streams are cancelled, because they may still be connecting
+ * @param isConnected if false, the streams are cancelled before they can receive a backlog
  */
 export function closeClient(
   subscription: PulledSubscription,
@@ -174,22 +174,11 @@ export function closeClient(
   subscription.setOptions({
     closeOptions: { behavior: 'WAIT', timeout: clientDuration(busyMs + flushMs) },
   });
-  const { promise: closed, resolve } = Promise.withResolvers<unknown>();
-  const streamsEnded = Promise.withResolvers<void>();
-  let isOpen = true;
-  let cancelTimeout = () => {};
-  const close = () => {
-    if (!isOpen) return;
-    isOpen = false;
-    cancelTimeout();
-    resolve(subscription.close());
-    streamsEnded.resolve();
-  };
-  if (isConnected && halfCloseStreams(subscription, close))
-    cancelTimeout = clock.after(halfCloseMs, close);
-  else close();
+  const ending = isConnected ? halfCloseStreams(subscription, clock) : undefined;
+  const streamsEnded = ending && waitAtMost(clock, halfCloseMs, ending);
+  const closed = streamsEnded?.then(() => subscription.close()) ?? subscription.close();
   return {
-    streamsEnded: streamsEnded.promise,
+    streamsEnded,
     closed: closed.catch(() => {}),
     async acksSent() {
       await withTimeout(clock, flushMs, 'the closing client', closed, 'SERVICE_UNAVAILABLE').catch(

@@ -62,13 +62,16 @@ export function createIntake(
       cancelOpening();
       const isAccepted = clock.monotonicMs() - createdAtMs >= acceptedMs && !connection.fault();
       connection.stop();
+      const isConnected =
+        hasReceived || isAccepted || orderingReportedByStream(subscription) !== undefined;
       const clients = [
-        closeClient(subscription, clock, parts.log, busyMs, hasReceived || isAccepted),
+        closeClient(subscription, clock, parts.log, busyMs, isConnected),
         ...(window?.close(busyMs) ?? []),
       ];
+      const ending = clients.flatMap(({ streamsEnded }) => streamsEnded ?? []);
       const detach = () => void subscription.off('message', receive);
       return {
-        streamsEnded: Promise.all(clients.map(({ streamsEnded }) => streamsEnded)),
+        streamsEnded: ending.length > 0 ? Promise.all(ending) : undefined,
         closed: Promise.all(clients.map(({ closed }) => closed)).then(detach),
         acksSent: () => Promise.all(clients.map(({ acksSent }) => acksSent())).then(detach),
       };

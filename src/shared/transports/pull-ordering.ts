@@ -9,7 +9,7 @@ export const inTransitMs = 3_000;
  * The key under which a message waits for earlier ones; empty if it has none, or if its stream
  * gives it the same order.
  */
-const queueKeyOf = ({
+export const queueKeyOf = ({
   orderingKey,
   attributes,
 }: Pick<Message, 'orderingKey' | 'attributes'>): string =>

@@ -3,7 +3,7 @@ import { logDeadLetter } from '../core/dead-letter-log.ts';
 import { nack, transportVerdictOf, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { attribute, logIdsOf } from '../core/message.ts';
+import { logIdsOf, type Message } from '../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
@@ -102,10 +102,10 @@ export type PullRules = {
   /** How long the client collects acks and nacks; by default it follows the concurrency. */
   readonly ackDelayMs?: number | undefined;
   /**
-   * Whether a closing pull passes the messages of streams to `handle`, which parks them, instead of
-   * nacking them.
+   * Whether a paused or closing pull passes a message to `handle`, which parks it, instead of
+   * nacking it.
    */
-  readonly parksOnClose?: boolean;
+  readonly handsOver?: (message: Message) => boolean;
 };
 
 type Sweeper = NonNullable<PullParts['handle']['sweep']>;
@@ -149,7 +149,7 @@ export function startPull(parts: PullParts): Pull {
 /** `startPull` with the additional controls that `subscribe` needs. */
 export function startSharedPull(
   parts: PullParts,
-  { ordering = false, pace, ackDelayMs, parksOnClose }: PullRules = {},
+  { ordering = false, pace, ackDelayMs, handsOver }: PullRules = {},
 ) {
   checkParts('startPull', parts, {
     subscription: 'subscription',
@@ -174,12 +174,17 @@ export function startSharedPull(
   let unsettled = 0;
   let toldOrdering: boolean | undefined;
   const isOrdered = () => (ordering === 'unknown' ? (toldOrdering ?? true) : ordering);
+  /** Set while the streams of a pause or close are ending. */
+  let ending: Promise<unknown> | undefined;
+  /** A stream that has not ended yet could receive the message again. */
+  const nackForOthers = (delivery: PulledDelivery) =>
+    ending ? void ending.then(delivery.nack) : delivery.nack();
   /** Leaves a delivery that has not started to other workers. */
   const decline = (delivery: PulledDelivery) => {
     // Protection: a closing pull parks the messages that have no slot.
-    const isParked = parksOnClose && isClosing && attribute.stream in delivery.message.attributes;
+    const isParked = handsOver?.(delivery.message);
     if (isParked && !delivery.isSettled) void run(delivery);
-    else delivery.nack();
+    else nackForOthers(delivery);
   };
   const admit = (delivery: PulledDelivery) => {
     if (isClosing || !intake) decline(delivery);
@@ -187,7 +192,7 @@ export function startSharedPull(
   };
   const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
-    if (isClosing && !(parksOnClose && isReceiving)) return received.nack();
+    if (isClosing && !ending) return received.nack();
     if (ordering === 'unknown') toldOrdering ??= intake?.toldOrdering();
     unsettled += 1;
     (received.orderingKey && isOrdered() ? keyQueues.add : admit)(
@@ -222,8 +227,6 @@ export function startSharedPull(
   let isPaused = false;
   let cancelPause = () => {};
   let isClosing = false;
-  /** False once a closing pull has received the messages that were in transit. */
-  let isReceiving = true;
   let closed: Promise<void> | undefined;
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
@@ -253,7 +256,7 @@ export function startSharedPull(
       waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
     intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
     admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
-    if (!isReceiving && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
+    if (isClosing && !ending && running.size + sweepSlots === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
     const { message, context } = delivery;
@@ -290,11 +293,11 @@ export function startSharedPull(
     delivery.ack();
   };
   const giveBack = (delivery: PulledDelivery, retryAfterMs: number) => {
-    if (retryAfterMs <= 0 || isClosing || !intake) return delivery.nack();
+    if (retryAfterMs <= 0 || isClosing || !intake) return nackForOthers(delivery);
     const release = () => {
       held.delete(release);
       cancel();
-      delivery.nack();
+      nackForOthers(delivery);
       fillSlots();
     };
     const cancel = clock.after(jittered(system, Math.min(retryAfterMs, longestHoldMs)), release);
@@ -385,6 +388,11 @@ export function startSharedPull(
     const closing = intake?.close(busyMs);
     intake = undefined;
     if (closing) draining.add(closing);
+    const ended: typeof ending = closing?.streamsEnded?.then(() => {
+      if (ending === ended) ending = undefined;
+      fillSlots();
+    });
+    ending = ended ?? ending;
     void closing?.closed.then(() => draining.delete(closing));
     for (const delivery of waiting.splice(0)) decline(delivery);
     for (const release of held) release();
@@ -429,13 +437,7 @@ export function startSharedPull(
     stopIntake(timeoutMs + stopMs, 'the pull is closing');
     const clients = [...draining];
     keyQueues.close();
-    void Promise.all(clients.map(({ streamsEnded }) => streamsEnded)).then(() => {
-      isReceiving = false;
-      fillSlots();
-    });
     await waitAtMost(clock, timeoutMs, idle.promise);
-    isReceiving = false;
-    fillSlots();
     const why = new Error(`the pull is closing, and its ${timeoutMs} ms timeout has expired`);
     for (const delivery of running.keys()) delivery.stop(why);
     stopSweep.abort(why);

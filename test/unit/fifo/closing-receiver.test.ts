@@ -1,7 +1,14 @@
 import { expect, test } from 'vitest';
 import { virtualService } from '../../support/memory-runtimes.ts';
 
-test('a closing receiver parks the pushes of a stream that have no slot, and rejects other pushes', async () => {
+test.each([
+  [
+    'with a wake-up, parks the pushes of a stream that have no slot',
+    { endpoint: 'https://orders.example/push' },
+    'ack',
+  ],
+  ['without a wake-up, rejects them', {}, 'nack'],
+])('a closing receiver, %s', async (_, wakeUps, verdict) => {
   const { start, settled, advance, pause } = virtualService({ callMs: 2 });
   const handled: string[] = [];
   const options = { concurrency: 1, fifo: { startAt: 1 } } as const;
@@ -10,7 +17,7 @@ test('a closing receiver parks the pushes of a stream that have no slot, and rej
     await pause(500);
   };
   const receiver = await settled(
-    start().ptk.receive('orders', handlerOf('old'), { ...options, token: 'platform' }),
+    start().ptk.receive('orders', handlerOf('old'), { ...options, ...wakeUps, token: 'platform' }),
   );
   const push = (id: string, inStream = true) => {
     const position = inStream && { 'ptk-stream': 's', 'ptk-seq': id, 'ptk-epoch': '1' };
@@ -28,7 +35,7 @@ test('a closing receiver parks the pushes of a stream that have no slot, and rej
   pushes.push(push('3'));
   await settled(closing);
   pushes.push(push('4'));
-  expect(await settled(Promise.all(pushes))).toEqual(['ack', 'ack', 'nack', 'ack', 'nack']);
+  expect(await settled(Promise.all(pushes))).toEqual([verdict, verdict, 'nack', verdict, 'nack']);
 
   await settled(start().ptk.subscribe('orders', handlerOf('new'), options));
   await advance(2_000);

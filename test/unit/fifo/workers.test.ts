@@ -6,13 +6,13 @@ const upTo = (count: number) => Array.from({ length: count }, (_, index) => inde
 const pollMs = 250;
 
 /** Workers that receive each message at random, in virtual time. A nack costs ten seconds. */
-function fleet(options: object, { seed = 1, handlerMs = 5 } = {}) {
+function fleet(options: object, { seed = 1, handlerMs = 5, ordering = false } = {}) {
   let state = seed;
   const random = (below: number) => {
     state = (state * 48_271) % 2_147_483_647;
     return state % below;
   };
-  const service = virtualService({ callMs: 2, redeliverMs: 10_000, route: random });
+  const service = virtualService({ callMs: 2, redeliverMs: 10_000, route: random, ordering });
   const handled: Record<string, number[]> = {};
   const attempts = new Set<number>();
   const counts = { parked: 0 };
@@ -33,16 +33,17 @@ function fleet(options: object, { seed = 1, handlerMs = 5 } = {}) {
     counts,
     async add() {
       const { ptk } = service.start({ meter });
-      await service.settled(
+      const { pause } = await service.settled(
         ptk.subscribe('orders', handle as never, { fifo: { startAt: 1 }, ...options }),
       );
-      return ptk;
+      return { pause, close: () => ptk.close() };
     },
-    send: (stream: string, sequences: number[]) =>
+    send: (stream: string, sequences: number[], orderingKey = '') =>
       service.deliver(
         'orders',
         sequences.map((seq) => ({
           data: Buffer.from('x'),
+          orderingKey,
           attributes: {
             'ptk-stream': stream,
             'ptk-seq': `${seq}`,
@@ -140,4 +141,38 @@ test('a worker that is left alone stops parking', async () => {
     await advance(100);
   }
   expect([handled.s, counts.parked]).toEqual([[1, 2], 0]);
+});
+
+test('a paused worker hands its streams over without a back-off', async () => {
+  const { add, send, advance, handled } = fleet({}, { handlerMs: 300 });
+  const first = await add();
+  await send('s', upTo(4));
+  await add();
+  first.pause();
+  await advance(2_000);
+  expect(handled.s).toEqual(upTo(4));
+});
+
+test('a closing worker nacks the messages of an ordering key that spans several streams', async () => {
+  const { add, send, advance, settled, unacked } = fleet({}, { handlerMs: 300, ordering: true });
+  const worker = await add();
+  for (const stream of 'abcd') await send(stream, [1], 'customer');
+  await advance(100);
+  await settled(worker.close());
+  expect(unacked()).toBe(3);
+});
+
+test('a single worker does not mistake the worker that it replaced for a peer', async () => {
+  const { add, send, advance, settled, handled, counts } = fleet({}, { handlerMs: 100 });
+  const first = await add();
+  await send('s', upTo(4));
+  await advance(50);
+  await settled(first.close());
+  await add();
+  await advance(1_000);
+  for (const seq of [6, 5]) {
+    await send('s', [seq]);
+    await advance(300);
+  }
+  expect([handled.s, counts.parked]).toEqual([upTo(6), 0]);
 });

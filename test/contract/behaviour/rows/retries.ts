@@ -1,6 +1,7 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import { nack, retry } from '../../../../src/entry/index.ts';
 import { system } from '../../../../src/shared/core/time.ts';
+import type { Cell } from '../cells.ts';
 import {
   abc,
   batchesOf,
@@ -14,6 +15,10 @@ import {
   waitsBetween,
   whileBWaits,
 } from '../row.ts';
+
+/** Without the option `retry`, these cells must keep working while the database is unavailable. */
+const needsNoDatabase = ({ store, order, transaction }: Cell) =>
+  store === 'redis' && order === 'orderingKey' && !transaction;
 
 export const retryRows: readonly Row[] = [
   {
@@ -165,7 +170,7 @@ export const retryRows: readonly Row[] = [
   {
     title:
       "the subscription's dead-letter policy also limits a message that returned retry() or waited behind one",
-    where: ({ order }) => order !== 'stream',
+    where: (cell) => cell.order !== 'stream' && !needsNoDatabase(cell),
     tier: 'nightly',
     async run({ start, publish, advance, calls, attemptsOf, cell, ptk, subscription, downstream }) {
       const dead = await downstream();
@@ -183,6 +188,22 @@ export const retryRows: readonly Row[] = [
       await advance(4 * minute);
       expect(attemptsOf('a')).toEqual([1, 1, 2, 3, 4, 5]);
       expect(attemptsOf('b')).toEqual([1, 2, 3, 4, 5]);
+    },
+  },
+  {
+    title:
+      'an ordering key with only Redis leaves retry() to Pub/Sub, and a warning names the option',
+    where: needsNoDatabase,
+    tier: 'nightly',
+    async run({ start, publish, advance, expectResult, calls, cell, logged }) {
+      await start(
+        () => (calls.length === 1 ? retry({ delayMs: 15 * second }) : undefined),
+        batchesOf(1, cell),
+      );
+      await publish('a', 'b');
+      await advance(4 * minute);
+      await expectResult(['a', 'b']);
+      expect(logged('pass the retry option to subscribe')).toHaveLength(1);
     },
   },
   {
