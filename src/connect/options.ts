@@ -323,6 +323,7 @@ export function transactionIn<Transaction>(
   how: { readonly transaction?: Transaction | undefined } | undefined,
   warn?: Warn,
 ): Transaction | undefined {
+  if (how === undefined) return undefined;
   if (typeof how === 'object' && how !== null) {
     // The context of a handler with `transaction: true` has always been a valid argument.
     if ('send' in how && how.transaction) return how.transaction;

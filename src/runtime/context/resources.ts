@@ -130,6 +130,8 @@ export function createResources(
   const topic = (given: string): Promise<void> => {
     checkTopicName(given);
     const name = fullTopicName(given, projectId);
+    const known = topics.get(name);
+    if (known !== undefined) return known;
     const check = async () => {
       const found = await read(`topic ${given}`, () => broker.getTopic(name));
       if (schemaSettingsOf(found)) topicsWithSchema.add(name);
@@ -137,7 +139,7 @@ export function createResources(
       if (!mayCreate) throw missing(`topic ${given}`, `pubsub topics create ${shortName(name)}`);
       await created(`topic ${given}`, broker.createTopic(name));
     };
-    const checking = topics.get(name) ?? check();
+    const checking = check();
     topics.set(name, checking);
     checking.catch(() => topics.delete(name));
     return checking;

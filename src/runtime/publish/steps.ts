@@ -27,6 +27,8 @@ const transactionBytes = 4_000_000;
  * messages, a new step begins.
  */
 export function publishStepsOf(messages: readonly Prepared[]): PublishStep[] {
+  if (messages.length > 0 && messages.every((one) => !one.delay && queuesOf(one).length === 0))
+    return [{ route: 'atOnce', group: messages, queues: [], pipeline: undefined }];
   // Even phases hold the messages that are not delayed, odd ones the delayed messages of all
   // streams.
   const phases: Prepared[][] = [[], []];

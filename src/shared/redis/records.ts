@@ -28,18 +28,23 @@ const told = `${now} return v and now..' '..redis.call('PTTL',KEYS[1])..'\\n'..v
 const getScript = script(`${get}\n${told}`);
 
 /**
- * ARGV: the expected prefix of the stored value ('' for no value), the new value's first line, its
- * last line, its TTL ('' for none), and a deadline if the client may queue commands.
+ * ARGV: the expected prefix of the stored value ('' for no value), the new value in two parts, its
+ * TTL ('' for none), and a deadline if the client may queue commands. Without a TTL, the server's
+ * time goes between the parts. Otherwise the first is the whole value, which saves a copy in Lua.
  *
  * This one script claims, renews, finishes and detects duplicates. `SET NX GET` would be cheaper,
- * but needs a second call to get the age of an existing claim.
+ * but needs a second call to get the age of an existing claim. The first `SET` may fail, so that a
+ * full or read-only server still reports duplicates.
  */
 const putScript =
   script(`if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
-${get}
 local e=ARGV[1]
+if e=='' and ARGV[4]~='' then
+local r=redis.pcall('SET',KEYS[1],ARGV[2],'PX',ARGV[4],'NX') if r and r.ok then return 'written' end
+end
+${get}
 if v and (e=='' or string.sub(v,1,#e)~=e) or not v and e~='' then ${told} end
-if ARGV[4]~='' then redis.call('SET',KEYS[1],ARGV[2]..ARGV[4]..ARGV[3],'PX',ARGV[4])
+if ARGV[4]~='' then redis.call('SET',KEYS[1],ARGV[2],'PX',ARGV[4])
 else ${now} redis.call('SET',KEYS[1],ARGV[2]..'@'..now..ARGV[3]) end
 return 'written'`);
 
@@ -82,12 +87,9 @@ export function redisRecordStore<R extends Revised>(
       const name = nameIn(prefix, key);
       const version = versionOf(record);
       const kept = keepMs === 'forever' ? '' : String(Math.ceil(keepMs));
-      const args = [
-        expected === 'absent' ? '' : `${expected}\n`,
-        `${version}\n`,
-        `\n${jsonOf(record)}`,
-        kept,
-      ];
+      const [head, tail] = [`${version}\n`, `\n${jsonOf(record)}`];
+      const start = expected === 'absent' ? '' : `${expected}\n`;
+      const args = kept ? [start, head + kept + tail, '', kept] : [start, head, tail, ''];
       const reply = await scripts.write(putScript, name, args);
       return reply === 'written' ? { version } : { conflict: answerOf<R>(name, reply).stored };
     },
