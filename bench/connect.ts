@@ -8,6 +8,7 @@ import { loneMs, type Side, throughput } from './connect/round.ts';
 import { backlog, instances, processes } from './connect/scale.ts';
 import { bareClient as bare, toolkit } from './connect/sides.ts';
 import { slowLink, slowUrl } from './connect/slow-link.ts';
+import { printTables } from './connect/tables.ts';
 import { createWorkerParts, workerRows, workerTargets } from './connect/workers/rows.ts';
 import { benchmark as delay } from './delay.ts';
 import { startOurs } from './emulator/servers.ts';
@@ -50,9 +51,9 @@ type Setup = {
 };
 
 /** The rounds of the fastest sides would otherwise be over in a fraction of a second. */
-const factorOf = (side: string): number => (/^(bare|redis|bullmq)/.test(side) ? 4 : 1);
+const factorOf = (side: string): number => (/^(bare|redis|bullmq)/.test(side) ? 8 : 1);
 
-const warmUpMessages = 2_000;
+const warmUpMessages = 1_000;
 
 /** Measures the sides in turn. @returns their rounds, and each side's median as a figure */
 async function rates<Name extends string>(
@@ -260,7 +261,7 @@ export const benchmark: Benchmark = async (args) => {
   const options = {
     only: { type: 'string', multiple: true, default: defaultParts },
     repeats: { type: 'string', default: '3' },
-    messages: { type: 'string', default: '4000' },
+    messages: { type: 'string', default: '2000' },
     streams: { type: 'string', default: '64' },
     'latency-ms': { type: 'string', default: '0' },
     scale: { type: 'string', default: '1' },
@@ -284,7 +285,9 @@ export const benchmark: Benchmark = async (args) => {
     setup.latencyMs,
   );
   try {
-    return await measureParts(parts, names, setup, targets);
+    const figures = await measureParts(parts, names, setup, targets);
+    printTables(figures, targets);
+    return figures;
   } finally {
     await Promise.all([emulator.stop(), workers.stop()]);
   }

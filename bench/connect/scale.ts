@@ -5,7 +5,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { connect } from '../../src/entry/index.ts';
 import { type Figures, median } from '../measure/figures.ts';
-import { inTurn, ratioWithSpread } from '../measure/rounds.ts';
+import { ratioWithSpread } from '../measure/rounds.ts';
 import { type Job, type Side, throughput } from './round.ts';
 import { projectId } from './sides.ts';
 
@@ -51,12 +51,16 @@ const subscriberProcesses = (count: number): Side => ({
 
 /** Three subscriber processes beside one, with handlers of a second. */
 export async function processes({ repeats }: { readonly repeats: number }): Promise<Figures> {
-  const rateOf = (count: number) => () =>
+  const rateOf = (count: number) =>
     throughput(subscriberProcesses(count), count * messagesPerProcess, 1);
-  const { one, three } = await inTurn('messages a second', repeats, {
-    one: rateOf(1),
-    three: rateOf(3),
-  });
+  const one: number[] = [];
+  const three: number[] = [];
+  // Both sides mostly wait for their handlers, so they need no warm-up and can share the machine.
+  for (let repeat = 0; repeat < repeats; repeat++) {
+    const rates = await Promise.all([rateOf(1), rateOf(3)]);
+    one.push(rates[0]);
+    three.push(rates[1]);
+  }
   return {
     oneProcessPerSecond: median(one),
     threeProcessesPerSecond: median(three),

@@ -94,9 +94,12 @@ function printFigures(figures: Figures, targets: Readonly<Record<string, Target>
 const wanted = (target: Target) =>
   'atMost' in target ? `at most ${target.atMost}` : `at least ${target.atLeast}`;
 
+export const isMet = (value: number, target: Target): boolean =>
+  'atMost' in target ? value <= target.atMost : value >= target.atLeast;
+
 function verdict(value: number | null, target: Target): string {
   if (value === null) return '';
-  return ('atMost' in target ? value <= target.atMost : value >= target.atLeast) ? 'met' : 'SHORT';
+  return isMet(value, target) ? 'met' : 'SHORT';
 }
 
 export function printTable(rows: readonly (readonly string[])[]): void {

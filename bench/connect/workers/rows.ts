@@ -18,7 +18,6 @@ export const workerRows = stores.flatMap((store) =>
         store,
         latencyMs,
         transaction,
-        loadName,
         load,
       })),
     ),
