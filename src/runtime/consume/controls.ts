@@ -79,8 +79,8 @@ export function createControls(
       pause() {
         if (isPaused || isClosing) return;
         isPaused = true;
-        transport.pause();
         admission.setPaused(true);
+        transport.pause();
         for (const { withdraw } of batches) withdraw();
         for (const resolve of onPause) resolve(undefined);
         log.info({ subscription }, 'paused');

@@ -326,7 +326,8 @@ export function createFifoHandler(
       const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
       peers.onMessage(seq);
       try {
-        const verdict = handover?.applies(message) ? nack('inProgress') : await inTurn(delivery);
+        const isHandedOver = dedup.executor.isStopped() && handover?.applies(message);
+        const verdict = isHandedOver ? nack('inProgress') : await inTurn(delivery);
         if (verdict.kind !== 'nack' || early !== 'park') return verdict;
         return await parkInsteadOfNack(layer, delivery, verdict);
       } finally {
