@@ -45,11 +45,10 @@ export const floorAfter = ({
  */
 export function changedFields(record: object, stored: object | undefined): object {
   if (!stored || stored === record) return record;
-  return Object.fromEntries(
-    Object.entries(record).filter(
-      ([name, value]) => name === 'rev' || value !== Reflect.get(stored, name),
-    ),
-  );
+  const changed: Record<string, unknown> = {};
+  for (const name of Object.keys(record) as (keyof object)[])
+    if (name === 'rev' || record[name] !== stored[name]) changed[name] = record[name];
+  return changed;
 }
 
 /** Both ends are included. */

@@ -157,7 +157,8 @@ export function toWire<Instant>(
   instant: (atMs: number) => Instant,
 ): Record<string, unknown> {
   const fields: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(record)) {
+  for (const name of Object.keys(record)) {
+    const value: unknown = record[name as keyof object];
     if (typeof value === 'number' && name.endsWith('Ms') && isInstant(name.slice(0, -2)))
       fields[name.slice(0, -2)] = instant(value);
     else fields[name] = isPlain(value) ? toWire(value, instant) : value;

@@ -124,6 +124,6 @@ function bytesOf(value: unknown): number {
   if (typeof value !== 'object' || value === null) return 12;
   if (value instanceof Uint8Array) return 2 * value.length + 8;
   let bytes = 8;
-  for (const name in value) bytes += 3 * name.length + bytesOf(Reflect.get(value, name));
+  for (const name in value) bytes += 3 * name.length + bytesOf(value[name as keyof object]);
   return bytes;
 }
