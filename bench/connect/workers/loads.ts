@@ -54,9 +54,14 @@ export const loads = {
   Slow: {
     figure: 'sustainedPerSecond',
     target: { atLeast: 3.5 },
-    handlerMs: 100,
+    handlerMs: 200,
     concurrency: 8,
-    publish: (send, scale) => concurrently(256, (stream) => sendSeries(send, stream, 2 * scale)),
+    publish: (send, scale) =>
+      concurrently(32, async (first) => {
+        // Consecutive events reach different workers while their stream is still running.
+        for (let stream = first; stream < 256; stream += 32)
+          await sendSeries(send, stream, 2 * scale);
+      }),
   },
 } satisfies Record<string, Load>;
 
