@@ -6,6 +6,7 @@ import { memoized } from '../core/lazy.ts';
 import { type Message, sequenceRefOf } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
+import { settledGet } from '../core/records.ts';
 import { shareCalls } from '../core/shared-calls.ts';
 import { withStoreTimeouts } from '../core/time.ts';
 import { waitFor as waitOfMs } from '../core/wait.ts';
@@ -19,7 +20,7 @@ import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createPassOver } from './pass-over.ts';
 import { createPeers } from './peers.ts';
 import { createRun, type RunStream, type Turn } from './run.ts';
-import type { ParkReason } from './store.ts';
+import type { ParkReason, StreamPosition } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
 import { createDrain, createTakeTurn, park, type TakeTurn, type TurnTaken } from './turn.ts';
 import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
@@ -176,27 +177,40 @@ export function createFifoHandler(
   };
 
   /**
+   * Reads a stream's cursor, and its parked head if no run is going to take that message.
+   * @param wasHeld the stream is then probably still held, or has passed the head
+   */
+  const lookAfterParking = async (head: StreamPosition, wasHeld: boolean) => {
+    const key = cursorKeyOf(consumer, head.stream);
+    const cursor = wasHeld ? await settledGet(base, key) : undefined;
+    const isTaken =
+      cursor && (streamLeaseRemainingMs(cursor) > 0 || cursor.record.last >= head.seq);
+    return isTaken ? { cursor, parked: undefined } : store.look(key, head);
+  };
+
+  /**
    * Parks the message, then rereads the cursor in case the preceding run ended in between. That run
    * does the opposite (it moves the cursor, then checks for parked messages), so at least one sees
    * the other. If the stream is free and its head is parked, this delivery runs the head. Otherwise
    * a backlog would depend on sweeps, and grow if they are short.
    *
-   * @param delta how far ahead the sequence number was at the first read
+   * @param before the result of the first read
    */
   const parkOrTake = async (
     layer: FifoLayer,
     take: TakeTurn,
     delivery: LocalDelivery,
     reason: ParkReason,
-    delta: number,
+    before: TurnTaken,
   ): Promise<TurnTaken | DeadLetter | 'parked' | 'passed'> => {
     const { place, message } = delivery;
     // Protection: an early message is acked only after it is stored.
     const there = await park(layer, delivery, reason);
     const conflict = there && conflictWithParked(layer, there, delivery);
     if (conflict) return conflict;
+    const { delta, isHeld } = before.kind === 'early' ? before : { delta: 1, isHeld: false };
     const head = { ...place, seq: place.seq - delta + 1 };
-    const { cursor, parked } = await store.look(cursorKeyOf(consumer, place.stream), head);
+    const { cursor, parked } = await lookAfterParking(head, isHeld);
     const taken = await take(place, message, place.seq, { cursor, isParked: true });
     if (!reasonToPark(taken, message)) return taken;
     watched.count('ptk.fifo.parked', { reason });
@@ -272,8 +286,7 @@ export function createFifoHandler(
         delivery.isHoldOver = true;
         releaseFollowers(delivery);
         try {
-          const delta = first.kind === 'early' ? first.delta : 1;
-          taken = await parkOrTake(layer, take, delivery, reason, delta);
+          taken = await parkOrTake(layer, take, delivery, reason, first);
         } catch (error) {
           if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
           watched.count('ptk.fifo.not_parked');

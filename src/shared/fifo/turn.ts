@@ -23,6 +23,7 @@ import {
   type FifoDecision,
   guardedMs,
   isShortBackOff,
+  streamLeaseRemainingMs,
 } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
@@ -38,13 +39,14 @@ export type TurnTaken =
   | { readonly kind: 'old'; readonly cursor: Cursor | undefined }
   /**
    * `hasPassed`: earlier sequence numbers were just skipped. `isUndecided`: the next one may be
-   * skipped later.
+   * skipped later. `isHeld`: a run holds the stream.
    */
   | {
       readonly kind: 'early';
       readonly delta: number;
       readonly hasPassed?: boolean;
       readonly isUndecided?: boolean;
+      readonly isHeld: boolean;
     };
 
 export type TakeTurn = (
@@ -196,8 +198,9 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           break;
         case 'early': {
           const outcome = await layer.passOver?.attempt(place, current, seen?.waitingMs);
+          const isHeld = streamLeaseRemainingMs(current) > 0;
           if (outcome !== 'changed')
-            return { ...decision, hasPassed, isUndecided: outcome === 'undecided' };
+            return { ...decision, hasPassed, isHeld, isUndecided: outcome === 'undecided' };
           hasPassed = true;
           break;
         }
