@@ -54,6 +54,18 @@ const breaking =
 
 const broken: Broken<UnderTest>[] = [
   [
+    'the watch of a relay record drops its alert',
+    'watchRelayLease reports a missing record, and then an alert',
+    breaking((store) => ({
+      watchRelayLease: (key, onNext, onError) =>
+        store.watchRelayLease?.(
+          key,
+          (record) => onNext(record && { rev: record.rev, runId: '', leaseMs: 0 }),
+          onError,
+        ) ?? (() => {}),
+    })),
+  ],
+  [
     'a transaction loses its result',
     'transaction commits the writes of its work, and returns its result',
     breaking(({ transaction }) => ({

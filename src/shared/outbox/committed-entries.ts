@@ -156,6 +156,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
     /** The turn in which a stream is being published; `''` means entries without a stream. */
     turnOf: (stream: string) => (stream === '' ? batch : queued.get(stream))?.turn,
     hasUnordered: (id: string): boolean => waitingIds.has(id) || batch?.ids.has(id) === true,
+    hasUnorderedBacklog: (): boolean => waitingIds.size > entriesAtOnce,
     /** Starts no further turn, and waits for those in flight. */
     async stop(): Promise<void> {
       stopping.abort();

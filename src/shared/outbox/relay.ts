@@ -121,7 +121,7 @@ export function startRuntimeRelay(
   const { round, committed, atWork, denials, headStart, system } = createRounds(
     parts,
     parts.own,
-    ({ failed }) => failed > 0 && standby?.failed(),
+    ({ failed }) => failed > 0 && standby?.ownEntryFailed(),
   );
   const { clock } = system;
   const onHandover = (): void => headStart?.suspend();
@@ -293,7 +293,8 @@ function createRounds(
         done.own += 1;
         // Otherwise the watch would report the same entries again.
         await waitAtMost(clock, slowMs, ownTurn);
-        if (stream !== '') return;
+        // A search would page through this process's whole backlog.
+        if (stream !== '' || committed.hasUnorderedBacklog()) return;
       }
       // Entries without a stream are claimed individually, so several turns can process them
       // concurrently.

@@ -33,6 +33,7 @@ export function startStandby(
   let needed = { untilMs: never, useful: 0, wakeups: 0 };
   let publishedAtMs = never;
   let alertedAtMs = never;
+  let ownFailureAtMs = never;
   /** The last due time that any watch has reported. */
   let reportedAtMs: number | undefined;
   /** Whether the next rest must end at once, because the relay was woken during a pass. */
@@ -40,6 +41,7 @@ export function startStandby(
   let endRest: (() => void) | undefined;
 
   const isOn = () => sweepsLeft > 0;
+  const hasOwnFailure = () => clock.monotonicMs() - ownFailureAtMs < standbyRules.neededMs;
 
   const listen = () => {
     sweepsLeft = 0;
@@ -67,7 +69,10 @@ export function startStandby(
     if (needed.useful > needed.wakeups * standbyRules.usefulShare) return keepListening();
     sweepsLeft = standbyRules.sweepCount;
     idleWakeupsAtMs = [];
-    sweepAtMs = Math.max(reservedUntilMs, nowMs + jittered(system, standbyRules.sweepEveryMs));
+    sweepAtMs = Math.max(
+      hasOwnFailure() ? never : reservedUntilMs,
+      nowMs + jittered(system, standbyRules.sweepEveryMs),
+    );
   };
 
   const stopAlerts = fleet.watchAlerts((alert: RelayAlert) => {
@@ -80,6 +85,7 @@ export function startStandby(
   let alerting: Promise<void> | undefined;
   /** Asks the other relays to try what this one cannot publish. */
   const failed = () => {
+    if (hasOwnFailure()) ownFailureAtMs = clock.monotonicMs();
     // A relay that kept listening would take every retry before a sweep could.
     needed = { untilMs: never, useful: 0, wakeups: 0 };
     if (clock.monotonicMs() - alertedAtMs < standbyRules.alertEveryMs) return;
@@ -91,13 +97,23 @@ export function startStandby(
     isOn,
     keepListening,
     failed,
+    /**
+     * The other relays may belong to services that cannot publish this process's entries, so this
+     * relay sweeps out of turn while its failures continue.
+     */
+    ownEntryFailed(): void {
+      ownFailureAtMs = clock.monotonicMs();
+      failed();
+      sweepAtMs = Math.min(sweepAtMs, ownFailureAtMs + standbyRules.sweepEveryMs);
+      if (isOn()) endRest?.();
+    },
     isSweepDue: (): boolean => clock.monotonicMs() >= sweepAtMs,
 
     /** Call this at each sweep that is due. */
     async scheduleNextSweep(): Promise<void> {
       sweepsLeft -= 1;
       if (!isOn()) return listen();
-      const waitMs = await fleet.reserveSweep();
+      const waitMs = hasOwnFailure() ? standbyRules.sweepEveryMs : await fleet.reserveSweep();
       sweepAtMs = clock.monotonicMs() + waitMs;
       reservedUntilMs = sweepAtMs;
     },

@@ -13,7 +13,7 @@ async function fleetOf(size: number) {
   // Multiples of the golden ratio spread the jitter evenly.
   const random = () => (++draws * 0.618) % 1;
   const { start, advance, settled, keys } = virtualService({ callMs: 5, random });
-  const all = Array.from({ length: size }, () => start());
+  const all = Array.from({ length: size }, () => start({ cpu: 'always' }));
   let [calls, count] = [0, 0];
   for (const one of all) one.afterCall = () => (calls += 1);
   await advance(1_000);
@@ -111,6 +111,20 @@ describe('while all relays stand by', () => {
     expect(keys()).toContain('left');
   });
 
+  test.each(['m', undefined])(
+    'a writer retries its own entry of stream %s after a short outage',
+    async (stream) => {
+      const { all, at, advance, keys } = await busyFleetOf(20);
+      const writer = at(10);
+      for (const one of all) one.isDenied = one !== writer;
+      writer.isPubsubDown = true;
+      await Promise.all([commit(writer, 'own', stream, 'mails'), advance(200)]);
+      writer.isPubsubDown = false;
+      await advance(4_000);
+      expect(keys()).toContain('own');
+    },
+  );
+
   test('the only survivor of 40 processes sweeps within a minute', async () => {
     const { all, writer, advance, keys, load, at } = await busyFleetOf(40);
     await load(20, (key) => commit(at(0), key, 's'));
@@ -163,4 +177,20 @@ describe('while all relays stand by', () => {
     await advance(900_000);
     expect(cost().calls - before).toBeLessThanOrEqual(4 * 3);
   });
+});
+
+test('a writer does not search through its own backlog of unordered entries', async () => {
+  const { start, advance, settled, keys } = virtualService({ callMs: 150 });
+  const writer = start({ cpu: 'always' });
+  await advance(2_000);
+  const commits = Array.from({ length: 20 }, (_, group) => {
+    const drafts = Array.from({ length: 100 }, (_, n) => ({ key: `${group}/${n}`, text: 'a' }));
+    return writer.firestore.runTransaction((transaction) =>
+      writer.ptk.publish('orders', drafts, { transaction }),
+    );
+  });
+  await settled(Promise.all(commits));
+  await advance(30_000);
+  expect(keys()).toHaveLength(2_000);
+  expect(writer.reads).toBeLessThan(2 * 2_000);
 });
