@@ -93,7 +93,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
       const lease = leaseOf(parts, { key: id, record, ...put, keepMs: record.keepMs });
       return () => run(parts, id, lease).finally(() => lease.drop());
     }
-    if (!isNext || put.current?.record.starts !== 0) return 'lost';
+    if (!isNext || put.current?.record.starts !== 0) return true;
     ({ current } = put);
   }
   return false;

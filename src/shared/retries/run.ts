@@ -101,7 +101,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     };
     const put = await settledPut(parts, id, claimed, version, 'forever');
     if (put.kind === 'lost') {
-      if (!put.current?.record.isQueued) return 'lost';
+      if (!put.current?.record.isQueued) return true;
       ({ current } = put);
       continue;
     }

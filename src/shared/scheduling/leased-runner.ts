@@ -6,7 +6,6 @@ import type { StoreParts } from '../core/records.ts';
 import { requestTimeLimit } from '../core/time.ts';
 import { createBodyLimit } from './body-limit.ts';
 import type { DueSource, Scope } from './due-source.ts';
-import { createHeadStart } from './head-start.ts';
 import { type LimitDelay, limitImmediateRetries } from './immediate-retries.ts';
 import { type DueWork, startDueWork } from './timer-driver.ts';
 
@@ -27,9 +26,9 @@ export type RunEnd = {
 
 /**
  * The work for a record that this process has claimed; or, if there is none, whether the record was
- * changed. `lost`: another process changed it first.
+ * changed.
  */
-export type Claimed = (() => Promise<RunEnd>) | boolean | 'lost';
+export type Claimed = (() => Promise<RunEnd>) | boolean;
 
 /** Stored records that each run under a lease. `system` has the store's clock. */
 export type LeasedRecords = Pick<DueWork, 'name' | 'watch' | 'isWatchPolled' | 'log'> & {
@@ -101,7 +100,6 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   const { clock } = records.system;
   const bodies = createBodyLimit(records.payloads);
   const limitDelay = limitImmediateRetries(log);
-  const headStart = createHeadStart(records.system);
   const inFlight = new Set<Promise<unknown>>();
   const onStop = new Set<(none: []) => void>();
   let hasTimers = false;
@@ -124,9 +122,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
       const isNext: boolean = id !== first;
       const claimed = await records.claim(id, { scope, payloads, limitDelay, isNext });
       onClaim?.(claimed !== false);
-      if (claimed === false || claimed === 'lost') return;
-      headStart.claimed();
-      if (claimed === true) return;
+      if (typeof claimed === 'boolean') return;
       const end: RunEnd = await claimed().finally(release);
       const count = countOf(end);
       if (count) counts[count] += 1;
@@ -230,24 +226,15 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
     reported = {};
     const report = (dueAtMs: number | undefined) => {
       reported = { dueAtMs };
-      headStart.reported(dueAtMs);
       expect(dueAtMs);
       onNext(dueAtMs);
     };
     return records.watch(fromMs, report, onError);
   };
 
-  /** The watch is closed during a head start. Its next report shows whether work is left. */
   const passOnTimer = (): Promise<boolean> => {
     const { dueAtMs } = reported;
     if (dueAtMs === undefined || dueAtMs > clock.nowMs() + clockLagMs) return pass();
-    const waitMs = headStart.give();
-    if (waitMs > 0) {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      return unlessStopped([promise])
-        .finally(clock.after(waitMs, resolve))
-        .then(() => false);
-    }
     reported.passAtMs ??= clock.monotonicMs();
     return pass(clock.monotonicMs() - reported.passAtMs < lowerBoundMs ? dueAtMs : undefined);
   };

@@ -21,7 +21,7 @@ export type DueWork = {
   ) => () => void;
   /** Whether each report replaces the previous one, so that work that has gone causes no pass. */
   readonly isWatchExact?: boolean | undefined;
-  /** Whether the watch finds lost reports itself. No pass then runs while it reports nothing due. */
+  /** Whether the watch finds lost reports itself. It then replaces the passes at `pollMs`. */
   readonly isWatchPolled?: boolean | undefined;
   /** The current maximum interval between passes. */
   readonly pollMs: () => number;
@@ -167,8 +167,9 @@ export function startDueWork({
       });
       let isIdle =
         !hadWork && (await rest(fromMs, exponentialBackOff(idlePasses, recheckMs, pollMs())));
-      while (isIdle && isWatchPolled && watching?.hasReported)
-        isIdle = await rest(fromMs, exponentialBackOff(++idlePasses, recheckMs, pollMs()));
+      // The rechecks after activity stay, because the watch polls rarely.
+      const isAtRest = isWatchPolled && exponentialBackOff(idlePasses, recheckMs) >= pollMs();
+      while (isIdle && isAtRest && watching?.hasReported) isIdle = await rest(fromMs, pollMs());
       idlePasses = isIdle ? idlePasses + 1 : 0;
       // Restart the watch from the last pass. Otherwise it would keep reporting stuck work and hide
       // the next due time.

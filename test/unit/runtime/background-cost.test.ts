@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
-import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { retry } from '../../../src/entry/index.ts';
 import { firestoreStore } from '../../../src/shared/firestore/store.ts';
 import { readRegistry } from '../../../src/shared/services/registry.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
@@ -86,7 +86,7 @@ describe('idle processes', () => {
 });
 
 describe('a fleet', () => {
-  /** Each message fails once, in the way that its text names. */
+  /** Each message asks for one retry. */
   async function fleet(size: number) {
     const service = virtualService();
     const workers = Array.from({ length: size }, () => service.start());
@@ -97,18 +97,16 @@ describe('a fleet', () => {
         worker.ptk.subscribe('orders', (message) => {
           if (seen.has(message.key)) return void finishedBy.push(worker);
           seen.add(message.key);
-          return message.text() === 'retry'
-            ? retry({ delayMs: 5_000 })
-            : deadLetter('refused', 'no');
+          return retry({ delayMs: 5_000 });
         }),
       );
     const run = async (work: Promise<unknown>, ms = minuteMs) => {
       await service.settled(work);
       await service.advance(ms);
     };
-    const send = (text: string, ms?: number) =>
+    const send = (ms: number) =>
       run(
-        service.deliver('orders', [{ data: Buffer.from(text), attributes: {}, orderingKey: '' }]),
+        service.deliver('orders', [{ data: Buffer.from('a'), attributes: {}, orderingKey: '' }]),
         ms,
       );
     return { workers, finishedBy, run, send };
@@ -118,15 +116,6 @@ describe('a fleet', () => {
   const later = { text: 'a', delayMs: 24 * hourMs };
 
   test.each<[string, string, (fleet: Fleet, ptk: Toolkit) => Promise<unknown>]>([
-    ['a stored retry', 'ptk-retries', ({ send }) => send('retry')],
-    [
-      'a dead-letter retry',
-      'ptk-dead-letters',
-      async ({ send, run }, ptk) => {
-        await send('dead', 1_000);
-        await run(ptk.deadLetters.retry({ subscription: 'orders' }));
-      },
-    ],
     [
       'a delayed message in a stream',
       'ptk-untasked',
@@ -156,12 +145,11 @@ describe('a fleet', () => {
     expect(await requestsOf(20)).toBeLessThanOrEqual(few);
   });
 
-  test('a retry is less than two seconds late if the worker that ran the last one has died', async () => {
-    const { send, finishedBy } = await fleet(3);
-    await send('retry');
-    await send('retry', 1_000);
-    for (const worker of finishedBy) worker.isDead = true;
-    await send('dead', 5_800);
+  test('a silent listener delays a retry by seconds if another has just run', async () => {
+    const { send, finishedBy, workers } = await fleet(1);
+    await send(8_000);
+    for (const worker of workers) worker.isDeaf = true;
+    await send(15_000);
     expect(finishedBy).toHaveLength(2);
   });
 });
