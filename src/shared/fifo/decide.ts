@@ -199,6 +199,27 @@ export function isWrittenByPeer(
   return streamLeaseRemainingMs(cursor) > 0 || cursor.nowMs - cursor.writtenAtMs <= uptimeMs;
 }
 
+/** A message that this worker parked at `atMs`, when it was `delta` ahead of a held stream. */
+export type Backlog = Pick<StreamPosition, 'epoch' | 'seq'> & {
+  readonly delta: number;
+  readonly atMs: number;
+};
+
+/**
+ * The delta of a later message, if the stream was several messages behind within the last second.
+ * A wrong guess parks one message needlessly: the read after parking decides what runs.
+ */
+export function expectedDeltaOf(
+  backlog: Backlog | undefined,
+  { epoch, seq }: Pick<StreamPosition, 'epoch' | 'seq'>,
+  nowMs: number,
+): number | undefined {
+  if (backlog?.epoch !== epoch || seq <= backlog.seq) return undefined;
+  return backlog.delta > 2 && nowMs - backlog.atMs < 1_000
+    ? backlog.delta + seq - backlog.seq
+    : undefined;
+}
+
 /**
  * Whether a message may take its stream on a cursor that was read some time ago, without a new
  * read. The write is conditional on that version, so only the age of the read could mislead:

@@ -132,6 +132,9 @@ export function createFifoHandler(
     delivery: LocalDelivery,
   ): Promise<TurnTaken | 'answered'> => {
     const { place, message, context } = delivery;
+    const delta = peers.expectedDelta(place);
+    if (delta !== undefined && !delivery.staysLocal())
+      return { kind: 'early', delta, isHeld: true };
     const sinceMs = clock.monotonicMs();
     const aside = parts.bursts === 'wait' ? context.aside?.() : undefined;
     const room = () =>
@@ -212,6 +215,8 @@ export function createFifoHandler(
     const head = { ...place, seq: place.seq - delta + 1 };
     const { cursor, parked } = await lookAfterParking(head, isHeld);
     const taken = await take(place, message, place.seq, { cursor, isParked: true });
+    if (taken.kind === 'early' && taken.isHeld) peers.onBacklog(place, taken.delta);
+    else peers.forgetBacklog(place.stream);
     if (!reasonToPark(taken, message)) return taken;
     watched.count('ptk.fifo.parked', { reason });
     if (taken.kind === 'early' && taken.hasPassed) return 'passed';

@@ -1,10 +1,13 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import { hash, type Message } from '../core/message.ts';
 import type { Stored, System } from '../core/ports.ts';
 import type { Cursor } from './cursor.ts';
-import { isWrittenByPeer } from './decide.ts';
+import { type Backlog, expectedDeltaOf, isWrittenByPeer } from './decide.ts';
+import type { StreamPosition } from './store.ts';
 
 /** After this many messages without a sign of another worker, a worker counts as alone again. */
 const aloneAfterMessages = 1_000;
+const rememberedBacklogs = 2_000;
 
 export type Peers = ReturnType<typeof createPeers>;
 
@@ -21,6 +24,7 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
   const uptimeMs = () => clock.monotonicMs() - startedAtMs;
   let workerId: string | undefined;
   let messagesLeft = 0;
+  const backlogs = new BoundedCache<string, Backlog>(rememberedBacklogs);
 
   const found = (): void => {
     if (!canPark) return;
@@ -44,6 +48,14 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
     onCursor(cursor: Stored<Cursor> | undefined): void {
       if (cursor && isWrittenByPeer(cursor, workerId, uptimeMs())) found();
     },
+    /** Called after parking a message that is `delta` ahead of a held stream. */
+    onBacklog({ stream, epoch, seq }: StreamPosition, delta: number): void {
+      if (messagesLeft > 0) backlogs.set(stream, { epoch, seq, delta, atMs: clock.monotonicMs() });
+    },
+    forgetBacklog: (stream: string): void => void backlogs.delete(stream),
+    /** How far ahead a message is, if it is so likely early that it can be parked without a read. */
+    expectedDelta: (place: StreamPosition): number | undefined =>
+      expectedDeltaOf(backlogs.get(place.stream), place, clock.monotonicMs()),
     /** The first message of a stream has no predecessor, and so says nothing about other workers. */
     onMessage(seq: number): void {
       if (seq > 1) messagesLeft -= 1;

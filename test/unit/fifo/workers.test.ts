@@ -32,11 +32,12 @@ function fleet(options: object, { seed = 1, handlerMs = 5, ordering = false } = 
     attempts,
     counts,
     async add() {
-      const { ptk } = service.start({ meter });
+      const process = service.start({ meter });
+      const { ptk } = process;
       const { pause } = await service.settled(
         ptk.subscribe('orders', handle as never, { fifo: { startAt: 1 }, ...options }),
       );
-      return { pause, close: () => ptk.close() };
+      return { pause, reads: () => process.reads, close: () => ptk.close() };
     },
     send: (stream: string, sequences: number[], orderingKey = '') =>
       service.deliver(
@@ -175,4 +176,20 @@ test('a single worker does not mistake the worker that it replaced for a peer', 
     await advance(300);
   }
   expect([handled.s, counts.parked]).toEqual([upTo(6), 0]);
+});
+
+test('parking behind the backlog of another worker costs one read for each message', async () => {
+  const { add, send, advance, counts, handled } = fleet({}, { handlerMs: 200 });
+  await add();
+  await send('s', upTo(10));
+  const second = await add();
+  const before = second.reads();
+  for (const seq of upTo(40)) {
+    await send('s', [10 + seq]);
+    await advance(20);
+  }
+  expect(counts.parked).toBeGreaterThan(10);
+  expect(second.reads() - before).toBeLessThan(1.5 * counts.parked);
+  await advance(12_000);
+  expect(handled.s).toEqual(upTo(50));
 });
