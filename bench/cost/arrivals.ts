@@ -105,7 +105,11 @@ export async function warmedUp(
         await publish(twice);
       }),
     large: () => inSteps(() => publish(draft(stream, { bytes: 100_000 }))),
-    early: () => overtaking(2_000),
+    async early() {
+      // The first wait of a process has four extra polls, which are not a cost of each message.
+      if (arrivalsOf(way).includes('parked')) await overtaking(2_000);
+      return overtaking(2_000);
+    },
     parked: () => overtaking(7_000),
     async together() {
       // A publisher that was made anew to flush it does not know the stream yet.

@@ -20,6 +20,9 @@ export type Meters = {
 /** Statistics and the registry, which a process writes by the clock and not by the message. */
 const statistics = /ptk[-:](duplicates|lateness|services)/;
 
+/** The records in `ptk-relays` that are written for a sweep or a close, and not for a message. */
+const fleetRecords = ['ptk-sweeps', 'ptk-alert'];
+
 const withTtl = indexes.fieldOverrides.filter(
   ({ ttl, collectionGroup }) => ttl && !statistics.test(collectionGroup),
 );
@@ -35,8 +38,12 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
         Object.entries(usage).map(([measure, count]) => [`${measure} ${collection}`, count]),
       );
     const { calls: taskCalls, dispatches } = tasks.usage();
+    const counts = Object.fromEntries(documents);
+    const relays = firestore.collection('ptk-relays');
+    for (const id of fleetRecords)
+      if (relays[id]) counts['writes ptk-relays'] -= Number(relays[id].rev);
     return {
-      ...Object.fromEntries(documents),
+      ...counts,
       ...pubsub.usage(),
       taskCalls,
       dispatches,
@@ -54,8 +61,9 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
         .map(([collection, bytes]) => [`storedBytes ${collection}`, bytes]);
       const expiring = withTtl.map(({ collectionGroup, fieldPath }) => [
         `ttlDeletes ${collectionGroup}`,
-        Object.values(firestore.collection(collectionGroup)).filter((fields) => fields[fieldPath])
-          .length,
+        Object.entries(firestore.collection(collectionGroup)).filter(
+          ([id, fields]) => fields[fieldPath] && !fleetRecords.includes(id),
+        ).length,
       ]);
       return {
         ...operations(),
