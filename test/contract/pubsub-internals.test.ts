@@ -8,7 +8,6 @@ import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { system } from '../../src/shared/core/time.ts';
 import {
   onExtensionRefused,
   outstandingOf,
@@ -16,6 +15,7 @@ import {
 } from '../../src/shared/google/pubsub-internals.ts';
 import { closeClient } from '../../src/shared/transports/pull-client.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { patient, patientSystem } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
@@ -65,11 +65,7 @@ test('_subscriber: no public member of a subscription returns its flow control l
   expect(members.filter((name) => !/^_|_$/.test(name) && !reviewed.includes(name))).toEqual([]);
 });
 
-/** Only immediate timers fire, so a slow machine does not reach the time limit. */
-const patientClock = {
-  ...system.clock,
-  after: (ms: number, run: () => void) => system.clock.after(ms && 60_000, run),
-};
+const patientClock = patient(patientSystem, 1_000).clock;
 const closeGracefully = (subscription: Subscription) =>
   closeClient(subscription, patientClock, silentLog, 1_000).closed;
 

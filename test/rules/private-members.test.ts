@@ -19,6 +19,7 @@ const owners = {
     '_stream',
     '_streams',
     '_subscriber',
+    '_waitForFlush',
     'getClientAsync_',
     'modAckWithResponse',
   ],

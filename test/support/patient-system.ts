@@ -11,18 +11,17 @@ const stretchedFrom =
   (fromMs: number): Clock['after'] =>
   (delayMs, run) =>
     realAfter(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run);
-const after = stretchedFrom(shortestTimeoutMs);
 
 /**
  * Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts
  * expire only in a hang.
  */
-export const patient = (base: System): System => ({
+export const patient = (base: System, fromMs = shortestTimeoutMs): System => ({
   ...base,
   clock: {
     nowMs: () => base.clock.nowMs(),
     monotonicMs: () => base.clock.monotonicMs(),
-    after,
+    after: stretchedFrom(fromMs),
     afterTurn: (run) => void setImmediate(run),
   },
 });

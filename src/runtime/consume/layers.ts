@@ -20,7 +20,7 @@ import type { Executor } from '../../shared/execution/executor.ts';
 import { retryBackOffMs } from '../../shared/fifo/decide.ts';
 import { createFifoHandler, type FifoHandler } from '../../shared/fifo/fifo.ts';
 import { transactionalFifoWith } from '../../shared/fifo/inbox-fifo.ts';
-import { type FifoParts, fifoOptions, type Gaps } from '../../shared/fifo/options.ts';
+import { fifoOptions, type Gaps, type RuntimeFifoParts } from '../../shared/fifo/options.ts';
 import { createRun } from '../../shared/fifo/run.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import {
@@ -32,7 +32,7 @@ import { gapsOf } from './gaps.ts';
 
 export type FifoConfig = Partial<
   Pick<
-    FifoParts,
+    RuntimeFifoParts,
     | 'isExpiring'
     | 'early'
     | 'onPoison'
@@ -143,7 +143,7 @@ export async function createConsumer<Transaction>(
   const store = await context.store();
   const { cursors, records, cursorTransactions: transactions } = store;
   const { onMissing, ...rules } = fifo;
-  const fifoParts: FifoParts = {
+  const fifoParts: RuntimeFifoParts = {
     ...parts,
     backOffMs: retry?.attempts ? undefined : retryBackOffMs,
     ...rules,

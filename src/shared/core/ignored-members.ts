@@ -27,7 +27,6 @@ const fifo = [
   'retryFacts',
   'wake',
   'onHolds',
-  'handover',
 ] as const;
 const inboxFifo = [
   ...fifo,

@@ -16,7 +16,7 @@ import { createExecutor, inCallersScope } from '../execution/executor.ts';
 import { conflictWithParked, conflictWithPassed } from './conflicts.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { earlyRetryMs, isShortBackOff, streamLeaseRemainingMs } from './decide.ts';
-import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
+import { type FifoLayer, type FifoParts, fifoOptions, type RuntimeFifoParts } from './options.ts';
 import { createPassOver } from './pass-over.ts';
 import { createPeers } from './peers.ts';
 import { createRun, type RunStream, type Turn } from './run.ts';
@@ -77,7 +77,7 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
  * message
  */
 export function createFifoHandler(
-  parts: FifoParts & Pick<FifoLayer, 'fencesByCursor'>,
+  parts: RuntimeFifoParts & Pick<FifoLayer, 'fencesByCursor'>,
 ): (runOf: (layer: FifoLayer) => RunStream, dedup: KeyLayer) => FifoHandler {
   const {
     consumer,

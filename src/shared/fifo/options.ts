@@ -149,8 +149,6 @@ export type FifoParts = LayerParts & {
    * waiting for `holdMs`.
    */
   readonly onHolds?: ((end: () => void) => void) | undefined;
-  /** Set by `connect`. */
-  readonly handover?: Handover | undefined;
   /**
    * If several subscriptions share the consumer name, decides whether this layer's sweep may run a
    * parked message.
@@ -162,6 +160,9 @@ export type FifoParts = LayerParts & {
   readonly receives?: SubscriptionParts | undefined;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
+
+/** The parts that only the runtime passes. */
+export type RuntimeFifoParts = FifoParts & { readonly handover?: Handover | undefined };
 
 /** How a subscription leaves the messages of streams to other workers. */
 export type Handover = {
