@@ -25,7 +25,7 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
   --without PROTECTION  remove one protection and search for a failing run; an unknown name lists them all`;
 
 /** Of a protection that is missed, the first run that shows it comes within so many. */
-const mostSeeds = 4_000;
+const mostSeeds = 10_000;
 /** A thread is slow until V8 has compiled what it runs. */
 const seedsAtOnce = 2_500;
 /** Shares no factor with the periods by which a seed selects its scenario and setup. */

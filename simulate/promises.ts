@@ -352,14 +352,21 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A copy of a message is not acked while the message is still being handled. If a handler outlives its lease',
-    check({ stopped, plan, runs, failovers }) {
+    check({ stopped, plan, runs, failovers, released }) {
       const { calls, disasters, commands } = plan;
       const isCalm =
         Object.values(calls).every((chance) => chance === 0) &&
         !disasters.some(({ kind }) => kind === 'outage') &&
         failovers.length === 0;
       if (!isCalm || commands.some(({ force }) => force)) return { tests: 0, broken: [] };
-      const broken = stopped.filter(({ machine }) => machine.stops.length === 0);
+      // Released versions run a transaction without a lease, and so take over when they commit.
+      const unleased = runs.filter(
+        ({ stream, machine }) =>
+          stream === undefined && (released.includes(machine) || !isCurrent(machine)),
+      );
+      const isTakenOver = ({ key }: Pick<Effect, 'key'>) =>
+        plan.setup.transaction && unleased.some((run) => run.key === key);
+      const broken = stopped.filter((run) => run.machine.stops.length === 0 && !isTakenOver(run));
       return {
         tests: runs.length,
         broken: broken.map(

@@ -52,11 +52,15 @@ function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
 
 /** Why a message must not have used up its attempts. */
 function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
-  const { runs, crashes } = outcome;
+  const { runs, crashes, closing } = outcome;
   const letter = letterOf(outcome, delivery);
   if (letter?.reason !== 'attempts') return false;
   const last = runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
   if (last?.end === 'failed' || last?.end === 'interrupted') return false;
+  // Its own handler ignored the signal until its process had closed, and nothing crashed there.
+  const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === last?.machine;
+  if (last && !last.end && last.signal.aborted && closing.some(isThere) && !crashes.some(isThere))
+    return false;
   if (delivery.subscriber.retry?.attempts === 1) {
     const wasStarting = crashes.some(
       ({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs,

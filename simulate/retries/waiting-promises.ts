@@ -47,7 +47,14 @@ const hasUnleasedRun = ({ runs }: Outcome, delivery: Delivery): boolean =>
  */
 function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0 } = run;
-  if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
+  // A stream commits only once its prefetch has ended, which may have been slow before the run.
+  const prefetchEndsMs = machine.badCalls.flatMap(({ what, atMs, arrivesAtMs }) =>
+    run.stream !== undefined && what.includes('ptk-parked') && atMs - startMs < beganAtMs
+      ? arrivesAtMs - startMs
+      : [],
+  );
+  if (wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs))
+    return true;
   if (!hasUnleasedRun(outcome, run)) return false;
   // Its transaction was open before the freeze, and cannot commit.
   if (beganAtThaw(next)) return true;
