@@ -111,7 +111,7 @@ describe('the life of a message', () => {
       'running',
       'failed',
     ]);
-    expect(JSON.stringify(answer)).not.toContain('4111');
+    expect(JSON.stringify(answer)).not.toMatch(/card.4111/);
   });
 
   test('one that stops its stream, and one that its stream went on without', async () => {

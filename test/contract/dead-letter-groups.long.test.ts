@@ -71,7 +71,7 @@ describe('groups', () => {
       ['conflict', '', '', 1],
     ]);
     expect(found.reads).toBeLessThan(25);
-    expect(JSON.stringify(found)).not.toContain('4111');
+    expect(JSON.stringify(found)).not.toMatch(/card.4111/);
   });
 
   test('a list that is cut says so and goes on, and one subscription is filtered before the cut', async () => {

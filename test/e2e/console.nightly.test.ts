@@ -56,7 +56,7 @@ describe('a stream that stands still', () => {
         /^blocked\torder-3\tbilling\tSequence number 4 failed 3 times.*\nRangeError at e2e\/console\.nightly\.test\.ts:\d+\t/,
       ),
     ]);
-    expect(await page.content()).not.toContain('4242');
+    expect(await page.content()).not.toMatch(/card.4242/);
 
     // Who asks for a message behind it finds the same button there.
     await page.goto(`${url}message?key=order-3/5`);

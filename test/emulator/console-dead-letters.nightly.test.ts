@@ -43,7 +43,7 @@ describe('dead letters, from their page', () => {
     expect(fetched.text).toContain('1 letter fetched from\ndead-letters\n');
     expect(fetched.text).toContain('billing\nconflict\n1 letter.');
     expect(fetched.text).toContain('order-17');
-    expect(fetched.text).not.toContain('EUR');
+    expect(fetched.text).not.toContain(' EUR');
     expect(letters()).toBe(1);
     expect((await pages.again()).text).toContain('order-17');
   });

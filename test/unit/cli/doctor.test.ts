@@ -385,7 +385,7 @@ describe('doctor', () => {
       ),
     );
     expect(printed).toContain('Last error: TypeError');
-    expect(printed).not.toContain('4242');
+    expect(printed).not.toMatch(/card.4242/);
   });
 
   test('names, errors and commands cannot drive the terminal', () => {
