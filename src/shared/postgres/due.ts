@@ -45,9 +45,11 @@ export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
 /** `FifoStore.watchParked`. Parking sends no notification, so only a poll reports it. */
 export function watchingParked({ run, changes }: Server, parked: DueTable) {
   const read = async (consumers: readonly string[]) => {
+    // The index of due times is partial, so the query must repeat its predicate.
+    const next = earliest(parked, sql`consumer = asked.key AND due_at IS NOT NULL`);
     const rows =
       await run(sql`SELECT asked.key FROM unnest(${list(consumers.map(storedName))}) AS asked (key)
-      WHERE ${earliest(parked, sql`consumer = asked.key`)} IS NOT NULL`);
+      WHERE ${next} IS NOT NULL`);
     const found = new Set(rows.map(({ key }) => key));
     return (consumer: string) => found.has(storedName(consumer));
   };
