@@ -86,6 +86,7 @@ export function virtualService({
       isDeaf: false,
       isDead: false,
       isPubsubDown: false,
+      isStoreDown: false,
       isDenied: false,
       afterCall: (_what: string): unknown => undefined,
     };
@@ -110,6 +111,7 @@ export function virtualService({
         pause,
         async call(what, apply) {
           await pause(callMs);
+          if (state.isStoreDown) throw Object.assign(new Error('14 UNAVAILABLE'), { code: 14 });
           const answer = apply();
           state.reads += readsOf(what, answer);
           await state.afterCall(what);

@@ -1,5 +1,6 @@
 import type { Batches } from '../../shared/batch/batches.ts';
 import { shortName } from '../../shared/core/names.ts';
+import { waitAtMost } from '../../shared/core/time.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
@@ -40,6 +41,7 @@ export function createControls(
   const onPause = new Set<(none: undefined) => void>();
   let isPaused = false;
   let isClosing = false;
+  let closeByMs = Number.POSITIVE_INFINITY;
 
   return {
     subscription,
@@ -66,10 +68,20 @@ export function createControls(
      */
     close(timeoutMs: number): void {
       isClosing = true;
+      closeByMs = Math.min(closeByMs, system.clock.monotonicMs() + timeoutMs);
       admission.close(timeoutMs + stopMs, () => {
         for (const { flush } of batches) flush();
       });
       for (const { withdraw } of batches) withdraw();
+    },
+    /**
+     * Call this after the transport has closed. It waits for the records of handlers that finished
+     * in an outage, for what is left of the timeout of `close`.
+     */
+    async recorded(): Promise<void> {
+      const leftMs = closeByMs - system.clock.monotonicMs();
+      if (leftMs > 0 && admission.lateWrites.size > 0)
+        await waitAtMost(system.clock, leftMs, Promise.all(admission.lateWrites));
     },
     of: (
       transport: Pick<SharedPull, 'pause' | 'resume' | 'fault'>,

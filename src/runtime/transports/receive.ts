@@ -171,6 +171,7 @@ export async function receive<Transaction>(
     const [left] = await Promise.all([slots.close(timeoutMs), ...ending]);
     if (left > 0)
       log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
+    await controls.recorded();
     await subscription.close();
   };
   const close = (atMostMs = closeTimeoutMs) =>

@@ -86,6 +86,7 @@ export async function subscribe<Transaction>(
         options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default,
       );
       await Promise.all([controls.close(timeoutMs), sources.stop(), pull.close({ timeoutMs })]);
+      await controls.recorded();
     },
   };
 }

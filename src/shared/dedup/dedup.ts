@@ -406,7 +406,14 @@ export function createKeyLayer(
     );
   };
   const runUnderKey = createRunner(
-    { ...parts, reconcile, store, telemetry: watched, storeTimeoutMs },
+    {
+      ...parts,
+      reconcile,
+      store,
+      telemetry: watched,
+      storeTimeoutMs,
+      trackWrite: executor.trackWrite,
+    },
     attemptOnce,
   );
 

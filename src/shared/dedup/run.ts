@@ -193,10 +193,15 @@ export function createRunner<
   },
   T,
 >(
-  parts: StoreParts<DedupRecord> & Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry },
+  parts: StoreParts<DedupRecord> &
+    Pick<Effects, 'reconcile'> & {
+      readonly telemetry: Telemetry;
+      readonly trackWrite?: (write: Promise<unknown>) => void;
+    },
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
 ): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<RunOutcome<T>> {
   const { log, count } = parts.telemetry;
+  const { trackWrite = () => {} } = parts;
   const timedOutClaims = createTimedOutClaims(parts, log, freedClaim);
 
   const reconciled = async (record: DedupRecord) => {
@@ -286,7 +291,7 @@ export function createRunner<
     }
     const written = await finish().catch((error: unknown) => {
       // Protection: a result that could not be stored is written later.
-      void finishLater(claim, finish);
+      trackWrite(finishLater(claim, finish));
       // There may be no record at all, so a stream that stopped here would run the message again.
       const { recordInCursor } = asked;
       if (!recordInCursor) throw error;

@@ -197,6 +197,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
      * shows that the handler works.
      */
     calls: { running: new Set<RunningCall>(), abandoned: new Set<RunningCall>(), endedCount: 0 },
+    /** Writes that record finished calls, and are retried after their messages were nacked. */
+    lateWrites: new Set<Promise<unknown>>(),
     /**
      * The phase for a claim that is about to be written; `undefined` if its handler can start at
      * once.

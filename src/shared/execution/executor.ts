@@ -305,6 +305,11 @@ export function createExecutor(
     isBatched,
     limit,
     isStopped: admission.isStopped,
+    /** Makes `close` wait for a write that is retried in the background. It must not reject. */
+    trackWrite(write: Promise<unknown>): void {
+      admission.lateWrites.add(write);
+      void write.then(() => admission.lateWrites.delete(write));
+    },
     phaseOfClaim: (runsOnce: boolean) => admission.phaseOfClaim(runsOnce, isBatched, pool),
     /** Validates a message before it joins a batch. */
     prepare: (job: Job) => inScope(job, () => prepare(job)),

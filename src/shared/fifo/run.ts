@@ -387,6 +387,8 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
   const { executor } = layer.dedup;
   // A write for each message that waits for a connection would slow down every busy stream.
   const recordsStart = executor.isBatched && Boolean(layer.retry?.attempts);
+  const writeLater = (write: () => Promise<unknown>) =>
+    executor.trackWrite(retryFailedWrite(layer.system, layer.leaseMs, write));
   return async (turn, first) => {
     const { lease, cursor } = turn;
     const { round } = cursor;
@@ -527,10 +529,8 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
       // of its message.
       if (reason === 'leaseLost' || reason === 'storeUnavailable') await lease.drop();
       // If the stream were never released, this run would count as a crash.
-      if (reason === 'storeUnavailable')
-        void retryFailedWrite(layer.system, layer.leaseMs, () => free(withLeaseReleased));
-      else if (reason === 'leaseLost')
-        await record().catch(() => void retryFailedWrite(layer.system, layer.leaseMs, record));
+      if (reason === 'storeUnavailable') writeLater(() => free(withLeaseReleased));
+      else if (reason === 'leaseLost') await record().catch(() => writeLater(record));
       else await free(reason === 'failed' ? failed : withLeaseReleased).catch(() => lease.drop());
       giveBack(items.slice(0, begun), verdict);
       giveBack(items.slice(begun), nack('inProgress'));
