@@ -108,6 +108,13 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly deadLetterRetentionDays?: number | undefined;
   /**
+   * Deletes the counters and cursors of streams that have been idle for this long: 9 to 3650 days.
+   * A stream with parked, blocked, delayed or unpublished messages is kept, and a stream that
+   * continues later stays in order. Set it only once all subscribers run this version.
+   * @default streams are kept forever
+   */
+  readonly streamRetentionDays?: number | undefined;
+  /**
    * Also stores the message and stack trace of a handler's error, for the console and the CLI. They
    * may contain payload data, so by default only the error's class, codes and source location are
    * stored.

@@ -116,9 +116,12 @@ export async function loadConnect(
         await afterClose?.();
       },
     });
+    // A transaction cannot wait for this write, which needs another connection. If it fails here,
+    // the first publish to a stream repeats it.
+    const storeOrigin = async () => Promise.allSettled([(await runtime.origin()).get()]);
     const checkStore = async () => {
       // Opening the store checks its schema. An emulator needs no indexes.
-      if (database) await runtime.store();
+      if (database) await runtime.store().then(storeOrigin);
       else if (config.hasDatabase && !config.isLocal) await runtime.storeSetup.check();
     };
     return { ...connection, checkStore };

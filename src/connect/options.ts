@@ -70,6 +70,10 @@ const connectShape: Shape<ConnectOptions> = {
   trace: is.boolean,
   deadLetterTopic: topic,
   deadLetterRetentionDays: is.integer(1, 3_650),
+  streamRetentionDays: is.rule(
+    'an integer from 9 to 3650, because a stream must outlast its outbox entries and the messages that Pub/Sub retains',
+    is.integer(9, 3_650).accepts,
+  ),
   errorDetails: is.boolean,
   queues: is.listOf(is.matching(queueName, 'a full name, projects/P/locations/L/queues/Q')),
   release: is.object({

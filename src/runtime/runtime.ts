@@ -48,7 +48,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const delays = createRuntimeDelays(context, async (wakeUp) =>
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
   );
-  const background = createBackground(context, delays);
+  const subscriptions = new Set<RunningSubscription>();
+  const background = createBackground(context, delays, subscriptions);
   const platform = createPlatform(context, receivers, background.setTimers);
   const commits = createCommitPublisher(context, { ...background, ...platform });
   const publishing = createPublishing(
@@ -60,7 +61,6 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const callers = createCallers(context);
   const closeCalled = new AbortController();
   const runningHooks = new Set<Promise<unknown>>();
-  const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();
   const settling = createSettling(context, {
     subscriptions,

@@ -17,10 +17,12 @@ import type { StreamStore } from '../../shared/outbox/store.ts';
 import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
 import { allEnded, runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
 import { recheckTimeOf } from '../../shared/wake/decide.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
 import { expirySource } from './expiry.ts';
+import { streamExpirySource } from './stream-expiry.ts';
 
 /** A program without timers may make only one pass a minute. */
 const expiryBatchesInPass = 100;
@@ -39,11 +41,12 @@ export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
 
 /**
  * Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the
- * deletion of expired rows.
+ * deletion of expired rows and streams.
  */
 export function createBackground<Transaction>(
   context: RuntimeContext<Transaction>,
   delays: RuntimeDelays<Transaction>,
+  subscriptions: ReadonlySet<RunningSubscription>,
 ) {
   const { config, publisher, ownWrites, system, log } = context;
 
@@ -64,6 +67,8 @@ export function createBackground<Transaction>(
   let ownRelay: RuntimeRelay | undefined;
 
   const expiry = expirySource(context, expiryBatchesInPass);
+  const { streamRetentionDays: days } = config;
+  const streamExpiry = days === undefined ? [] : [streamExpirySource(context, days, subscriptions)];
 
   const openSources = async (onPass?: (pass: RelayPass) => void): Promise<DueSource[]> => {
     const [parts, store, missingTasks, stored] = await Promise.all([
@@ -144,6 +149,7 @@ export function createBackground<Transaction>(
       tasks,
       { ...stored, runDue: () => Promise.allSettled([creating]).then(stored.runDue) },
       expiry,
+      ...streamExpiry,
     ];
   };
   const sources = lazy(openSources);

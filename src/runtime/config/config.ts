@@ -206,6 +206,7 @@ export type Overrides = {
   readonly postgres?: PostgresAddress | undefined;
   readonly deadLetterTopic?: string | undefined;
   readonly deadLetterRetentionDays?: number | undefined;
+  readonly streamRetentionDays?: number | undefined;
   readonly errorDetails?: boolean | undefined;
   readonly queues?: readonly string[] | undefined;
   readonly release?: ReleaseTarget | undefined;
@@ -302,6 +303,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
      */
     relays: preset.hasTimers && overrides.relay !== false,
     numbering,
+    /** After how many idle days counters and cursors are deleted; by default never. */
+    streamRetentionDays: overrides.streamRetentionDays,
     platform: platformOf(environment, overrides, Boolean(emulators.pubsub)),
     push: {
       token: audience && account ? { audience, account } : undefined,

@@ -29,6 +29,7 @@ import {
   loggingDeadLetters,
 } from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
+import { ownDatabaseOf } from './own-database.ts';
 
 export type FifoConfig = Partial<
   Pick<
@@ -149,6 +150,7 @@ export async function createConsumer<Transaction>(
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
     store: cursors,
+    database: ownDatabaseOf(context, store, name),
     gaps: { ...gapsOf(context, store), publisher, ...(onMissing && { onMissing }) },
     // If the user limits how many messages may wait in memory, the rest are parked.
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',

@@ -160,6 +160,7 @@ async function subscriptionPartsOf<Transaction>(
     // Protection: a new subscription joins existing streams.
     joins: fifo.startAt === undefined,
     hasFilter: filter !== '',
+    filter,
     hasKnownBackOff: known !== undefined,
     mayHaveSiblings: !fullName.endsWith(`/${consumer}`),
     retentionMs,

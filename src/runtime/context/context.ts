@@ -9,6 +9,7 @@ import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
 import { createIsolation } from '../../shared/execution/admission.ts';
+import { createOrigin } from '../../shared/outbox/origin.ts';
 import { readRegistry } from '../../shared/services/registry.ts';
 import type { KeyStore, Store } from '../../shared/store/store.ts';
 import type { Config } from '../config/config.ts';
@@ -130,6 +131,15 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     tracing,
     forwarding: createForwarding(tracing.withoutReceived),
     store,
+    /** The origin of the streams that this database numbers. */
+    origin: lazy(async () =>
+      createOrigin({
+        store: await store(),
+        system,
+        log,
+        retentionDays: config.streamRetentionDays,
+      }),
+    ),
     readTerraformStore: ports.readTerraformStore,
     ownWrites,
     /**

@@ -22,7 +22,7 @@ import { markingGivenUp } from '../../shared/dedup/given-up.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { readKeyOf } from '../../shared/dedup/senders.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
-import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import { cursorOfMessage } from '../../shared/fifo/origins.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { deadLetterCopies, rejectedDeadLetters } from '../../shared/transports/dead-letters.ts';
 import type { RuntimeContext } from './context.ts';
@@ -182,8 +182,9 @@ function markingRecords(
     get: async (id) => (await context.recordsOf(isTransactional)).get(id),
     put: async (...write) => (await context.recordsOf(isTransactional)).put(...write),
   };
-  const roundOf = async (stream: string) =>
-    (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
+  const readCursor = async (key: string) => (await context.store()).cursors.get(key);
+  const roundOf = async (stream: string, message: Message) =>
+    (await cursorOfMessage(readCursor, consumer, stream, message))?.record.round ?? 0;
   return {
     async publish(message, given) {
       const named = given.key ?? keyOrIdOf(message);
@@ -199,7 +200,7 @@ function markingRecords(
         const round =
           stream === undefined || !(config.hasDatabase || isTransactional)
             ? 0
-            : await roundOf(stream);
+            : await roundOf(stream, message);
         return dedupIdOf({ consumer, key, round });
       };
       return markingGivenUp({ store, system, log }, idOf, () => route.publish(message, verdict));

@@ -5,9 +5,15 @@ import { withTimeout } from '../../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
 import { createBatchPublisher, sendInOrder } from '../../shared/outbox/batch-publisher.ts';
 import { createCallOrder, type PublishRun } from '../../shared/outbox/call-order.ts';
+import { inStreamOfTopic, type Unnumbered } from '../../shared/outbox/decide.ts';
 import { createLimiter } from '../../shared/outbox/limiter.ts';
+import { OtherTopicError } from '../../shared/outbox/numbering.ts';
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
-import { createRuntimeSequencer } from '../../shared/outbox/sequencer.ts';
+import {
+  createRuntimeSequencer,
+  type Sequenced,
+  type SequencerParts,
+} from '../../shared/outbox/sequencer.ts';
 import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { keyedByData } from '../context/decide-forwarding.ts';
@@ -46,7 +52,7 @@ export function createPublishing<Transaction>(
   const outbox = lazy(async () => {
     const store = await context.store();
     await startRelay();
-    const sequencer = createRuntimeSequencer({
+    const parts: SequencerParts<Transaction> = {
       streams: store.streams,
       publisher: sharedPublisher(publisher, clock),
       system,
@@ -56,8 +62,8 @@ export function createPublishing<Transaction>(
         leftCount += 1;
         context.ownWrites.left(entries, mode === 'compact');
       },
-    });
-    return { store, sequencer };
+    };
+    return { store, sequencer: createRuntimeSequencer(parts, await context.origin()) };
   });
   const orderingKeys = createOrderingKeys(context);
   const checkSchema = createSchemaCheck(context);
@@ -125,13 +131,16 @@ export function createPublishing<Transaction>(
     async numbered(group) {
       const { sequencer } = await outbox();
       await orderingKeys.publishEarlier(group);
+      const enqueue = (unnumbered: Unnumbered): Promise<Sequenced> =>
+        sequencer.enqueue(unnumbered).catch((error: unknown) => {
+          if (!(error instanceof OtherTopicError)) throw error;
+          return enqueue(inStreamOfTopic(unnumbered));
+        });
       const publishOne = async ({ unnumbered, isForwarded }: Prepared): Promise<Published> => {
-        const { epoch: _, ...published } = await sequencer
-          .enqueue(unnumbered)
-          .catch((error: unknown) => {
-            if (!isForwarded || errorCodeOf(error) !== 'KEY_CONFLICT') throw error;
-            return sequencer.enqueue(keyedByData(unnumbered));
-          });
+        const { epoch: _, ...published } = await enqueue(unnumbered).catch((error: unknown) => {
+          if (!isForwarded || errorCodeOf(error) !== 'KEY_CONFLICT') throw error;
+          return enqueue(keyedByData(unnumbered));
+        });
         return { ...published, key: unnumbered.key };
       };
       return () => group.map(publishOne);
@@ -215,7 +224,10 @@ export function createPublishing<Transaction>(
     /** How often a call has left outbox entries or missing tasks to a relay. */
     leftCount: () => leftCount,
     flush: async () => (await outbox.opened())?.sequencer.recorded(),
-    close: async () => (await outbox.opened())?.sequencer.close(),
+    async close() {
+      await (await outbox.opened())?.sequencer.close();
+      await (await context.origin.opened())?.settled();
+    },
   };
 }
 

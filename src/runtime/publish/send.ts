@@ -1,11 +1,10 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { attribute, fittingKey } from '../../shared/core/message.ts';
-import { shortName } from '../../shared/core/names.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import type { SendSource } from '../../shared/execution/sends.ts';
-import { type Counter, withAttributes, withSender } from '../../shared/outbox/decide.ts';
+import { withAttributes, withSender } from '../../shared/outbox/decide.ts';
 import { type RuntimeContext, releasesWithoutQueue } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
 import { type Prepared, prepareMessage } from '../context/prepare.ts';
@@ -92,19 +91,13 @@ export function createSentMessages(
 }
 
 /**
- * Adapts a sent message to a stream that has rejected it, if possible. Handlers may rely on two
- * things that `publish` does not offer: a stream that began without sequence numbers continues
- * without them, and a stream that `send` began may span topics.
+ * Handlers may rely on something that `publish` does not offer: a stream that began without
+ * sequence numbers continues without them.
  */
-export function fittedTo(counter: Counter, one: Prepared): Prepared | undefined {
+export function withoutSequence(one: Prepared): Prepared {
   const { unnumbered, delay } = one;
-  if (counter.isPlain) {
-    const { [attribute.numberedOnce]: _, ...attributes } = unnumbered.message.attributes;
-    const message = { ...unnumbered.message, attributes };
-    const stream = delay ? '' : unnumbered.stream;
-    return { ...one, unnumbered: { ...unnumbered, plain: true, stream, message } };
-  }
-  if (!counter.bySend || counter.topic === unnumbered.topic) return undefined;
-  const stream = fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`);
-  return { ...one, unnumbered: { ...unnumbered, stream } };
+  const { [attribute.numberedOnce]: _, ...attributes } = unnumbered.message.attributes;
+  const message = { ...unnumbered.message, attributes };
+  const stream = delay ? '' : unnumbered.stream;
+  return { ...one, unnumbered: { ...unnumbered, plain: true, stream, message } };
 }

@@ -1,10 +1,12 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, failOwnCall } from '../../shared/core/errors.ts';
-import type { SequenceRef } from '../../shared/core/message.ts';
+import { attribute, type SequenceRef } from '../../shared/core/message.ts';
 import { keptSequenceOf } from '../../shared/delay/decide.ts';
+import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../../shared/delay/transactional.ts';
 import {
   type Entry,
+  inStreamOfTopic,
   keptAttributesOf,
   keyedBy,
   numbered,
@@ -20,7 +22,7 @@ import type { Published } from '../context/message.ts';
 import { type Prepared, refuseSameId } from '../context/prepare.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
 import type { SchemaCheck } from './schemas.ts';
-import { fittedTo } from './send.ts';
+import { withoutSequence } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may reject by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
@@ -67,25 +69,29 @@ export function createTransactionWriter<Transaction>(
     checkOwn?: CheckEntries,
     sender = '',
   ) => {
-    const { streams } = await context.store();
+    const [{ streams }, origin] = await Promise.all([context.store(), context.origin()]);
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
     const later = delayed.length > 0 ? await delays() : undefined;
-    const collection = collectedIn(transaction, { streams, system }, sender);
+    const collection = collectedIn(transaction, { streams, system, origin }, sender);
     const ids = delayed.map(({ id }) => id);
     const looked = (await later?.look(transaction, ids)) ?? [];
     const planned = group.map(({ unnumbered, delay }) => {
       const found = delay && looked[delayed.indexOf(delay)];
       if (!delay || !found) return { unnumbered };
-      const { key, topic: target, stream, message } = unnumbered;
+      const { key, topic: target, message } = unnumbered;
       const dueAtMs = dueTimestampOf(delay.when, found.nowMs, delay.name);
       const request = { id: delay.id, dueAtMs, target, key };
+      // The message that it repeats may be in the stream of a further topic.
+      const moved = unnumbered.stream === '' ? unnumbered : inStreamOfTopic(unnumbered);
+      const { stream } = found.stored?.record.seqRef?.stream === moved.stream ? moved : unnumbered;
       // Protection: a delayed message that is published again keeps its sequence number.
+      const kept = keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs);
       return {
-        unnumbered,
+        unnumbered: { ...unnumbered, delayKey: ledgerKeyOf(delay.id), ...(kept && { stream }) },
         found,
         request,
-        kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs),
+        kept,
       };
     });
     const inOutbox = planned.flatMap(({ unnumbered, request, kept }) =>
@@ -102,7 +108,9 @@ export function createTransactionWriter<Transaction>(
     for (const { unnumbered: given, found, request, kept } of planned) {
       const unnumbered = collection.stored(given);
       const entry = unnumbered.stream === '' ? undefined : entries.get(collectedIdOf(unnumbered));
-      const place = kept ? { epoch: kept.epoch, seq: kept.sequence } : entry;
+      const place = kept
+        ? { epoch: kept.epoch, seq: kept.sequence, source: kept.source }
+        : entry && { ...entry, source: entry.message?.attributes[attribute.source] };
       const one = { key: unnumbered.key, ...(place && { sequence: place.seq }) };
       if (!later || !request) {
         published.push(one);
@@ -196,10 +204,8 @@ export function createTransactionWriter<Transaction>(
         return writeInstead({ ...one, unnumbered: keyedBy(sender, one.unnumbered) });
       if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
       const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
-      const fitted = 'counter' in state && fittedTo(state.counter, one);
-      if (!fitted) throw error;
-      const written = await writeInstead(fitted);
-      return fitted.unnumbered.plain ? written.map(({ sequence: _, ...rest }) => rest) : written;
+      if (!('counter' in state && state.counter.isPlain)) throw error;
+      return (await writeInstead(withoutSequence(one))).map(({ sequence: _, ...rest }) => rest);
     });
     return published;
   };

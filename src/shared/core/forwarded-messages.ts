@@ -116,10 +116,24 @@ export function tombstoneOfReceived(
   }
 }
 
+/** A sequence number with the `ptk-source` of its message, which its tombstone needs too. */
+export type SourcedSequence = SequenceRef & { readonly source?: string };
+
+export function withSource(ref: SequenceRef, attributes: unknown): SourcedSequence {
+  const source: unknown = Object(attributes)[attribute.source];
+  return typeof source === 'string' ? { ...ref, source } : ref;
+}
+
+/** @throws MALFORMED_MESSAGE */
+export function sourcedSequenceOf(message: Pick<Message, 'attributes'>): SourcedSequence | null {
+  const ref = sequenceRefOf(message);
+  return ref ? withSource(ref, message.attributes) : null;
+}
+
 /** The tombstone for a sequence number whose message is unavailable or was never published. */
 export const tombstoneFor = (
   key: string,
-  { stream, epoch, sequence }: SequenceRef,
+  { stream, epoch, sequence, source }: SourcedSequence,
   reason: string,
   ofMessage?: Message['attributes'],
 ): OutgoingMessage => ({
@@ -130,6 +144,7 @@ export const tombstoneFor = (
       [attribute.stream]: stream,
       [attribute.epoch]: String(epoch),
       [attribute.sequence]: String(sequence),
+      ...(source !== undefined && { [attribute.source]: source }),
       [attribute.tombstone]: reason,
     },
     ofMessage,

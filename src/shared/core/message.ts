@@ -35,6 +35,7 @@ export const attribute = {
   stream: 'ptk-stream',
   sequence: 'ptk-seq',
   epoch: 'ptk-epoch',
+  source: 'ptk-source',
   numberedOnce: 'ptk-numbered-once',
   formerSequence: 'ptk-former-seq',
   tombstone: 'ptk-tombstone',
@@ -170,6 +171,78 @@ export function sequenceRefOf({
   const sequence = wholeNumber(attributes, attribute.sequence);
   if (sequence < 1) throw malformed(`${attribute.sequence} is 0; sequence numbers start at 1`);
   return { stream, epoch: wholeNumber(attributes, attribute.epoch), sequence };
+}
+
+/**
+ * What a publisher tells subscribers that cannot read its database (**wire**, protocol 3.14). Times
+ * use the publisher's database clock.
+ */
+export type StreamSource = {
+  /** Identifies the publisher's database. */
+  readonly origin: string;
+  /** When the message was numbered, in microseconds. It increases with each sequence number. */
+  readonly stamp: number;
+  /** The stamp of the previous sequence number: 0 for the first, `undefined` if it is not known. */
+  readonly previous?: number | undefined;
+  /** Earlier messages up to `seq` were delayed or unpublished, and may be published until then. */
+  readonly late?: { readonly seq: number; readonly untilMs: number } | undefined;
+  /** The due time of this message, if it is delayed. */
+  readonly dueAtMs?: number | undefined;
+  /** When an operator confirmed a restore of the publisher's database. */
+  readonly restoredAtMs?: number | undefined;
+  /** After how many idle days the stream's counter may be deleted. */
+  readonly retentionDays?: number | undefined;
+};
+
+const sourceFormat = /^o=([\da-z]{8,32}) n=(\d+) t=(\d{1,16})(?: p=(\d{1,16}))?( .*)?$/;
+
+/**
+ * Parses `ptk-source`. The attribute is optional, so an invalid value counts as absent, as does a
+ * value that was copied from a message with another sequence number.
+ */
+export function streamSourceOf({
+  attributes,
+}: Pick<Message, 'attributes'>): StreamSource | undefined {
+  const [, origin, seq, stamp, previous, rest] =
+    sourceFormat.exec(attributes[attribute.source] ?? '') ?? [];
+  if (origin === undefined || seq !== attributes[attribute.sequence]) return undefined;
+  const source = {
+    origin,
+    stamp: Number(stamp),
+    previous: previous === undefined ? undefined : Number(previous),
+  };
+  if (!Number.isSafeInteger(source.stamp) || (source.previous ?? 0) >= source.stamp)
+    return undefined;
+  if (rest === undefined) return source;
+  const field = (name: string, unit = 1) => {
+    const value = new RegExp(` ${name}=(\\d{1,12})(?: |$)`).exec(rest)?.[1];
+    return value === undefined ? undefined : Number(value) * unit;
+  };
+  const [, lateSeq, lateSeconds] = / w=(\d{1,16}):(\d{1,12})(?: |$)/.exec(rest) ?? [];
+  return {
+    ...source,
+    late: lateSeq ? { seq: Number(lateSeq), untilMs: Number(lateSeconds) * 1_000 } : undefined,
+    dueAtMs: field('d', 1_000),
+    restoredAtMs: field('r', 1_000),
+    retentionDays: field('k'),
+  };
+}
+
+/** The value of `ptk-source`. Times in seconds are rounded up. */
+export function formatStreamSource(seq: number, source: StreamSource): string {
+  const { origin, stamp, previous, late, dueAtMs, restoredAtMs, retentionDays } = source;
+  const seconds = (atMs: number | undefined) => atMs && Math.ceil(atMs / 1_000);
+  const optional = {
+    p: previous,
+    w: late && `${late.seq}:${seconds(late.untilMs)}`,
+    d: seconds(dueAtMs),
+    r: seconds(restoredAtMs),
+    k: retentionDays,
+  };
+  let text = `o=${origin} n=${seq} t=${stamp}`;
+  for (const [name, value] of Object.entries(optional))
+    if (value !== undefined) text += ` ${name}=${value}`;
+  return text;
 }
 
 /**

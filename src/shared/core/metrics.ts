@@ -62,7 +62,7 @@ export const metrics = {
   },
   'ptk.fifo.parked': {
     kind: 'counter',
-    about: 'Messages parked until their turn, by `reason`: early, busy, blocked, epoch',
+    about: 'Messages parked until their turn, by `reason`: early, busy, blocked, epoch, restore',
   },
   'ptk.fifo.not_parked': {
     kind: 'counter',
@@ -71,7 +71,7 @@ export const metrics = {
   'ptk.fifo.blocked': {
     kind: 'counter',
     about:
-      'Streams that became blocked, by `reason`: attempts (exhausted), epoch (a newer epoch arrived)',
+      'Streams that became blocked, by `reason`: attempts (exhausted), epoch (a newer epoch arrived), restore (a key recurs after a restore of the publisher)',
   },
   'ptk.fifo.lease_lost': {
     kind: 'counter',

@@ -5,6 +5,7 @@ import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { lastFailureOf } from '../dedup/retrying.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
+import { cursorOfMessage } from '../fifo/origins.ts';
 import { deadLetterIdOf, decideRecord, type NewDeadLetter, storedDetail } from './decide.ts';
 import { storeMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
@@ -33,7 +34,7 @@ export async function recordDeadLetter(
     keepMs,
     topic,
     imported: false,
-    ...(await historyOf(parts, identity, verdict)),
+    ...(await historyOf(parts, identity, message, verdict)),
     opId: system.randomId(),
     reason: verdict.reason,
     detail: storedDetail(verdict.detail),
@@ -57,10 +58,11 @@ type Identity = Pick<DeadLetterRecord, 'consumer' | 'key' | 'stream' | 'epoch' |
 async function historyOf(
   parts: DeadLetterParts,
   identity: Identity,
+  message: Message,
   verdict: DeadLetter,
 ): Promise<History> {
   if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
-  const cursor = await cursorOf(parts, identity);
+  const cursor = await cursorOf(parts, identity, message);
   const round = cursor?.round ?? 0;
   const inStream =
     cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;
@@ -72,15 +74,15 @@ async function historyOf(
   };
 }
 
-async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) {
-  let key: string;
+async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity, message: Message) {
   try {
-    key = cursorKeyOf(consumer, stream);
+    cursorKeyOf(consumer, stream);
   } catch {
     // No stream, or a name that no cursor can have.
     return undefined;
   }
-  return (await settledGet({ ...parts, store: parts.cursors }, key))?.record;
+  const read = (key: string) => settledGet({ ...parts, store: parts.cursors }, key);
+  return (await cursorOfMessage(read, consumer, stream, message))?.record;
 }
 
 type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly round?: number };

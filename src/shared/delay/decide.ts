@@ -1,4 +1,5 @@
 import { dueOf } from '../core/due.ts';
+import type { SourcedSequence } from '../core/forwarded-messages.ts';
 import {
   attribute,
   checkedKey,
@@ -7,7 +8,6 @@ import {
   instantMsOf,
   type Message,
   type OutgoingMessage,
-  type SequenceRef,
   shardOf,
 } from '../core/message.ts';
 import type { Recurrence, Stored } from '../core/ports.ts';
@@ -213,7 +213,7 @@ export function keptSequenceOf(
   current: Stored<DelayRecord> | undefined,
   { key, target, stream, message, dueAtMs }: Repeated,
   nowMs: number,
-): (SequenceRef & { readonly originMs: number }) | undefined {
+): (SourcedSequence & { readonly originMs: number }) | undefined {
   const record = current && readable(current);
   if (record?.seqRef?.stream !== stream || record.key !== key || record.target !== target)
     return undefined;

@@ -1,6 +1,6 @@
 import { textOf } from '../core/errors.ts';
-import { publishTombstone, tombstoneFor } from '../core/forwarded-messages.ts';
-import { type OutgoingMessage, sequenceRefOf, shardOf } from '../core/message.ts';
+import { publishTombstone, sourcedSequenceOf, tombstoneFor } from '../core/forwarded-messages.ts';
+import { type OutgoingMessage, shardOf } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type {
   Log,
@@ -161,7 +161,7 @@ export async function requestedEntryOf(
   );
   return {
     ...request,
-    seqRef: sequenceRefOf(message) ?? null,
+    seqRef: sourcedSequenceOf(message),
     queue: taskQueueOf(id, queues),
     shard: shardOf(id),
     packed,

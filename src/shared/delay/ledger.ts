@@ -1,6 +1,6 @@
 import { type Failure, malformed, ToolkitError } from '../core/errors.ts';
-import { userAttributesOf } from '../core/forwarded-messages.ts';
-import { hash, type OutgoingMessage, type SequenceRef } from '../core/message.ts';
+import { type SourcedSequence, userAttributesOf } from '../core/forwarded-messages.ts';
+import { hash, type OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, RecordStore, Recurrence, Revised, Stored } from '../core/ports.ts';
 import type { Packed } from './payloads.ts';
 
@@ -24,7 +24,7 @@ export type Instruction = {
 export type PendingTombstone = {
   readonly target: string;
   readonly key: string;
-  readonly seqRef: SequenceRef;
+  readonly seqRef: SourcedSequence;
   readonly reason: string;
   /**
    * The message's own attributes, for its tombstone. Absent if it has none, if it was stored as a
@@ -69,7 +69,7 @@ export type DelayRecord = Revised & {
   /** One of the two is set until the entry has ended. */
   readonly message: OutgoingMessage | null;
   readonly payload: PayloadRef | null;
-  readonly seqRef: SequenceRef | null;
+  readonly seqRef: SourcedSequence | null;
   readonly instr: Instruction;
   /**
    * Up to sixteen earlier instructions: the content digest of each message, or the key of each

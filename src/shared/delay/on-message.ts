@@ -6,7 +6,7 @@ import {
   type VerdictHandler,
 } from '../core/delivery.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
-import { forwarded } from '../core/forwarded-messages.ts';
+import { forwarded, sourcedSequenceOf } from '../core/forwarded-messages.ts';
 import { checkParts } from '../core/guards.ts';
 import {
   attribute,
@@ -15,7 +15,6 @@ import {
   type Message,
   type OutgoingMessage,
   senderOf,
-  sequenceRefOf,
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
@@ -292,7 +291,7 @@ async function scheduleById(
     await armTask(parts, scheduled);
     return ack('scheduled');
   }
-  const own = { ...request, seqRef: sequenceRefOf(message) ?? null };
+  const own = { ...request, seqRef: sourcedSequenceOf(message) };
   if (kind === 'superseded' && !hasSeen(record, own.instr) && numberOf(record) !== numberOf(own))
     await publishPendingTombstones(parts, tombstonesOf(own, 'superseded', message));
   return ack('superseded');

@@ -1,5 +1,5 @@
 import { type DeadLetter, deadLetter } from '../core/delivery.ts';
-import { hash, type Message } from '../core/message.ts';
+import { hash, type Message, streamSourceOf } from '../core/message.ts';
 import { refuseUnreadable, settledGet } from '../core/records.ts';
 import { isSameContent } from '../dedup/decide.ts';
 import { validWorkOf } from '../dedup/dedup.ts';
@@ -7,13 +7,20 @@ import type { Evidence } from '../dedup/outcomes.ts';
 import { dedupIdOf, type KeyedWork } from '../dedup/run.ts';
 import { readKeyOf } from '../dedup/senders.ts';
 import { type Cursor, cursorOf } from './cursor.ts';
-import { arrivalOf, compareWithRecent, isConflictBehind, isReused } from './decide.ts';
+import {
+  arrivalOf,
+  compareWithRecent,
+  type FifoDecision,
+  haveOtherSources,
+  isConflictBehind,
+  isReused,
+} from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import type { StreamPosition } from './store.ts';
 import type { StreamItem } from './waiting.ts';
 
 // A publisher whose database was restored assigns sequence numbers again, possibly with the same
-// keys. Such a message must not pass as a duplicate.
+// keys. Such a message must not pass as a duplicate, even if it has no source that shows this.
 
 type First = { readonly fingerprint: string; readonly firstSeenAtMs: number | undefined };
 
@@ -48,11 +55,30 @@ async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message,
 export async function isRecordedAsDone(
   layer: FifoLayer,
   cursor: Cursor,
-  { message, work }: StreamItem,
+  { message, work }: Pick<StreamItem, 'message' | 'work'>,
 ): Promise<boolean> {
   if (!work) return false;
   const { record } = await readRecord(layer, cursor, message, work);
   return record?.state === 'done' && isSameContent(record, work);
+}
+
+/**
+ * The dead letter for a message that has lost its position. A restore also takes the position of
+ * messages that were handled before it, and their duplicates are only acked.
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function deadLetterOfLost(
+  layer: FifoLayer,
+  { reason, detail }: Extract<FifoDecision, { kind: 'lost' }>,
+  stored: Cursor | undefined,
+  message: Message,
+): Promise<DeadLetter | undefined> {
+  const work = validWorkOf(message, layer.dedup.rules);
+  const isRolledBack = reason === 'sequenceReused' || reason === 'oldEpoch';
+  const cursor =
+    stored && isRolledBack && streamSourceOf(message) && cursorOf(stored, 'of the stream');
+  if (cursor && (await isRecordedAsDone(layer, cursor, { message, work }))) return undefined;
+  return deadLetter(reason, detail) as DeadLetter;
 }
 
 /**
@@ -98,17 +124,33 @@ export function conflictWithParked(
   return conflict(layer, work, { ...first, firstSeenAtMs: parked.publishTimeMs });
 }
 
+/** Whether a different message is parked at a message's position. */
+export const differsFromParked = (
+  layer: FifoLayer,
+  parked: Message,
+  item: Pick<StreamItem, 'place' | 'message' | 'work'>,
+): boolean =>
+  haveOtherSources(arrivalOf(parked, item.place), arrivalOf(item.message, item.place)) ||
+  conflictWithParked(layer, parked, item) !== undefined;
+
+/** Whether parking a delivered message would replace another message. @throws STORE_UNAVAILABLE */
+export async function isPositionTaken(layer: FifoLayer, item: StreamItem): Promise<boolean> {
+  const [parked] = item.delivery ? await layer.store.ahead(item.place, 1) : [];
+  return parked !== undefined && differsFromParked(layer, parked, item);
+}
+
 /**
  * The positions whose parked message a commit may delete. A parked message that differs from the
- * delivered one is left for the sweep to report.
+ * delivered one is left for the sweep, as is one that is parked after this read.
  */
 export async function withoutConflicts(
   layer: FifoLayer,
   items: readonly StreamItem[],
 ): Promise<StreamPosition[]> {
   const mayDelete = async (item: StreamItem): Promise<boolean> => {
-    const [parked] = item.delivery ? await layer.store.ahead(item.place, 1) : [];
-    return !parked || !conflictWithParked(layer, parked, item);
+    if (!item.delivery) return true;
+    const [parked] = await layer.store.ahead(item.place, 1);
+    return parked !== undefined && !differsFromParked(layer, parked, item);
   };
   const allowed = await Promise.all(items.map((item) => mayDelete(item).catch(() => false)));
   return items.flatMap(({ place }, index) => (allowed[index] ? [place] : []));

@@ -1,5 +1,5 @@
 import { type Failure, ToolkitError } from '../core/errors.ts';
-import { attribute, documentId, encodeName } from '../core/message.ts';
+import { attribute, documentId, encodeName, type StreamSource } from '../core/message.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
 import { withPhase } from '../execution/decide.ts';
@@ -25,6 +25,31 @@ export type Blocked = {
   readonly lane?: string;
   /** The newer epoch. */
   readonly epoch?: number;
+  /** When the stream continues in the newer epoch by itself, if its own epoch is finished. */
+  readonly untilMs?: number;
+  /**
+   * The publisher's database was restored, and the next message has the key of a rolled-back
+   * message, but other data.
+   */
+  readonly isRestore?: true;
+};
+
+/** What a cursor knows about the publisher of its epoch (**wire**, protocol 4.14 and 4.15). */
+export type CursorSource = {
+  readonly origin: string;
+  /** Valid only in this epoch, because earlier versions change epochs without updating it. */
+  readonly epoch: number;
+  /** The last completed sequence number whose stamp is known, and that stamp; 0 if none is. */
+  readonly seq: number;
+  readonly stamp: number;
+  /** The highest stamp that the cursor has passed, if that is higher. */
+  readonly latest?: number;
+  /** The stamp of the message that holds the stream, or held it last. */
+  readonly head?: number;
+  /** The latest due time that a completed message has announced. */
+  readonly lateMs?: number;
+  /** The publisher was restored. `stamp`: the latest rolled-back message that was handled. */
+  readonly restore?: { readonly stamp: number; readonly isConfirmed?: true };
 };
 
 /**
@@ -110,6 +135,7 @@ export type Cursor = Phased & {
   /** Sequence numbers that were skipped without handling their messages. */
   readonly skipped: readonly number[];
   readonly recent: readonly Recent[];
+  readonly source?: CursorSource;
 };
 
 /**
@@ -220,6 +246,42 @@ export const advancedTo = (cursor: Cursor, last: number, recent: readonly Recent
   recent: remembered(cursor.recent, recent).slice(-maxRecent),
 });
 
+/** The origin that a cursor belongs to, if a message of its epoch has named one. */
+export const originOf = ({ source, epoch }: Partial<Cursor>): string | undefined =>
+  source && source.epoch === epoch ? source.origin : undefined;
+
+/** The cursor's source, unless a replay or an earlier version has moved the cursor away from it. */
+export const sourceOf = ({ source, epoch, last }: Cursor): CursorSource | undefined =>
+  source?.epoch === epoch && source.seq <= last ? source : undefined;
+
+/** Records the source of the message that is about to run. */
+export function withHeadSource(cursor: Cursor, head: StreamSource | undefined): Cursor {
+  if (!head) return cursor;
+  const { origin, previous: stamp = 0 } = head;
+  const source = sourceOf(cursor) ?? { origin, epoch: cursor.epoch, seq: cursor.last, stamp };
+  return { ...cursor, source: { ...source, head: head.stamp } };
+}
+
+/** Records the source of a completed message. */
+export function withPassedSource(cursor: Cursor, seq: number, passed: StreamSource): Cursor {
+  const { origin, stamp, late, dueAtMs = 0 } = passed;
+  const { latest: known = 0, lateMs: knownMs = 0, ...before } = sourceOf(cursor) ?? { stamp: 0 };
+  const latest = Math.max(known, before.stamp);
+  const lateMs = Math.max(knownMs, late?.untilMs ?? 0, dueAtMs);
+  return {
+    ...cursor,
+    source: {
+      ...before,
+      origin,
+      epoch: cursor.epoch,
+      seq,
+      stamp,
+      ...(latest > stamp && { latest }),
+      ...(lateMs * 1_000 > stamp && { lateMs }),
+    },
+  };
+}
+
 /** Records the start of an attempt at the head message. */
 export const withAttemptStarted = (
   cursor: Cursor,
@@ -302,7 +364,7 @@ export const withoutWait = ({ wait }: Cursor): Pick<Cursor, 'wait'> => (wait ? {
 /** Blocks the stream at the next sequence number. */
 export const withStreamBlocked = (
   cursor: Cursor,
-  why: Pick<Blocked, 'sinceMs' | 'failure'>,
+  why: Pick<Blocked, 'sinceMs' | 'failure' | 'isRestore'>,
 ): Cursor => ({
   ...failed(cursor),
   blocked: { seq: cursor.last + 1, reason: 'attempts', ...why },
@@ -312,7 +374,7 @@ export const withStreamBlocked = (
 export const heldByEpoch = (
   cursor: Cursor,
   writeId: string,
-  blocked: Pick<Blocked, 'epoch' | 'seq' | 'sinceMs'>,
+  blocked: Pick<Blocked, 'epoch' | 'seq' | 'sinceMs' | 'untilMs'>,
 ): Cursor => ({
   ...freed(cursor, writeId),
   rev: cursor.rev + 1,
@@ -374,7 +436,13 @@ export const resumed = (cursor: Cursor, writeId: string): Cursor => ({
   attempts: 0,
   blocked: null,
   ...withoutWait(cursor),
+  ...(cursor.blocked?.isRestore && withRestoreConfirmed(cursor)),
 });
+
+const withRestoreConfirmed = ({ source }: Cursor): Pick<Cursor, 'source'> =>
+  source?.restore
+    ? { source: { ...source, restore: { ...source.restore, isConfirmed: true } } }
+    : {};
 
 /** Rewinds the cursor so that messages from `from` are handled again. */
 export const replayedFrom = (cursor: Cursor, writeId: string, from: number): Cursor => ({

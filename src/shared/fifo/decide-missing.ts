@@ -1,5 +1,6 @@
-import { attribute } from '../core/message.ts';
+import { attribute, type StreamSource } from '../core/message.ts';
 import { type Entry, isKeptAttribute, keptAttributesOf } from '../outbox/decide.ts';
+import { stampMs } from '../outbox/decide-source.ts';
 import { outboxOptions } from '../outbox/options.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import type { Recent } from './cursor.ts';
@@ -38,6 +39,8 @@ export type SubscriptionCoverage = {
    * marked as published from this instant.
    */
   readonly handledMs: number | undefined;
+  /** `hasPromptMessage`, for a stream whose outbox is out of sight. */
+  readonly hasHandledPrompt?: boolean;
   readonly nowMs: number;
   readonly gapTimeoutMs: number;
   /** For how long no message from before the consumer's first start has been delivered. */
@@ -137,11 +140,13 @@ export function decideMissing(
  * Decides on sequence numbers without an entry: their entries have expired, or their publisher
  * writes none.
  * @param hasLaterEntry whether a later number of the stream has one
+ * @param next the source of the message that directly follows those numbers, if it has arrived
  */
 export function decideWithoutEntry(
   epoch: number,
   hasLaterEntry: boolean,
   reach: SubscriptionCoverage,
+  next?: StreamSource,
 ): MissingMessageOutlook {
   const expiredMs = reach.nowMs - entryKeepMs;
   const hasExpired = hasLaterEntry && epoch < expiredMs;
@@ -151,8 +156,60 @@ export function decideWithoutEntry(
   if (hasExpired && reach.isFiltered)
     return isBeyondRetention || reach.waitingMs >= reach.gapTimeoutMs ? 'unreachable' : 'undecided';
   if (!reach.joins || epoch + 1 > reach.existedMs) return 'expected';
+  const earlierMs = next && earlierUntilMs(next);
+  if (earlierMs !== undefined) return decideBySource(earlierMs, reach);
   return isBeyondRetention ? 'unreachable' : decideUndated(reach);
 }
+
+/**
+ * By when all earlier messages of its stream were numbered and due, as a message reports it;
+ * `undefined` if it does not know its predecessor.
+ */
+export const earlierUntilMs = ({ previous, late }: StreamSource): number | undefined =>
+  previous === undefined ? undefined : Math.max(stampMs(previous), late?.untilMs ?? 0);
+
+/** Until when a later message says that this sequence number may be delayed; otherwise 0. */
+export const lateUntilMs = (later: StreamSource | undefined, seq: number): number =>
+  later?.late && later.late.seq >= seq ? later.late.untilMs : 0;
+
+/**
+ * Decides on earlier messages without the publisher's outbox. When they were published is not
+ * known, so they get `markLagMs` after they were numbered and due.
+ */
+function decideBySource(earlierMs: number, reach: SubscriptionCoverage): MissingMessageOutlook {
+  const { existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs, isCreated } = reach;
+  // Two databases' clocks may differ by this much.
+  // Protection: a new subscription waits for an earlier message that is delayed.
+  if (earlierMs > existedMs + creationLagMs) return 'expected';
+  if (reach.hasHandledPrompt && !(isCreated && earlierMs <= existedMs)) return 'expected';
+  if (earlierMs + markLagMs <= horizonMs) return 'unreachable';
+  if (isCreated && earlierMs <= existedMs && nowMs - earlierMs >= markLagMs) return 'unreachable';
+  return Math.min(quietMs, nowMs - earlierMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
+}
+
+/**
+ * Whether a handled message was published when it was numbered. The subscription then receives the
+ * later messages too. A delayed or relayed message proves nothing about them.
+ */
+export const hasPromptMessage = (recent: readonly Recent[]): boolean =>
+  recent.some(
+    ({ originMs, publishedMs = Number.POSITIVE_INFINITY }) =>
+      publishedMs - originMs < creationLagMs,
+  );
+
+/** No cursor expires sooner. */
+const shortestIdleMs = 8 * 86_400_000;
+/** Covers the difference between the clocks of two databases. */
+const expiryMarginMs = 3_600_000;
+
+/** Whether a stream was idle for so long before this message that its cursor may have expired. */
+export const mayBeForgotten = (source: StreamSource, nowMs: number): boolean =>
+  nowMs - (earlierUntilMs(source) ?? nowMs) >= shortestIdleMs;
+
+/** Whether all earlier messages of its stream are from a time whose cursors have expired. */
+export const isForgotten = (source: StreamSource, expiredUntilMs: number): boolean =>
+  expiredUntilMs > 0 &&
+  (earlierUntilMs(source) ?? Number.POSITIVE_INFINITY) < expiredUntilMs + expiryMarginMs;
 
 function decidePublished(
   writtenAtMs: number,

@@ -1,5 +1,12 @@
 import { exponentialBackOff } from '../core/back-off.ts';
-import { attribute, keyHashOf, type Message, type SequenceRef } from '../core/message.ts';
+import {
+  attribute,
+  keyHashOf,
+  type Message,
+  type SequenceRef,
+  type StreamSource,
+  streamSourceOf,
+} from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { restOfWait } from '../core/wait.ts';
 import {
@@ -18,10 +25,14 @@ import {
   heldByEpoch,
   inEpoch,
   isDiverted,
+  originOf,
   type Recent,
+  sourceOf,
   withAttemptStarted,
+  withHeadSource,
   withoutWait,
 } from './cursor.ts';
+import { relationToRestore, rewoundTo } from './decide-restore.ts';
 import type { StreamPosition } from './store.ts';
 
 /**
@@ -48,10 +59,11 @@ export type Arrival = Pick<SequenceRef, 'epoch' | 'sequence'> & {
   readonly isTombstone: boolean;
   /** Equal to `key`; set if the message is numbered only once. */
   readonly soleKey?: string;
+  readonly source?: StreamSource | undefined;
 };
 
 export type FifoDecision =
-  | { readonly kind: 'process'; readonly write: Cursor }
+  | { readonly kind: 'process'; readonly write: Cursor; readonly isRewound?: true }
   | { readonly kind: 'old' }
   /**
    * The cursor has passed the message, but it is not a known duplicate, so it is dead-lettered
@@ -76,6 +88,13 @@ export type FifoDecision =
   | { readonly kind: 'waiting'; readonly retryAfterMs: number }
   | { readonly kind: 'blocked' }
   | { readonly kind: 'newEpoch'; readonly cursor: Cursor }
+  /** The cursor belongs to another publisher's stream of the same name. */
+  | { readonly kind: 'otherOrigin' }
+  /**
+   * After a restore of its publisher, the message cannot run yet, and another message may need its
+   * position among the parked messages.
+   */
+  | { readonly kind: 'aside' }
   /** The consumer's first message with `startAt: 'firstSeen'`. */
   | { readonly kind: 'unstarted' };
 
@@ -100,6 +119,7 @@ export function arrivalOf(
         : undefined
       : originMs,
     isTombstone: attributes[attribute.tombstone] !== undefined,
+    source: streamSourceOf({ attributes }),
     ...(key !== undefined && attribute.numberedOnce in attributes && { soleKey: keyHashOf(key) }),
   };
 }
@@ -305,6 +325,28 @@ export function decideSequence(
   const cursor = current
     ? cursorOf(current.record, 'of the stream')
     : freshCursor(arrival.epoch, Number(startAt));
+  const { source } = arrival;
+  // Protection: a stream is ordered per origin.
+  if (source && (originOf(cursor) ?? source.origin) !== source.origin)
+    return { kind: 'otherOrigin' };
+  const relation =
+    source && !continuesFrom(cursor, arrival) && relationToRestore(cursor, { ...arrival, source });
+  if (relation === 'rolledBack')
+    return arrival.isTombstone
+      ? { kind: 'old' }
+      : {
+          kind: 'lost',
+          reason: 'sequenceReused',
+          detail: `a restore of the publisher's database rolled number ${arrival.sequence} back`,
+        };
+  if (relation && source && current) {
+    const isBlocked = cursor.blocked?.reason === 'attempts' && !isDiverted(cursor);
+    if (relation === 'later' || isBlocked || streamLeaseRemainingMs(current) > 0)
+      return { kind: 'aside' };
+    const record = rewoundTo(cursor, { ...arrival, source });
+    const decision = decideHead({ ...current, record }, record, arrival, taking);
+    return decision.kind === 'process' ? { ...decision, isRewound: true } : decision;
+  }
   if (arrival.epoch > cursor.epoch) return { kind: 'newEpoch', cursor };
   if (arrival.epoch < cursor.epoch) return decideOldEpoch(cursor, arrival);
   const delta = arrival.sequence - cursor.last;
@@ -314,7 +356,39 @@ export function decideSequence(
   if (cursor.blocked?.reason === 'attempts' && !isDiverted(cursor)) return { kind: 'blocked' };
   // Protection: a message waits for the one before it in its stream.
   if (delta > 1) return { kind: 'early', delta };
+  return decideHead(current, cursor, arrival, taking);
+}
+
+/** Whether a message names the cursor's last message as its predecessor, as nearly all do. */
+function continuesFrom(cursor: Cursor, { epoch, sequence, source }: Arrival): boolean {
+  const known = sourceOf(cursor);
+  if (!known) return true;
+  const isNext = epoch === known.epoch && sequence === known.seq + 1;
+  return isNext && source?.previous === known.stamp && !known.restore;
+}
+
+/**
+ * Whether a run may continue with a message without a new decision: the message has the same
+ * origin as the message before it, and names no other predecessor.
+ */
+export const follows = (before: Arrival, { source }: Arrival): boolean =>
+  !source ||
+  (before.source?.origin === source.origin &&
+    (source.previous ?? before.source.stamp) === before.source.stamp);
+
+/** Decides on the message that the cursor handles next. */
+function decideHead(
+  current: Stored<Cursor> | undefined,
+  cursor: Cursor,
+  arrival: Arrival,
+  taking: LeaseRequest,
+): FifoDecision {
   const retryAfterMs = streamLeaseRemainingMs(current);
+  const running = cursor.started === arrival.sequence ? sourceOf(cursor)?.head : undefined;
+  const isRival = arrival.source && running !== undefined && running !== arrival.source.stamp;
+  // The run that holds the stream may park its own message at this position.
+  if (retryAfterMs > 0 && isRival && running > (cursor.source?.stamp ?? 0))
+    return { kind: 'aside' };
   // Protection: a stream is held until its lease expires.
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const { nowMs, backOffMs, maxAttempts, ...holder } = taking;
@@ -335,7 +409,7 @@ export function decideSequence(
       : withAttemptStarted(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
   // Protection: a crash counts as an attempt in a stream.
   const write = {
-    ...cursor,
+    ...withHeadSource(cursor, arrival.source),
     rev: cursor.rev + 1,
     ...holder,
     ...begun,
@@ -406,13 +480,21 @@ export function decideNewEpoch(
     readonly follows: boolean;
     readonly startAt: StartAt;
     readonly nowMs: number;
+    /** Set if the stream will continue in the newer epoch by itself. */
+    readonly untilMs?: number | undefined;
   },
 ): Cursor | undefined {
   const cursor = cursorOf(current.record, 'of the stream');
   if (streamLeaseRemainingMs(current) > 0 || cursor.blocked) return undefined;
   if (rules.follows)
     return inEpoch(cursor, rules.writeId, epoch, rules.startAt === 'firstSeen' ? sequence : 1);
-  return heldByEpoch(cursor, rules.writeId, { epoch, seq: sequence, sinceMs: rules.nowMs });
+  const { writeId, nowMs: sinceMs, untilMs } = rules;
+  return heldByEpoch(cursor, writeId, {
+    epoch,
+    seq: sequence,
+    sinceMs,
+    ...(untilMs && { untilMs }),
+  });
 }
 
 /**
@@ -421,6 +503,12 @@ export function decideNewEpoch(
  */
 export const isReused = (waiting: Arrival, { key, isTombstone }: Arrival): boolean =>
   !isTombstone && waiting.key !== '' && key !== '' && waiting.key !== key;
+
+/** Whether two messages with one position come from two origins, or from both sides of a restore. */
+export const haveOtherSources = ({ source: one }: Arrival, { source: other }: Arrival): boolean =>
+  one !== undefined &&
+  other !== undefined &&
+  (one.origin !== other.origin || one.stamp !== other.stamp);
 
 /** The part of a fingerprint that a cursor keeps (**wire**). */
 export const shortFingerprintOf = (fingerprint: string): string => fingerprint.slice(0, 12);

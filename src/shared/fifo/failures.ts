@@ -24,6 +24,7 @@ import {
   withStreamBlocked,
 } from './cursor.ts';
 import { hasExhaustedAttempts } from './decide.ts';
+import { blocksOnConflict } from './decide-restore.ts';
 import type { FifoLayer, Lane } from './options.ts';
 import type { StreamItem } from './waiting.ts';
 
@@ -70,6 +71,7 @@ export function createFailures(layer: FifoLayer) {
     { delivery, message, place }: StreamItem,
     { kind, verdict }: Outcome,
     attempt: number,
+    isRestore: boolean,
   ): Policy => {
     // A parked message no longer depends on its subscription.
     const isExpiring =
@@ -82,7 +84,7 @@ export function createFailures(layer: FifoLayer) {
       attempts,
       backOff,
       detail,
-      blocksOnDeadLetter,
+      blocksOnDeadLetter: blocksOnDeadLetter || isRestore,
       onExhausted: onPoison === 'deadLetter' ? onPoison : 'block',
     };
   };
@@ -163,26 +165,43 @@ export function createFailures(layer: FifoLayer) {
     return divert(item, { seq, reason: 'attempts', ...why, lane: lane.topic }, lane);
   };
 
+  const blockForRestore = ({ place: { stream, epoch, seq }, message }: StreamItem) => {
+    count('ptk.fifo.blocked', { reason: 'restore' });
+    log.error(
+      { stream, epoch, seq, ...logIdsOf(message) },
+      "stream blocked: after a restore of the publisher's database, a key recurs with other data; run pubsub-toolkit restored",
+    );
+    const why = { sinceMs: clock.nowMs(), isRestore: true } as const;
+    return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));
+  };
+
   const afterRun = async (
     item: StreamItem,
     head: HeadState,
     outcome: Outcome,
+    cursor: Cursor,
   ): Promise<SequenceDone | SequenceStopped> => {
+    // Protection: a key that recurs after a restore blocks its stream.
+    const isRestore =
+      outcome.verdict.reason === 'conflict' &&
+      onPoison === 'block' &&
+      blocksOnConflict(cursor, item.arrival.source);
     const attempt = head.attempts + 1;
     const random = backOff ? system.random() : 0;
     const { kind, verdict } = decideNext(
       outcome,
       attempt,
-      policyOf(item, outcome, attempt),
+      policyOf(item, outcome, attempt, isRestore),
       random,
     );
     dedup.executor.report(outcome, kind);
     const failure = failureOfVerdict(verdict);
     // Protection: a requested wait is not an attempt in a stream.
     const change =
-      outcome.kind === 'failed' ? (cursor: Cursor) => failed(cursor, failure) : withLeaseReleased;
+      outcome.kind === 'failed' ? (held: Cursor) => failed(held, failure) : withLeaseReleased;
     // Protection: a stream stops at a message that waits.
     if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change);
+    if (isRestore) return blockForRestore(item);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
     const end = await (kind === 'block'
       ? block(item, failure)
@@ -213,10 +232,8 @@ export function createFailures(layer: FifoLayer) {
         // stored dead letter.
         if (await isRecordedAsDone(layer, cursor, item))
           return { kind: 'passes', verdict: ack('duplicate'), blocked };
-        return afterRun(item, head, {
-          kind: 'exhausted',
-          verdict: verdictOfFailure(cursor.tried?.failure),
-        });
+        const verdict = verdictOfFailure(cursor.tried?.failure);
+        return afterRun(item, head, { kind: 'exhausted', verdict }, cursor);
       }
       if (typeof onPoison === 'object')
         return (

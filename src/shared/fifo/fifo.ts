@@ -1,9 +1,16 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, deadLetter, nack, nackWithWait, neverThrowing, telemetry } from '../core/delivery.ts';
+import { ack, nack, nackWithWait, neverThrowing, telemetry } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { memoized } from '../core/lazy.ts';
-import { type Message, sequenceRefOf } from '../core/message.ts';
+import {
+  attribute,
+  type Message,
+  type SequenceRef,
+  sequenceRefOf,
+  streamSourceOf,
+} from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
@@ -13,9 +20,21 @@ import { waitFor as waitOfMs } from '../core/wait.ts';
 import { type KeyLayer, keyLayers } from '../dedup/dedup.ts';
 import { withoutDedup } from '../dedup/without-dedup.ts';
 import { createExecutor, inCallersScope } from '../execution/executor.ts';
-import { conflictWithParked, conflictWithPassed } from './conflicts.ts';
+import {
+  conflictWithParked,
+  conflictWithPassed,
+  deadLetterOfLost,
+  differsFromParked,
+} from './conflicts.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { earlyRetryMs, isShortBackOff, streamLeaseRemainingMs } from './decide.ts';
+import {
+  arrivalOf,
+  earlyRetryMs,
+  haveOtherSources,
+  isShortBackOff,
+  streamLeaseRemainingMs,
+} from './decide.ts';
+import { type Redeliver, setAside } from './misplaced.ts';
 import { type FifoLayer, type FifoParts, fifoOptions, type RuntimeFifoParts } from './options.ts';
 import { createPassOver } from './pass-over.ts';
 import { createPeers } from './peers.ts';
@@ -32,6 +51,15 @@ export type FifoHandler = VerdictHandler & {
    */
   sweep(stream?: string, slots?: SweepPlaces): Promise<Sweep>;
 };
+
+/** A message that can neither run nor be parked at its position under this name. */
+type Displaced = Extract<TurnTaken, { kind: 'aside' | 'elsewhere' }>;
+
+/** How long a process trusts that it knows the name of a further origin. Cursors can expire. */
+const otherNameMs = 60_000;
+
+const otherNameKeyOf = (message: Message): string =>
+  `${streamSourceOf(message)?.origin} ${message.attributes[attribute.epoch]} ${message.attributes[attribute.stream]}`;
 
 /** The dependencies that a fifo layer validates when it is created. */
 export const requiredFifoParts = {
@@ -118,6 +146,13 @@ export function createFifoHandler(
   const mayWait = ({ places = Number.POSITIVE_INFINITY, signal }: Context): boolean =>
     deliveries.waiting() < Math.min(holdMessages, places - 1) && !signal.aborted;
 
+  const placeOf = ({ epoch, sequence: seq }: SequenceRef, stream: string): StreamPosition => ({
+    consumer,
+    stream,
+    epoch,
+    seq,
+  });
+
   const releaseFollowers = ({ place }: LocalDelivery): void => {
     if (peers.exist()) deliveries.handOver(place.stream);
   };
@@ -149,8 +184,7 @@ export function createFifoHandler(
       // Skip the cursor read if a local run is active or the predecessor is here: that run is
       // likely to take this delivery.
       const isBehind =
-        deliveries.isRunning(place.stream) ||
-        deliveries.messageOf({ ...place, seq: place.seq - 1 });
+        deliveries.isRunning(place) || deliveries.messageOf({ ...place, seq: place.seq - 1 });
       const looks = isWoken || leftMs() <= 0 || !isBehind;
       const taken = looks ? await take(place, message, place.seq) : undefined;
       const waitMs = taken ? waitFor(taken, leftMs(), context) : leftMs();
@@ -209,6 +243,11 @@ export function createFifoHandler(
     const { place, message } = delivery;
     // Protection: an early message is acked only after it is stored.
     const there = await park(layer, delivery, reason);
+    if (there && haveOtherSources(arrivalOf(there, place), arrivalOf(message, place))) {
+      const taken = await take(place, message, place.seq);
+      // Protection: a message whose position is taken after a restore is not dropped.
+      return reasonToPark(taken, message) ? { kind: 'aside' } : taken;
+    }
     const conflict = there && conflictWithParked(layer, there, delivery);
     if (conflict) return conflict;
     const { delta, isHeld } = before.kind === 'early' ? before : { delta: 1, isHeld: false };
@@ -262,7 +301,7 @@ export function createFifoHandler(
     try {
       // Protection: a closing worker acks a message only after parking it.
       const there = await park(layer, delivery, 'busy');
-      if (there && conflictWithParked(layer, there, delivery)) return verdict;
+      if (there && differsFromParked(layer, there, delivery)) return verdict;
     } catch (error) {
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
       return verdict;
@@ -280,8 +319,10 @@ export function createFifoHandler(
     };
     const take = createTakeTurn(layer);
     const drain = createDrain(layer, take, runOf(layer));
+    /** Saves the further origins of a stream a read of the first origin's cursor. */
+    const otherNames = new BoundedCache<string, { stream: string; atMs: number }>(2_000);
 
-    const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
+    const inTurn = async (delivery: LocalDelivery): Promise<Verdict | Displaced> => {
       const first = await takeTurnHere(take, delivery);
       if (first === 'answered') return await delivery.answer;
       const wait = first.kind === 'waiting' && waitOfMs(first.retryAfterMs);
@@ -319,8 +360,13 @@ export function createFifoHandler(
           await clearPassed(layer, place).catch(() => {});
           return await drained(conflict ?? ack('old'));
         }
-        case 'lost':
-          return await drained(deadLetter(taken.reason, taken.detail));
+        case 'lost': {
+          const letter = await deadLetterOfLost(layer, taken, taken.cursor, delivery.message);
+          return await drained(letter ?? ack('old'));
+        }
+        case 'aside':
+        case 'elsewhere':
+          return taken;
         case 'deadLetter':
           return await drained(taken);
         case 'early':
@@ -337,28 +383,55 @@ export function createFifoHandler(
       }
     };
 
-    const deliver = async (message: Message, context: Context): Promise<Verdict> => {
-      const ref = sequenceRefOf(message);
-      if (!ref) return dedup.deliver(message, context);
-      const { stream, epoch, sequence: seq } = ref;
-      const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
-      peers.onMessage(seq);
+    /**
+     * @param isStored the message is parked under another name, which holds it until it is settled
+     */
+    const deliverAt = async (
+      place: StreamPosition,
+      message: Message,
+      context: Context,
+      isStored: boolean,
+    ): Promise<Verdict> => {
+      const delivery = deliveries.enter(place, message, context);
+      delivery.isHoldOver = isStored;
+      peers.onMessage(place.seq);
+      let displaced: Displaced;
       try {
         const isHandedOver = dedup.executor.isStopped() && handover?.applies(message);
-        const verdict = isHandedOver ? nack('inProgress') : await inTurn(delivery);
-        if (verdict.kind !== 'nack' || early !== 'park') return verdict;
-        return await parkInsteadOfNack(layer, delivery, verdict);
+        const result = isHandedOver ? nack('inProgress') : await inTurn(delivery);
+        if (result.kind === 'aside' || result.kind === 'elsewhere') displaced = result;
+        else if (result.kind !== 'nack' || early !== 'park' || isStored) return result;
+        else return await parkInsteadOfNack(layer, delivery, result);
       } finally {
         delivery.leave();
         releaseFollowers(delivery);
       }
+      if (displaced.kind === 'aside')
+        return isStored ? nack('early') : setAside(layer, place, message);
+      const { stream } = displaced;
+      otherNames.set(otherNameKeyOf(message), { stream, atMs: clock.nowMs() });
+      return deliverAt({ ...place, stream }, message, context, isStored);
+    };
+
+    const deliver = async (message: Message, context: Context): Promise<Verdict> => {
+      const ref = sequenceRefOf(message);
+      if (!ref) return dedup.deliver(message, context);
+      const other = otherNames.size > 0 ? otherNames.get(otherNameKeyOf(message)) : undefined;
+      const isKnown = other && clock.nowMs() - other.atMs < otherNameMs;
+      return deliverAt(placeOf(ref, isKnown ? other.stream : ref.stream), message, context, false);
+    };
+    const redeliver: Redeliver = async (message, context, name) => {
+      const ref = sequenceRefOf(message);
+      return ref
+        ? deliverAt(placeOf(ref, name ?? ref.stream), message, context, true)
+        : nack('early');
     };
     const handle = neverThrowing(log, deliver);
     const watching = receives?.membership.watching(
       handle,
       Math.max(options.gapTimeoutMs / 4, 1_000),
     );
-    return Object.assign(watching ?? handle, { sweep: createSweep(layer, take, drain) });
+    return Object.assign(watching ?? handle, { sweep: createSweep(layer, take, drain, redeliver) });
   };
 }
 

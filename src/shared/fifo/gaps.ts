@@ -1,4 +1,5 @@
 import { textOf } from '../core/errors.ts';
+import type { StreamSource } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { type Cursor, cursorKeyOf, cursorOf, isDiverted, skippedNext } from './cursor.ts';
@@ -10,8 +11,10 @@ import {
   streamLeaseRemainingMs,
   triedMs,
 } from './decide.ts';
+import { lateUntilMs } from './decide-missing.ts';
 import type { FifoLayer, Gaps } from './options.ts';
 import type { StreamPosition } from './store.ts';
+import { publishedNameOf } from './stream-names.ts';
 
 /**
  * How long the next message has been missing. This counts from when it became next, because parked
@@ -55,9 +58,25 @@ const numbersAtOnce = 100;
  */
 export function createCloseGap(
   layer: FifoLayer,
-): (first: StreamPosition, before: number, waitingMs: number) => Promise<'closed' | number> {
-  const { consumer, gaps, telemetry, sweepAfterMs } = layer;
+): (
+  first: StreamPosition,
+  before: number,
+  waitingMs: number,
+  source: StreamSource | undefined,
+) => Promise<'closed' | number> {
+  const { consumer, telemetry, sweepAfterMs, database } = layer;
   const { log, count } = telemetry;
+  const filter = layer.receives?.filter;
+  let hasReportedFilter = false;
+
+  const reportFilter = ({ stream, seq }: StreamPosition): void => {
+    if (!hasReportedFilter)
+      log.error(
+        { stream, seq, filter },
+        "a stream from another service's database waits for a message that the subscription's filter probably excludes; subscribe without a filter and ignore such messages in the handler, or publish them to a separate stream",
+      );
+    hasReportedFilter = true;
+  };
 
   const skip = async ({ stream, epoch, seq }: StreamPosition): Promise<boolean> => {
     const key = cursorKeyOf(consumer, stream);
@@ -80,8 +99,12 @@ export function createCloseGap(
     { ledger, publisher, onMissing, delayOf }: Gaps,
     place: StreamPosition,
     waitingMs: number,
+    { isOwn, source }: { readonly isOwn: boolean; readonly source: StreamSource | undefined },
   ): Promise<string | { readonly dueInMs: number }> => {
-    const entry = await ledger.find(place.stream, place.epoch, place.seq);
+    const stream = publishedNameOf(place.stream);
+    const entry = isOwn ? await ledger.find(stream, place.epoch, place.seq) : undefined;
+    const lateMs = entry ? 0 : lateUntilMs(source, place.seq) - layer.clock.nowMs();
+    if (lateMs > 0) return { dueInMs: lateMs };
     if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
     // The tombstone may never arrive, because a topic with a schema rejects tombstones too.
     if (entry.state === 'dead') return (await skip(place)) ? 'skipped' : 'dead';
@@ -91,7 +114,7 @@ export function createCloseGap(
     const delay =
       dueAtMs === undefined || key === undefined
         ? undefined
-        : await delayOf?.(place, { key, dueAtMs });
+        : await delayOf?.({ ...place, stream }, { key, dueAtMs });
     if (delay?.state === 'cancelled') return (await skip(place)) ? 'skipped' : 'cancelled';
     const dueInMs = (delay?.dueAtMs ?? dueAtMs ?? 0) - layer.clock.nowMs();
     if (dueInMs > 0) return { dueInMs };
@@ -100,8 +123,9 @@ export function createCloseGap(
     return 'published again';
   };
 
-  return async (first, before, waitingMs) => {
+  return async (first, before, waitingMs, source) => {
     const { stream, epoch } = first;
+    const { gaps } = layer;
     const current = await settledGet(layer, cursorKeyOf(consumer, stream));
     if (
       current &&
@@ -110,17 +134,21 @@ export function createCloseGap(
       reportIfStuck(layer, stream, current);
       return sweepAfterMs;
     }
+    const needsProof = database && (source || filter);
+    const isOwn = !needsProof || (await database.numbers(first, source?.origin));
     const found: Record<string, number> = {};
     let backOffMs = gapBackOffMs(waitingMs, layer);
     const to = Math.min(before, first.seq + numbersAtOnce);
     for (let seq = first.seq; gaps && seq < to; seq++) {
-      const fate = await lookUp(gaps, { ...first, seq }, waitingMs).catch((error: unknown) => {
-        log.warn(
-          { stream, seq, reason: textOf(error) },
-          'could not look up a missing sequence number',
-        );
-        return 'not looked up';
-      });
+      const fate = await lookUp(gaps, { ...first, seq }, waitingMs, { isOwn, source }).catch(
+        (error: unknown) => {
+          log.warn(
+            { stream, seq, reason: textOf(error) },
+            'could not look up a missing sequence number',
+          );
+          return 'not looked up';
+        },
+      );
       const name = typeof fate === 'string' ? fate : 'delayed';
       found[name] = (found[name] ?? 0) + 1;
       if (typeof fate !== 'string')
@@ -131,6 +159,7 @@ export function createCloseGap(
     const gap = { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found };
     if (found.delayed && !found['published again'])
       log.info(gap, 'a stream waits for a delayed message');
+    else if (filter && !isOwn) reportFilter(first);
     else log.error(gap, 'a stream waits for a number that has not come');
     if (found.skipped) count('ptk.fifo.skipped');
     return found.skipped === before - first.seq ? 'closed' : backOffMs;

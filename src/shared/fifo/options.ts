@@ -118,8 +118,9 @@ export type FifoParts = LayerParts & {
    */
   readonly onPoison?: 'block' | 'deadLetter' | { readonly divert: Lane };
   /**
-   * What happens when a message of a newer epoch arrives. `block` (default) waits for an operator;
-   * `follow` switches immediately.
+   * What happens when a stream's counter was deleted, and a message of a newer epoch arrives.
+   * `block` waits for an operator; `follow` switches immediately. By default the stream continues
+   * after `gapTimeoutMs` if its publisher names its origin, as `connect` does, and blocks otherwise.
    */
   readonly onNewEpoch?: 'block' | 'follow';
   /**
@@ -162,7 +163,23 @@ export type FifoParts = LayerParts & {
 };
 
 /** The parts that only the runtime passes. */
-export type RuntimeFifoParts = FifoParts & { readonly handover?: Handover | undefined };
+export type RuntimeFifoParts = FifoParts & {
+  readonly handover?: Handover | undefined;
+  readonly database?: OwnDatabase | undefined;
+};
+
+/** What a consumer's own database knows about a stream, apart from its cursor. */
+export type OwnDatabase = {
+  /** Whether the stream is numbered in this database, so that the outbox is its publisher's. */
+  numbers(
+    place: Pick<StreamPosition, 'stream' | 'epoch'>,
+    origin: string | undefined,
+  ): Promise<boolean>;
+  /** The name of a further origin of the stream whose cursor is in this epoch. */
+  nameOfEpoch(place: Pick<StreamPosition, 'stream' | 'epoch'>): Promise<string | undefined>;
+  /** Cursors that have been idle since this time may have been deleted; 0 if none was. */
+  expiredUntilMs(): Promise<number>;
+};
 
 /** How a subscription leaves the messages of streams to other workers. */
 export type Handover = {
@@ -181,6 +198,8 @@ export type SubscriptionParts = {
   /** Whether it joins running streams, rather than wait for the messages from before it existed. */
   readonly joins: boolean;
   readonly hasFilter: boolean;
+  /** The subscription's filter, for the log. */
+  readonly filter?: string;
   /** False if the subscription cannot be read. */
   readonly hasKnownBackOff?: boolean;
   /**
@@ -271,7 +290,7 @@ export type FifoLayer = Options<typeof fifoOptions> &
     | 'onNewEpoch'
     | 'gaps'
   > &
-  Pick<FifoParts, 'backOffMs' | 'owns' | 'receives' | 'retry' | 'wake'> &
+  Pick<RuntimeFifoParts, 'backOffMs' | 'database' | 'owns' | 'receives' | 'retry' | 'wake'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;

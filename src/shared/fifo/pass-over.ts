@@ -1,5 +1,6 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
 import { textOf } from '../core/errors.ts';
+import { type StreamSource, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
 import type { DatedEntry } from '../outbox/store.ts';
@@ -10,6 +11,7 @@ import {
   decideMissing,
   decideWithoutEntry,
   handledMsOf,
+  hasPromptMessage,
   isFilteredOut,
   type MissingMessageOutlook,
   type SubscriptionCoverage,
@@ -17,6 +19,7 @@ import {
 import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
 import type { StreamPosition } from './store.ts';
+import { publishedNameOf } from './stream-names.ts';
 
 /**
  * Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the
@@ -35,6 +38,9 @@ const lookUpEveryMs = 5_000;
 const firstLookUpsEveryMs = creationWaitMs / 3;
 const rememberedStreams = 2_000;
 
+/** The source of the lowest message that has arrived, and whether the outbox may be consulted. */
+type Publisher = { readonly source: StreamSource | undefined; readonly isOwn: boolean };
+
 /**
  * Skips the sequence numbers that a subscription can never receive: those that its filter excludes
  * or that predate it (protocol 4.13).
@@ -45,7 +51,9 @@ export function createPassOver(
 ): PassOver {
   const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
   const { log } = layer.telemetry;
-  const { membership, history, hasFilter } = subscription;
+  const { membership, hasFilter } = subscription;
+  const history: SubscriptionParts['history'] = (range, limit) =>
+    subscription.history({ ...range, stream: publishedNameOf(range.stream) }, limit);
   const lookUps = new BoundedCache<
     string,
     {
@@ -75,13 +83,16 @@ export function createPassOver(
   const evidenceOf = async (
     { stream, epoch }: StreamPosition,
     { last, start, skipped, recent }: Cursor,
-  ): Promise<Pick<SubscriptionCoverage, 'joins' | 'handledMs'>> => {
+    { source, isOwn }: Publisher,
+  ): Promise<Pick<SubscriptionCoverage, 'joins' | 'handledMs' | 'hasHandledPrompt'>> => {
     const seq = skipped.reduceRight(
       (highest, one) => (one === highest ? highest - 1 : highest),
       last,
     );
     if (seq < start) return { joins: true, handledMs: undefined };
-    const [handled] = await history({ stream, epoch, from: seq, to: seq }, 1);
+    const [handled] = isOwn ? await history({ stream, epoch, from: seq, to: seq }, 1) : [];
+    if (!handled && source?.previous !== undefined)
+      return { joins: true, handledMs: undefined, hasHandledPrompt: hasPromptMessage(recent) };
     return { joins: handled !== undefined, handledMs: handled && handledMsOf(handled, recent) };
   };
 
@@ -89,6 +100,7 @@ export function createPassOver(
     place: StreamPosition,
     cursor: Cursor,
     waitingMs: number,
+    publisher: Publisher,
   ): Promise<SubscriptionCoverage> => {
     const { subscriptions, quietMs, nowMs } = await membership.read();
     const earliest = (field: 'existedMs' | 'absentMs' | 'beganMs') =>
@@ -99,7 +111,7 @@ export function createPassOver(
       !subscription.mayHaveSiblings || nowMs - earliest('beganMs') >= gapTimeoutMs;
     return {
       ...(mayJoin(cursor, existedMs)
-        ? await evidenceOf(place, cursor)
+        ? await evidenceOf(place, cursor, publisher)
         : { joins: false, handledMs: undefined }),
       existedMs,
       quietMs,
@@ -120,7 +132,10 @@ export function createPassOver(
   const delayOf = (place: StreamPosition, { entry }: DatedEntry, reach: SubscriptionCoverage) => {
     const { key, dueAtMs, seq } = entry;
     const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(entry, reach);
-    return needsLedger ? layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined;
+    const stream = publishedNameOf(place.stream);
+    return needsLedger
+      ? layer.gaps?.delayOf?.({ ...place, stream, seq }, { key, dueAtMs })
+      : undefined;
   };
 
   /**
@@ -131,14 +146,18 @@ export function createPassOver(
     arrived: StreamPosition,
     from: number,
     reach: SubscriptionCoverage,
+    { source, isOwn }: Publisher,
   ): Promise<{ readonly next: number; readonly fate: MissingMessageOutlook }> => {
     const { stream, epoch, seq: to } = arrived;
     let next = from;
     for (const limit of pages) {
-      const entries = await history({ stream, epoch, from: next, to }, limit);
+      const entries = isOwn ? await history({ stream, epoch, from: next, to }, limit) : [];
       for (const dated of entries) {
+        const following = dated.entry.seq === to ? source : undefined;
         const before =
-          dated.entry.seq > next ? decideWithoutEntry(epoch, true, reach) : 'unreachable';
+          dated.entry.seq > next
+            ? decideWithoutEntry(epoch, true, reach, following)
+            : 'unreachable';
         if (before !== 'unreachable') return { next, fate: before };
         next = dated.entry.seq;
         if (next === to) break;
@@ -148,10 +167,19 @@ export function createPassOver(
       }
       if (next === to) break;
       if (entries.length === limit) continue;
-      const fate = decideWithoutEntry(epoch, false, reach);
+      const fate = decideWithoutEntry(epoch, false, reach, source);
       return { next: fate === 'unreachable' ? to : next, fate };
     }
     return { next, fate: 'expected' };
+  };
+
+  const publisherOf = async (arrived: StreamPosition): Promise<Publisher | undefined> => {
+    const message = deliveries.messageOf(arrived) ?? (await store.ahead(arrived, 1))[0];
+    if (!message) return undefined;
+    const source = streamSourceOf(message);
+    // Protection: a subscriber reads only its publisher's outbox.
+    const isOwn = !source || (await layer.database?.numbers(arrived, source.origin)) !== false;
+    return { source, isOwn };
   };
 
   const pass = async (
@@ -162,11 +190,10 @@ export function createPassOver(
   ) => {
     const { stream, epoch } = place;
     const from = cursor.last + 1;
-    const reach = await reachOf(place, cursor, waitingMs);
-    if (!reach.joins && !hasFilter) return 'expected';
+    const mayBeJoining = mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY);
     // Never skip a message that has arrived. A parked duplicate of a completed message hides later
     // ones until a sweep removes it.
-    const parked = reach.joins ? await store.lowest(consumer, stream) : undefined;
+    const parked = mayBeJoining ? await store.lowest(consumer, stream) : undefined;
     if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from)))
       return 'expected';
     const lowestHere = deliveries.lowestAfter({ ...place, seq: cursor.last });
@@ -176,7 +203,11 @@ export function createPassOver(
       parked?.epoch === epoch ? parked.seq : place.seq,
     );
     if (seq === from) return 'expected';
-    const { next, fate } = await search({ ...place, seq }, from, reach);
+    const publisher = await publisherOf({ ...place, seq });
+    if (!publisher) return 'expected';
+    const reach = await reachOf(place, cursor, waitingMs, publisher);
+    if (!reach.joins && !hasFilter) return 'expected';
+    const { next, fate } = await search({ ...place, seq }, from, reach, publisher);
     if (next === from) return fate === 'undecided' ? fate : 'expected';
     const write = passedOver(cursor, layer.peers.newId(), next - 1);
     const key = cursorKeyOf(consumer, stream);

@@ -6,6 +6,7 @@ import { type Cursor, cursorKeyOf, cursorOf, freshCursor, skippedNext } from './
 import { streamLeaseRemainingMs } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import type { StreamPosition } from './store.ts';
+import { publishedNameOf } from './stream-names.ts';
 
 /** Pub/Sub adds this attribute to every message of a topic with a schema. */
 export const schemaAttribute = 'googclient_schemaname';
@@ -20,6 +21,7 @@ export async function skipRefused(
   layer: FifoLayer,
   early: StreamPosition,
   current: Stored<Cursor> | undefined,
+  origin: string | undefined,
 ): Promise<boolean> {
   const { consumer, gaps, clock, storeTimeoutMs, telemetry } = layer;
   const { stream, epoch } = early;
@@ -33,7 +35,7 @@ export async function skipRefused(
     clock,
     storeTimeoutMs,
     'the outbox',
-    gaps.ledger.find(stream, epoch, seq),
+    gaps.ledger.find(publishedNameOf(stream), epoch, seq),
   );
   const entry = await lookUp.catch((error: unknown) => {
     telemetry.log.warn(
@@ -42,6 +44,7 @@ export async function skipRefused(
     );
   });
   if (entry?.state !== 'dead') return false;
+  if (origin && (await layer.database?.numbers(early, origin)) === false) return false;
   const write = skippedNext(cursor, layer.peers.newId());
   const put = await settledPut(
     layer,

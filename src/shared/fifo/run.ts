@@ -17,17 +17,20 @@ import type { CursorTurn, StreamTurn } from '../dedup/strategy.ts';
 import { holdOn } from '../execution/admission.ts';
 import { phaseOf } from '../execution/decide.ts';
 import type { Hold, Outcome } from '../execution/job.ts';
-import { withoutConflicts } from './conflicts.ts';
+import { isPositionTaken, withoutConflicts } from './conflicts.ts';
 import {
   advancedTo,
   type Cursor,
   cursorKeyOf,
   failed,
   keptFor,
+  withHeadSource,
   withLeaseReleased,
+  withPassedSource,
 } from './cursor.ts';
 import {
   arrivalOf,
+  follows,
   hasExhaustedAttempts,
   isRedrivenForOther,
   recentOf,
@@ -173,7 +176,7 @@ export async function performGroup(
     const outcome = await run(item);
     if (outcome?.kind === 'done')
       return { kind: 'passes', verdict: outcome.verdict, blocked: head.blocked };
-    return outcome && createFailures(layer).afterRun(item, head, outcome);
+    return outcome && createFailures(layer).afterRun(item, head, outcome, group.lease.record());
   };
   const passed: Performed['passed'][number][] = [];
   let { attempts, blocked } = group;
@@ -209,8 +212,8 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
   const isHeld = !stops && next !== undefined;
   const last = passed.at(-1);
   const existedMs = passOver?.joinsUntilMs();
-  const recent = passed.flatMap(({ item: { message, place, work } }) => {
-    const done = recentOf(arrivalOf(message, place), message.publishTimeMs, existedMs);
+  const recent = passed.flatMap(({ item: { message, arrival, work } }) => {
+    const done = recentOf(arrival, message.publishTimeMs, existedMs);
     return done ? { ...done, ...(work && { content: shortFingerprintOf(work.fingerprint) }) } : [];
   });
   const alone = last && group.isUnrecorded() && { unrecorded: last.item.place.seq };
@@ -219,15 +222,20 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
     const held = withClockRevision(layer, before);
     // A batch's transaction that seemed to fail has moved the cursor further.
     if (next && held.last >= next.place.seq) return withLeaseReleased(held);
-    const behind = last
+    const advanced = last
       ? { ...advancedTo(held, last.item.place.seq, recent), ...alone, blocked: last.blocked }
       : held;
+    const behind = passed.reduce(
+      (cursor, { item: { arrival } }) =>
+        arrival.source ? withPassedSource(cursor, arrival.sequence, arrival.source) : cursor,
+      advanced,
+    );
     return isHeld
       ? keptFor(
-          behind,
+          withHeadSource(behind, next.arrival.source),
           guard.place.seq,
           clock.nowMs(),
-          arrivalOf(next.message, next.place).soleKey,
+          next.arrival.soleKey,
           phase,
         )
       : withLeaseReleased(stops ? stops.change(behind) : behind);
@@ -249,12 +257,12 @@ async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Per
     item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item] : [],
   );
   const unpark = parked.length > 0 ? await withoutConflicts(layer, parked) : [];
-  return { end, change, unpark, park };
+  return { end, change, unpark, park, next };
 }
 
 /**
- * The result if the message that stopped the group is too large to park: it is nacked and
- * redelivered.
+ * The result if the message that stopped the group cannot be parked, because it is too large or its
+ * position is taken: it is nacked and redelivered.
  */
 const notParked = (end: GroupEnd): GroupEnd =>
   end.stops?.verdict.kind === 'ack'
@@ -297,7 +305,7 @@ export async function commitCursor(
   group: Group,
   performed: Performed,
 ): Promise<GroupEnd> {
-  const { end, change, unpark, park } = await planCommit(layer, group, performed);
+  const { end, change, unpark, park, next } = await planCommit(layer, group, performed);
   const write = async (parked?: Parked) => {
     const store = layer.store.beside({ unpark, ...(parked && { park: parked }) });
     const written = end.isHeld
@@ -306,14 +314,17 @@ export async function commitCursor(
     if ((await written) === 'lost') throw streamLostError();
   };
   try {
-    await write(park);
-    return end;
+    // Protection: parking a failed message does not replace another parked message.
+    if (!park || !next || !(await isPositionTaken(layer, next))) {
+      await write(park);
+      return end;
+    }
   } catch (error) {
     if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-    layer.telemetry.count('ptk.fifo.not_parked');
-    await write();
-    return notParked(end);
   }
+  layer.telemetry.count('ptk.fifo.not_parked');
+  await write();
+  return notParked(end);
 }
 
 /**
@@ -329,7 +340,7 @@ function createCursorCompletions(
     unrecorded = { record };
   };
   return {
-    turnOf({ message, place }: StreamItem): CursorTurn | undefined {
+    turnOf({ arrival, place }: StreamItem): CursorTurn | undefined {
       const { seq } = place;
       // Protection: the cursor replaces the dedup record only for the first run.
       const isFirst = seq > begun;
@@ -343,7 +354,7 @@ function createCursorCompletions(
         tried?.seq !== seq
       )
         return undefined;
-      const other = ousted?.findLast(({ key }) => key === arrivalOf(message, place).key);
+      const other = ousted?.findLast(({ key }) => key === arrival.key);
       return {
         sinceMs: tried.sinceMs,
         recordInCursor: isFirst ? recordInCursor : undefined,
@@ -402,8 +413,9 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     let hold: Hold;
     const following = createPrefetcher(layer, turn.isParked);
     const mayBeParked = turn.isParked || turn.place.seq <= turn.touched;
-    const identified = (one: StreamItem): StreamItem => ({
+    const identified = (one: Omit<StreamItem, 'arrival'>): StreamItem => ({
       ...one,
+      arrival: arrivalOf(one.message, one.place),
       work: validWorkOf(one.message, layer.dedup.rules),
     });
     /** The available, unfinished messages, starting at the head. */
@@ -417,8 +429,11 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
     const after = ({ place }: StreamItem): StreamPosition => ({ ...place, seq: place.seq + 1 });
     const item = async (index: number): Promise<StreamItem | undefined> => {
       const last = items.at(-1);
-      const next =
-        last && items.length === index ? await following.next(after(last), guard) : undefined;
+      if (!last || items.length !== index) return items[index];
+      const place = after(last);
+      // Protection: a run continues only with a message that names its predecessor.
+      const accepts = (message: Message) => follows(last.arrival, arrivalOf(message, place));
+      const next = await following.next(place, guard, accepts);
       if (next) items.push(identified(next));
       return items[index];
     };

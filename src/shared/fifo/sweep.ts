@@ -1,18 +1,22 @@
 import { ack, type Verdict } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { attribute, streamSourceOf } from '../core/message.ts';
 import type { Stored, SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
 import { forEachConcurrently, requestTimeLimit } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
 import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
-import { conflictWithPassed } from './conflicts.ts';
+import { conflictWithPassed, deadLetterOfLost } from './conflicts.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
 import { createCloseGap, missingMs, reportIfStuck } from './gaps.ts';
+import { createMisplaced, type Redeliver } from './misplaced.ts';
 import type { FifoLayer } from './options.ts';
+import { otherNameOf } from './origins.ts';
 import { createDuplicateCheck } from './parked-duplicates.ts';
 import type { Turn } from './run.ts';
 import type { StreamPosition } from './store.ts';
+import { isAsideName } from './stream-names.ts';
 import type { Drain, TakeTurn } from './turn.ts';
 import type { Guard } from './waiting.ts';
 
@@ -48,11 +52,13 @@ export function createSweep(
   layer: FifoLayer,
   take: TakeTurn,
   drain: Drain,
+  redeliver: Redeliver,
 ): (stream?: string, slots?: SweepPlaces) => Promise<Sweep> {
   const { consumer, store, clock, gapTimeoutMs, sweepAfterMs, owns } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
   const duplicates = createDuplicateCheck(layer);
+  const misplaced = createMisplaced(layer, redeliver);
   /** The stream at which the last sweep was interrupted. The next sweep continues after it. */
   let from: string | undefined;
 
@@ -115,6 +121,23 @@ export function createSweep(
       const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), place);
       // A run has taken it since the first read.
       if (!parked || (owns && !(await owns(place, parked)))) return;
+      if (isAsideName(stream) && stream !== parked.attributes[attribute.stream]) {
+        const { moved, unmoved } = await misplaced.fromAside(stream, bounds);
+        found.run += moved;
+        if (!bounds.mayContinue()) break;
+        if (unmoved > 0 && moved > 0) await wakeIn(afterNackMs);
+        if (unmoved > 0 && clock.nowMs() - parkedAtMs >= gapTimeoutMs)
+          log.error(
+            { stream },
+            "messages from after a restore of their publisher's database still wait",
+          );
+        return;
+      }
+      // The cursor under the stream's own name may have expired while a further origin began.
+      if (!cursor && (await otherNameOf(layer, place, parked, undefined))) {
+        if (await misplaced.toOtherName(place, bounds)) continue;
+        return;
+      }
       const waitingMs = missingMs(cursor, clock.nowMs() - parkedAtMs);
       const extraMs = extraWaitMs(place, cursor);
       if (extraMs > 0) return await wakeIn(extraMs);
@@ -132,7 +155,16 @@ export function createSweep(
         const inMs = Math.min(leftOf(waitMs), duplicates.nextInMs(stream, sinceMs));
         if (inMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + inMs);
       };
+      const isStopped = ['early', 'blocked', 'newEpoch', 'waiting', 'backOff'].includes(taken.kind);
+      // Protection: a stream that waits does not hold up another origin's messages.
+      if (isStopped && cursor?.record.source) await misplaced.fromLaterEpochs(place, bounds);
       switch (taken.kind) {
+        case 'elsewhere':
+          if (await misplaced.toOtherName(place, bounds)) continue;
+          return;
+        case 'aside':
+          if (await misplaced.toAside(place)) continue;
+          return;
         case 'turn':
           if (await run(place, taken.turn)) continue;
           return;
@@ -173,6 +205,7 @@ export function createSweep(
             { ...place, seq: place.seq - taken.delta + 1 },
             place.seq,
             waitingMs,
+            streamSourceOf(parked),
           );
           if (gap === 'closed') continue;
           return await checkAgainIn(gap);
@@ -187,6 +220,7 @@ export function createSweep(
         case 'blocked':
         case 'newEpoch':
           found.blocked += 1;
+          if ((cursor?.record.blocked?.untilMs ?? 0) > clock.nowMs()) return;
           log.error({ stream, epoch: place.epoch, ...cursor?.record.blocked }, 'stream blocked');
           return;
         default:
@@ -273,9 +307,12 @@ export async function clearPassed(layer: FifoLayer, place: StreamPosition): Prom
     startAt,
   );
   if (decision.kind !== 'old' && decision.kind !== 'lost') return false;
+  // An older epoch may be that of another origin.
+  if (await otherNameOf(layer, place, parked, cursor?.record)) return false;
+  const letter =
+    decision.kind === 'lost' && (await deadLetterOfLost(layer, decision, cursor?.record, parked));
   // Protection: a parked message that a reset passes becomes a dead letter.
-  if (decision.kind === 'lost')
-    await deadLetters.publish(parked, { ...decision, kind: 'deadLetter' });
+  if (letter) await deadLetters.publish(parked, letter);
   const conflict =
     decision.kind === 'old' && (await conflictWithPassed(layer, cursor?.record, place, parked));
   if (conflict) await deadLetters.publish(parked, conflict);

@@ -1,11 +1,12 @@
 import { nack, type Verdict, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
-import type { Message } from '../core/message.ts';
+import { attribute, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
 import { createTimedOutClaims } from '../core/timed-out-claims.ts';
+import { waitFor } from '../core/wait.ts';
 import { phaseOf, withPhase } from '../execution/decide.ts';
 import {
   type Cursor,
@@ -14,29 +15,40 @@ import {
   freshCursor,
   highestTouchedSequence,
   isSmall,
+  originOf,
+  resumed,
   withLeaseReleased,
 } from './cursor.ts';
 import {
+  type Arrival,
   arrivalOf,
-  decideNewEpoch,
   decideSequence,
   type FifoDecision,
   guardedMs,
   isShortBackOff,
   streamLeaseRemainingMs,
 } from './decide.ts';
+import { confirmsRestore } from './decide-restore.ts';
+import { meetNewEpoch } from './epochs.ts';
 import type { FifoLayer } from './options.ts';
+import { continueForgotten, otherNameOf } from './origins.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
 import { crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
 import { type ParkReason, parkedFor, type StreamPosition } from './store.ts';
+import { asideNameOf } from './stream-names.ts';
 import type { Guard } from './waiting.ts';
 
 /** The leased stream, or the reason why the message cannot run now. */
 export type TurnTaken =
   | { readonly kind: 'turn'; readonly turn: Turn }
-  | Exclude<FifoDecision, { kind: 'process' | 'unstarted' | 'early' | 'old' }>
-  | { readonly kind: 'old'; readonly cursor: Cursor | undefined }
+  | Exclude<
+      FifoDecision,
+      { kind: 'process' | 'unstarted' | 'early' | 'old' | 'lost' | 'otherOrigin' }
+    >
+  | (Extract<FifoDecision, { kind: 'old' | 'lost' }> & { readonly cursor: Cursor | undefined })
+  /** The message has its cursor under another name. */
+  | { readonly kind: 'elsewhere'; readonly stream: string }
   /**
    * `hasPassed`: earlier sequence numbers were just skipped. `isUndecided`: the next one may be
    * skipped later. `isHeld`: a run holds the stream.
@@ -77,8 +89,7 @@ export function park(
  * wrote.
  */
 export function createTakeTurn(layer: FifoLayer): TakeTurn {
-  const { consumer, store, peers, clock, log, telemetry, leaseMs, startAt } = layer;
-  const follows = layer.onNewEpoch === 'follow';
+  const { consumer, store, peers, clock, log, leaseMs, startAt } = layer;
   const timedOutClaims = createTimedOutClaims<Cursor>(layer, log, (cursor, writeId) =>
     cursor.runId === ''
       ? undefined
@@ -117,24 +128,21 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     );
   };
 
-  const newEpoch = async (
-    key: string,
-    current: Stored<Cursor>,
-    { stream, epoch, seq }: StreamPosition,
-  ): Promise<'changed' | 'waits'> => {
-    const rules = { writeId: peers.newId(), follows, startAt, nowMs: clock.nowMs() };
-    const write = decideNewEpoch(current, { epoch, sequence: seq }, rules);
-    if (!write) return 'waits';
-    const put = await settledPut(layer, key, write, current.version, 'forever');
-    if (put.kind === 'lost') return 'changed';
-    const fields = { stream, epoch, before: current.record.epoch, last: current.record.last };
-    if (follows) {
-      log.warn(fields, 'stream continues in a newer epoch');
-      return 'changed';
-    }
-    telemetry.count('ptk.fifo.blocked', { reason: 'epoch' });
-    log.error(fields, 'stream blocked: its publisher numbers in a newer epoch');
-    return 'waits';
+  /** @returns whether the cursor must be read again */
+  const resumeIfConfirmed = async (key: string, current: Stored<Cursor>, { source }: Arrival) => {
+    const cursor = cursorOf(current.record, 'of the stream');
+    if (!confirmsRestore(cursor, source) || streamLeaseRemainingMs(current) > 0) return false;
+    await settledPut(layer, key, resumed(cursor, peers.newId()), current.version, 'forever');
+    return true;
+  };
+
+  /** Messages from after the restore may have been set aside while they waited for this one. */
+  const reportRestore = async ({ stream, epoch, seq }: StreamPosition, before?: Cursor) => {
+    log.warn(
+      { stream, epoch, seq, last: before?.last },
+      "the publisher's database was restored; the stream continues with the first message after the restore",
+    );
+    await layer.wake?.(asideNameOf(stream), waitFor(0));
   };
 
   return async (place, message, by, seen) => {
@@ -151,16 +159,27 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       ? seen.cursor
       : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
     let hasPassed = false;
+    const arrival = arrivalOf(message, place);
     for (;;) {
       peers.onCursor(current);
       // A run that never started holds no lease and does not count as an attempt.
       if (current?.record.runId && timedOutClaims.has(key, current.record.runId))
         current = { ...current, record: { ...current.record, runId: '' } };
-      const decision = decideSequence(current, arrivalOf(message, place), taking, startAt);
+      const stream =
+        current && !isCursorOf(current.record, arrival)
+          ? await otherNameOf(layer, place, message, current.record)
+          : undefined;
+      if (stream !== undefined) return { kind: 'elsewhere', stream };
+      if (current?.record.blocked && (await resumeIfConfirmed(key, current, arrival))) {
+        current = await settledGet(layer, key);
+        hasPassed = true;
+        continue;
+      }
+      const decision = decideSequence(current, arrival, taking, startAt);
       if (
         decision.kind === 'early' &&
         schemaAttribute in message.attributes &&
-        (await skipRefused(layer, place, current))
+        (await skipRefused(layer, place, current, arrival.source?.origin))
       ) {
         current = await settledGet(layer, key);
         continue;
@@ -185,7 +204,11 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
             continue;
           }
           const lease = new Lease(layer, log, { ...put, key, record: cursor, keepMs: 'forever' });
-          const touched = highestTouchedSequence(current?.record ?? {});
+          if (decision.isRewound) await reportRestore(place, current?.record);
+          const touched = Math.max(
+            highestTouchedSequence(current?.record ?? {}),
+            cursor.commanded ?? 0,
+          );
           const readAtMs = current?.nowMs ?? 0;
           const isParked = seen?.isParked ?? false;
           return {
@@ -197,6 +220,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           await start(key, place, message);
           break;
         case 'early': {
+          if (!current && (await continueForgotten(layer, place, message))) break;
           const outcome = await layer.passOver?.attempt(place, current, seen?.waitingMs);
           const isHeld = streamLeaseRemainingMs(current) > 0;
           if (outcome !== 'changed')
@@ -205,13 +229,18 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           break;
         }
         case 'newEpoch':
-          if (!current || (await newEpoch(key, current, place)) === 'waits') return decision;
+          if (!current) return decision;
+          if ((await meetNewEpoch(layer, place, arrival, current, seen?.waitingMs)) === 'waits')
+            return decision;
           break;
+        case 'otherOrigin':
+          // Only a message that was edited by hand names another origin than its parked position.
+          return { kind: 'elsewhere', stream: message.attributes[attribute.stream] ?? '' };
         case 'old':
         case 'lost': {
           const retryAfterMs = by === place.seq ? guardedMs(current, place) : 0;
           if (retryAfterMs > 0) return { kind: 'own', retryAfterMs };
-          return decision.kind === 'old' ? { kind: 'old', cursor: current?.record } : decision;
+          return { ...decision, cursor: current?.record };
         }
         default:
           return decision;
@@ -220,6 +249,9 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     }
   };
 }
+
+const isCursorOf = (cursor: Cursor, { epoch, source }: Arrival): boolean =>
+  cursor.epoch === epoch && (!source || (originOf(cursor) ?? source.origin) === source.origin);
 
 /**
  * Runs a stream from a turn on, then the parked messages that follow, and settles the guard.
@@ -301,7 +333,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       for (let turn = begun; ; ) {
         if (turn) {
           const held = turn;
-          const end = await deliveries.whileRunning(held.place.stream, () => run(held, guard));
+          const end = await deliveries.whileRunning(held.place, () => run(held, guard));
           ({ guard, last } = end);
           count += end.count;
           if (end.stop) {

@@ -14,7 +14,7 @@ import { requestRunMs } from '../core/time.ts';
 import type { KeyedWork } from '../dedup/run.ts';
 import type { Outcome } from '../execution/job.ts';
 import type { Cursor } from './cursor.ts';
-import { canClaimWithCachedCursor } from './decide.ts';
+import { type Arrival, canClaimWithCachedCursor } from './decide.ts';
 import type { Peers } from './peers.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 
@@ -37,6 +37,7 @@ export type StreamItem = {
   readonly place: StreamPosition;
   readonly message: Message;
   readonly delivery: Guard | undefined;
+  readonly arrival: Arrival;
   /**
    * Whether the message or a duplicate may be parked. This avoids needless deletes, which Firestore
    * bills even for missing documents.
@@ -92,10 +93,14 @@ type Entered = LocalDelivery & {
   wakeUp: () => void;
   aside?: ReleasableSlot | undefined;
 };
+/** Whether a run may continue with a message. */
+type Accepts = (message: Message) => boolean;
 type Stream = {
   readonly deliveries: Set<Entered>;
   readonly bySeq: Map<number, readonly Entered[]>;
   runs: number;
+  /** The epoch of the latest run. */
+  epoch?: number;
   aheadBytes: number;
   movedAtMs: number;
   movingUntilMs?: number;
@@ -255,10 +260,11 @@ export function createLocalDeliveries(clock: Clock, isInKeyOrder?: (message: Mes
       };
     },
     /** Takes the waiting delivery at this position, if any. The caller must settle it. */
-    take({ stream, epoch, seq }: StreamPosition): LocalDelivery | undefined {
+    take({ stream, epoch, seq }: StreamPosition, accepts: Accepts): LocalDelivery | undefined {
       for (const delivery of streams.get(stream)?.bySeq.get(seq) ?? []) {
         const { state, place, context } = delivery;
         if (state !== 'waiting' || place.epoch !== epoch || context.signal.aborted) continue;
+        if (!accepts(delivery.message)) continue;
         delivery.state = 'taken';
         delivery.aside?.inherit();
         delivery.wakeUp();
@@ -378,9 +384,16 @@ export function createLocalDeliveries(clock: Clock, isInKeyOrder?: (message: Mes
       const { movedAtMs = 0, movingUntilMs = 0 } = streams.get(stream) ?? {};
       return Math.max(movedAtMs, Math.min(movingUntilMs, clock.monotonicMs()));
     },
-    isRunning: (stream: string): boolean => (streams.get(stream)?.runs ?? 0) > 0,
-    async whileRunning<T>(name: string, run: () => Promise<T>): Promise<T> {
+    isRunning({ stream, epoch }: StreamPosition): boolean {
+      const known = streams.get(stream);
+      return known !== undefined && known.runs > 0 && known.epoch === epoch;
+    },
+    async whileRunning<T>(
+      { stream: name, epoch }: StreamPosition,
+      run: () => Promise<T>,
+    ): Promise<T> {
       const stream = streamOf(name);
+      stream.epoch = epoch;
       stream.runs += 1;
       try {
         return await run();
@@ -467,8 +480,12 @@ export function createPrefetcher(
      * Takes the message from a waiting delivery, or from the parked messages if the guard may
      * continue; `undefined` if neither has it.
      */
-    async next(place: StreamPosition, guard: Guard): Promise<StreamItem | undefined> {
-      const delivery = deliveries.take(place);
+    async next(
+      place: StreamPosition,
+      guard: Guard,
+      accepts: Accepts,
+    ): Promise<Omit<StreamItem, 'arrival'> | undefined> {
+      const delivery = deliveries.take(place, accepts);
       if (delivery)
         return {
           place,
@@ -478,7 +495,8 @@ export function createPrefetcher(
         };
       if (sizeAt(place) === 0 || !guard.mayContinue()) return undefined;
       const message = await parked(place);
-      return message && { place, message, delivery: undefined, mayBeParked: true };
+      if (!message || !accepts(message)) return undefined;
+      return { place, message, delivery: undefined, mayBeParked: true };
     },
   };
 }

@@ -19,6 +19,7 @@ import { firestoreProbeStore } from './probes.ts';
 import { firestoreRecordStore, recordStoreFactory, storedOf } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
 import { checkFirestoreSetup } from './setup.ts';
+import { firestoreStreamRecords } from './stream-records.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import {
@@ -56,6 +57,7 @@ export function firestoreStore(
     cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
     batchTransactions: firestoreBatchTransactions(db, clock, prefix),
     streams: firestoreStreamStore(db, clock, prefix),
+    streamRecords: firestoreStreamRecords(db, prefix),
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
     watchRelayLease: (key, onNext, onError) =>
       db

@@ -1,10 +1,18 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
-import { attribute, fittingKey, hash, type OutgoingMessage } from '../core/message.ts';
+import {
+  attribute,
+  encodeName,
+  fittingKey,
+  formatStreamSource,
+  hash,
+  type OutgoingMessage,
+} from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import { shortName } from '../core/names.ts';
 import type { Revised, Stored, Version } from '../core/ports.ts';
 import { refuseUnreadable, unreadable } from '../core/records.ts';
+import { type CounterSource, type Origin, planSources } from './decide-source.ts';
 
 /** The publisher's counter of a stream (**wire**). */
 export type Counter = {
@@ -24,10 +32,12 @@ export type Counter = {
    */
   readonly isPlain?: true;
   /**
-   * A handler's `send` created the counter. Messages that `send` adds for another topic go into a
-   * separate stream.
+   * A handler's `send` created the counter. Version 0.3.0 lets only such a stream name be used for
+   * another topic.
    */
   readonly bySend?: true;
+  /** What the next message tells its subscribers about this database and the earlier messages. */
+  readonly source?: CounterSource;
   /**
    * The run that last wrote the counter. Used in direct mode, which has no entries to identify it.
    */
@@ -114,6 +124,8 @@ export type Unnumbered = Pick<
    * topics.
    */
   readonly plain?: boolean;
+  /** The id of a delayed message in the ledger. */
+  readonly delayKey?: string;
 };
 
 /** The counter of a stream, or the instant of the read that found none, by the store's clock. */
@@ -132,6 +144,13 @@ export type Numbering = {
   readonly keepMs?: number;
 };
 
+type NumberingRules = {
+  readonly nowMs: number;
+  readonly handoffMs: number;
+  readonly isSent?: boolean;
+  readonly origin?: Origin | undefined;
+};
+
 const counterOf = (state: CounterState | undefined): Counter | undefined =>
   state && 'counter' in state ? state.counter : undefined;
 
@@ -144,7 +163,7 @@ const counterOf = (state: CounterState | undefined): Counter | undefined =>
 export function planNumbers(
   state: CounterState,
   group: readonly Unnumbered[],
-  { nowMs, handoffMs, isSent }: { nowMs: number; handoffMs: number; isSent?: boolean },
+  { nowMs, handoffMs, isSent, origin }: NumberingRules,
 ): Numbering {
   const before: Counter =
     'counter' in state ? state.counter : { next: 1, epoch: state.absentAtMs, rev: 0 };
@@ -156,14 +175,17 @@ export function planNumbers(
       'RECORD_UNREADABLE',
       `stream ${group[0]?.stream} has fewer than ${group.length} sequence numbers left below 2^53; delete its counter to restart at 1 in a new epoch`,
     );
+  const isPlain = group.every(({ plain }) => plain);
+  const { sources, source } = (!isPlain && planSources(before, group, origin, nowMs)) || {};
   const entries = group.map(({ plain, ...unnumbered }, index): Entry => {
     const seq = before.next + index;
-    const message = plain ? unnumbered.message : numbered(unnumbered, { epoch, seq }, nowMs);
+    const own = sources?.[index];
+    const place = { epoch, seq, source: own && formatStreamSource(seq, own) };
+    const message = plain ? unnumbered.message : numbered(unnumbered, place, nowMs);
     const state = unnumbered.dueAtMs === undefined ? 'pending' : 'published';
     return { ...unorderedEntry(unnumbered, nowMs + handoffMs), state, epoch, seq, message };
   });
   const topic = topicOf(state, group);
-  const isPlain = group.every(({ plain }) => plain);
   const bySend = 'counter' in state ? before.bySend : isSent && !isPlain;
   const counter: Counter = {
     v: 1,
@@ -173,9 +195,19 @@ export function planNumbers(
     ...(topic !== undefined && { topic }),
     ...(isPlain && { isPlain }),
     ...(bySend && { bySend: true }),
+    ...(source && { source }),
   };
   return { counter, expected: 'version' in state ? state.version : 'absent', entries };
 }
+
+/** Whether a counter has numbered the messages of this epoch and origin, if they name one. */
+export const isCounterOf = (
+  counter: Pick<Counter, 'epoch' | 'source'>,
+  epoch: number,
+  origin: string | undefined,
+): boolean =>
+  counter.epoch === epoch &&
+  (origin === undefined || (counter.source?.origin ?? origin) === origin);
 
 /** A counter is one document, limited to 1 MiB including field names. */
 export const carriedBytes = 768_000;
@@ -224,15 +256,17 @@ export type Position = Pick<Entry, 'epoch' | 'seq'>;
 export const isAfter = (entry: Position, other: Position): boolean =>
   entry.epoch > other.epoch || (entry.epoch === other.epoch && entry.seq > other.seq);
 
-/** Adds the stream, epoch and sequence number attributes to a message. */
+/** Adds the stream, epoch, sequence number and source attributes to a message. */
 export function numbered(
   { message, stream }: Pick<Unnumbered, 'message' | 'stream'>,
-  { epoch, seq }: Position,
+  { epoch, seq, source }: Position & { readonly source?: string | undefined },
   nowMs: number,
 ): OutgoingMessage {
+  const { [attribute.source]: _, ...given } = message.attributes;
   const attributes = {
     [attribute.originTime]: new Date(nowMs).toISOString(),
-    ...message.attributes,
+    ...given,
+    ...(source !== undefined && { [attribute.source]: source }),
     [attribute.stream]: stream,
     [attribute.sequence]: String(seq),
     [attribute.epoch]: String(epoch),
@@ -242,7 +276,7 @@ export function numbered(
 
 /** A pending entry without a sequence number. */
 export const unorderedEntry = (
-  { plain: _, ...unnumbered }: Unnumbered,
+  { plain: _, delayKey: __, ...unnumbered }: Unnumbered,
   nextAttemptAtMs: number,
 ): Entry => ({
   ...unnumbered,
@@ -304,14 +338,33 @@ export function streamConflict(
     return `${named} is numbered, and a message without a sequence number would leave a gap in it; use another stream`;
   if (!message.plain && counter?.isPlain)
     return `${named} has messages without sequence numbers, which would be gaps before this message; use another stream`;
-  const own = topicOf(state, group);
-  if (!isBound(message) || own === undefined || isSameTopic(own, topic)) return undefined;
+  if (!isForOtherTopic(state, group, message)) return undefined;
   const fix = `in the whole database, so give this one another name, such as ${stream.slice(0, 100)}@${shortName(topic)}`;
-  return `${named} is numbered for topic ${own}, not ${topic}: a stream has one topic ${fix}`;
+  return `${named} is numbered for topic ${topicOf(state, group)}, not ${topic}: a stream has one topic ${fix}`;
+}
+
+/** Whether a message's stream is numbered for another topic. */
+export function isForOtherTopic(
+  state: CounterState,
+  group: readonly Unnumbered[],
+  message: Unnumbered,
+): boolean {
+  const own = topicOf(state, group);
+  return isBound(message) && own !== undefined && !isSameTopic(own, message.topic);
+}
+
+/** The longest encoded name of a counter. */
+const longestCounterId = 1_500;
+
+/** The message in the stream that its stream name has on a further topic (**wire**). */
+export function inStreamOfTopic(unnumbered: Unnumbered): Unnumbered {
+  const name = fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`);
+  const fits = encodeName(name, attribute.stream).length <= longestCounterId;
+  return { ...unnumbered, stream: fits ? name : `sha256:${hash(name)}` };
 }
 
 /** Accepts both short and full topic names. */
-function isSameTopic(one: string, other: string): boolean {
+export function isSameTopic(one: string, other: string): boolean {
   if (one === other) return true;
   const [short, full] = one.length < other.length ? [one, other] : [other, one];
   return !short.includes('/') && full.endsWith(`/topics/${short}`);
@@ -340,10 +393,14 @@ const isWhole = (value: unknown, least: number): boolean =>
 const shown = (value: unknown): string =>
   value === undefined ? 'missing' : typeof value === 'number' ? String(value) : `a ${typeof value}`;
 
-/** Whether a counter would reuse sequence numbers, which means that it was set back manually. */
+/**
+ * Whether a counter would reuse sequence numbers without subscribers noticing. A restore sets the
+ * counter's source back too, and from that they can tell.
+ */
 export function isSetBack(known: CounterState | undefined, seen: CounterState): boolean {
   const [before, now] = [counterOf(known), counterOf(seen)];
-  return before !== undefined && now?.epoch === before.epoch && now.next < before.next;
+  if (before === undefined || now?.epoch !== before.epoch) return false;
+  return now.next < before.next && now.source?.next !== now.next;
 }
 
 /** Which relay works on a stream (**wire**); `runId` is empty when none does. */

@@ -7,6 +7,7 @@ import {
   carriedBy,
   carries,
   type Entry,
+  isForOtherTopic,
   isSetBack,
   type Numbering,
   planCarrying,
@@ -14,6 +15,7 @@ import {
   streamConflict,
   type Unnumbered,
 } from './decide.ts';
+import type { StreamOrigin } from './origin.ts';
 import type { StreamStore } from './store.ts';
 
 type NumberingParts = {
@@ -23,6 +25,7 @@ type NumberingParts = {
   readonly storeTimeoutMs: number;
   /** Assigns sequence numbers without writing outbox entries. */
   readonly isDirect: boolean;
+  readonly origin?: Pick<StreamOrigin<never>, 'get' | 'checked'> | undefined;
 };
 
 /**
@@ -42,11 +45,20 @@ export type NumberedGroup = {
  */
 export type Carrying = { readonly published: readonly Entry[]; readonly keepMs: number };
 
+/** Rejects a message whose stream is numbered for another topic. */
+export class OtherTopicError extends ToolkitError {
+  constructor(message: string) {
+    super('MALFORMED_MESSAGE', message);
+  }
+}
+
 const commitTries = 20;
 const longestPauseMs = 1_000;
 const fullLookEvery = 3;
 /** How many counters are cached. A cache miss costs a read. */
 const rememberedCounters = 10_000;
+/** A counter that was cached for longer may have expired, and been created for another topic. */
+const rememberedMs = 86_400_000;
 
 /** A publisher remembers which group a counter carries, and not its messages. */
 function withoutBodies(state: CounterState): CounterState {
@@ -72,9 +84,11 @@ export function createNumbering(parts: NumberingParts) {
   const system = withStoreClock(parts.streams, parts.system);
   const { clock } = system;
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
-  const counters = new BoundedCache<string, CounterState>(rememberedCounters);
+  const counters = new BoundedCache<string, CounterState & { readonly seenAtMs: number }>(
+    rememberedCounters,
+  );
   const remember = (stream: string, state: CounterState) =>
-    void counters.set(stream, withoutBodies(state));
+    void counters.set(stream, { ...withoutBodies(state), seenAtMs: clock.nowMs() });
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
     const seen = await streams.look(stream, isDirect ? [] : group);
@@ -117,7 +131,7 @@ export function createNumbering(parts: NumberingParts) {
 
   /** Removes a published group from the counter, if the counter still carries it. */
   const drop = async (stream: string, published: readonly Entry[]): Promise<void> => {
-    let state = counters.get(stream);
+    let state: CounterState | undefined = counters.get(stream);
     for (let tries = 1; tries <= commitTries; tries++, state = undefined) {
       state ??= (await look(stream, [])).state;
       if (!('counter' in state && carries(state, published))) return;
@@ -146,27 +160,36 @@ export function createNumbering(parts: NumberingParts) {
     const old: Entry[] = [];
     const ended = (fresh: readonly Entry[]): NumberedGroup => ({
       fresh,
-      old: old.filter((entry) => !fresh.includes(entry)),
+      old: old.filter((entry) => !fresh.includes(entry) && !refused.has(entry.key)),
       refused,
       isCarried: carries(counters.get(stream), fresh),
     });
     let rest = group;
     let planned: Numbering | undefined;
     let failure: unknown;
+    const refuse = (state: CounterState, conflicts: (one: Unnumbered) => boolean) => {
+      for (const one of rest.filter(conflicts)) {
+        const conflict = streamConflict(state, rest, one);
+        if (conflict === undefined) continue;
+        const isOtherTopic = isForOtherTopic(state, rest, one);
+        refused.set(one.key, isOtherTopic ? new OtherTopicError(conflict) : malformed(conflict));
+      }
+    };
+    const origin = await parts.origin?.get();
     for (let tries = 1; tries <= commitTries; tries++) {
-      const state = counters.get(stream);
+      const cached = counters.get(stream);
+      const isStale = parts.origin && cached && clock.nowMs() - cached.seenAtMs > rememberedMs;
+      const state = isStale ? undefined : cached;
       if (state) {
-        for (const one of rest) {
-          const conflict = streamConflict(state, rest, one);
-          if (conflict !== undefined) refused.set(one.key, malformed(conflict));
-        }
+        refuse(state, () => true);
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
         if (rest.length === 0) return ended(old.filter(isOwn));
+        const checked = (await parts.origin?.checked(stream, state)) ?? state;
         // A retry on the same version is identical. On a new version it gets a new timestamp, so
         // timestamps increase with sequence numbers.
         if (planned?.expected !== ('version' in state ? state.version : 'absent'))
           nowMs = clock.nowMs();
-        planned = planNumbers(state, rest, { nowMs, handoffMs });
+        planned = planNumbers(checked, rest, { nowMs, handoffMs, origin });
         if (carrying) planned = planCarrying(state, planned, carrying.published, carrying.keepMs);
         failure = undefined;
         const sentAtMs = clock.monotonicMs();
@@ -201,6 +224,8 @@ export function createNumbering(parts: NumberingParts) {
         if (planned && isApplied) return ended(planned.entries);
         continue;
       }
+      // The entry under such a key belongs to the message for the stream's own topic.
+      refuse(seen.state, (one) => 'counter' in seen.state && isForOtherTopic(seen.state, [], one));
       // Protection: a key keeps its sequence number.
       old.push(...seen.entries.filter((entry) => entry !== undefined));
       rest = rest.filter((_, index) => !seen.entries[index]);

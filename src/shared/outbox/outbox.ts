@@ -9,7 +9,9 @@ import { withStoreClock } from '../core/time.ts';
 import {
   type CounterState,
   type Entry,
+  inStreamOfTopic,
   isDerivedKeyTaken,
+  isForOtherTopic,
   keptAttributesOf,
   keyConflictOf,
   keyedBy,
@@ -21,6 +23,8 @@ import {
   withAttributes,
   withSender,
 } from './decide.ts';
+import type { Origin } from './decide-source.ts';
+import type { StreamOrigin } from './origin.ts';
 import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 import { callsIn } from './transaction-calls.ts';
 
@@ -260,8 +264,14 @@ export function refuseTooLarge(message: Unnumbered['message'], mostBytes?: numbe
  */
 type Collected = {
   readonly state: CounterState;
+  readonly origin: Origin | undefined;
   readonly writesBefore: number;
   readonly fresh: Map<string, Unnumbered>;
+};
+
+type CollectionParts<Transaction> = OutboxParts<Transaction> & {
+  /** Set by `connect`, whose stream names may also be used on several topics. */
+  readonly origin?: StreamOrigin<Transaction>;
 };
 
 /**
@@ -278,7 +288,7 @@ const counterWrites = new WeakMap<object, Map<string, number>>();
  */
 export function collectedIn<Transaction>(
   transaction: Transaction,
-  { streams, system }: OutboxParts<Transaction>,
+  { streams, system, origin }: CollectionParts<Transaction>,
   sender = '',
 ) {
   const { clock } = withStoreClock(streams, system);
@@ -295,18 +305,32 @@ export function collectedIn<Transaction>(
   const look = async (stream: string, group: readonly Unnumbered[]): Promise<void> => {
     const known = group.filter(({ dueAtMs }) => dueAtMs === undefined);
     const writesBefore = writes.get(stream) ?? 0;
-    const { state, entries: stored } = await streams.lookWithin(transaction, stream, known);
-    const collected: Collected = byStream.get(stream) ?? { state, writesBefore, fresh: new Map() };
+    const { state: read, entries: stored } = await streams.lookWithin(transaction, stream, known);
+    const state = (await origin?.checked(stream, read, transaction)) ?? read;
+    const own = await origin?.get(transaction);
+    const collected: Collected = byStream.get(stream) ?? {
+      state,
+      origin: own,
+      writesBefore,
+      fresh: new Map(),
+    };
     byStream.set(stream, collected);
     for (const unnumbered of group) {
+      const [firstFresh = unnumbered] = collected.fresh.values();
+      if (origin && isForOtherTopic(state, [firstFresh], unnumbered)) {
+        const moved = inStreamOfTopic(unnumbered);
+        rekeyed.set(unnumbered, moved);
+        await look(moved.stream, [moved]);
+        continue;
+      }
       const id = collectedIdOf(unnumbered);
       const entry = stored[known.indexOf(unnumbered)];
       const first =
         entry ?? (unnumbered.dueAtMs === undefined ? collected.fresh.get(id) : undefined);
       if (isDerivedKeyTaken(first, unnumbered)) {
-        const own = keyedBy(sender, unnumbered);
-        rekeyed.set(unnumbered, own);
-        await look(stream, [own]);
+        const keyed = keyedBy(sender, unnumbered);
+        rekeyed.set(unnumbered, keyed);
+        await look(stream, [keyed]);
         continue;
       }
       const refusal = refusalOf(entry) ?? keyConflictOf(first, unnumbered);
@@ -322,11 +346,12 @@ export function collectedIn<Transaction>(
     return own ? stored(own) : given;
   };
 
-  const append = async (stream: string, { state, writesBefore, fresh }: Collected) => {
+  const append = async (stream: string, { state, origin, writesBefore, fresh }: Collected) => {
     const numbering = planNumbers(state, [...fresh.values()], {
       nowMs: clock.nowMs(),
       handoffMs: 0,
       isSent: sender !== '',
+      origin,
     });
     for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
     writes.set(stream, writesBefore + 1);
@@ -351,7 +376,7 @@ export function collectedIn<Transaction>(
 
     /**
      * A message as `add` has stored it: under another key if its derived key belongs to another
-     * sender in its stream.
+     * sender in its stream, and in another stream if its own belongs to another topic.
      */
     stored,
 

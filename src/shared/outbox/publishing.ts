@@ -1,6 +1,6 @@
 import { verdictOfError } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
-import { publishTombstone, tombstoneFor } from '../core/forwarded-messages.ts';
+import { publishTombstone, tombstoneFor, withSource } from '../core/forwarded-messages.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
@@ -138,7 +138,12 @@ export function tombstoneOfEntry({
     typeof attributes === 'object' && attributes !== null && !(attribute.sequence in attributes);
   return stream === '' || isPlain
     ? undefined
-    : tombstoneFor(key, { stream, epoch, sequence }, 'refused', message?.attributes);
+    : tombstoneFor(
+        key,
+        withSource({ stream, epoch, sequence }, attributes),
+        'refused',
+        message?.attributes,
+      );
 }
 
 /** Publishes the tombstone for a rejected entry, if it needs one. @throws SERVICE_UNAVAILABLE */

@@ -8,6 +8,7 @@ import { createCarrier } from './carrying.ts';
 import {
   carriedBytes,
   type Entry,
+  isSameTopic,
   keyConflictOf,
   type RelayLease,
   refusalOf,
@@ -16,6 +17,7 @@ import {
 import { createLimiter } from './limiter.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
+import type { StreamOrigin } from './origin.ts';
 import {
   type DraftParts,
   prepareSequenced,
@@ -142,6 +144,7 @@ export function createSequencer<Transaction = unknown>(
  */
 export function createRuntimeSequencer<Transaction>(
   parts: SequencerParts<Transaction>,
+  origin?: StreamOrigin<Transaction>,
 ): Sequencer<Transaction> & { enqueue(unnumbered: Unnumbered): Promise<Sequenced> } {
   checkParts('createSequencer', parts, {
     streams: 'streams',
@@ -163,6 +166,7 @@ export function createRuntimeSequencer<Transaction>(
     handoffMs: isStrict ? 0 : handoffMs,
     storeTimeoutMs,
     isDirect,
+    origin,
   });
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
   const publishing = { streams, publisher, clock, log, handoffMs, isDirect };
@@ -253,7 +257,7 @@ export function createRuntimeSequencer<Transaction>(
         ({ unnumbered }) => unnumbered.message,
         carrier && carriedBytes / 2,
       );
-      const drafts = waiting.splice(0, count);
+      const drafts = waiting.splice(0, countWithoutTopicClash(waiting.slice(0, count)));
       const group = [...Map.groupBy(drafts, ({ unnumbered }) => unnumbered.key).values()].flatMap(
         ([first]) => first?.unnumbered ?? [],
       );
@@ -337,6 +341,17 @@ export function createRuntimeSequencer<Transaction>(
       return flush();
     },
   };
+}
+
+/** Drafts with one key are one message, so a group ends before a key recurs for another topic. */
+function countWithoutTopicClash(drafts: readonly WaitingDraft[]): number {
+  const topics = new Map<string, string>();
+  const clash = drafts.findIndex(({ unnumbered: { key, topic } }) => {
+    const first = topics.get(key) ?? topic;
+    topics.set(key, first);
+    return !isSameTopic(first, topic);
+  });
+  return clash === -1 ? drafts.length : clash;
 }
 
 function sequencedOf(entry: Entry | undefined, published?: string): Sequenced {

@@ -15,6 +15,7 @@ import { checkBroker, checkSchema, migrate } from './schema.ts';
 import { serverOf } from './server.ts';
 import { postgresServiceStore } from './services.ts';
 import { sql } from './sql.ts';
+import { postgresStreamRecords } from './stream-records.ts';
 import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
 import { transactionScopeOf } from './transaction-scope.ts';
@@ -46,6 +47,7 @@ export function postgresStore<Client extends Queryable>(
     cursorTransactions: postgresFifoTransactions(server, tables),
     batchTransactions: postgresBatchTransactions(server, tables),
     streams: postgresStreamStore(server, tables),
+    streamRecords: postgresStreamRecords(server, tables),
     ...postgresRelays(server, tables),
     delays: postgresDelayLedger(server, tables),
     delayTransactions: postgresDelayTransactions(server, tables),

@@ -12,6 +12,7 @@ const sequenceAttributes: readonly string[] = [
   attribute.stream,
   attribute.sequence,
   attribute.epoch,
+  attribute.source,
 ];
 
 /**

@@ -17,6 +17,7 @@ import type { RetryStore } from '../retries/store.ts';
 import type { ServiceRecord, ServiceStore } from '../services/store.ts';
 import type { Inspection } from './inspection.ts';
 import type { ProbeStore } from './probes.ts';
+import type { StreamRecords } from './stream-records.ts';
 
 /** What deduplication needs of a database. Redis and Firestore's REST API offer only this. */
 export interface KeyStore {
@@ -58,6 +59,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly cursorTransactions: FifoTransactions<Transaction>;
   readonly batchTransactions: BatchTransactions<Transaction>;
   readonly streams: StreamStore<Transaction>;
+  readonly streamRecords: StreamRecords<Transaction>;
   readonly relayLeases: RecordStore<RelayLease>;
   /** Without it, the work of a relay that stops or fails waits for the next sweep. */
   readonly watchRelayLease?: WatchRelayLease;

@@ -8,7 +8,9 @@ test('what all runs of a process read ahead takes 64 MB at most, and one message
   const deliveries = createLocalDeliveries(manualSystem().clock);
   const end = gate();
   const streams = Array.from({ length: 20 }, (_, index) => `s${index}`);
-  const runs = streams.map((stream) => deliveries.whileRunning(stream, () => end.opened));
+  const runs = streams.map((stream) =>
+    deliveries.whileRunning({ consumer: 'c', stream, epoch: 1, seq: 1 }, () => end.opened),
+  );
   const limits: number[] = [];
   const read = (stream: string, messages: readonly Message[]) =>
     deliveries.readAhead(stream, 50, async (limit) => {

@@ -1,0 +1,44 @@
+import { decodeName } from '../../shared/core/message.ts';
+import type { RecordStore } from '../../shared/core/ports.ts';
+import { settledGet } from '../../shared/core/records.ts';
+import { withStoreTimeouts } from '../../shared/core/time.ts';
+import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import type { ExpiryRecord } from '../../shared/fifo/decide-expiry.ts';
+import { expiryKeyOf } from '../../shared/fifo/expiry.ts';
+import { fifoOptions, type OwnDatabase } from '../../shared/fifo/options.ts';
+import { originPrefixOf, publishedNameOf } from '../../shared/fifo/stream-names.ts';
+import { isCounterOf } from '../../shared/outbox/decide.ts';
+import type { Store } from '../../shared/store/store.ts';
+import type { RuntimeContext } from '../context/context.ts';
+
+/** More origins of one stream are not searched. */
+const maxOrigins = 100;
+
+/** What a consumer's own database knows about its streams, apart from their cursors. */
+export function ownDatabaseOf<Transaction>(
+  { system }: Pick<RuntimeContext, 'system'>,
+  store: Store<Transaction>,
+  consumer: string,
+): OwnDatabase {
+  const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
+  const streams = withStoreTimeouts(store.streams, system.clock, storeTimeoutMs);
+  const cursors = withStoreTimeouts(store.streamRecords.cursors, system.clock, storeTimeoutMs);
+  const progress = {
+    store: store.relayLeases as RecordStore<ExpiryRecord>,
+    system,
+    storeTimeoutMs,
+  };
+  return {
+    async numbers({ stream, epoch }, origin) {
+      const { state } = await streams.look(publishedNameOf(stream), []);
+      return 'counter' in state && isCounterOf(state.counter, epoch, origin);
+    },
+    async nameOfEpoch({ stream, epoch }) {
+      const listed = await cursors.list(cursorKeyOf(consumer, originPrefixOf(stream)), maxOrigins);
+      const id = listed.find(({ record }) => record.epoch === epoch)?.id;
+      return id && decodeName(id.slice(id.indexOf('~') + 1));
+    },
+    expiredUntilMs: async () =>
+      (await settledGet(progress, expiryKeyOf(consumer)))?.record.untilMs ?? 0,
+  };
+}

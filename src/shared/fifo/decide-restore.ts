@@ -1,0 +1,178 @@
+import type { StreamSource } from '../core/message.ts';
+import { withPhase } from '../execution/decide.ts';
+import { restoreNoticeMs, stampMs } from '../outbox/decide-source.ts';
+import {
+  type Cursor,
+  type CursorSource,
+  highestTouchedSequence,
+  inEpoch,
+  isDiverted,
+  sourceOf,
+  withoutWait,
+} from './cursor.ts';
+
+// A restore sets a counter back, so the publisher assigns sequence numbers again. Stamps never go
+// back, and each message names the stamp before it. That is enough to tell the messages from after
+// the restore from those that it rolled back (protocol 4.15).
+
+type Stamped = { readonly epoch: number; readonly sequence: number; readonly source: StreamSource };
+
+/**
+ * - `first`: the first message after a restore. The cursor must go back to it.
+ * - `later`: numbered after a restore, behind a first message that has not run yet.
+ * - `rolledBack`: the cursor already follows the messages that replaced it.
+ */
+export type RestoreRelation = 'first' | 'later' | 'rolledBack';
+
+/**
+ * If an earlier version numbered a message in between, the next stamp comes from a clock instead of
+ * the counter, and may be lower than the last by the error of that clock.
+ */
+const clockErrorStamps = 10_000_000;
+
+const latestOf = ({ stamp, latest = 0 }: CursorSource): number => Math.max(stamp, latest);
+
+/** @returns `undefined` if nothing shows that a restore lies between the cursor and the message */
+export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRelation | undefined {
+  const known = sourceOf(cursor);
+  const { origin, stamp, previous } = arrival.source;
+  if (known?.origin !== origin) return undefined;
+  const rolledBackStamp = known.restore?.stamp ?? 0;
+  const latest = Math.max(latestOf(known), rolledBackStamp);
+  if (latest === 0) return undefined;
+  const afterRestore = (previous ?? 0) <= latest ? 'first' : 'later';
+  const isNewer = stamp > latest;
+  // A restore may bring back a counter that had expired.
+  if (arrival.epoch < cursor.epoch) return isNewer ? afterRestore : undefined;
+  if (arrival.epoch > cursor.epoch)
+    return latest - stamp > clockErrorStamps ? 'rolledBack' : undefined;
+  // Protection: a message that was numbered again after a restore is not a duplicate.
+  if (arrival.sequence <= known.seq) return isNewer ? afterRestore : undefined;
+  if (arrival.sequence <= cursor.last || previous === undefined) return undefined;
+  if (stamp <= rolledBackStamp) return 'rolledBack';
+  const isNext =
+    known.stamp > 0 && known.seq === cursor.last && arrival.sequence === cursor.last + 1;
+  if (isNext && previous === known.stamp) return undefined;
+  // Protection: a rolled-back message does not take the place of a new message.
+  if (!isNewer) return isNext || latest - stamp > clockErrorStamps ? 'rolledBack' : undefined;
+  // Protection: a message from after a restore waits for its own predecessor.
+  if (isNext) return afterRestore;
+  // Its predecessor is not ahead of the cursor, so it belongs to another backup.
+  return latest - previous > clockErrorStamps ? 'first' : undefined;
+}
+
+/** Moves the cursor to just before the first message after a restore. */
+export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped): Cursor {
+  const last = sequence - 1;
+  const isSameEpoch = epoch === cursor.epoch;
+  const known = sourceOf(cursor);
+  return {
+    ...cursor,
+    ...withoutWait(cursor),
+    ...withPhase(cursor, '', undefined),
+    ...(!isSameEpoch && { prevEpoch: 0, prevLast: 0 }),
+    epoch,
+    last,
+    start: isSameEpoch ? Math.min(cursor.start, sequence) : 1,
+    runId: '',
+    started: 0,
+    attempts: 0,
+    ...(cursor.tried && { tried: { seq: 0, sinceMs: cursor.tried.sinceMs } }),
+    // Up to this number, a parked message may be in the way and a key needs its dedup record.
+    commanded: Math.max(highestTouchedSequence(cursor), cursor.last),
+    blocked: isDiverted(cursor) ? cursor.blocked : null,
+    skipped: cursor.skipped.filter((seq) => isSameEpoch && seq <= last),
+    recent: cursor.recent.filter(({ seq }) => isSameEpoch && seq <= last),
+    source: {
+      origin: source.origin,
+      epoch,
+      seq: last,
+      stamp: source.previous ?? 0,
+      restore: { stamp: Math.max(known ? latestOf(known) : 0, known?.restore?.stamp ?? 0) },
+    },
+  };
+}
+
+/** Whether an operator has confirmed a restore since this stamp. */
+const isConfirmedSince = (source: StreamSource | undefined, stamp: number): boolean =>
+  (source?.restoredAtMs ?? 0) > stampMs(stamp);
+
+/** Whether a message lifts the block that a restore has caused. */
+export const confirmsRestore = (cursor: Cursor, source: StreamSource | undefined): boolean =>
+  cursor.blocked?.isRestore === true &&
+  isConfirmedSince(source, sourceOf(cursor)?.restore?.stamp ?? 0);
+
+/**
+ * Whether a conflict blocks the stream instead of becoming a dead letter. After a restore, a key
+ * that recurs with other data is probably a new message, which later messages must not overtake.
+ */
+export function blocksOnConflict(cursor: Cursor, source: StreamSource | undefined): boolean {
+  const restore = sourceOf(cursor)?.restore;
+  if (!restore || !source || restore.isConfirmed) return false;
+  return (
+    !isConfirmedSince(source, restore.stamp) &&
+    stampMs(source.stamp - restore.stamp) < restoreNoticeMs
+  );
+}
+
+export type NewEpochRules = {
+  /** Whether the user has chosen `onNewEpoch: 'block'`. */
+  readonly blocks: boolean;
+  /** How long the subscription retains a message. */
+  readonly retentionMs: number;
+  /** The lowest parked message of the cursor's own epoch, if any is ahead of the cursor. */
+  readonly parkedSeq: number | undefined;
+  /** For how long the first message of the newer epoch has been parked. */
+  readonly waitingMs: number;
+  readonly gapTimeoutMs: number;
+};
+
+/**
+ * Decides on a newer epoch of the cursor's own origin: its counter has expired, or was lost in a
+ * restore or a wipe. The stream continues there once the old epoch can have no more messages.
+ * @returns `later` if it will continue by itself; `undefined` if an operator must decide
+ */
+export function decideOwnNewEpoch(
+  cursor: Cursor,
+  { epoch, source }: Stamped,
+  rules: NewEpochRules,
+): { readonly write: (writeId: string) => Cursor } | 'later' | undefined {
+  const known = sourceOf(cursor);
+  const latest = known ? latestOf(known) : 0;
+  const keptMs = (source.retentionDays ?? Number.POSITIVE_INFINITY) * 86_400_000;
+  const hasExpired = epoch - stampMs(latest) >= keptMs;
+  const isConfirmed = !hasExpired && isConfirmedSince(source, latest);
+  if (rules.blocks && !hasExpired && !isConfirmed) return undefined;
+  const isUnfinished =
+    cursor.attempts > 0 ||
+    cursor.started > cursor.last ||
+    cursor.blocked?.reason === 'attempts' ||
+    (isConfirmed ? rules.parkedSeq === cursor.last + 1 : rules.parkedSeq !== undefined);
+  // Protection: a stream finishes its old epoch before it continues in a new one.
+  if (isUnfinished) return 'later';
+  const mayBeInBacklog = !isConfirmed && !(hasExpired && rules.retentionMs <= keptMs);
+  if (mayBeInBacklog && rules.waitingMs < rules.gapTimeoutMs) return 'later';
+  return {
+    write: (writeId) => inOwnEpoch(cursor, writeId, { epoch, origin: source.origin }, !hasExpired),
+  };
+}
+
+/**
+ * Moves to a newer epoch of the same origin.
+ * @param mayBeRestore whether keys of the old epoch may recur
+ */
+export function inOwnEpoch(
+  cursor: Cursor,
+  writeId: string,
+  { epoch, origin }: Pick<CursorSource, 'epoch' | 'origin'>,
+  mayBeRestore: boolean,
+): Cursor {
+  const known = sourceOf(cursor);
+  const restore = mayBeRestore && known && { stamp: latestOf(known) };
+  // Every message of the old epoch was numbered before the new epoch began.
+  const latest = epoch * 1_000 - 1;
+  return {
+    ...inEpoch(cursor, writeId, epoch, 1),
+    source: { origin, epoch, seq: 0, stamp: 0, latest, ...(restore && { restore }) },
+  };
+}

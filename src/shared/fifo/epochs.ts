@@ -1,0 +1,76 @@
+import type { Stored } from '../core/ports.ts';
+import { settledPut } from '../core/records.ts';
+import { type Cursor, cursorKeyOf, cursorOf, originOf } from './cursor.ts';
+import { type Arrival, decideNewEpoch, streamLeaseRemainingMs } from './decide.ts';
+import { decideOwnNewEpoch } from './decide-restore.ts';
+import type { FifoLayer } from './options.ts';
+import type { StreamPosition } from './store.ts';
+
+/** Assumed if the subscription is not known. */
+const longestRetentionMs = 31 * 86_400_000;
+
+/**
+ * Handles a message of a newer epoch than its cursor's: the stream continues there, or is blocked
+ * (protocol 4.8).
+ * @param waitingMs for how long a sweep has found the message parked
+ * @returns `changed` if the cursor must be read again
+ */
+export async function meetNewEpoch(
+  layer: FifoLayer,
+  { stream, epoch }: StreamPosition,
+  arrival: Arrival,
+  current: Stored<Cursor>,
+  waitingMs = 0,
+): Promise<'changed' | 'waits'> {
+  const { consumer, store, clock, log, gapTimeoutMs, onNewEpoch, startAt } = layer;
+  if (streamLeaseRemainingMs(current) > 0) return 'waits';
+  const cursor = cursorOf(current.record, `of stream ${stream}`);
+  const { source } = arrival;
+  const follows = onNewEpoch === 'follow';
+  const decideOwn = async () => {
+    if (!source || originOf(cursor) !== source.origin) return undefined;
+    const next = { consumer, stream, epoch: cursor.epoch, seq: cursor.last + 1 };
+    const parked = await (store.lowestFrom?.(next) ?? store.lowest(consumer, stream));
+    return decideOwnNewEpoch(
+      cursor,
+      { ...arrival, source },
+      {
+        blocks: onNewEpoch === 'block',
+        retentionMs: layer.receives?.retentionMs ?? longestRetentionMs,
+        parkedSeq: parked?.epoch === cursor.epoch ? parked.seq : undefined,
+        waitingMs,
+        gapTimeoutMs: follows ? 0 : gapTimeoutMs,
+      },
+    );
+  };
+  const own = await decideOwn();
+  const [writeId, nowMs] = [layer.peers.newId(), clock.nowMs()];
+  const untilMs = own && nowMs + gapTimeoutMs;
+  const write =
+    typeof own === 'object'
+      ? own.write(writeId)
+      : decideNewEpoch(current, arrival, {
+          writeId,
+          follows: follows && !own,
+          startAt,
+          nowMs,
+          untilMs,
+        });
+  if (!write) return 'waits';
+  const key = cursorKeyOf(consumer, stream);
+  if ((await settledPut(layer, key, write, current.version, 'forever')).kind === 'lost')
+    return 'changed';
+  const fields = { stream, epoch, before: cursor.epoch, last: cursor.last };
+  if (write.epoch === epoch) {
+    const hasExpired = own !== undefined && !write.source?.restore;
+    log[hasExpired ? 'debug' : 'warn'](fields, 'stream continues in a newer epoch');
+    return 'changed';
+  }
+  if (own) {
+    log.warn(fields, 'stream waits for the rest of its epoch, and then continues in a newer one');
+    return 'waits';
+  }
+  layer.telemetry.count('ptk.fifo.blocked', { reason: 'epoch' });
+  log.error(fields, 'stream blocked: its publisher numbers in a newer epoch');
+  return 'waits';
+}

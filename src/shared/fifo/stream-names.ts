@@ -1,0 +1,38 @@
+import { attribute, encodeName, hash, type Message, streamSourceOf } from '../core/message.ts';
+
+// A consumer keeps a stream's first origin under the stream's own name. Further names are derived
+// from that name (**wire**, protocol 4.14 and 4.15), and commands accept them like any other.
+
+/** Leaves room in a cursor's id for the consumer and the suffixes. */
+const longestEncodedName = 1_100;
+const suffixes = /(#origin-[\da-z]{8,32})?(#restored)?$/;
+
+const shortened = (stream: string): string =>
+  encodeName(stream, attribute.stream).length > longestEncodedName
+    ? `sha256:${hash(stream)}`
+    : stream;
+
+/** Begins the names of a stream's further origins. */
+export const originPrefixOf = (stream: string): string => `${shortened(stream)}#origin-`;
+
+/** The name under which a consumer keeps a further origin of a stream. */
+export const nameOfOrigin = (stream: string, origin: string): string =>
+  `${originPrefixOf(stream)}${origin}`;
+
+/** The name under which messages wait that cannot be parked at their position after a restore. */
+export const asideNameOf = (stream: string): string => `${shortened(stream)}#restored`;
+
+/** Whether messages are set aside under this name. It has no cursor. */
+export const isAsideName = (name: string): boolean => name.endsWith('#restored');
+
+/** The name of the cursor that messages under this name wait for. */
+export const cursorNameOf = (name: string): string => name.replace(/#restored$/, '');
+
+/** The name under which the publisher numbers a stream that a consumer keeps under this name. */
+export const publishedNameOf = (name: string): string => name.replace(suffixes, '') || name;
+
+/** The names under which a consumer may keep a message's cursor. */
+export function cursorNamesOf(message: Pick<Message, 'attributes'>, stream: string): string[] {
+  const origin = streamSourceOf(message)?.origin;
+  return origin === undefined ? [stream] : [stream, nameOfOrigin(stream, origin)];
+}

@@ -1,0 +1,163 @@
+import { attribute, type OutgoingMessage, type StreamSource } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import type { DelayRecord } from '../delay/ledger.ts';
+
+// Computes the `ptk-source` attribute from the counter's existing write (protocol 3.14).
+
+const dayMs = 86_400_000;
+
+/** The publisher's database, as its messages describe it. */
+export type Origin = Pick<StreamSource, 'restoredAtMs' | 'retentionDays'> & { readonly id: string };
+
+/** A delayed message that may still wait. `key` is its id in the ledger. */
+type Delayed = { readonly seq: number; readonly key: string; readonly dueAtMs: number };
+
+/** What a counter remembers for the `ptk-source` of its next message (**wire**). */
+export type CounterSource = {
+  readonly origin: string;
+  /** The counter's `next` at this write. If it differs, an earlier version has numbered since. */
+  readonly next: number;
+  /** The stamp of the last message. */
+  readonly stamp: number;
+  readonly delayed?: readonly Delayed[];
+  /** When `delayed` was last compared with the ledger. */
+  readonly checkedMs?: number;
+  /** Covers the late messages that are not in `delayed`. */
+  readonly late?: NonNullable<StreamSource['late']>;
+};
+
+type Numbered = {
+  readonly message: OutgoingMessage;
+  readonly dueAtMs?: number;
+  readonly delayKey?: string;
+};
+
+/** This many delayed messages of a stream are followed in the ledger: those numbered last. */
+const maxDelayed = 5;
+/** A stream with delayed messages reads their ledger entries at most this often. */
+const checkEveryMs = 60_000;
+/** A subscriber may have forgotten a stream that was idle for this long. */
+const idleMs = 8 * dayMs;
+/** Longer than a dedup record of a rolled-back message is usually kept. */
+export const restoreNoticeMs = 32 * dayMs;
+
+export const stampMs = (stamp: number): number => Math.floor(stamp / 1_000);
+
+function merged(late: StreamSource['late'], seq: number, untilMs: number) {
+  return { seq: Math.max(late?.seq ?? 0, seq), untilMs: Math.max(late?.untilMs ?? 0, untilMs) };
+}
+
+/** The earlier messages that may be published after the last stamp. */
+export function lateOf({ late, delayed = [], stamp }: CounterSource): StreamSource['late'] {
+  const all = delayed.reduce((sum, { seq, dueAtMs }) => merged(sum, seq, dueAtMs), late);
+  return all && all.untilMs > stampMs(stamp) ? all : undefined;
+}
+
+/** The source after one more message. */
+function afterMessage(
+  { delayed = [], checkedMs, late: before, ...source }: CounterSource,
+  { message, dueAtMs, delayKey }: Numbered,
+  nowMs: number,
+): CounterSource {
+  const seq = source.next;
+  const stamp = Math.max(Math.floor(nowMs * 1_000), source.stamp + 1);
+  let late = before && before.untilMs > nowMs ? before : undefined;
+  const followed =
+    dueAtMs === undefined || delayKey === undefined
+      ? delayed
+      : [...delayed, { seq, key: delayKey, dueAtMs }];
+  for (const one of followed.slice(0, -maxDelayed)) late = merged(late, one.seq, one.dueAtMs);
+  // A delay function holds this message, possibly without a ledger entry.
+  const deliverAtMs = Date.parse(message.attributes[attribute.deliverAt] ?? '');
+  if (deliverAtMs > nowMs) late = merged(late, seq, deliverAtMs);
+  return {
+    ...source,
+    next: seq + 1,
+    stamp,
+    ...(late && { late }),
+    ...(followed.length > 0 && {
+      delayed: followed.slice(-maxDelayed),
+      checkedMs: checkedMs ?? nowMs,
+    }),
+  };
+}
+
+/**
+ * The source of each message of a group, and what the counter remembers afterwards. A counter keeps
+ * its origin, so a publisher that has no origin of its own continues it.
+ * @returns `undefined` if neither the counter nor the publisher has an origin
+ */
+export function planSources(
+  { next, source: stored }: { readonly next: number; readonly source?: CounterSource },
+  group: readonly Numbered[],
+  origin: Origin | undefined,
+  nowMs: number,
+): { readonly sources: readonly StreamSource[]; readonly source: CounterSource } | undefined {
+  const id = stored?.origin ?? origin?.id;
+  if (id === undefined) return undefined;
+  const { restoredAtMs = 0, retentionDays } = origin ?? {};
+  let source: CounterSource = { stamp: 0, ...stored, origin: id, next };
+  let isPreviousKnown = next === (stored?.next ?? 1);
+  const sources = group.map((one): StreamSource => {
+    const before = source;
+    source = afterMessage(before, one, nowMs);
+    const previous = isPreviousKnown ? before.stamp : undefined;
+    isPreviousKnown = true;
+    return {
+      origin: id,
+      stamp: source.stamp,
+      previous,
+      late: lateOf(before),
+      dueAtMs: one.dueAtMs,
+      restoredAtMs:
+        restoredAtMs > 0 && nowMs - restoredAtMs < restoreNoticeMs ? restoredAtMs : undefined,
+      retentionDays,
+    };
+  });
+  return { sources, source };
+}
+
+/** What to read before numbering: the ledger entries of delayed messages, and the outbox. */
+export const planChecks = (
+  { delayed = [], checkedMs = 0, stamp }: CounterSource,
+  nowMs: number,
+) => ({
+  ledgerKeys: nowMs - checkedMs >= checkEveryMs ? delayed.map(({ key }) => key) : [],
+  readsOutbox: nowMs - stampMs(stamp) >= idleMs,
+});
+
+/** Notes that earlier messages are still in the outbox, and may be published at any time. */
+export const withUnpublished = (source: CounterSource, nowMs: number): CounterSource => ({
+  ...source,
+  late: merged(source.late, source.next - 1, nowMs + checkEveryMs),
+});
+
+/**
+ * Updates the delayed messages from their ledger entries, given in the same order. A message may
+ * have been released, rescheduled, replaced or cancelled since it was numbered.
+ */
+export function withLedger(
+  { delayed: before = [], checkedMs: _, ...source }: CounterSource,
+  place: { readonly stream: string; readonly epoch: number },
+  entries: readonly (Stored<DelayRecord> | undefined)[],
+  nowMs: number,
+): CounterSource {
+  let { late } = source;
+  const delayed = before.flatMap((one, index) => {
+    const { record, writtenAtMs = one.dueAtMs } = entries[index] ?? {};
+    const isThis = ({ seqRef }: Pick<DelayRecord, 'seqRef'>) =>
+      seqRef?.stream === place.stream &&
+      seqRef.epoch === place.epoch &&
+      seqRef.sequence === one.seq;
+    if (record && isThis(record) && (record.state === 'pending' || record.state === 'releasing'))
+      return { ...one, dueAtMs: Math.max(record.dueAtMs, nowMs) };
+    if (record?.owed?.some(isThis)) return { ...one, dueAtMs: nowMs };
+    late = merged(late, one.seq, writtenAtMs);
+    return [];
+  });
+  return {
+    ...source,
+    ...(late && { late }),
+    ...(delayed.length > 0 && { delayed, checkedMs: nowMs }),
+  };
+}

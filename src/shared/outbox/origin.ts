@@ -1,0 +1,136 @@
+import { textOf } from '../core/errors.ts';
+import { hash } from '../core/message.ts';
+import type { Log, System } from '../core/ports.ts';
+import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
+import type { Store } from '../store/store.ts';
+import type { CounterState, RelayLease } from './decide.ts';
+import { type Origin, planChecks, withLedger, withUnpublished } from './decide-source.ts';
+import { outboxOptions } from './options.ts';
+
+/** The record that names a database (**wire**, protocol 3.14). It is stored with the relays. */
+type OriginRecord = RelayLease & { readonly origin?: string; readonly restoredMs?: number };
+
+const originKey = 'ptk-origin';
+/** How soon a running publisher notices a confirmed restore, or that its database was wiped. */
+const rereadMs = 60_000;
+
+type OriginParts<Transaction> = {
+  readonly store: Pick<Store<Transaction>, 'streams' | 'streamRecords' | 'relayLeases'>;
+  readonly system: System;
+  readonly log: Log;
+  readonly retentionDays: number | undefined;
+};
+
+export type StreamOrigin<Transaction = unknown> = ReturnType<typeof createOrigin<Transaction>>;
+
+/** The origin of the streams that are numbered in one database. */
+export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
+  const { store, system, log, retentionDays } = parts;
+  const storeTimeoutMs = outboxOptions.storeTimeoutMs.default;
+  const { clock } = withStoreClock(store.streams, system);
+  const relays = { store: store.relayLeases, system, storeTimeoutMs };
+  const timed = withStoreTimeouts(store.streamRecords, clock, storeTimeoutMs);
+  /** A transaction has its own time limit, and its statements must not be abandoned. */
+  const readsIn = (transaction: Transaction | undefined) =>
+    transaction === undefined ? timed : store.streamRecords;
+  let known: { readonly origin: Origin; atMs: number } | undefined;
+  let reading: Promise<Origin> | undefined;
+  let unsavedId: string | undefined;
+  const newId = () => (unsavedId ??= hash(system.randomId()).slice(0, 12));
+
+  const remember = ({ origin: id = '', restoredMs: restoredAtMs }: Partial<OriginRecord>) => {
+    known = { origin: { id, restoredAtMs, retentionDays }, atMs: clock.nowMs() };
+    return known.origin;
+  };
+
+  /** Creates the record if it is absent, and applies a change. */
+  const save = async (change?: Pick<OriginRecord, 'restoredMs'>): Promise<Origin> => {
+    for (;;) {
+      const current = await settledGet(relays, originKey);
+      if (current) refuseUnreadable(current.record, 'the origin of the database');
+      const before: Partial<OriginRecord> = current?.record ?? {};
+      const record: OriginRecord = {
+        ...before,
+        v: 1,
+        rev: (before.rev ?? 0) + 1,
+        runId: '',
+        opId: system.randomId(),
+        leaseMs: 0,
+        origin: before.origin ?? newId(),
+        ...change,
+      };
+      const expected = current?.version ?? 'absent';
+      const isSaved =
+        (before.origin !== undefined && !change) ||
+        (await settledPut(relays, originKey, record, expected, 'forever')).kind === 'applied';
+      if (!isSaved) continue;
+      unsavedId = undefined;
+      return remember(record);
+    }
+  };
+
+  const read = (): Promise<Origin> => {
+    reading ??= save().finally(() => {
+      reading = undefined;
+    });
+    return reading;
+  };
+
+  /**
+   * A transaction must not wait for a second connection, nor lock the record. If another process
+   * creates the record first, the counters that were created meanwhile keep this process's id.
+   */
+  const readWithin = async (transaction: Transaction): Promise<Origin> => {
+    const record: OriginRecord | undefined = (
+      await store.streamRecords.relayRecord(originKey, transaction)
+    )?.record;
+    if (record?.origin !== undefined) return remember(record);
+    const origin = remember({ origin: newId() });
+    read().catch((error: unknown) => log.debug({ reason: textOf(error) }, 'origin not stored yet'));
+    return origin;
+  };
+
+  return {
+    /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction */
+    get(transaction?: Transaction): Origin | Promise<Origin> {
+      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs) return known.origin;
+      if (transaction === undefined) return read();
+      // Concurrent transactions use the known origin meanwhile.
+      if (known) known.atMs = clock.nowMs();
+      return readWithin(transaction);
+    },
+
+    /** Resolves once this process has no unfinished write of the record. */
+    settled: async (): Promise<unknown> => reading?.catch(() => {}),
+
+    /** Records that an operator has confirmed a restore. @throws STORE_UNAVAILABLE */
+    confirmRestore: async (): Promise<Origin> =>
+      save({ restoredMs: Math.ceil((await store.streams.readClock?.()) ?? clock.nowMs()) }),
+
+    /**
+     * Brings a counter's list of late messages up to date. It reads nothing for a stream that is in
+     * use and has no delayed messages.
+     * @throws STORE_UNAVAILABLE, or the error of the transaction
+     */
+    async checked(
+      stream: string,
+      state: CounterState,
+      transaction?: Transaction,
+    ): Promise<CounterState> {
+      if (!('counter' in state) || !state.counter.source) return state;
+      const { counter } = state;
+      let { source } = state.counter;
+      const reads = readsIn(transaction);
+      const { ledgerKeys, readsOutbox } = planChecks(source, clock.nowMs());
+      if (ledgerKeys.length > 0) {
+        const entries = await reads.delays(ledgerKeys, transaction);
+        source = withLedger(source, { stream, epoch: counter.epoch }, entries, clock.nowMs());
+      }
+      // Protection: a message names the unpublished messages before it.
+      if (readsOutbox && (counter.carried || (await reads.hasPending(stream, transaction))))
+        source = withUnpublished(source, clock.nowMs());
+      return { ...state, counter: { ...counter, source } };
+    },
+  };
+}
