@@ -224,10 +224,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       [...streams].map(([stream, entries]) => [stream, entries.map(({ seq }) => seq)]),
     ),
     stored: own.flatMap((collection) =>
-      all<{ expireAt?: unknown }>(collection).map(({ expireAt }) => ({
-        collection,
-        expires: Boolean(expireAt),
-      })),
+      all<{ expireAt?: unknown; origin?: string }>(collection)
+        // The one record that names the database is not about a message.
+        .filter(({ origin }) => collection !== 'ptk-relays' || origin === undefined)
+        .map(({ expireAt }) => ({ collection, expires: Boolean(expireAt) })),
     ),
   };
 

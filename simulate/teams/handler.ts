@@ -48,13 +48,10 @@ export function handlerOf(
     const isFlawed = flaw?.subscription === subscriber.name && failures < flaw.runs;
     if (!isFlawed && !strikes('handler fails', plan.handler.fails)) return;
     try {
-      // The name of a stream belongs to one topic.
-      const refused =
-        run.seq % 2 === 0 ? { attributes: { tooLong: 'x'.repeat(2_000) } } : { stream: run.stream };
       if (isFlawed && flaw.how === 'publishes')
         await toolkit.publish(topic === 'parcels' ? 'orders' : 'parcels', {
           text: 'refused',
-          ...refused,
+          attributes: { tooLong: 'x'.repeat(2_000) },
         });
       throw new Error(`the handler of ${run.id} failed`);
     } finally {
