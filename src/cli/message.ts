@@ -75,7 +75,7 @@ async function retry(
 
 function explained(
   key: string,
-  { consumer, place, topic, messageId, delayId, diagnosis, steps }: MessageHistory,
+  { consumer, place, orderedAs, topic, messageId, delayId, diagnosis, steps }: MessageHistory,
   shell: Shell,
 ) {
   const subject = {
@@ -84,12 +84,13 @@ function explained(
     ...(place && { stream: place.stream }),
     ...(topic && { topic }),
   };
-  const own: Problem = { ...subject, diagnosis };
+  const ordered = { ...subject, ...(orderedAs && { stream: orderedAs }) };
+  const own: Problem = { ...ordered, diagnosis };
   // A parked message moves only once the head of its stream does.
-  const head = diagnosis.behind && { ...subject, diagnosis: diagnosis.behind };
+  const head = diagnosis.behind && { ...ordered, diagnosis: diagnosis.behind };
   const commands = commandsOf(head ?? own, shell);
   const where = place
-    ? ` in stream ${quoted(place.stream)}, sequence number ${place.sequence}`
+    ? ` in stream ${quoted(orderedAs ?? place.stream)}, sequence number ${place.sequence}`
     : '';
   const history = steps
     .map(({ what, atMs }) => (atMs === undefined ? what : `${what} ${instant(atMs)}`))
@@ -102,6 +103,7 @@ function explained(
   return {
     json: {
       ...subject,
+      orderedAs,
       sequence: place?.sequence,
       epoch: place?.epoch,
       messageId,

@@ -5,6 +5,7 @@
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { Firestore } from '@google-cloud/firestore';
 import { expect, onTestFinished, vi } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
@@ -15,7 +16,11 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { serve } from '../support/console-world.ts';
-import { databaseEnvironment, databaseOptions } from '../support/database-under-test.ts';
+import {
+  databaseEnvironment,
+  databaseOptions,
+  onPostgres,
+} from '../support/database-under-test.ts';
 import { fetchPage } from '../support/plain-page.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { hangMs } from '../support/until.ts';
@@ -52,9 +57,11 @@ export async function openStage(agoMs: number) {
     );
   const projectId = newProjectId();
   const open: Toolkit[] = [];
+  const clients: Firestore[] = [];
   onTestFinished(async () => {
     timers.mockRestore();
     await Promise.all(open.map((ptk) => ptk.close()));
+    await Promise.all(clients.map((client) => client.terminate()));
     await emulator.close();
   });
   /** All that the operator knows. */
@@ -100,6 +107,14 @@ export async function openStage(agoMs: number) {
     effects,
     provider,
     start,
+    /** A service whose database the operator's tools do not read. */
+    startElsewhere(): Promise<Toolkit> {
+      if (onPostgres) return start(databaseOptions(newProjectId()));
+      const [databaseId, host] = [`other-${clients.length}`, emulator.firestore.address];
+      const firestore = new Firestore({ projectId, databaseId, host, ssl: false });
+      clients.push(firestore);
+      return start({ firestore });
+    },
     charge,
     cli,
     async service(options: SubscribeOptions = {}, connecting?: ConnectOptions) {

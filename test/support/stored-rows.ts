@@ -19,6 +19,7 @@ export type StoredRows = {
 };
 
 type Name =
+  | 'cursors'
   | 'dead-letters'
   | 'dedup'
   | 'delays'

@@ -75,6 +75,8 @@ function commandOf(
       );
     case 'repair':
       return toolkitCommand('delay repair');
+    case 'confirm-restore':
+      return toolkitCommand('restored');
     case 'resume-queue':
       return queueFixesFor(shell.projectId, shell.tasksEmulator)[
         queueState === 'missing' ? 'createQueue' : 'resumeQueue'

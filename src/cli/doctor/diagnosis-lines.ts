@@ -29,7 +29,7 @@ export const withoutErrorDetails = <T extends { readonly failure?: Failure | und
  * the advice.
  */
 export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
-  const { state, sinceMs, dueAtMs, failure, advice, notChecked = [] } = diagnosis;
+  const { state, sinceMs, dueAtMs, failure, advice, notChecked = [], furtherOrigins } = diagnosis;
   const gaps = notChecked.map(({ what, why }) => `Not checked: ${what}: ${why}`);
   const facts = [
     consumer && `consumer ${quoted(consumer)}`,
@@ -42,6 +42,9 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
     facts.filter(Boolean).join(', '),
     failure ? `Last error: ${failureLine(failure)}` : '',
     advice,
+    furtherOrigins
+      ? `Further origins, each ordered separately: ${furtherOrigins.map(quoted).join(', ')}`
+      : '',
   ].filter(Boolean);
 }
 

@@ -47,7 +47,7 @@ const page: Page = async (view, query) => {
     lives.find(waitsInStream);
   const fits = waiting && answer.reads + streamReads <= reads;
   const inStream = fits
-    ? await view.read(readStream, waiting.consumer ?? '', waiting.place?.stream ?? '')
+    ? await view.read(readStream, waiting.consumer ?? '', orderedStreamOf(waiting) ?? '')
     : undefined;
   const panels = lives.map((life) =>
     panelOf(view, key, life, nowMs, life === waiting ? inStream : undefined),
@@ -74,6 +74,8 @@ const notFound = html`
 <section class="why plain"><p>Nothing is stored under this key.</p>
 <span class="hint">Check the spelling. A message that waits in Pub/Sub may have no record yet, and the record of a handled message expires after 8 days (DEDUP_TTL_SECONDS).</span></section>`;
 
+const orderedStreamOf = ({ orderedAs, place }: MessageHistory) => orderedAs ?? place?.stream;
+
 /** It is the next message of its stream, or is parked behind that. */
 const waitsInStream = ({ consumer, place, diagnosis }: MessageHistory): boolean =>
   consumer !== undefined &&
@@ -92,7 +94,8 @@ function panelOf(
   const about = [
     [
       'Stream',
-      place && html`${streamLink(place.stream, consumer)}, sequence number ${place.sequence}`,
+      place &&
+        html`${streamLink(life.orderedAs ?? place.stream, consumer)}, sequence number ${place.sequence}`,
     ],
     ['Topic', topic && topicName(topic)],
     ['Message id', messageId && named(messageId)],
@@ -101,7 +104,7 @@ function panelOf(
     remediesOf(view, key, life, stream),
     diagnosis.deadLetter && diagnosis.action !== 'retry' && deadLetterLink(diagnosis.deadLetter.id),
     diagnosis.delay && linkTo('delayed', { id: delayId }, 'Reschedule or cancel'),
-    errorButton(view, diagnosis.failure, { consumer, key, stream: place?.stream }),
+    errorButton(view, diagnosis.failure, { consumer, key, stream: orderedStreamOf(life) }),
     lookButton(view, body),
     lookButton(view, result, 'Show result'),
   ];
@@ -120,7 +123,7 @@ function remediesOf(
   life: MessageHistory,
   stream: StreamReport | undefined,
 ) {
-  const { consumer, place, diagnosis } = life;
+  const { consumer, diagnosis } = life;
   if (!waitsInStream(life)) return remedies(view, diagnosis, { consumer, key });
   // The stream was read after the message, and its buttons must act on what this panel says.
   const shown = diagnosis.behind ?? diagnosis;
@@ -128,7 +131,7 @@ function remediesOf(
     stream?.diagnosis.cause === shown.cause && stream.diagnosis.sequence === shown.sequence;
   return stream && isSame && !shown.delay
     ? remedies(view, stream.diagnosis, { stream })
-    : html`${shown === diagnosis && shown.delay && remedies(view, shown, {})}${linkTo('stream', { stream: place?.stream, consumer }, 'Open the stream')}`;
+    : html`${shown === diagnosis && shown.delay && remedies(view, shown, {})}${linkTo('stream', { stream: orderedStreamOf(life), consumer }, 'Open the stream')}`;
 }
 
 function stepOf({ what, atMs }: HistoryEvent, index: number, steps: readonly HistoryEvent[]): Html {

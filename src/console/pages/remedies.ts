@@ -39,7 +39,7 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
       const label =
         cause === 'attempts-exhausted'
           ? `Try ${sequence} again`
-          : cause === 'diverted'
+          : cause === 'diverted' || cause === 'publisher-restored'
             ? 'Resume the stream'
             : 'Retry now';
       return button(
@@ -83,6 +83,8 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
       kind,
       html`The console cannot change a queue. <code>pubsub-toolkit doctor</code> prints the command that does.`,
     ),
+  'confirm-restore': (_, __, ___, kind) =>
+    reason(kind, html`<code>pubsub-toolkit restored</code> resumes all such streams at once.`),
   restart: (_, __, ___, kind) =>
     reason(kind, html`No button can run this message again while its process is alive.`),
 };

@@ -22,6 +22,7 @@ import {
   lookButton,
   named,
   plural,
+  streamLink,
   table,
   tabs,
   topicName,
@@ -118,7 +119,13 @@ function stateOf(
   { seq, state }: SequenceState,
   { sequence: next, state: ofNext, cause }: Diagnosis,
 ): ShownState {
-  if (seq !== next || cause === 'diverted' || cause === 'new-epoch' || cause === 'parked')
+  if (
+    seq !== next ||
+    cause === 'diverted' ||
+    cause === 'new-epoch' ||
+    cause === 'epoch-ending' ||
+    cause === 'parked'
+  )
     return state;
   if (cause === 'process-died') return 'retrying';
   return ofNext === 'done' || ofNext === 'unknown' ? state : ofNext;
@@ -129,11 +136,15 @@ function squareOf(square: SequenceState, diagnosis: Diagnosis): Html {
   return html`<li class="${state}" title="${state}"${square.seq === diagnosis.sequence && html` aria-current="true"`}>${square.seq}<span> ${state}</span></li>`;
 }
 
-function position({ position: at, numbering }: StreamReport): Html {
+function position({ consumer, position: at, numbering, diagnosis }: StreamReport): Html {
+  const origins = diagnosis.furtherOrigins?.map(
+    (name, index) => html`${index > 0 && ', '}${streamLink(name, consumer)}`,
+  );
   return facts([
     ['Done up to', at?.last],
     ['Assigned up to', numbering && numbering.next - 1],
     ['Topic', numbering?.topic && topicName(numbering.topic)],
+    ['Further origins', origins],
     ['Started at', at && at.start > 1 ? at.start : undefined],
     ['Replayed', at?.round ? plural(at.round, 'time') : undefined],
     ['Previous counter', at?.prevEpoch ? `done up to ${at.prevLast}` : undefined],

@@ -43,6 +43,7 @@ const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   parked: 'parked',
   'refused-by-topic': 'refused',
   diverted: 'diverted',
+  'set-aside': 'set aside',
 };
 
 export function diagnosisBadge({

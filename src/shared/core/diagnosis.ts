@@ -39,7 +39,9 @@ export const stateOfCause = {
   'attempts-exhausted': 'blocked',
   diverted: 'blocked',
   'new-epoch': 'blocked',
+  'publisher-restored': 'blocked',
   'not-due': 'delayed',
+  'announced-delay': 'delayed',
   releasing: 'delayed',
   overdue: 'delayed',
   'release-failed': 'delayed',
@@ -49,8 +51,12 @@ export const stateOfCause = {
   undelivered: 'pending',
   parked: 'pending',
   'not-swept': 'pending',
+  'epoch-ending': 'pending',
+  'set-aside': 'pending',
   'not-delivered': 'missing',
   'never-published': 'missing',
+  'publisher-unseen': 'missing',
+  filtered: 'missing',
   'refused-by-topic': 'missing',
   'dead-letter': 'dead',
 } as const satisfies Readonly<Record<string, WaitState>>;
@@ -66,6 +72,7 @@ export type Cause = keyof typeof stateOfCause;
  * - `release`: publishes a delayed message now.
  * - `repair`: creates the missing tasks of delayed messages.
  * - `resume-queue`: resumes or creates the Cloud Tasks queue.
+ * - `confirm-restore`: `pubsub-toolkit restored`, which resumes the streams that a restore blocked.
  * - `restart`: ends the process whose handler hangs. No tool of the toolkit can do that.
  */
 export type SafeAction =
@@ -76,6 +83,7 @@ export type SafeAction =
   | 'release'
   | 'repair'
   | 'resume-queue'
+  | 'confirm-restore'
   | 'restart';
 
 /**
@@ -103,6 +111,18 @@ export type Diagnosis = {
   readonly dueAtMs?: number;
   readonly attempts?: number;
   readonly failure?: Failure;
+  /**
+   * For a stream that is idle or waits for a message: this database does not number it, so the
+   * publisher's outbox and delayed messages cannot be seen.
+   */
+  readonly isPublisherUnseen?: true;
+  /** For `filtered`: the filter of the subscription. */
+  readonly filter?: string;
+  /**
+   * For a stream that several databases publish: the names under which the consumer orders the
+   * other origins. Each has its own diagnosis.
+   */
+  readonly furtherOrigins?: readonly string[];
   /** For `release`: the delayed message, as it was read. */
   readonly delay?: { readonly id: string; readonly generation: number };
   /** For `retry` of a stored dead letter. */

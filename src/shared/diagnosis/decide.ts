@@ -6,7 +6,7 @@ import type { QueueState, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../dedup/retrying.ts';
 import { becameDeadLetter } from '../delay/decide.ts';
-import type { Cursor } from '../fifo/cursor.ts';
+import { type Blocked, type Cursor, originOf } from '../fifo/cursor.ts';
 import {
   isAwaitingRedelivery,
   restOfWaitMs,
@@ -14,11 +14,13 @@ import {
   streamLeaseRemainingMs,
   triedMs,
 } from '../fifo/decide.ts';
+import { lateUntilMs } from '../fifo/decide-missing.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
+import { isCounterOf } from '../outbox/decide.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
-import type { DelayRow } from '../store/inspection.ts';
+import type { CounterRow, DelayRow } from '../store/inspection.ts';
 import { described, type Finding } from './describe.ts';
 import type {
   DelayFacts,
@@ -26,6 +28,7 @@ import type {
   Facts,
   LetterFacts,
   MessageFacts,
+  ParkedFacts,
   StreamFacts,
 } from './facts.ts';
 
@@ -46,7 +49,8 @@ const gapTimeoutsUntilLost = 3;
  * its judgement from here.
  */
 export function diagnose(facts: Facts): Diagnosis {
-  if (facts.of === 'stream') return described(ofStream(facts));
+  if (facts.of === 'stream')
+    return described({ ...ofStream(facts), furtherOrigins: facts.furtherOrigins });
   if (facts.of === 'message') return described(ofMessage(facts));
   return described(ofQueue(facts.queue, facts.state));
 }
@@ -73,6 +77,29 @@ export function nextOf({
   };
 }
 
+/**
+ * Whether this database numbers the messages that the consumer waits for. Only then are its outbox
+ * and its delayed messages the publisher's.
+ */
+export function seesPublisher(facts: StreamFacts): boolean {
+  const { cursor, counter, lowest } = facts;
+  const { epoch } = nextOf(facts);
+  const origin =
+    (cursor && originOf(cursor.record)) ??
+    (lowest?.epoch === epoch ? lowest.source?.origin : undefined);
+  return counter !== undefined && isCounterRowOf(counter, epoch, origin);
+}
+
+/** `isCounterOf` for a counter as the inspection returns it. */
+export const isCounterRowOf = (
+  counter: Pick<CounterRow, 'epoch' | 'origin'>,
+  epoch: number,
+  origin: string | undefined,
+): boolean => {
+  const source = counter.origin && { origin: counter.origin, next: 0, stamp: 0 };
+  return isCounterOf({ epoch: counter.epoch, ...(source && { source }) }, epoch, origin);
+};
+
 /** Whether a consumer has passed a sequence number, and how. */
 export function passedBy(
   cursor: Cursor,
@@ -84,6 +111,8 @@ export function passedBy(
   if (place.epoch !== epoch || place.sequence > last) return undefined;
   return place.sequence < start || skipped.includes(place.sequence) ? 'skipped' : 'done';
 }
+
+const unseen = { isPublisherUnseen: true } as const;
 
 const levelIf = (isProblem: boolean): Finding['level'] => (isProblem ? 'problem' : 'waiting');
 
@@ -98,7 +127,8 @@ const isCrashLoop = ({ cursor, limits }: StreamFacts, { cause }: Finding): boole
   triedMs(cursor) >= limits.gapTimeoutMs;
 
 function ofStream(facts: StreamFacts): Finding {
-  const { cursor, counter, lowest } = facts;
+  const { cursor, counter, lowest, aside } = facts;
+  if (aside) return ofAside(facts, aside);
   const { epoch, seq } = nextOf(facts);
   const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
   const begun = cursor && ofCursor(facts, cursor, head);
@@ -106,9 +136,14 @@ function ofStream(facts: StreamFacts): Finding {
     return { sequence: seq, epoch, ...begun, level: 'problem' };
   if (begun) return { sequence: seq, epoch, ...begun };
   if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
-  const isAssigned = lowest !== undefined || (counter?.epoch === epoch && counter.next > seq);
-  if (cursor && !isAssigned) return { cause: 'done', level: 'ok', isStream: true };
-  const absent = ofAbsentHead(facts, seq);
+  const isSeen = seesPublisher(facts);
+  const isAssigned = lowest !== undefined || (isSeen && (counter?.next ?? 0) > seq);
+  if (cursor && !isAssigned)
+    return { cause: 'done', level: 'ok', isStream: true, ...(!isSeen && unseen) };
+  // A later message with a number that the counter has not reached shows that it was restored.
+  const isRolledBack = lowest !== undefined && !facts.entry && (counter?.next ?? 0) <= seq;
+
+  const absent = isSeen && !isRolledBack ? ofAbsentHead(facts) : ofUnseenHead(facts, epoch, seq);
   return absent
     ? { sequence: seq, epoch, ...absent }
     : { cause: 'unknown', level: 'ok', isStream: true };
@@ -155,6 +190,14 @@ function ofCursor(
       failure,
     };
   }
+  if (blocked?.isRestore)
+    return {
+      cause: 'publisher-restored',
+      level: 'problem',
+      action: 'confirm-restore',
+      otherActions: ['retry'],
+      sinceMs: blocked.sinceMs,
+    };
   if (blocked?.reason === 'attempts')
     return {
       cause: 'attempts-exhausted',
@@ -169,15 +212,7 @@ function ofCursor(
   const isRetried =
     restMs !== undefined ||
     isAwaitingRedelivery(cursor.record, head ? 0 : nowMs - cursor.writtenAtMs);
-  if (blocked && !head && !isRetried)
-    return {
-      cause: 'new-epoch',
-      level: 'problem',
-      action: 'reset',
-      sequence: blocked.seq,
-      epoch: blocked.epoch,
-      sinceMs: blocked.sinceMs,
-    };
+  if (blocked && !head && !isRetried) return ofNewEpoch(facts, cursor, blocked);
   // Only a parked message can be run by a command; any other is still with Pub/Sub.
   const action = head && 'retry';
   if (runId !== '' && started > last && isRetried)
@@ -195,6 +230,54 @@ function ofCursor(
     { attempts: failures, failure, dueAtMs, isStalled, action, sinceMs },
     failures > 0,
   );
+}
+
+/** @returns `undefined` if the stream will follow by itself, and its old epoch holds it up */
+function ofNewEpoch(
+  { counter, lowest, limits, nowMs }: StreamFacts,
+  { record, writtenAtMs }: Stored<Cursor>,
+  { seq: sequence, epoch, sinceMs, untilMs }: Blocked,
+): Finding | undefined {
+  const about = { sequence, epoch, sinceMs };
+  if (untilMs === undefined)
+    return {
+      ...about,
+      cause: 'new-epoch',
+      level: 'problem',
+      action: 'reset',
+      mayBeOtherOrigin: counter?.epoch !== epoch,
+    };
+  if (lowest?.epoch === record.epoch || hasBegun(record)) return undefined;
+  if (lowest && isUnswept(lowest, nowMs)) return { ...about, ...ofUnswept(lowest) };
+  const isStalled = nowMs - Math.max(untilMs, writtenAtMs) >= limits.gapTimeoutMs + sweepLateMs;
+  // A reset would make the rest of the old epoch dead letters.
+  return {
+    ...about,
+    cause: 'epoch-ending',
+    level: levelIf(isStalled),
+    dueAtMs: untilMs,
+    isStalled,
+  };
+}
+
+/** Whether the next message has been delivered before. */
+const hasBegun = ({ attempts, started, last }: Cursor): boolean => attempts > 0 || started > last;
+
+const isUnswept = ({ dueAtMs }: ParkedFacts, nowMs: number): boolean =>
+  nowMs - dueAtMs >= sweepLateMs;
+
+const ofUnswept = ({ dueAtMs }: ParkedFacts): Finding => ({
+  cause: 'not-swept',
+  level: 'problem',
+  dueAtMs,
+});
+
+/** No command helps: these messages have no position until the first one after the restore runs. */
+function ofAside({ limits, nowMs }: StreamFacts, aside: ParkedFacts): Finding {
+  const sinceMs = aside.parkedAtMs;
+  const isStalled = isUnswept(aside, nowMs);
+  const level = levelIf(isStalled || nowMs - sinceMs >= limits.gapTimeoutMs);
+  return { cause: 'set-aside', level, sinceMs, isStalled };
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */
@@ -237,7 +320,7 @@ function ofParkedHead(
  * The next message has a sequence number, and has not been delivered.
  * @returns `undefined` if the stream may be another consumer's
  */
-function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
+function ofAbsentHead(facts: StreamFacts): Finding | undefined {
   const { cursor, lowest, entry, delay, letter, resentAtMs = 0, limits, nowMs } = facts;
   if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
   const skip = { action: 'skip' } as const;
@@ -261,12 +344,10 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const waitedMs = Math.min(missingMs(cursor, nowMs - lowest.parkedAtMs), nowMs - sentAtMs);
   const sinceMs = nowMs - waitedMs;
   // While the consumer does not run, its messages wait in Pub/Sub.
-  if (nowMs - lowest.dueAtMs >= sweepLateMs)
-    return { cause: 'not-swept', level: 'problem', sinceMs, dueAtMs: lowest.dueAtMs };
+  if (isUnswept(lowest, nowMs)) return { ...ofUnswept(lowest), sinceMs };
   if (waitedMs < limits.gapTimeoutMs) return { cause: 'undelivered', level: 'waiting', sinceMs };
   if (early) return { ...early, level: 'problem', sinceMs, ...skip };
-  const wasDelivered =
-    cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
+  const wasDelivered = cursor !== undefined && hasBegun(cursor.record);
   const isRepublished = entry?.keepBody === true;
   const mayBeDelayed = facts.isDelayUnknown || isForwarded(facts);
   // Protection: skip is not offered for a late message.
@@ -274,6 +355,32 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
     !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
   return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed, ...(isLost && skip) };
+}
+
+/**
+ * The next message has not been delivered, and only later messages tell anything about it. Nothing
+ * here can prove that it is lost, so skip is never offered.
+ * @returns `undefined` if no message of the stream has arrived
+ */
+function ofUnseenHead(facts: StreamFacts, epoch: number, seq: number): Finding | undefined {
+  const { cursor, lowest, letter, filter, resentAtMs = 0, limits, nowMs } = facts;
+  if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
+  if (!lowest) return undefined;
+  const wasDelivered = cursor !== undefined && hasBegun(cursor.record);
+  const lateMs = lowest.epoch === epoch && !wasDelivered ? lateUntilMs(lowest.source, seq) : 0;
+  if (lateMs > nowMs)
+    return { ...unseen, cause: 'announced-delay', level: 'waiting', dueAtMs: lateMs };
+  const waitedMs = Math.min(
+    missingMs(cursor, nowMs - lowest.parkedAtMs),
+    nowMs - Math.max(lateMs, resentAtMs),
+  );
+  const about = { ...unseen, sinceMs: nowMs - waitedMs };
+  if (isUnswept(lowest, nowMs)) return { ...about, ...ofUnswept(lowest) };
+  if (waitedMs < limits.gapTimeoutMs) return { ...about, cause: 'undelivered', level: 'waiting' };
+  if (wasDelivered) return { ...about, cause: 'not-delivered', level: 'problem' };
+  return filter
+    ? { ...about, cause: 'filtered', level: 'problem', filter }
+    : { ...about, cause: 'publisher-unseen', level: 'problem' };
 }
 
 /**

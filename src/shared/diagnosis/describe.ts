@@ -13,6 +13,8 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   readonly isRepublished?: boolean;
   /** Skip is withheld, because a delay cannot be ruled out. */
   readonly mayBeDelayed?: boolean | undefined;
+  /** The newer epoch is not that of a counter in this database. */
+  readonly mayBeOtherOrigin?: boolean;
   readonly lane?: string;
 };
 
@@ -21,7 +23,8 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
  * same ones.
  */
 export function described(finding: Finding): Diagnosis {
-  const { isStream, isStalled, isRepublished, mayBeDelayed, lane, ...decided } = finding;
+  const { isStream, isStalled, isRepublished, mayBeDelayed, mayBeOtherOrigin, lane, ...decided } =
+    finding;
   const subject =
     finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) =>
@@ -51,6 +54,12 @@ const skipping = ({ action, mayBeDelayed }: Finding) =>
     : action === 'skip' &&
       'Skip it to let the stream continue. If it still arrives, it becomes a dead letter.';
 
+const outOfSight = 'The publisher’s outbox cannot be seen from this database';
+const seeking =
+  'If this database was restored, seek the subscription to a time before the backup: that recovers every message, once and in order.';
+const lastResort =
+  'As a last resort, force a skip, but only after checking at the publisher that the message will never arrive.';
+
 /** The summary, then the sentences of the advice. */
 const texts: Readonly<
   Record<Cause, (finding: Finding, subject: string) => readonly (string | false | undefined)[]>
@@ -59,9 +68,16 @@ const texts: Readonly<
     'This consumer has seen no message of this stream.',
     'Check the names of the stream and the consumer.',
   ],
-  done: ({ isStream }) => [
-    isStream ? 'Every message of the stream is done.' : 'The message is done.',
-  ],
+  done: ({ isStream, isPublisherUnseen, furtherOrigins }) => {
+    if (!isStream) return ['The message is done.'];
+    const ofOrigin = furtherOrigins ? 'from the stream’s first origin' : undefined;
+    return isPublisherUnseen
+      ? [
+          `Every message that has arrived ${ofOrigin ? `${ofOrigin} ` : ''}is done.`,
+          `${outOfSight}, so there may be later messages.`,
+        ]
+      : [`Every message ${ofOrigin ?? 'of the stream'} is done.`];
+  },
   skipped: () => ['The message was skipped, or is older than this consumer’s start in the stream.'],
   cancelled: (finding, subject) => [
     `${subject} was delayed and then cancelled.`,
@@ -110,9 +126,33 @@ const texts: Readonly<
     `The stream is diverted to topic ${shortName(lane)} from sequence number ${sequence} on.`,
     'Fix the cause, then resume the stream. The diverted messages stay on that topic.',
   ],
-  'new-epoch': () => [
+  'new-epoch': ({ mayBeOtherOrigin }) => [
     'The publisher’s counter was recreated, so sequence numbers start at 1 again.',
     'Wait until the last messages of the old counter are handled, then reset the stream. Old messages that arrive later become dead letters.',
+    mayBeOtherOrigin &&
+      'The new counter is not in this database. If it belongs to a second publisher, do not reset: upgrade the publishers and this subscriber, which then orders each origin separately.',
+  ],
+  'epoch-ending': ({ dueAtMs, isStalled }) => [
+    'The publisher’s counter was recreated, and the stream waits for the last messages of the old one.',
+    isStalled
+      ? 'It should have continued by now. Check that the service is running, and that its version and its onNewEpoch option have not changed. Reset the stream only once the subscription has no backlog.'
+      : `It continues by itself after ${instant(dueAtMs)}. A reset before then would make those messages dead letters.`,
+  ],
+  'publisher-restored': (_, subject) => [
+    `${subject} blocks the stream: its publisher’s database was restored, and its key was handled before with other data.`,
+    'Run pubsub-toolkit restored, or resume this stream. The message then becomes a dead letter (conflict) and later messages run: compare it with the first, then run it too or discard it.',
+  ],
+  'set-aside': ({ isStalled, level }) => [
+    'Messages are set aside until the first message after a restore of their publisher’s database has run.',
+    isStalled
+      ? 'No sweep has checked them: check that the service is running.'
+      : level === 'problem' &&
+        'Check that the stream itself is not blocked, and look for that message in the publisher’s outbox and delayed messages, and in the backlog of the subscription.',
+    'They then run in order by themselves, and cannot be skipped.',
+  ],
+  'announced-delay': ({ dueAtMs }, subject) => [
+    `${subject} may be delayed until ${instant(dueAtMs)}, as a later message reports.`,
+    `${outOfSight}. The stream continues when the message arrives.`,
   ],
   'not-due': ({ dueAtMs }, subject) => [`${subject} is delayed until ${instant(dueAtMs)}.`],
   releasing: ({ dueAtMs }, subject) => [
@@ -147,9 +187,10 @@ const texts: Readonly<
         ? 'No relay has published it. One pass of the relay does.'
         : 'A relay publishes it shortly.'),
   ],
-  undelivered: (_, subject) => [
+  undelivered: ({ isPublisherUnseen }, subject) => [
     `${subject} has not been delivered yet.`,
     'It may be in the backlog of the subscription.',
+    isPublisherUnseen && `${outOfSight}.`,
   ],
   parked: ({ sequence, behind }, subject) =>
     sequence === undefined
@@ -167,7 +208,20 @@ const texts: Readonly<
     finding.isRepublished
       ? 'A sweep publishes it again.'
       : 'Check the backlog of the subscription and its dead-letter topic.',
-    skipping(finding),
+    ...(finding.isPublisherUnseen ? [`${outOfSight}.`, seeking, lastResort] : [skipping(finding)]),
+  ],
+  'publisher-unseen': (_, subject) => [
+    `${subject} is missing, and the publisher’s outbox cannot be seen from this database.`,
+    'It may be delayed or unpublished at the publisher, be in the backlog or the dead-letter topic of the subscription, or have expired. Run doctor on the publisher’s database.',
+    seeking,
+    lastResort,
+  ],
+  filtered: ({ filter }, subject) => [
+    `${subject} is missing, probably because the subscription’s filter excludes it: ${filter}`,
+    `${outOfSight}, so the stream cannot pass over such messages.`,
+    'Subscribe without a filter and ignore them in the handler, or publish them to a separate stream.',
+    seeking,
+    lastResort,
   ],
   'never-published': (finding, subject) => [
     `${subject} is missing, and the outbox has no record of it.`,

@@ -5,7 +5,7 @@ import type { DeadLetterRecord } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked } from '../fifo/store.ts';
-import type { CounterRow, DelayRow, EntryRow } from '../store/inspection.ts';
+import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../store/inspection.ts';
 
 /** The settings of a consumer that decide when a wait is too long. */
 export type Limits = { readonly gapTimeoutMs: number; readonly startAt: number };
@@ -36,6 +36,11 @@ export type LetterFacts = Pick<
   readonly dueAtMs?: number;
 };
 
+export type ParkedFacts = Pick<
+  ParkedRow,
+  'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs' | 'source'
+>;
+
 /**
  * What is stored about one message. A member is absent if nothing is stored, or if it was not read.
  */
@@ -53,11 +58,17 @@ type MessageRecords = {
 export type StreamFacts = MessageRecords & {
   readonly of: 'stream';
   readonly limits: Limits;
+  /** The counter of that name in this database. It may be another publisher's. */
   readonly counter?:
-    | (Pick<CounterRow, 'next' | 'epoch'> & Partial<Pick<CounterRow, 'topic'>>)
+    | (Pick<CounterRow, 'next' | 'epoch' | 'origin'> & Partial<Pick<CounterRow, 'topic'>>)
     | undefined;
   /** The lowest parked message from the next sequence number on. */
-  readonly lowest?: Pick<Parked, 'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs'> | undefined;
+  readonly lowest?: ParkedFacts | undefined;
+  /** The lowest message that was set aside after a restore of the publisher's database. */
+  readonly aside?: ParkedFacts | undefined;
+  /** The filter of the subscription that receives the stream, if it has one. */
+  readonly filter?: string | undefined;
+  readonly furtherOrigins?: readonly string[] | undefined;
   /** When an operator last sent the next message again, as a dead letter. */
   readonly resentAtMs?: number | undefined;
   /** Its record in the delay ledger may exist, and could not be read. */

@@ -1,10 +1,12 @@
 import { errorCodeOf } from '../core/errors.ts';
+import { shortName } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { dedupIdOf } from '../dedup/run.ts';
 import { type Cursor, cursorKeyOf, cursorOf } from '../fifo/cursor.ts';
 import { fifoOptions } from '../fifo/options.ts';
+import { asideNameOf, isAsideName, publishedNameOf } from '../fifo/stream-names.ts';
 import type { ConsumerStream, CounterRow, CursorRow, ParkedRow } from '../store/inspection.ts';
-import { diagnose, nextOf } from './decide.ts';
+import { diagnose, nextOf, seesPublisher } from './decide.ts';
 import type { StreamFacts } from './facts.ts';
 import { readDelayAt } from './read-delay.ts';
 import type { Reading } from './reading.ts';
@@ -31,7 +33,7 @@ export function unlessUnreadable(error: unknown): undefined {
 }
 
 /**
- * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and usually up to 6
+ * Reads why a stream does not advance: 3 or 4 reads for a blocked or idle stream, and usually up to 6
  * more for the others.
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
  */
@@ -41,8 +43,8 @@ export async function readHead(
   parkedLimit = 1,
 ): Promise<Head> {
   const { queries, sources } = reading;
-  const { counter, cursor: row } = await queries.stream({ consumer, stream });
-  const cursor = checkedCursor(row, { consumer, stream });
+  const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
+  const cursor = checkedCursor(stored.cursor, { consumer, stream });
   const from = { epoch: cursor?.record.epoch ?? 0, seq: cursor ? cursor.record.last + 1 : 0 };
   const waiting = await queries.parkedFrom({ consumer, stream, ...from }, parkedLimit);
   const limits = {
@@ -51,6 +53,12 @@ export async function readHead(
     ...sources.limitsOf?.(consumer),
   };
   const [lowest] = waiting;
+  // A very long name is hashed in a derived name, and a user's own name may look like a derived one.
+  const publishedAs = lowest?.publishedAs ?? publishedNameOf(stream);
+  const { counter } =
+    publishedAs === publishedNameOf(stream)
+      ? stored
+      : await queries.stream({ consumer, stream }, publishedAs);
   const position = {
     of: 'stream',
     limits,
@@ -60,14 +68,27 @@ export async function readHead(
     waiting,
     nowMs: queries.nowMs(),
   } as const;
+  if (lowest && isAsideName(stream) && publishedAs !== stream)
+    return { ...position, aside: lowest, key: lowest.key };
   const { epoch, seq } = nextOf(position);
   const parked = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
   const { state, cause, failure } = diagnose(position);
-  if (state === 'blocked' || state === 'done' || (state === 'unknown' && !counter))
+  if (state === 'done' && cursor?.record.source) {
+    const first = { consumer, stream: asideNameOf(stream), epoch: 0, seq: 0 };
+    const [aside] = await queries.parkedFrom(first, 1);
+    return { ...position, aside, key: aside?.key };
+  }
+  if (
+    state === 'blocked' ||
+    state === 'done' ||
+    cause === 'epoch-ending' ||
+    (state === 'unknown' && !counter)
+  )
     return { ...position, key: parked?.key };
 
-  const place = { stream, epoch, seq };
-  const entry = parked ? undefined : await queries.entryAt(place);
+  const place = { stream: publishedAs, epoch, seq };
+  const isSeen = seesPublisher(position);
+  const entry = parked || !isSeen ? undefined : await queries.entryAt(place);
   const key = parked?.key ?? entry?.key;
   if (state === 'running' || state === 'hung' || state === 'retrying') {
     // The dedup record names the process, and has the error that earlier versions do not write into
@@ -81,19 +102,24 @@ export async function readHead(
   }
   if (parked) return { ...position, key };
 
-  const { delay, isDelayUnknown } = await readDelayAt(reading, place, entry, position);
+  const { delay, isDelayUnknown } = isSeen
+    ? await readDelayAt(reading, place, entry, position)
+    : {};
   const queued = delay && (await reading.withQueue(delay));
   const absent = { ...position, key, entry, isDelayUnknown, delay: queued };
   const found = diagnose(absent);
   if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown')
     return absent;
+  const isMissingUnseen = found.state === 'missing' && found.isPublisherUnseen;
   // Pub/Sub's own dead-letter policy takes a message without a trace in its stream.
   const all = await reading.letters(
-    found.action === 'skip' ? ['dead', 'retrying', 'closed'] : ['dead', 'retrying'],
-    key === undefined ? { consumer, stream } : { consumer, key },
+    found.action === 'skip' || isMissingUnseen
+      ? ['dead', 'retrying', 'closed']
+      : ['dead', 'retrying'],
+    key === undefined ? { consumer, stream: publishedAs } : { consumer, key },
   );
   const letters = all.filter(
-    (one) => one.stream === stream && one.epoch === epoch && one.seq === seq,
+    (one) => one.stream === publishedAs && one.epoch === epoch && one.seq === seq,
   );
   const resentAtMs = Math.max(
     0,
@@ -103,7 +129,21 @@ export async function readHead(
   return {
     ...absent,
     consumerTopics,
+    filter: isMissingUnseen && !isSeen ? await readFilter(reading, consumer, lowest) : undefined,
     resentAtMs,
     letter: letters.find(({ state }) => state !== 'closed'),
   };
+}
+
+/** The filter of the subscription that delivered a parked message. */
+async function readFilter(
+  reading: Reading,
+  consumer: string,
+  parked: ParkedRow | undefined,
+): Promise<string | undefined> {
+  const all = await reading.subscriptionsOf(consumer);
+  const own = all.filter(({ name }) => shortName(name) === shortName(parked?.subscription));
+  // The subscription that delivered it may have been replaced since.
+  const candidates = own.length > 0 ? own : all;
+  return candidates.every(({ filter }) => filter !== '') ? candidates[0]?.filter : undefined;
 }

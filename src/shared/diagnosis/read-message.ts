@@ -1,6 +1,7 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { checkedKey, type SequenceRef } from '../core/message.ts';
 import { dedupIdOf } from '../dedup/run.ts';
+import { publishedNameOf } from '../fifo/stream-names.ts';
 import type {
   ConsumerStream,
   CursorRow,
@@ -13,6 +14,7 @@ import { type HistoryEvent, historyEventsOf, type MessageRecords } from './histo
 import { searchConsumers } from './read-consumers.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
+import { readFurtherOrigins } from './read-origins.ts';
 import { beginReading, maxRowsPerKey, type Reading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
@@ -28,6 +30,8 @@ export type MessageHistory = {
   readonly consumer: string | undefined;
   /** Its sequence number; `undefined` for a message without a stream. */
   readonly place: SequenceRef | undefined;
+  /** The name under which the consumer orders it, if that is not the stream's own. */
+  readonly orderedAs?: string;
   readonly topic: string | undefined;
   readonly messageId: string | undefined;
   /** The id under which it is delayed, for `cancel` and `reschedule`. */
@@ -90,7 +94,7 @@ export async function readMessage(
   const keys = [...new Set([asked, asked.trim(), ...(byId ? [byId.key] : [])])];
   const keyFilters = keys.map((key) => ({ key }));
   const [entries, delaysByKey, dead] = await Promise.all([
-    queries.entriesOfKeys(keys, maxRowsPerKey, stream),
+    queries.entriesOfKeys(keys, maxRowsPerKey, stream && publishedNameOf(stream)),
     Promise.all(keys.map((key) => queries.delaysOfKey(key, maxRowsPerKey))),
     reading.letters(['dead', 'retrying'], ...keyFilters),
   ]);
@@ -106,7 +110,7 @@ export async function readMessage(
   const hasFailed = records.some(({ record }) => record.state === 'failed');
   const letters = [...dead, ...(hasFailed ? await reading.letters(['closed'], ...keyFilters) : [])];
   const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef =>
-    !!place && (!stream || place.stream === stream);
+    !!place && (!stream || [stream, publishedNameOf(stream)].includes(place.stream));
   const places = new Map(
     [
       ...entries.map(placeOf),
@@ -126,7 +130,12 @@ export async function readMessage(
     known.length === 0 ? looked.length : Math.max(affordable(2 * known.length, 3 * headReads), 1);
   const consumers = withFirst(withFirst(looked, records), unfinished).slice(0, fitting);
   const unchecked = new Set(all.rows.filter((consumer) => !consumers.includes(consumer)));
-  const positions = await positionsOf(queries, known, consumers);
+  const positions = await positionsOf(
+    queries,
+    known,
+    consumers,
+    () => affordable(4, 2 * headReads) > 0,
+  );
   const nowMs = queries.nowMs();
 
   const lives: MessageHistory[] = [];
@@ -163,13 +172,15 @@ export async function readMessage(
     if (!entry && !delay && seen.length === 0) continue;
     if (seen.length === 0) seen.push({});
     const queued = delay && (await reading.withQueue(delay));
-    for (const { consumer, record, cursor, parked } of seen) {
+    for (const { consumer, record, cursor, parked, orderedAs } of seen) {
       const isUndecided = consumer !== undefined && place && record?.record.state !== 'done';
       const isOpen = isUndecided && !(cursor && passedBy(cursor.record, place));
       if (isOpen && lives.length > 0 && affordable(headReads) === 0) unchecked.add(consumer);
       if (consumer !== undefined && unchecked.has(consumer)) continue;
       const head = isOpen
-        ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable)
+        ? await readHead(reading, { consumer, stream: orderedAs ?? place.stream }).catch(
+            unlessUnreadable,
+          )
         : undefined;
       const byKey = lettersHere.find(
         (one) => one.consumer === (consumer ?? '') || one.consumer === '',
@@ -191,6 +202,7 @@ export async function readMessage(
       lives.push({
         consumer,
         place,
+        ...(orderedAs && { orderedAs }),
         topic: entry?.topic ?? delay?.target,
         messageId:
           record?.record.messageId ||
@@ -250,6 +262,7 @@ type Seen = {
   readonly cursor?: MessageRecords['cursor'];
   readonly parked?: ParkedRow | undefined;
   readonly record?: FoundRecord | undefined;
+  readonly orderedAs?: string;
 };
 
 /** Each consumer's dedup records of the keys, from the store or else from Redis. */
@@ -276,18 +289,36 @@ function readableCursor(
   }
 }
 
-/** Each consumer's cursor in the streams, and its parked messages at the places. */
+/**
+ * Each consumer's cursor in the streams, and its parked messages at the places. A place does not
+ * name its origin, so that is found by its epoch.
+ */
 async function positionsOf(
   queries: Queries,
   places: readonly SequenceRef[],
   consumers: readonly string[],
+  mayRead: () => boolean,
 ) {
   const asked = places.flatMap((place) =>
     consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer, place })),
   );
-  const found = await queries.places(asked);
-  return asked.flatMap((one, index) => {
-    const [cursor, parked] = [readableCursor(found[index]?.cursor, one), found[index]?.parked];
-    return cursor || parked ? { ...one, cursor, parked } : [];
-  });
+  type Position = (typeof asked)[number] & Pick<Seen, 'cursor' | 'parked' | 'orderedAs'>;
+  const read = async (wanted: typeof asked): Promise<Position[]> => {
+    const found = await queries.places(wanted);
+    return wanted.flatMap((one, index) => {
+      const [cursor, parked] = [readableCursor(found[index]?.cursor, one), found[index]?.parked];
+      return cursor || parked ? { ...one, cursor, parked } : [];
+    });
+  };
+  const isOfEpoch = ({ cursor, parked, epoch }: Position) =>
+    parked !== undefined || cursor?.record.epoch === epoch || cursor?.record.prevEpoch === epoch;
+  const positions: Position[] = [];
+  for (const first of await read(asked)) {
+    const names = isOfEpoch(first) || !mayRead() ? [] : await readFurtherOrigins(queries, first);
+    const others =
+      names.length > 0 ? await read(names.map((stream) => ({ ...first, stream }))) : [];
+    const other = others.find(isOfEpoch);
+    positions.push(other ? { ...other, orderedAs: other.stream } : first);
+  }
+  return positions;
 }

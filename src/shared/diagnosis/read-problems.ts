@@ -4,6 +4,7 @@ import type { ConsumerStream, DelayRow, EntryRow, LimitedRows } from '../store/i
 import { diagnose, graceMs } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
+import { originsWithCursor } from './read-origins.ts';
 import { readOverdueRetries, readRequestedRetries } from './read-overdue.ts';
 import { streamsWithParked } from './read-parked.ts';
 import { beginReading, type Reading } from './reading.ts';
@@ -83,6 +84,8 @@ function grouped({ depth, cut }: Search, problems: readonly Problem[]): readonly
 
 const tooMany = 'there are too many to check them all';
 
+const runStates: ReadonlySet<WaitState> = new Set(['running', 'retrying', 'hung', 'blocked']);
+
 const isProblem = ({ diagnosis }: Problem): boolean => diagnosis.level === 'problem';
 
 /**
@@ -120,7 +123,19 @@ async function readStreams(
     return left.length === 0;
   };
   if (!(await diagnoseAll(blocked.rows)) || blocked.isMore) cut.add('blocked');
-  const areRunningWhole = await diagnoseAll(running);
+  let areRunningWhole = await diagnoseAll(running);
+  // A dedup record names the published stream, so its run may be that of a further origin.
+  const isExplained = ({ consumer, stream }: ConsumerStream) =>
+    problems.some(
+      (one) =>
+        one.consumer === consumer && one.stream === stream && runStates.has(one.diagnosis.state),
+    );
+  for (const owner of running.filter((one) => !isExplained(one))) {
+    areRunningWhole &&= readsLeft() > 0;
+    if (!areRunningWhole) break;
+    const names = await originsWithCursor(reading.queries, owner);
+    areRunningWhole = await diagnoseAll(names.map((stream) => ({ ...owner, stream })));
+  }
   // Finding a stream takes about a third of the reads that diagnosing it does.
   const parked = await streamsWithParked(reading.queries, Math.floor(readsLeft() / 3));
   if ((await diagnoseAll(parked.rows)) && !parked.isMore && areRunningWhole) return problems;

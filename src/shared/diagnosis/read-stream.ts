@@ -2,10 +2,11 @@ import type { Diagnosis } from '../core/diagnosis.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../fifo/decide.ts';
-import type { Count, CounterRow, ParkedRow } from '../store/inspection.ts';
-import { diagnose, nextOf, passedBy } from './decide.ts';
+import type { ConsumerStream, Count, CounterRow, ParkedRow } from '../store/inspection.ts';
+import { diagnose, nextOf, passedBy, seesPublisher } from './decide.ts';
 import { type Head, readHead } from './read-head.ts';
-import { beginReading } from './reading.ts';
+import { readFurtherOrigins } from './read-origins.ts';
+import { beginReading, type Reading } from './reading.ts';
 import { maxCounted, type ReadResult, type Sources } from './sources.ts';
 
 /**
@@ -33,7 +34,7 @@ export type ConsumerPosition = Pick<
 export type StreamReport = ReadResult & {
   readonly consumer: string;
   readonly stream: string;
-  /** The publisher's counter; `undefined` if there is none. */
+  /** The publisher's counter; `undefined` if it is not in this database. */
   readonly numbering: CounterRow | undefined;
   /** `undefined` if the consumer has no cursor in the stream. */
   readonly position: ConsumerPosition | undefined;
@@ -58,7 +59,7 @@ export async function diagnoseStream(
   stream: string,
 ): Promise<Diagnosis> {
   const reading = beginReading(sources);
-  const diagnosis = diagnose(await readHead(reading, { consumer, stream }));
+  const diagnosis = diagnose(await readWithOrigins(reading, { consumer, stream }));
   const notChecked = reading.listNotChecked();
   return notChecked.length > 0 ? { ...diagnosis, notChecked } : diagnosis;
 }
@@ -75,13 +76,13 @@ export async function readStream(
 ): Promise<StreamReport> {
   const reading = beginReading(sources);
   const [head, parked] = await Promise.all([
-    readHead(reading, { consumer, stream }, behind),
+    readWithOrigins(reading, { consumer, stream }, behind),
     reading.queries.countParked({ consumer, stream }, maxCounted),
   ]);
   return {
     consumer,
     stream,
-    numbering: head.counter,
+    numbering: numberingOf(head),
     position: head.cursor && positionOf(head.cursor),
     diagnosis: diagnose(head),
     key: head.key,
@@ -91,13 +92,45 @@ export async function readStream(
   };
 }
 
+async function readWithOrigins(
+  reading: Reading,
+  owner: ConsumerStream,
+  parkedLimit?: number,
+): Promise<Head> {
+  const [head, furtherOrigins] = await Promise.all([
+    readHead(reading, owner, parkedLimit),
+    readFurtherOrigins(reading.queries, owner),
+  ]);
+  return furtherOrigins.length > 0 ? { ...head, furtherOrigins } : head;
+}
+
+/** The local counter, if it numbers the consumer's epoch or the newer one that waits. */
+const numberingOf = (head: Head): CounterRow | undefined =>
+  seesPublisher(head) || head.counter?.epoch === head.cursor?.record.blocked?.epoch
+    ? head.counter
+    : undefined;
+
 const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
   const { last, start, epoch, round, attempts, prevEpoch, prevLast } = record;
   return { last, start, epoch, round, attempts, prevEpoch, prevLast, writtenAtMs, version };
 };
 
+function parkedSquareOf({
+  seq,
+  reason,
+  parkedAtMs,
+  key,
+  messageId,
+  body,
+}: ParkedRow): SequenceState {
+  return { seq, state: 'parked', reason, parkedAtMs, key, messageId, body };
+}
+
 function squaresOf(head: Head): readonly SequenceState[] {
-  const { counter: numbering, cursor, waiting } = head;
+  const { cursor, waiting } = head;
+  // Messages that are set aside have no position, so no number before them is missing.
+  if (head.aside && !cursor) return waiting.map(parkedSquareOf);
+  const numbering = numberingOf(head);
   const next = nextOf(head);
   const parked = new Map(
     waiting.filter(({ epoch }) => epoch === next.epoch).map((row) => [row.seq, row]),
@@ -119,10 +152,7 @@ function squaresOf(head: Head): readonly SequenceState[] {
       squares.push({ seq, state: passed ?? 'skipped' });
     } else if (streamLeaseRemainingMs(cursor) > 0 && seq === next.seq)
       squares.push({ seq, state: 'running' });
-    else if (row) {
-      const { reason, parkedAtMs, key, messageId, body } = row;
-      squares.push({ seq, state: 'parked', reason, parkedAtMs, key, messageId, body });
-    } else squares.push({ seq, state: 'missing' });
+    else squares.push(row ? parkedSquareOf(row) : { seq, state: 'missing' });
   }
   return squares;
 }

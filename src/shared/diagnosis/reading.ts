@@ -1,5 +1,6 @@
 import { errorCodeOf } from '../core/errors.ts';
 import { memoized } from '../core/lazy.ts';
+import { encodeName } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
@@ -96,6 +97,13 @@ export function beginReading(sources: Sources) {
     delaysOfTopic: memoized((topic: string) =>
       queries.delaysOfTopic([...new Set([topic, shortName(topic)])], maxRowsPerKey),
     ),
+
+    /** The subscriptions from which a consumer has taken streams. Its streams share the read. */
+    subscriptionsOf: memoized(async (consumer: string) => {
+      otherReads += 1;
+      const found = await store.consumers.get(encodeName(consumer, 'the consumer'));
+      return found && isReadable(found.record) ? found.record.subscriptions : [];
+    }),
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
     async withQueue(delay: DelayRow): Promise<DelayRow & DelayFacts> {

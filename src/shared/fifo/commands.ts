@@ -1,6 +1,6 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { textOf } from '../core/errors.ts';
-import type { Message } from '../core/message.ts';
+import { attribute, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, RecordStore, Stored, System } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
@@ -22,6 +22,7 @@ import {
 import { restOfWaitMs, resumeWarningOf, streamLeaseRemainingMs, triedMs } from './decide.ts';
 import { fifoOptions } from './options.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
+import { cursorNameOf, isAsideName } from './stream-names.ts';
 import type { Sweep } from './sweep.ts';
 
 export type FifoCommandParts = {
@@ -84,6 +85,11 @@ export type StreamStatus = {
     readonly seq: number;
     readonly parkedAtMs: number;
   } | null;
+  /**
+   * If several databases publish the stream: the names under which the consumer orders the other
+   * origins. Every command accepts them as a stream.
+   */
+  readonly furtherOrigins?: readonly string[];
   /** Why the stream is waiting, and which action is safe. */
   readonly diagnosis?: Diagnosis;
 };
@@ -170,6 +176,9 @@ type Next = (
 const isRunnable = (diagnosis: Diagnosis | undefined): boolean =>
   diagnosis?.action === 'retry' && !diagnosis.deadLetter;
 
+const continuesByItself = ({ blocked, diagnosis }: StreamStatus): boolean =>
+  blocked?.untilMs !== undefined && diagnosis !== undefined && diagnosis.level !== 'problem';
+
 const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason });
 
 /**
@@ -228,8 +237,12 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     };
   };
 
-  const diagnosed = async (status: StreamStatus): Promise<StreamStatus> =>
-    parts.diagnose ? { ...status, diagnosis: await parts.diagnose(status.stream) } : status;
+  const diagnosed = async (status: StreamStatus): Promise<StreamStatus> => {
+    if (!parts.diagnose) return status;
+    const diagnosis = await parts.diagnose(status.stream);
+    const { furtherOrigins } = diagnosis;
+    return { ...status, ...(furtherOrigins && { furtherOrigins }), diagnosis };
+  };
   const statusNow = async (stream: string) =>
     diagnosed(await statusOf(stream, await readCursor(stream)));
 
@@ -309,12 +322,23 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return parked ? undefined : { ...current, record };
   };
 
+  /** Whether messages are set aside under this name, unless a publisher has chosen it itself. */
+  const isAside = async (stream: string): Promise<boolean> => {
+    if (!isAsideName(stream)) return false;
+    const lowest = await store.lowest(consumer, stream);
+    return !lowest || (await lookAt(lowest)).parked?.attributes[attribute.stream] !== stream;
+  };
+
   const change = async (
     stream: string,
     force: boolean | undefined,
     plan: (cursor: Cursor | undefined) => Next | string,
   ): Promise<CommandOutcome> => {
     const current = await readCursor(stream);
+    if (!current && (await isAside(stream)))
+      return refused(
+        `${stream} holds messages that were set aside after a restore, and has no cursor; they run by themselves in stream ${cursorNameOf(stream)}`,
+      );
     const before = current && cursorOf(current.record, `of stream ${stream}`);
     const left = streamLeaseRemainingMs(current);
     // Protection: a command does not change a stream that is held.
@@ -401,7 +425,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         const statuses = some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed));
         streams.push(...(await Promise.all(statuses)));
       }
-      return [...streams, ...(await stuck())];
+      return [...streams.filter((status) => !continuesByItself(status)), ...(await stuck())];
     },
 
     async skip(stream, seq, { force } = {}) {

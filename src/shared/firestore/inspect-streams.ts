@@ -10,6 +10,8 @@ import {
   blockedRowOf,
   counterPageOf,
   counterRowOf,
+  cursorPageOf,
+  cursorPrefixOf,
   type Listed,
   parkedRowOf,
 } from '../store/rows.ts';
@@ -17,8 +19,8 @@ import { parkedQueries } from './fifo.ts';
 import { type Reader, rowsOf } from './inspect-reader.ts';
 import { idField, storedOf } from './records.ts';
 
-const counterFields = ['next', 'epoch', 'topic'];
-const progressFields = ['v', 'last', 'epoch', 'runId', 'leaseMs', 'blocked', 'wait'];
+const counterFields = ['next', 'epoch', 'topic', 'source'];
+const progressFields = ['v', 'last', 'epoch', 'runId', 'leaseMs', 'blocked', 'wait', 'source'];
 /** All fields except `recent`. */
 const cursorFields = [
   ...progressFields,
@@ -34,7 +36,13 @@ const cursorFields = [
   'attempts',
   'skipped',
 ];
-const messageFields = ['message.messageId', `message.attributes.${attribute.key}`];
+const messageFields = [
+  'message.messageId',
+  'message.subscription',
+  ...[attribute.key, attribute.stream, attribute.sequence, attribute.source].map(
+    (name) => `message.attributes.${name}`,
+  ),
+];
 const parkedFields = [
   'consumer',
   'stream',
@@ -73,14 +81,23 @@ export function streamQueries(
         await some(from.select(...counterFields), limit, (found: Listed<Counter>) => found),
       );
     },
+    async cursors(consumer, prefix, limit, after) {
+      const begin = cursorPrefixOf(consumer, prefix);
+      const all = cursors.orderBy(idField).endBefore(`${begin}${afterNames}`);
+      const from =
+        after === undefined ? all.startAt(begin) : all.startAfter(cursorKeyOf(consumer, after));
+      return cursorPageOf(
+        await some(from.select(...progressFields), limit, (found: Listed<Cursor>) => found),
+      );
+    },
     cursorConsumers: (limit, after) => consumers('ptk-cursors', limit, after),
     progress: async (streams) =>
       (await documents(streams.map(cursorRef), progressFields)).map((document) => {
         const cursor = storedOf<Cursor>(document);
         return cursor && isReadable(cursor.record) ? cursor : undefined;
       }),
-    async stream(asked) {
-      const refs = [counters.doc(encodeName(asked.stream, 'the stream')), cursorRef(asked)];
+    async stream(asked, publishedAs = asked.stream) {
+      const refs = [counters.doc(encodeName(publishedAs, 'the stream')), cursorRef(asked)];
       const [counter, cursor] = await documents(refs, [
         ...new Set([...counterFields, ...cursorFields]),
       ]);

@@ -4,7 +4,14 @@ import { isReadable } from '../core/records.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
 import type { ConsumerStream, CountQueries, StreamQueries } from '../store/inspection.ts';
-import { blockedRowOf, counterPageOf, counterRowOf, parkedRowOf } from '../store/rows.ts';
+import {
+  blockedRowOf,
+  counterPageOf,
+  counterRowOf,
+  cursorPageOf,
+  cursorPrefixOf,
+  parkedRowOf,
+} from '../store/rows.ts';
 import { nameIn, storedName } from './decide.ts';
 import { inStream } from './fifo.ts';
 import type { Reader } from './inspect-reader.ts';
@@ -39,6 +46,13 @@ export function streamQueries(
       const range = sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
       return counterPageOf(await some(streams, range, limit, (found) => found));
     },
+    async cursors(consumer, prefix, limit, after) {
+      const begin = cursorPrefixOf(consumer, prefix);
+      const from =
+        after === undefined ? sql`t.id >= ${begin}` : sql`t.id > ${cursorKeyOf(consumer, after)}`;
+      const range = sql`${from} AND t.id < ${`${begin}${afterNames}`} AND t.record IS NOT NULL ORDER BY t.id`;
+      return cursorPageOf(await some(cursors, range, limit, (found) => found));
+    },
     cursorConsumers: (limit, after) => consumers(cursors, limit, after),
     async progress(asked) {
       const ids = asked.map(cursorIdOf);
@@ -47,8 +61,8 @@ export function streamQueries(
         .map((id) => storedOfRow(find(cursors, id)))
         .map((cursor) => (cursor && isReadable(cursor.record) ? cursor : undefined));
     },
-    async stream(asked) {
-      const [counterId, cursorId] = [encodeName(asked.stream, 'the stream'), cursorIdOf(asked)];
+    async stream(asked, publishedAs = asked.stream) {
+      const [counterId, cursorId] = [encodeName(publishedAs, 'the stream'), cursorIdOf(asked)];
       const find = await byIds([streams, [counterId]], [cursors, [cursorId]]);
       const counter = find(streams, counterId);
       return {

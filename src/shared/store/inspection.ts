@@ -1,6 +1,6 @@
 import type { Failure } from '../core/errors.ts';
 import type { Count, LimitedRows, ReadSummary, RowPage } from '../core/lists.ts';
-import type { OutgoingMessage } from '../core/message.ts';
+import type { OutgoingMessage, StreamSource } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import type { DeadLetterQueries } from '../dead-letters/inspection.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
@@ -98,13 +98,23 @@ export type CounterRow = {
   readonly next: number;
   readonly epoch: number;
   readonly topic: string | undefined;
+  /** Absent until a publisher that writes `ptk-source` has used the counter. */
+  readonly origin?: string;
 };
 /** As stored: `cursorOf` validates it. `recent` may be left out. */
 export type CursorRow = Stored<Partial<Cursor>>;
 export type BlockedRow = ConsumerStream & NonNullable<Cursor['blocked']>;
 export type ParkedRow = Omit<Parked, 'message'> &
   Written &
-  HasBody & { readonly [name in 'key' | 'messageId']: string | undefined };
+  HasBody & { readonly [name in 'key' | 'messageId']: string | undefined } & {
+    /** The subscription that delivered it. */
+    readonly subscription?: string;
+    /** The message's own `ptk-stream`, which may differ from the name that it is parked under. */
+    readonly publishedAs?: string;
+    readonly source?: StreamSource;
+  };
+/** Only `last`, `epoch`, `runId`, `leaseMs`, `blocked` and `source` need be read. */
+export type ProgressRow = Stored<Cursor> & { readonly stream: string };
 
 export interface StreamQueries {
   /** The streams whose names begin with `prefix`, by name. */
@@ -113,18 +123,27 @@ export interface StreamQueries {
     limit: number,
     after?: string,
   ): Promise<RowPage<CounterRow & { readonly stream: string }>>;
+  /** A consumer's cursors in the streams whose names begin with `prefix`, ordered as `counters`. */
+  cursors(
+    consumer: string,
+    prefix: string,
+    limit: number,
+    after?: string,
+  ): Promise<RowPage<ProgressRow>>;
   /**
    * The consumers that have a cursor, in the order of their rows' ids; with `after`, those that
    * follow that consumer.
    */
   cursorConsumers(limit: number, after?: string): Promise<readonly string[]>;
-  /**
-   * In the order asked for. Only `last`, `epoch`, `runId`, `leaseMs` and `blocked` need be read.
-   */
+  /** In the order asked for, with the fields of a `ProgressRow`. */
   progress(streams: readonly ConsumerStream[]): Promise<readonly (Stored<Cursor> | undefined)[]>;
-  /** Counter and cursor from one snapshot. */
+  /**
+   * Counter and cursor from one snapshot.
+   * @param publishedAs the name of the counter, if it is not that of the cursor
+   */
   stream(
     stream: ConsumerStream,
+    publishedAs?: string,
   ): Promise<{ readonly counter: CounterRow | undefined; readonly cursor: CursorRow | undefined }>;
   /** For each position, the stream's cursor and the message parked there, from one snapshot. */
   places(

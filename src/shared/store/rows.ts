@@ -1,10 +1,10 @@
 import { malformed } from '../core/errors.ts';
-import { attribute, consumerIn, decodeName } from '../core/message.ts';
+import { attribute, consumerIn, decodeName, encodeName, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { type Formatted, isReadable } from '../core/records.ts';
 import { type DelayRecord, releaseFailureIn } from '../delay/ledger.ts';
 import { readHistogram } from '../delay/status.ts';
-import type { Cursor } from '../fifo/cursor.ts';
+import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import type { Parked } from '../fifo/store.ts';
 import type { Counter, Entry } from '../outbox/decide.ts';
 import type {
@@ -13,6 +13,8 @@ import type {
   EntryRow,
   LimitedRows,
   ParkedRow,
+  ProgressRow,
+  RowPage,
   Written,
 } from './inspection.ts';
 
@@ -38,10 +40,11 @@ export function parseBodyPath(body: string) {
   return { table: table as MessageTable, id };
 }
 
-export const counterRowOf = ({ record: { next, epoch, topic } }: Stored<Counter>) => ({
+export const counterRowOf = ({ record: { next, epoch, topic, source } }: Stored<Counter>) => ({
   next,
   epoch,
   topic,
+  ...(source && { origin: source.origin }),
 });
 
 export function counterPageOf({ rows: counters, isMore }: LimitedRows<Listed<Counter>>) {
@@ -52,8 +55,26 @@ export function counterPageOf({ rows: counters, isMore }: LimitedRows<Listed<Cou
   return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined };
 }
 
+/** Begins the ids of a consumer's cursors in the streams whose names begin with `prefix`. */
+export const cursorPrefixOf = (consumer: string, prefix: string): string =>
+  prefix === '' ? `${encodeName(consumer, 'the consumer')}~` : cursorKeyOf(consumer, prefix);
+
+const streamOfCursor = (id: string) => decodeName(id.slice(id.indexOf('~') + 1));
+
+export function cursorPageOf({ rows, isMore }: LimitedRows<Listed<Cursor>>): RowPage<ProgressRow> {
+  const named = rows.flatMap((cursor) => {
+    const stream = streamOfCursor(cursor.id);
+    return stream === undefined ? [] : { ...cursor, stream };
+  });
+  return {
+    rows: named.filter(({ record }) => isReadable(record)),
+    isMore,
+    next: isMore ? named.at(-1)?.stream : undefined,
+  };
+}
+
 export function blockedRowOf({ id, record }: Listed<Cursor>): BlockedRow | undefined {
-  const [consumer, stream] = [consumerIn(id), decodeName(id.slice(id.indexOf('~') + 1))];
+  const [consumer, stream] = [consumerIn(id), streamOfCursor(id)];
   if (!record.blocked || !isReadable(record) || consumer === undefined || stream === undefined)
     return undefined;
   return { ...record.blocked, consumer, stream };
@@ -61,8 +82,17 @@ export function blockedRowOf({ id, record }: Listed<Cursor>): BlockedRow | undef
 
 export function parkedRowOf(found: Listed<Parked>): ParkedRow {
   const { message, ...parked } = found.record;
-  const key = message?.attributes?.[attribute.key];
-  return { ...parked, ...storedIn('parked', found), key, messageId: message?.messageId };
+  const { attributes = {}, messageId, subscription } = message ?? {};
+  const [publishedAs, source] = [attributes[attribute.stream], streamSourceOf({ attributes })];
+  return {
+    ...parked,
+    ...storedIn('parked', found),
+    key: attributes[attribute.key],
+    messageId,
+    ...(subscription && { subscription }),
+    ...(publishedAs && { publishedAs }),
+    ...(source && { source }),
+  };
 }
 
 export function entryRowOf(found: Listed<StoredEntry>): EntryRow {

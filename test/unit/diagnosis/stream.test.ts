@@ -65,6 +65,13 @@ const letter = {
   deadAtMs: ago(3),
 } as const;
 const newEpoch = { seq: 1, reason: 'epoch', sinceMs: ago(2), epoch: 200 } as const;
+const follows = { ...newEpoch, untilMs: nowMs + 3 * minute };
+const source = { origin: 'shop0001', stamp: 2, previous: 1 };
+const elsewhere = { counter: undefined, lowest: parked(5, { source }) };
+const announcing = (seq: number, untilMs: number) => ({
+  counter: undefined,
+  lowest: parked(5, { source: { ...source, late: { seq, untilMs } } }),
+});
 
 // Each case: what is stored; "cause level actions"; more of the diagnosis.
 const cases: [string, Partial<StreamFacts>, string, object?][] = [
@@ -396,6 +403,105 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'parked waiting retry',
     { sequence: 57 },
   ],
+  [
+    'is missing, and its publisher has another database',
+    elsewhere,
+    'publisher-unseen problem',
+    { isPublisherUnseen: true, advice: expect.stringMatching(/restored, seek.*last resort/) },
+  ],
+  [
+    'is missing, and has neither a source nor a counter',
+    { counter: undefined },
+    'publisher-unseen problem',
+  ],
+  [
+    'is missing, and the local counter has another epoch',
+    { counter: { next: 10, epoch: 101 }, entry: entry({ state: 'dead' }) },
+    'publisher-unseen problem',
+  ],
+  [
+    'is missing, and the local counter has its epoch but another origin',
+    { ...elsewhere, counter: { next: 10, epoch: 100, origin: 'billing1' }, entry: entry() },
+    'publisher-unseen problem',
+  ],
+  [
+    'is missing, and the local counter has its epoch and origin',
+    { ...elsewhere, counter: { next: 10, epoch: 100, origin: source.origin }, entry: entry() },
+    'not-delivered problem skip',
+  ],
+  [
+    'is missing, and the shared database was restored to before it',
+    { counter: { next: 4, epoch: 100 } },
+    'publisher-unseen problem',
+  ],
+  [
+    'is from another database, failed, and did not come back',
+    { ...elsewhere, cursor: at3({ attempts: 1 }, 60), lowest: parked(5, { parkedAtMs: ago(60) }) },
+    'not-delivered problem',
+  ],
+  [
+    'is from another database, and is a dead letter',
+    { ...elsewhere, letter },
+    'dead-letter problem retry',
+  ],
+  [
+    'is from another database, and may be filtered out',
+    { ...elsewhere, filter: 'attributes.type = "paid"' },
+    'filtered problem',
+    {
+      summary: expect.stringContaining('attributes.type = "paid"'),
+      advice: expect.stringContaining('Subscribe without a filter'),
+    },
+  ],
+  [
+    'is delayed, as a later message says',
+    { ...announcing(4, nowMs + minute), filter: 'attributes:type' },
+    'announced-delay waiting',
+    { state: 'delayed', dueAtMs: nowMs + minute },
+  ],
+  ['has just become due, as a later message says', announcing(4, ago(1)), 'undelivered waiting'],
+  ['is long overdue, as a later message says', announcing(4, ago(6)), 'publisher-unseen problem'],
+  [
+    'follows the message that is delayed',
+    announcing(3, nowMs + minute),
+    'publisher-unseen problem',
+  ],
+  [
+    'has a key from before a restore of its publisher',
+    {
+      cursor: at3({ blocked: { seq: 4, reason: 'attempts', sinceMs: ago(2), isRestore: true } }),
+      lowest: parked(4),
+    },
+    'publisher-restored problem confirm-restore retry',
+    { advice: expect.stringContaining('conflict') },
+  ],
+  [
+    'is of a new counter that the stream follows by itself',
+    { cursor: at3({ blocked: follows }), lowest: parked(1, { epoch: 200 }) },
+    'epoch-ending waiting',
+    { sequence: 1, epoch: 200, dueAtMs: follows.untilMs },
+  ],
+  [
+    'is of a new counter that the stream should have followed',
+    {
+      cursor: at3({ blocked: { ...follows, untilMs: ago(15) } }),
+      lowest: parked(1, { epoch: 200 }),
+    },
+    'epoch-ending problem',
+    { sequence: 1 },
+  ],
+  [
+    'is missing, and holds up a new counter that the stream follows by itself',
+    { cursor: at3({ blocked: follows }), counter: { next: 2, epoch: 200 } },
+    'publisher-unseen problem',
+    { epoch: 100 },
+  ],
+  [
+    'is set aside after a restore',
+    { cursor: undefined, aside: parked(4, { parkedAtMs: ago(1) }) },
+    'set-aside waiting',
+    { sequence: undefined },
+  ],
 ];
 
 describe('the next message of a stream', () => {
@@ -403,7 +509,7 @@ describe('the next message of a stream', () => {
     const diagnosis = diagnosisOf(facts);
     const { cause, level, action, otherActions } = diagnosis;
     expect([cause, level, ...(action ? [action] : []), ...otherActions].join(' ')).toBe(expected);
-    expect(diagnosis).toMatchObject({ sequence: 4, ...more });
+    expect({ sequence: undefined, ...diagnosis }).toMatchObject({ sequence: 4, ...more });
     expect(`${diagnosis.summary} ${diagnosis.advice}`).not.toMatch(/undefined|NaN|false/);
   });
 });
@@ -416,4 +522,16 @@ test.each<[string, Partial<StreamFacts>, string]>([
   const diagnosis = diagnosisOf(facts);
   expect(diagnosis).toMatchObject({ state, level: 'ok', otherActions: [] });
   expect(diagnosis).not.toHaveProperty('action');
+});
+
+test.each<[Partial<StreamFacts>, string]>([
+  [{ counter: { next: 4, epoch: 100 } }, 'Every message of the stream is done.'],
+  [{ counter: undefined }, 'Every message that has arrived is done.'],
+  [{ counter: { next: 9, epoch: 101 } }, 'Every message that has arrived is done.'],
+  [
+    { counter: { next: 4, epoch: 100 }, furtherOrigins: ['s#origin-shop0001'] },
+    'Every message from the stream’s first origin is done.',
+  ],
+])('an idle stream claims only what can be seen: %j', (facts, summary) => {
+  expect(diagnosisOf({ ...facts, lowest: undefined }).summary).toBe(summary);
 });

@@ -1,0 +1,133 @@
+/** What the operator's tools say about streams that another service's database numbers. */
+
+import { expect, test } from 'vitest';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { minute, openStage, type Stage } from './incident-stage.ts';
+
+const stream = 'order-17';
+const textOf = async ({ page }: Stage, path: string) => (await page(path)).texts('main').join();
+
+async function pass({ time }: Stage, service: Toolkit, minutes: number) {
+  await service.settled();
+  for (let step = 0; step < 4; step++) {
+    await time.advance((minutes * minute) / 4);
+    await service.settled();
+  }
+}
+
+const publish = (from: Toolkit, text: string, more = {}) =>
+  from.publish('orders', { stream, key: text, text, ...more });
+
+/** A message as a publisher with its own database writes it. Stamps are in seconds of the epoch. */
+function numbered(epoch: number, seq: number, key: string, stamp: number, previous: number) {
+  const micros = (seconds: number) => (seconds === 0 ? 0 : (epoch + seconds * 1_000) * 1_000);
+  return {
+    'ptk-key': key,
+    'ptk-stream': stream,
+    'ptk-epoch': String(epoch),
+    'ptk-seq': String(seq),
+    'ptk-source': `o=shop0001 n=${seq} t=${micros(stamp)} p=${micros(previous)}`,
+  };
+}
+
+const send = ({ pubsub }: Toolkit, text: string, attributes: Record<string, string>) =>
+  pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
+
+test('a delayed message of another database is a healthy wait', async () => {
+  const stage = await openStage(21 * minute);
+  const [billing, shop] = [await stage.service(), await stage.startElsewhere()];
+  await pass(stage, billing, 1);
+  await publish(shop, 'placed');
+  await billing.settled();
+  expect((await billing.streams.status('billing', stream)).diagnosis).toMatchObject({
+    summary: 'Every message that has arrived is done.',
+    isPublisherUnseen: true,
+  });
+  await publish(shop, 'charge', { delayMs: 120 * minute });
+  await publish(shop, 'ship');
+  await pass(stage, billing, 20);
+  const { diagnosis } = await billing.streams.status('billing', stream);
+  expect(diagnosis).toMatchObject({ cause: 'announced-delay', level: 'waiting', sequence: 2 });
+  expect(await billing.streams.blocked()).toEqual([]);
+  expect((await stage.json('doctor')).doctor.findings).toEqual([]);
+  expect(await stage.cli('fifo', 'skip', stream, '--number', '2')).toMatchObject({ code: 1 });
+});
+
+test('every tool names the filter that splits a stream of another database', async () => {
+  const stage = await openStage(21 * minute);
+  const [billing, shop] = [await stage.start(), await stage.startElsewhere()];
+  const filter = 'attributes.type = "<paid>"';
+  const [topic] = await shop.pubsub.createTopic('orders');
+  await topic.createSubscription('billing', { filter });
+  await billing.subscribe('billing', stage.charge);
+  await pass(stage, billing, 1);
+  for (const type of ['placed', '<paid>']) await publish(shop, type, { attributes: { type } });
+  await pass(stage, billing, 20);
+  expect(await billing.streams.blocked()).toMatchObject([
+    { diagnosis: { cause: 'filtered', filter, otherActions: [] } },
+  ]);
+  for (const text of [
+    (await stage.cli('doctor')).text,
+    (await stage.cli('status')).text,
+    (await stage.cli('fifo', 'status', stream)).text,
+    await textOf(stage, `stream?stream=${stream}`),
+  ]) {
+    expect(text).toContain(filter);
+    expect(text).not.toMatch(/fifo skip|Skip 1/);
+  }
+});
+
+test('a further origin is named by the status of its stream, and found by its messages', async () => {
+  const stage = await openStage(3 * minute);
+  const billing = await stage.service({ fifo: { maxAttempts: 1 } });
+  await pass(stage, billing, 1);
+  await publish(billing, 'placed');
+  await pass(stage, billing, 1);
+  stage.provider.isDown = true;
+  await publish(await stage.startElsewhere(), 'paid');
+  await pass(stage, billing, 1);
+
+  const { furtherOrigins: [name = ''] = [] } = await billing.streams.status('billing', stream);
+  expect(name).toMatch(/^order-17#origin-\w+$/);
+  expect((await stage.cli('fifo', 'status', stream)).text).toContain(name);
+  expect(await textOf(stage, `stream?stream=${stream}`)).toContain(name);
+  expect(await textOf(stage, 'message?key=paid')).toContain('blocks the stream');
+  const [life] = (await stage.json('message', 'paid')).message.lives;
+  expect(life).toMatchObject({
+    stream,
+    orderedAs: name,
+    diagnosis: { cause: 'attempts-exhausted' },
+  });
+
+  stage.provider.isDown = false;
+  await stage.beforeFix();
+  await stage.run(life.command);
+  await expect.poll(() => stage.catchUp().then(() => stage.effects)).toEqual(['placed', 'paid']);
+});
+
+test('messages that are set aside are reported, and no command gives them a cursor', async () => {
+  const stage = await openStage(12 * minute);
+  const billing = await stage.service();
+  await pass(stage, billing, 1);
+  const epoch = Math.floor(stage.time.nowMs());
+  await send(billing, 'a', numbered(epoch, 1, 'a', 1, 0));
+  await send(billing, 'b', numbered(epoch, 2, 'b', 2, 1));
+  await pass(stage, billing, 1);
+  await send(billing, 'new-2', numbered(epoch, 2, 'new-2', 51, 50));
+  await pass(stage, billing, 10);
+
+  const aside = `${stream}#restored`;
+  const diagnosis = { cause: 'set-aside', level: 'problem', otherActions: [] };
+  expect(await billing.streams.blocked()).toMatchObject([{ stream: aside, diagnosis }]);
+  expect(await billing.streams.status('billing', stream)).toMatchObject({ diagnosis });
+  expect((await stage.json('doctor')).doctor.findings).toMatchObject([{ diagnosis }]);
+  const { streams } = billing;
+  for (const outcome of [
+    await streams.reset('billing', aside, {}),
+    await streams.skip('billing', aside, 1),
+    await streams.resume('billing', aside),
+  ])
+    expect(outcome).toMatchObject({ reason: expect.stringContaining('set aside') });
+  expect(await storedIn(billing, 'cursors').count()).toBe(1);
+});
