@@ -175,7 +175,6 @@ export function createNumbering(parts: NumberingParts) {
         refused.set(one.key, isOtherTopic ? new OtherTopicError(conflict) : malformed(conflict));
       }
     };
-    const origin = await parts.origin?.get();
     for (let tries = 1; tries <= commitTries; tries++) {
       const cached = counters.get(stream);
       const isStale = parts.origin && cached && clock.nowMs() - cached.seenAtMs > rememberedMs;
@@ -184,6 +183,7 @@ export function createNumbering(parts: NumberingParts) {
         refuse(state, () => true);
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
         if (rest.length === 0) return ended(old.filter(isOwn));
+        const origin = await parts.origin?.get(tries > 1 ? 'withCounter' : 'alone');
         const checked = (await parts.origin?.checked(stream, state)) ?? state;
         // A retry on the same version is identical. On a new version it gets a new timestamp, so
         // timestamps increase with sequence numbers.

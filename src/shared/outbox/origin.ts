@@ -12,8 +12,11 @@ import { outboxOptions } from './options.ts';
 type OriginRecord = RelayLease & { readonly origin?: string; readonly restoredMs?: number };
 
 const originKey = 'ptk-origin';
-/** How soon a running publisher notices a confirmed restore, or that its database was wiped. */
-const rereadMs = 60_000;
+/**
+ * How soon a running publisher notices a confirmed restore, or that its database was wiped. Both
+ * make it read its counters again, so a call that reads nothing else can wait longer.
+ */
+const rereadMs = { withCounter: 60_000, alone: 900_000 };
 
 type OriginParts<Transaction> = {
   readonly store: Pick<Store<Transaction>, 'streams' | 'streamRecords' | 'relayLeases'>;
@@ -92,9 +95,12 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
   };
 
   return {
-    /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction */
-    get(transaction?: Transaction): Origin | Promise<Origin> {
-      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs) return known.origin;
+    /**
+     * @param how `alone` if the caller has not read a counter
+     * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction
+     */
+    get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin> {
+      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs[how]) return known.origin;
       if (transaction === undefined) return read();
       // Concurrent transactions use the known origin meanwhile.
       if (known) known.atMs = clock.nowMs();
