@@ -30,6 +30,9 @@ export function virtualService({
   callMs = 20,
   redeliverMs = Number.POSITIVE_INFINITY,
   ordering = false,
+  hasDeadLetterPolicy = false,
+  /** If set, subscriptions are missing until one is created, and this runs during the creation. */
+  duringCreation = undefined as (() => Promise<unknown>) | undefined,
   route = (pulls: number) => pulls - 1,
   random = (): number => 0.5,
 } = {}) {
@@ -44,7 +47,13 @@ export function virtualService({
     return open[route(open.length)] ?? all.at(-1);
   };
   const warnings: string[] = [];
+  const nacked: (string | undefined)[] = [];
   let ids = 0;
+  let isCreated = duringCreation === undefined;
+  const createSubscription = async () => {
+    await duringCreation?.();
+    isCreated = true;
+  };
 
   /** What delivers each message that is not acked yet. */
   const unacked = new Set<() => void>();
@@ -53,9 +62,11 @@ export function virtualService({
     id: string | undefined,
     { data, attributes, orderingKey }: OutgoingMessage,
   ) => {
+    let deliveries = 0;
     const emit = () =>
       void pullOf(topic)?.emit('message', {
         id,
+        ...(hasDeadLetterPolicy && { deliveryAttempt: ++deliveries }),
         data: Buffer.from(data),
         attributes,
         publishTime: new Date(time.nowMs()),
@@ -65,8 +76,10 @@ export function virtualService({
           unacked.delete(emit);
           return 'SUCCESS';
         },
-        nack: () =>
-          void (Number.isFinite(redeliverMs) && time.at(time.nowMs() + redeliverMs, emit)),
+        nack() {
+          nacked.push(attributes['ptk-key']);
+          if (Number.isFinite(redeliverMs)) time.at(time.nowMs() + redeliverMs, emit);
+        },
       });
     unacked.add(emit);
     emit();
@@ -142,13 +155,12 @@ export function virtualService({
     };
     const subscription = (name: string) => ({
       name,
-      getMetadata: async () => [
-        {
-          topic: `projects/shop/topics/${name.replace(/.*\//, '')}`,
-          retryPolicy: {},
-          enableMessageOrdering: ordering,
-        },
-      ],
+      async getMetadata() {
+        if (!isCreated) throw Object.assign(new Error('5 NOT_FOUND'), { code: 5 });
+        const topic = `projects/shop/topics/${name.replace(/.*\//, '')}`;
+        const retryPolicy = hasDeadLetterPolicy ? { minimumBackoff: { seconds: 1 } } : {};
+        return [{ topic, retryPolicy, enableMessageOrdering: ordering }];
+      },
     });
     const schedule = () => pause(callMs);
     const config = configOfOptions(
@@ -157,7 +169,13 @@ export function virtualService({
     );
     const runtime = createRuntime(config, {
       store: async () => firestoreStore(firestore, clock),
-      broker: { publisher: { publish }, getTopic: async () => ({}), subscription, pull } as never,
+      broker: {
+        publisher: { publish },
+        getTopic: async () => ({}),
+        createSubscription,
+        subscription,
+        pull,
+      } as never,
       tasks: {
         schedulerFor: () => ({ schedule }),
         getQueue: async () => ({}),
@@ -179,6 +197,8 @@ export function virtualService({
     start,
     advance,
     warnings,
+    /** The key of each message that was nacked. */
+    nacked,
     /** Publishes past the toolkit. */
     deliver,
     unacked: () => unacked.size,

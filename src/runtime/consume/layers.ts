@@ -45,6 +45,7 @@ export type FifoConfig = Partial<
     | 'wake'
     | 'onHolds'
     | 'handover'
+    | 'extensionMs'
     | 'options'
   > &
     Pick<Gaps, 'onMissing'>

@@ -197,8 +197,10 @@ export async function openSubscriptionConsumer<Transaction>(
     wakeOthers: async (stream) =>
       (await waits.wake(stream, waitFor(0))) && ((await given.wakeOthers?.()) ?? true),
   };
+  const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);
   const fifo = rules && {
     ...rules,
+    extensionMs: maxExtensionMs,
     wake: waits.wake,
     onHolds,
     handover,
@@ -264,7 +266,6 @@ export async function openSubscriptionConsumer<Transaction>(
     isExpiring,
     deliverEarly,
   });
-  const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);
   return {
     described: {
       name,

@@ -246,6 +246,10 @@ function isLostInCreation(
   );
 }
 
+/** Whether an undecided message may be given up within `creationWaitMs`. */
+export const isJustCreated = ({ isCreated, existedMs, nowMs }: SubscriptionCoverage): boolean =>
+  isCreated && nowMs - existedMs < creationLagMs + 2 * creationWaitMs;
+
 function decideUndated({
   handledMs,
   quietMs,

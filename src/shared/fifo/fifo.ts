@@ -120,7 +120,7 @@ export function createFifoHandler(
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages } = options;
   const { clock } = system;
-  const deliveries = createLocalDeliveries(clock, handover?.isInKeyOrder);
+  const deliveries = createLocalDeliveries(clock, handover?.isInKeyOrder, parts.extensionMs);
   parts.onHolds?.(deliveries.endHolds);
   const peers = createPeers(system, early === 'park', deliveries.handOver);
   const watched = telemetry(parts);
@@ -176,8 +176,10 @@ export function createFifoHandler(
       aside?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? aside : undefined;
     const leftMs = () => {
       if (delivery.isHoldOver || (peers.exist() && !delivery.staysLocal())) return 0;
-      if (room())
-        return Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs - clock.monotonicMs();
+      if (room()) {
+        const untilMs = Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs;
+        return Math.min(untilMs - clock.monotonicMs(), delivery.leftMs());
+      }
       return mayWait(context) ? sinceMs + holdMs - clock.monotonicMs() : 0;
     };
     for (let isWoken = false; ; ) {
@@ -325,7 +327,8 @@ export function createFifoHandler(
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict | Displaced> => {
       const first = await takeTurnHere(take, delivery);
       if (first === 'answered') return await delivery.answer;
-      const wait = first.kind === 'waiting' && waitOfMs(first.retryAfterMs);
+      const isDueLater = first.kind === 'waiting' || first.kind === 'backOff';
+      const wait = isDueLater && waitOfMs(first.retryAfterMs);
       const reason = reasonToPark(first, delivery.message);
       let taken: Awaited<ReturnType<typeof parkOrTake>> = first;
       if (reason && early === 'park') {
@@ -338,7 +341,8 @@ export function createFifoHandler(
           watched.count('ptk.fifo.not_parked');
         }
       }
-      // The process that recorded the wait may have died before it set the timer.
+      // A back-off has no timer yet, and the process that recorded a wait may have died before it
+      // set the timer.
       if (taken === 'parked' && wait && (await parts.wake?.(delivery.place.stream, wait)) === false)
         return nack('storeUnavailable');
       if (taken === 'parked') return ack('parked');

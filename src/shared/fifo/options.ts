@@ -166,6 +166,8 @@ export type FifoParts = LayerParts & {
 export type RuntimeFifoParts = FifoParts & {
   readonly handover?: Handover | undefined;
   readonly database?: OwnDatabase | undefined;
+  /** The pull's `maxExtensionMs`. */
+  readonly extensionMs?: number;
 };
 
 /** What a consumer's own database knows about a stream, apart from its cursor. */

@@ -3,6 +3,7 @@ import { textOf } from '../core/errors.ts';
 import { type StreamSource, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
+import { waitFor } from '../core/wait.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, passedOver } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
@@ -13,6 +14,7 @@ import {
   handledMsOf,
   hasPromptMessage,
   isFilteredOut,
+  isJustCreated,
   type MissingMessageOutlook,
   type SubscriptionCoverage,
 } from './decide-missing.ts';
@@ -208,6 +210,9 @@ export function createPassOver(
     const reach = await reachOf(place, cursor, waitingMs, publisher);
     if (!reach.joins && !hasFilter) return 'expected';
     const { next, fate } = await search({ ...place, seq }, from, reach, publisher);
+    // The early message may be parked, and then looks no more.
+    if (fate === 'undecided' && isJustCreated(reach))
+      await layer.wake?.(stream, waitFor(creationWaitMs));
     if (next === from) return fate === 'undecided' ? fate : 'expected';
     const write = passedOver(cursor, layer.peers.newId(), next - 1);
     const key = cursorKeyOf(consumer, stream);

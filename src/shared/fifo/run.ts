@@ -112,6 +112,24 @@ export type Commit = (group: Group) => Promise<GroupEnd | undefined>;
 
 export const streamLostError = () => new ToolkitError('LEASE_LOST', 'another run took the stream');
 
+/** When a sweep first looks at a parked message that has failed. It then follows the back-off. */
+const firstRetryMs = 1_000;
+
+/**
+ * The verdict of a guard whose stream must continue later at a parked message. Its redelivery does
+ * that, unless nacks would make Pub/Sub dead-letter the guard: then the stream's timer does.
+ */
+export async function continueLater(
+  { wake }: FifoLayer,
+  guard: Guard,
+  { stream }: StreamPosition,
+  nacked: Verdict,
+  inMs = (nacked.kind === 'nack' && nacked.retryAfterMs) || 0,
+): Promise<Verdict> {
+  if (!guard.isCounted || !wake) return nacked;
+  return (await wake(stream, waitFor(inMs))) === false ? nacked : guard.verdict;
+}
+
 /** A process that was frozen may have lost the stream before the next handler begins. */
 async function checkLease(lease: Lease<Cursor>): Promise<void> {
   try {
@@ -525,10 +543,12 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
           return { last: stopped.place, guard, count, stop: nack('storeUnavailable') };
         // A guard whose own message is done is acked if the message that stopped the stream is
         // safely parked.
-        const stop =
+        let stop =
           stops.verdict.kind === 'nack' || guard === stopped.delivery
             ? stops.verdict
             : guard.verdict;
+        if (stop.kind === 'nack' && !stopped.delivery)
+          stop = await continueLater(layer, guard, place, stop, firstRetryMs);
         return { last: stopped.place, guard, count, stop };
       }
     } catch (error) {

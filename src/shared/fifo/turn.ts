@@ -34,7 +34,7 @@ import type { FifoLayer } from './options.ts';
 import { continueForgotten, otherNameOf } from './origins.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
-import { crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
+import { continueLater, crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
 import { type ParkReason, parkedFor, type StreamPosition } from './store.ts';
 import { asideNameOf } from './stream-names.ts';
 import type { Guard } from './waiting.ts';
@@ -311,7 +311,8 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       if (decision.kind === 'own') return nack('inProgress', decision.retryAfterMs);
       if (parked && decision.kind === 'backOff') {
         // The guard's redelivery then runs the parked message, sooner than a sweep would.
-        if (isShortBackOff(decision.retryAfterMs)) return nack('inProgress', decision.retryAfterMs);
+        if (isShortBackOff(decision.retryAfterMs))
+          return continueLater(layer, guard, place, nack('inProgress', decision.retryAfterMs));
         await store.postpone(place, system.clock.nowMs() + decision.retryAfterMs);
       }
       if (!parked && decision.kind === 'process' && (await passTowardsParked(place, cursor)))
@@ -319,7 +320,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       if (!parked && isSmall(cursor.record)) deliveries.rests(place.stream, cursor);
       if (!parked || decision.kind !== 'process') return guard.verdict;
       // A handler that began now might be stopped at once, which would count as its failure.
-      if (!guard.mayContinue()) return nack('inProgress');
+      if (!guard.mayContinue()) return continueLater(layer, guard, place, nack('inProgress'));
       const taken = await take(place, parked, guard.place.seq, { cursor, isParked: true });
       if (taken.kind === 'turn') return taken.turn;
     }

@@ -25,7 +25,12 @@ import type { FifoStore, StreamPosition } from './store.ts';
 export type Guard = {
   readonly place: StreamPosition;
   readonly context: DeliveryContext;
-  /** Whether another parked message may start. Work that outlasts a push request may be frozen. */
+  /** Whether each nack uses up one of the delivery attempts of a dead-letter policy. */
+  readonly isCounted?: boolean;
+  /**
+   * Whether another parked message may start. Work that outlasts a push request may be frozen, and
+   * a handler is aborted once its pulled delivery is no longer extended.
+   */
   mayContinue(): boolean;
   /** The delivery's verdict, unless the run that it guards fails. */
   verdict: Verdict;
@@ -72,6 +77,8 @@ export type LocalDelivery = Guard & {
    * to start, or the message's size or ordering key is a reason not to park it.
    */
   staysLocal(): boolean;
+  /** For how much longer it may wait or guard a run. */
+  leftMs(): number;
   /** Set once the delivery is to be parked instead of waiting longer. */
   isHoldOver: boolean;
   leave(): void;
@@ -123,8 +130,14 @@ const rememberedCursors = 2_000;
 /**
  * Tracks this process's deliveries by stream. A run takes its next message from here, so messages
  * that arrive together need neither parking nor redelivery.
+ * @param extensionMs for how long the ack deadline of a pulled delivery is extended. A delivery
+ * starts work only in the first half of that time
  */
-export function createLocalDeliveries(clock: Clock, isInKeyOrder?: (message: Message) => boolean) {
+export function createLocalDeliveries(
+  clock: Clock,
+  isInKeyOrder?: (message: Message) => boolean,
+  extensionMs = 3_600_000,
+) {
   const isParkable = (message: Message) =>
     sizeOf(message) <= parkableBytes && !isInKeyOrder?.(message);
   const streams = new Map<string, Stream>();
@@ -182,15 +195,15 @@ export function createLocalDeliveries(clock: Clock, isInKeyOrder?: (message: Mes
     enter(place: StreamPosition, message: Message, context: Context): LocalDelivery {
       const stream = streamOf(place.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
-      const requestEndsAtMs =
-        context.places === undefined
-          ? clock.monotonicMs() + requestRunMs
-          : Number.POSITIVE_INFINITY;
+      const endsAtMs =
+        clock.monotonicMs() + (context.places === undefined ? requestRunMs : extensionMs / 2);
       const delivery: Entered = {
         place,
         message,
         context,
-        mayContinue: () => clock.monotonicMs() < requestEndsAtMs && !context.signal.aborted,
+        isCounted: message.deliveryAttempt !== undefined,
+        leftMs: () => endsAtMs - clock.monotonicMs(),
+        mayContinue: () => clock.monotonicMs() < endsAtMs && !context.signal.aborted,
         verdict: nack('inProgress'),
         answer,
         state: 'looking',

@@ -193,3 +193,87 @@ test('parking behind the backlog of another worker costs one read for each messa
   await advance(12_000);
   expect(handled.s).toEqual(upTo(50));
 });
+
+describe('a stream with a parked backlog', () => {
+  async function subscribed(handle, options = {}, settings = {}) {
+    const service = virtualService({ callMs: 2, redeliverMs: 100, ...settings });
+    const handled: number[] = [];
+    const handler = async ({ sequence }, context) => {
+      await handle(sequence, context, service);
+      handled.push(sequence);
+    };
+    await service.settled(service.start().ptk.subscribe('orders', handler as never, options));
+    const send = (...sequences: number[]) =>
+      service.deliver(
+        'orders',
+        sequences.map((seq) => ({
+          data: Buffer.from('x'),
+          attributes: {
+            'ptk-stream': 's',
+            'ptk-seq': `${seq}`,
+            'ptk-epoch': '1',
+            'ptk-key': `${seq}`,
+          },
+        })),
+      );
+    return { ...service, handled, send };
+  }
+  const parksAtOnce = { fifo: { startAt: 1, holdMs: 0 } };
+  const underPolicy = { hasDeadLetterPolicy: true };
+  const failing =
+    (seq: number, times: number) =>
+    (sequence: number, { attempt }) => {
+      if (sequence === seq && attempt <= times) throw new Error('down');
+    };
+
+  test('does not use the delivery attempts of a finished message for the failures of the next', async () => {
+    const { send, advance, handled, nacked } = await subscribed(
+      failing(2, 3),
+      parksAtOnce,
+      underPolicy,
+    );
+    await send(2);
+    await advance(100);
+    await send(1);
+    await advance(9_000);
+    expect([handled, nacked]).toEqual([[1, 2], []]);
+  });
+
+  test('retries a failed message after its back-off under a dead-letter policy, and not at a sweep', async () => {
+    const { send, advance, handled } = await subscribed(failing(1, 2), parksAtOnce, underPolicy);
+    await advance(1_000);
+    await send(1);
+    await advance(5_000);
+    expect(handled).toEqual([1]);
+  });
+
+  test.each([0, 5_000])(
+    'aborts no handler because its deliveries are held too long, with holdMs %i',
+    async (holdMs) => {
+      const aborted: number[] = [];
+      const { send, advance, handled } = await subscribed(
+        async (sequence, { signal }, { pause }) => {
+          await pause(500);
+          if (signal.aborted) aborted.push(sequence);
+        },
+        { fifo: { startAt: 1, holdMs }, pull: { maxExtensionMs: 10_000 } },
+      );
+      await send(...upTo(60));
+      await advance(40_000);
+      expect([handled, aborted]).toEqual([upTo(60), []]);
+    },
+  );
+});
+
+test('workers of a new subscription join a running stream within seconds', async () => {
+  const publish = (key: string) => ptk.publish('orders', { stream: 's', key, text: key });
+  const service = virtualService({ callMs: 2, duringCreation: () => publish('during') });
+  const { ptk } = service.start({ create: true });
+  const handled: string[] = [];
+  const handle = ({ key }) => void handled.push(key);
+  await service.settled(publish('before'));
+  await service.settled(ptk.subscribe('orders', handle, { topic: 'orders', fifo: { holdMs: 0 } }));
+  await service.settled(publish('after'));
+  await service.advance(8_000);
+  expect(handled).toEqual(['after']);
+});
