@@ -168,6 +168,11 @@ export function decideWithoutEntry(
 export const earlierUntilMs = ({ previous, late }: StreamSource): number | undefined =>
   previous === undefined ? undefined : Math.max(stampMs(previous), late?.untilMs ?? 0);
 
+/** A source without its late messages if they all come before this sequence number. */
+export const withLateFrom = (source: StreamSource, seq: number): StreamSource =>
+  // Protection: a new subscription does not wait for a delayed message that it has handled.
+  lateUntilMs(source, seq) > 0 ? source : { ...source, late: undefined };
+
 /** Until when a later message says that this sequence number may be delayed; otherwise 0. */
 export const lateUntilMs = (later: StreamSource | undefined, seq: number): number =>
   later?.late && later.late.seq >= seq ? later.late.untilMs : 0;

@@ -50,8 +50,10 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   if (arrival.sequence <= known.seq) return isNewer ? afterRestore : undefined;
   if (arrival.sequence <= cursor.last || previous === undefined) return undefined;
   if (stamp <= rolledBackStamp) return 'rolledBack';
-  const isNext =
-    known.stamp > 0 && known.seq === cursor.last && arrival.sequence === cursor.last + 1;
+  // At the start of an epoch, 0 is the predecessor's stamp. Elsewhere it means unknown.
+  const hasStamp = known.stamp > 0 || known.seq === 0;
+  // Protection: a cursor that an earlier version has moved does not show a restore.
+  const isNext = hasStamp && known.seq === cursor.last && arrival.sequence === cursor.last + 1;
   if (isNext && previous === known.stamp) return undefined;
   // Protection: a rolled-back message does not take the place of a new message.
   if (!isNewer) return isNext || latest - stamp > clockErrorStamps ? 'rolledBack' : undefined;

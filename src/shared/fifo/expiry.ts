@@ -121,6 +121,7 @@ export function createStreamExpiry<Transaction>(store: Store<Transaction>, syste
   ) => {
     if (!isIdleCursor(listed, untilMs)) return false;
     const [lowest, aside, furtherOrigins] = await Promise.all([
+      // Protection: the expiry finds the parked message of a blocked stream.
       parked.lowest(consumer, stream),
       parked.lowest(consumer, asideNameOf(stream)),
       cursors.list(cursorKeyOf(consumer, originPrefixOf(stream)), 1),

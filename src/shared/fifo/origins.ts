@@ -24,9 +24,12 @@ export async function otherNameOf(
   // An earlier version may have numbered it, beside a publisher that names its origin.
   if (origin === undefined)
     return cursor?.epoch === epoch ? undefined : layer.database?.nameOfEpoch({ stream, epoch });
-  const owner = cursor && originOf(cursor);
+  // After a reset to another epoch, the cursor still knows the origin of the epoch that it left.
+  const owner = cursor?.source?.epoch === epoch ? cursor.source.origin : cursor && originOf(cursor);
+  // Protection: a message of a cursor's epoch is not moved to a further origin.
   if (cursor?.epoch === epoch && (owner ?? origin) === origin) return undefined;
   const name = nameOfOrigin(stream, origin);
+  // Protection: a further origin gets a cursor of its own.
   if (cursor && owner !== origin) return name;
   return (await settledGet(layer, cursorKeyOf(layer.consumer, name))) && name;
 }
@@ -63,6 +66,9 @@ export async function continueForgotten(
   if (!isForgotten(source, await database.expiredUntilMs())) return false;
   const lowest = await store.lowest(consumer, stream);
   if (lowest && (lowest.epoch - epoch || lowest.seq - seq) < 0) return false;
+  // No cursor expires while a message is parked, so this stream never had one.
+  // Protection: a stream that has waited for days for its first message is not taken as expired.
+  if (lowest && !mayBeForgotten(source, lowest.parkedAtMs)) return false;
   const cursor = { ...freshCursor(epoch, seq), rev: 1, opId: layer.peers.newId() };
   await settledPut(layer, cursorKeyOf(consumer, stream), cursor, 'absent', 'forever');
   return true;

@@ -17,6 +17,7 @@ import {
   isJustCreated,
   type MissingMessageOutlook,
   type SubscriptionCoverage,
+  withLateFrom,
 } from './decide-missing.ts';
 import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
@@ -148,9 +149,11 @@ export function createPassOver(
     arrived: StreamPosition,
     from: number,
     reach: SubscriptionCoverage,
-    { source, isOwn }: Publisher,
+    publisher: Publisher,
   ): Promise<{ readonly next: number; readonly fate: MissingMessageOutlook }> => {
     const { stream, epoch, seq: to } = arrived;
+    const source = publisher.source && withLateFrom(publisher.source, from);
+    const { isOwn } = publisher;
     let next = from;
     for (const limit of pages) {
       const entries = isOwn ? await history({ stream, epoch, from: next, to }, limit) : [];

@@ -251,6 +251,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
 }
 
 const isCursorOf = (cursor: Cursor, { epoch, source }: Arrival): boolean =>
+  // Protection: a cursor without an origin takes the first origin of its epoch.
   cursor.epoch === epoch && (!source || (originOf(cursor) ?? source.origin) === source.origin);
 
 /**

@@ -151,7 +151,7 @@ export function withLedger(
       seqRef.sequence === one.seq;
     if (record && isThis(record) && (record.state === 'pending' || record.state === 'releasing'))
       return { ...one, dueAtMs: Math.max(record.dueAtMs, nowMs) };
-    if (record?.owed?.some(isThis)) return { ...one, dueAtMs: nowMs };
+    // A tombstone stays in `owed` after it is published, so that list says nothing about lateness.
     late = merged(late, one.seq, writtenAtMs);
     return [];
   });
