@@ -2,6 +2,7 @@ import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { Counter, RelayLease } from '../outbox/decide.ts';
 import { type CounterSource, lateOf } from '../outbox/decide-source.ts';
+import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, sourceOf } from './cursor.ts';
 
 const hourMs = 3_600_000;
@@ -44,7 +45,7 @@ export function isIdleCursor({ record, writtenAtMs }: Stored<Cursor>, untilMs: n
   return !isUnfinished && Math.max(writtenAtMs, source.lateMs ?? 0) < untilMs;
 }
 
-/** Whether a counter may be deleted unless it has outbox entries or delayed messages. */
+/** Whether a counter may be deleted unless it has unpublished or delayed messages. */
 export const isIdleCounter = ({ record, writtenAtMs }: Stored<Counter>, untilMs: number): boolean =>
   isReadable(record) &&
   record.source?.next === record.next &&
@@ -54,3 +55,7 @@ export const isIdleCounter = ({ record, writtenAtMs }: Stored<Counter>, untilMs:
 /** Whether a counter's delayed messages were all released or cancelled by this time. */
 export const hasNoLateMessage = (source: CounterSource, untilMs: number): boolean =>
   !source.delayed?.length && (lateOf(source)?.untilMs ?? 0) < untilMs;
+
+/** A message that a relay has published lately may still be on its way. */
+export const wasPublishedBy = ({ entry, writtenAtMs }: DatedEntry, untilMs: number): boolean =>
+  entry.state === 'published' && writtenAtMs < untilMs;

@@ -13,12 +13,15 @@ import {
   isIdleCounter,
   isIdleCursor,
   nextRoundInMs,
+  wasPublishedBy,
 } from './decide-expiry.ts';
 import { fifoOptions } from './options.ts';
 import { asideNameOf, originPrefixOf } from './stream-names.ts';
 
 const pageSize = 200;
 const recordsAtOnce = 16;
+/** An idle stream usually has no outbox entries left, unless the database deletes them late. */
+const entriesRead = 100;
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
 /** The id of an `ExpiryRecord` among the relay leases (**wire**). */
@@ -105,12 +108,14 @@ export function createStreamExpiry<Transaction>(store: Store<Transaction>, syste
     // Protection: a counter with delayed messages does not expire.
     if (!hasNoLateMessage(withLedger(source, { stream, epoch }, entries, listed.nowMs), untilMs))
       return false;
-    const [kept = [], onOtherTopics] = await Promise.all([
-      streams.history?.({ stream, epoch, from: 1, to: next }, 1),
+    const [hasPending, kept = [], onOtherTopics] = await Promise.all([
+      records.hasPending(stream),
+      streams.history?.({ stream, epoch, from: 1, to: next }, entriesRead),
       counters.list(encodeName(`${stream}@`, 'the stream'), 1),
     ]);
     // Protection: a counter with unpublished messages does not expire.
-    return kept.length === 0 && onOtherTopics.length === 0;
+    const isPublished = !hasPending && kept.every((one) => wasPublishedBy(one, untilMs));
+    return isPublished && onOtherTopics.length === 0;
   };
 
   const hasCursorEnded = async (

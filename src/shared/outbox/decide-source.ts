@@ -145,11 +145,9 @@ export function withLedger(
   let { late } = source;
   const delayed = before.flatMap((one, index) => {
     const { record, writtenAtMs = one.dueAtMs } = entries[index] ?? {};
-    const isThis = ({ seqRef }: Pick<DelayRecord, 'seqRef'>) =>
-      seqRef?.stream === place.stream &&
-      seqRef.epoch === place.epoch &&
-      seqRef.sequence === one.seq;
-    if (record && isThis(record) && (record.state === 'pending' || record.state === 'releasing'))
+    const { stream, epoch, sequence } = record?.seqRef ?? {};
+    const isThis = stream === place.stream && epoch === place.epoch && sequence === one.seq;
+    if (isThis && (record?.state === 'pending' || record?.state === 'releasing'))
       return { ...one, dueAtMs: Math.max(record.dueAtMs, nowMs) };
     // A tombstone stays in `owed` after it is published, so that list says nothing about lateness.
     late = merged(late, one.seq, writtenAtMs);

@@ -1,0 +1,348 @@
+import { describe, expect, test } from 'vitest';
+import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
+import { connect } from '../../src/connect/connect.ts';
+import { manualTime } from '../../src/entry/emulator.ts';
+import { connections } from '../support/connected.ts';
+import { databaseOptions, onPostgres, type Project } from '../support/database-under-test.ts';
+import { schemaOf, testPool } from '../support/postgres-schemas.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { newProjectId } from '../support/unique-names.ts';
+
+const { connected, emulator } = connections({ time: manualTime() });
+const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
+
+/** Services of one project, each with its own database. */
+function world() {
+  const projectId = newProjectId();
+  const errors: string[] = [];
+  const log = { debug() {}, info() {}, warn() {}, error: (_, text) => void errors.push(text) };
+  const all: Toolkit[] = [];
+  const service = async (name: string, options: ConnectOptions = {}) => {
+    const own = `${projectId}-${name}`;
+    const firestore = onPostgres
+      ? undefined
+      : (await connected({ projectId: own, relay: false })).firestore;
+    const database = firestore ? { firestore } : databaseOptions(own);
+    const ptk = await connected({ projectId, log, ...database, ...options });
+    all.push(ptk);
+    return { ptk, database: { projectId: own, firestore } as Project };
+  };
+  const pass = async (ms: number, steps = 1) => {
+    await all[0]?.settled();
+    for (let step = 0; step < steps; step++) {
+      await emulator().time.advance(ms / steps);
+      await all[0]?.settled();
+    }
+  };
+  return { service, pass, errors };
+}
+
+async function subscribe(ptk: Toolkit, options: SubscribeOptions = {}, name = 'billing') {
+  const got: string[] = [];
+  const failing = new Set<string>();
+  const handle = (message) => {
+    if (failing.has(message.text())) throw new Error('down');
+    got.push(message.text());
+  };
+  await ptk.subscribe(name, handle, { topic: 'orders', ...options });
+  return { got, failing };
+}
+
+async function publish(ptk: Toolkit, ...texts: string[]) {
+  for (const text of texts) await ptk.publish('orders', { stream: 's', key: text, text });
+}
+
+const deadLetters = async (ptk: Toolkit) =>
+  (await Array.fromAsync(ptk.deadLetters.list()))
+    .map(({ key, reason }) => `${key} ${reason}`)
+    .sort();
+
+/** Copies a publisher's records. @returns a function that puts the copy back */
+async function backUp({ projectId, firestore }: Project) {
+  if (onPostgres) {
+    const tables = ['streams', 'outbox'].map((name) => `${schemaOf(projectId)}.${name}`);
+    for (const table of tables)
+      await testPool().query(`create table ${table}_copy as table ${table}`);
+    return async () => {
+      for (const table of tables)
+        await testPool().query(`delete from ${table}; insert into ${table} table ${table}_copy`);
+    };
+  }
+  const read = async () =>
+    (
+      await Promise.all(
+        ['ptk-streams', 'ptk-outbox'].map((name) => firestore.collection(name).get()),
+      )
+    ).flatMap(({ docs }) => docs);
+  const copy = await read();
+  return async () => {
+    for (const { ref } of await read()) await ref.delete();
+    for (const document of copy) await document.ref.set(document.data());
+  };
+}
+
+describe('a subscription with its own database that is added later', () => {
+  async function joined(prepare: (shop: Toolkit) => Promise<unknown>) {
+    const { service, pass } = world();
+    const [shop, billing] = [(await service('shop')).ptk, (await service('billing')).ptk];
+    await publish(shop, 'old');
+    await prepare(shop);
+    await pass(hour);
+    const { got } = await subscribe(billing);
+    await pass(minute);
+    await publish(shop, 'new');
+    await pass(0);
+    return { got, pass, billing };
+  }
+  const delayed = (shop: Toolkit, delayMs: number) =>
+    shop.publish('orders', { stream: 's', id: 'charge', text: 'charge', delayMs });
+
+  test('joins a running stream at once', async () => {
+    expect((await joined(async () => {})).got).toEqual(['new']);
+  });
+
+  test('waits for an earlier message that is still delayed', async () => {
+    const { got, pass, billing } = await joined((shop) => delayed(shop, 2 * hour));
+    await pass(2 * hour, 4);
+    expect([got, await deadLetters(billing)]).toEqual([['charge', 'new'], []]);
+  });
+
+  test('waits for an earlier message that was rescheduled to later', async () => {
+    const { got, pass } = await joined(async (shop) => {
+      await delayed(shop, minute);
+      await shop.delays.reschedule('charge', { delayMs: 3 * hour });
+    });
+    await pass(3 * hour, 4);
+    expect(got).toEqual(['charge', 'new']);
+  });
+
+  test('does not wait for an earlier message that was cancelled', async () => {
+    const { got } = await joined(async (shop) => {
+      await delayed(shop, 30 * day);
+      await shop.delays.cancel('charge');
+    });
+    expect(got).toEqual(['new']);
+  });
+});
+
+test("a filter that splits another service's stream is reported once", async () => {
+  const { service, pass, errors } = world();
+  const [shop, billing] = [(await service('shop')).ptk, (await service('billing')).ptk];
+  await shop.pubsub.createTopic('orders');
+  await shop.pubsub.createSubscription('orders', 'billing', { filter: 'attributes.type = "paid"' });
+  await subscribe(billing);
+  await pass(minute);
+  for (const stream of ['s', 't'])
+    for (const type of ['placed', 'paid'])
+      await shop.publish('orders', { stream, text: type, attributes: { type } });
+  await pass(2 * hour, 6);
+  expect(errors).toEqual([expect.stringContaining('subscribe without a filter')]);
+});
+
+describe('two publishers of one stream name', () => {
+  test.each([0, minute])('are ordered separately, if they start %i ms apart', async (apartMs) => {
+    const { service, pass } = world();
+    const [shop, payments, billing] = await Promise.all(
+      ['shop', 'payments', 'billing'].map((name) => service(name)),
+    );
+    const { got, failing } = await subscribe(billing.ptk, { retry: { attempts: 1 } });
+    await pass(minute);
+    failing.add('shop 2');
+    await publish(shop.ptk, 'shop 1', 'shop 2', 'shop 3');
+    await pass(apartMs);
+    await publish(payments.ptk, 'payments 1');
+    await payments.ptk.publish('orders', { stream: 's', id: 'x', text: 'cancelled', delayMs: day });
+    await publish(payments.ptk, 'payments 3');
+    await payments.ptk.delays.cancel('x');
+    await pass(0);
+    expect(got).toEqual(['shop 1', 'payments 1', 'payments 3']);
+
+    failing.clear();
+    await billing.ptk.streams.resume('billing', 's');
+    await pass(0);
+    expect([got.slice(3), await deadLetters(billing.ptk)]).toEqual([['shop 2', 'shop 3'], []]);
+  });
+});
+
+describe('one stream name on two topics', () => {
+  const message = (text: string) => ({ stream: 's', key: text, text });
+  const ways = {
+    publish: (ptk: Toolkit, topic: string, text: string) => ptk.publish(topic, message(text)),
+    'a transaction': (ptk: Toolkit, topic: string, text: string) =>
+      ptk.transaction((transaction) => ptk.publish(topic, message(text), { transaction })),
+    'a delay': (ptk: Toolkit, topic: string, text: string) =>
+      ptk.publish(topic, { ...message(text), delayMs: 1_000 }),
+  };
+
+  test.each(Object.entries(ways))(
+    'is ordered on each, also under the same keys, by %s',
+    async (_, send) => {
+      const { service, pass } = world();
+      const { ptk } = await service('shop');
+      const [orders, invoices] = [
+        await subscribe(ptk),
+        await subscribe(ptk, { topic: 'invoices' }, 'books'),
+      ];
+      await pass(minute);
+      for (const text of ['a', 'b'])
+        await Promise.all(['orders', 'invoices'].map((topic) => send(ptk, topic, text)));
+      expect(await send(ptk, 'invoices', 'b')).toMatchObject({ sequence: 2 });
+      await pass(minute);
+      expect([orders.got, invoices.got]).toEqual([
+        ['a', 'b'],
+        ['a', 'b'],
+      ]);
+    },
+  );
+
+  test('lets a handler send in the stream of its message', async () => {
+    const { service, pass } = world();
+    const { ptk } = await service('shop');
+    const forward = async (message, { send }) =>
+      void (await send({ topic: 'invoices', stream: message.stream, text: message.text() }));
+    await ptk.subscribe('billing', forward, { topic: 'orders', transaction: true });
+    const { got } = await subscribe(ptk, { topic: 'invoices' }, 'books');
+    await pass(minute);
+    await publish(ptk, 'a', 'b');
+    await pass(0);
+    expect(got).toEqual(['a', 'b']);
+  });
+});
+
+describe.each([false, true])(
+  "after the publisher's database is restored, with transaction: %s",
+  (transaction) => {
+    /** The backup has the message `a`. The publisher keeps running. */
+    async function restored(lost: readonly string[], fails?: string) {
+      const { service, pass } = world();
+      const [shop, billing] = [await service('shop'), await service('billing')];
+      const { got, failing } = await subscribe(billing.ptk, {
+        transaction,
+        retry: { attempts: 1 },
+      });
+      if (fails) failing.add(fails);
+      await pass(minute);
+      await publish(shop.ptk, 'a');
+      await shop.ptk.flush();
+      const restore = await backUp(shop.database);
+      await pass(minute);
+      await publish(shop.ptk, ...lost);
+      await pass(hour);
+      await restore();
+      return { shop: shop.ptk, billing: billing.ptk, got, failing, pass };
+    }
+
+    test('new messages follow the rolled-back ones in order', async () => {
+      const { shop, billing, got, pass } = await restored(['b', 'c']);
+      await publish(shop, 'x', 'y', 'z');
+      await pass(minute);
+      expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c', 'x', 'y', 'z'], []]);
+    });
+
+    test('later messages do not overtake a delayed first message', async () => {
+      const { shop, billing, got, pass } = await restored(['b', 'c']);
+      await shop.publish('orders', { stream: 's', text: 'x', delayMs: hour });
+      await publish(shop, 'y', 'z');
+      await pass(30 * minute, 2);
+      expect(got).toEqual(['a', 'b', 'c']);
+      await pass(hour, 4);
+      expect([got.slice(3), await deadLetters(billing)]).toEqual([['x', 'y', 'z'], []]);
+    });
+
+    test('a message that is published again is a duplicate', async () => {
+      const { shop, got, pass } = await restored(['b', 'c']);
+      await publish(shop, 'c', 'x');
+      await pass(minute);
+      expect(got).toEqual(['a', 'b', 'c', 'x']);
+    });
+
+    test('new messages survive behind a blocked stream whose positions they share', async () => {
+      const { shop, billing, got, failing, pass } = await restored(['b', 'c'], 'b');
+      await publish(shop, 'x', 'y', 'z');
+      await pass(10 * minute, 2);
+      failing.clear();
+      await billing.streams.resume('billing', 's');
+      await pass(10 * minute, 5);
+      expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c', 'x', 'y', 'z'], []]);
+    });
+
+    test('a key that recurs with other data blocks the stream until it is resumed', async () => {
+      const { shop, billing, got, pass } = await restored(['b']);
+      await shop.publish('orders', { stream: 's', key: 'b', text: 'other data' });
+      await publish(shop, 'x');
+      await pass(10 * minute, 2);
+      expect(await billing.streams.blocked()).toMatchObject([
+        { blocked: { seq: 2, isRestore: true } },
+      ]);
+      expect(got).toEqual(['a', 'b']);
+      await billing.streams.resume('billing', 's');
+      await pass(0);
+      expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'x'], ['b conflict']]);
+    });
+  },
+);
+
+describe('with streamRetentionDays', () => {
+  const retention = { streamRetentionDays: 10 };
+  async function idle(before: (shop: Toolkit) => Promise<unknown>, sides = ['shop', 'billing']) {
+    const { service, pass } = world();
+    const [shop, billing] = await Promise.all(
+      ['shop', 'billing'].map((name) => service(name, sides.includes(name) ? retention : {})),
+    );
+    const { got, failing } = await subscribe(billing.ptk, { retry: { attempts: 1 } });
+    failing.add('fails');
+    await pass(minute);
+    await publish(shop.ptk, 'a');
+    await before(shop.ptk);
+    await pass(15 * day, 5);
+    const counts = async () => ({
+      counters: await storedIn(shop.database, 'streams').count(),
+      cursors: await storedIn(billing.database, 'cursors').count(),
+    });
+    return { shop: shop.ptk, billing: billing.ptk, got, failing, pass, counts };
+  }
+
+  test.each([
+    [['shop', 'billing'], { counters: 0, cursors: 0 }],
+    [['shop'], { counters: 0, cursors: 1 }],
+    [['billing'], { counters: 1, cursors: 0 }],
+    [[], { counters: 1, cursors: 1 }],
+  ])('in %j, an idle stream leaves %j and continues at once', async (sides, left) => {
+    const { shop, billing, got, pass, counts } = await idle(async () => {}, sides);
+    expect(await counts()).toEqual(left);
+    await publish(shop, 'b', 'c');
+    await pass(0);
+    expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c'], []]);
+  });
+
+  test('a blocked stream keeps its cursor, and its next epoch waits', async () => {
+    const { shop, billing, got, failing, pass, counts } = await idle((ptk) =>
+      publish(ptk, 'fails', 'b'),
+    );
+    expect(await counts()).toEqual({ counters: 0, cursors: 1 });
+    await publish(shop, 'c');
+    await pass(hour, 2);
+    expect(got).toEqual(['a']);
+    failing.clear();
+    await billing.streams.resume('billing', 's');
+    await pass(5 * minute, 2);
+    expect(got).toEqual(['a', 'fails', 'b', 'c']);
+  });
+
+  test('a stream keeps its counter while a rescheduled message waits', async () => {
+    const { shop, got, pass, counts } = await idle(async (ptk) => {
+      await ptk.publish('orders', { stream: 's', id: 'late', text: 'late', delayMs: hour });
+      await ptk.delays.reschedule('late', { delayMs: 20 * day });
+    });
+    expect(await counts()).toMatchObject({ counters: 1 });
+    await publish(shop, 'b');
+    await pass(6 * day, 3);
+    expect(got).toEqual(['a', 'late', 'b']);
+  });
+
+  test('a value that is too short is rejected', async () => {
+    await expect(connect({ emulator: emulator(), streamRetentionDays: 7 })).rejects.toThrow(
+      /streamRetentionDays is 7.*from 9 to 3650/,
+    );
+  });
+});
