@@ -30,6 +30,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/operate',
     'docs/dead-letters',
     'docs/console',
+    'docs/backups',
     'docs/cost',
     'docs/upgrading',
   ],

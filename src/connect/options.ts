@@ -168,6 +168,10 @@ export function checkedConnect<Transaction>(
     warn(`${call}: release.${ignored} has no effect with release.${used}; remove one of them`);
     Reflect.deleteProperty(release, ignored);
   }
+  if (options.streamRetentionDays !== undefined && options.relay === false)
+    warn(
+      `${call}: with relay: false this process deletes no idle streams; set streamRetentionDays in a process that relays too`,
+    );
   if ('url' in release !== 'account' in release)
     throw invalid(`${call}: release needs both url and account, or neither`);
   return options;

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 import { databaseOptions, onPostgres, type Project } from '../support/database-under-test.ts';
 import { schemaOf, testPool } from '../support/postgres-schemas.ts';
@@ -15,7 +16,7 @@ const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 function world() {
   const projectId = newProjectId();
   const errors: string[] = [];
-  const log = { debug() {}, info() {}, warn() {}, error: (_, text) => void errors.push(text) };
+  const log = { ...silentLog, error: (_, text) => void errors.push(text) };
   const all: Toolkit[] = [];
   const service = async (name: string, options: ConnectOptions = {}) => {
     const own = `${projectId}-${name}`;
@@ -338,6 +339,13 @@ describe('with streamRetentionDays', () => {
     await publish(shop, 'b');
     await pass(6 * day, 3);
     expect(got).toEqual(['a', 'late', 'b']);
+  });
+
+  test('a process that does no background work warns', async () => {
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (_, text) => void warnings.push(text) };
+    await world().service('shop', { ...retention, relay: false, log });
+    expect(warnings).toEqual([expect.stringContaining('deletes no idle streams')]);
   });
 
   test('a value that is too short is rejected', async () => {
