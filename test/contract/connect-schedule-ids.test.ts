@@ -80,3 +80,37 @@ test('a single due time does not end the schedule with its key', async () => {
   await ptk.delays.schedule('mails', message, { at: Date.UTC(2031, 0, 1, 17) } as never);
   expect(await hoursOf(ptk)).toEqual([8, 17]);
 });
+
+const inAnHour = { id: 'daily', key: 'a', text: 'a', delayMs: 3_600_000 };
+const ways: Record<string, (ptk: Toolkit, topic: string) => Promise<unknown>> = {
+  'a schedule': (ptk, topic) =>
+    ptk.delays.schedule(topic, { id: 'daily', text: 'a' }, { cron: '0 9 * * *' }),
+  'a delayed message': (ptk, topic) => ptk.publish(topic, inAnHour),
+  'a delayed message in a transaction': (ptk, topic) =>
+    ptk.transaction((transaction) => ptk.publish(topic, inAnHour, { transaction })),
+};
+
+test.each(Object.entries(ways))(
+  '%s warns only if its id is pending for another topic',
+  async (_, delay) => {
+    const warn = vi.fn();
+    const ptk = await connectedAnew({ log: { ...silentLog, warn } });
+    await delay(ptk, 'reports');
+    await delay(ptk, `projects/${ptk.pubsub.projectId}/topics/reports`);
+    expect(warn).not.toHaveBeenCalled();
+    await delay(ptk, 'mails');
+    expect(warn.mock.calls).toEqual([
+      [
+        {
+          delayId: 'daily',
+          topic: expect.stringMatching(/mails$/),
+          replacedTopic: expect.stringMatching(/reports$/),
+        },
+        expect.stringContaining('give each its own id'),
+      ],
+    ]);
+    await ptk.delays.cancel('daily');
+    await delay(ptk, 'reports');
+    expect(warn).toHaveBeenCalledOnce();
+  },
+);

@@ -10,6 +10,7 @@ import {
   type OutgoingMessage,
   shardOf,
 } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
 import type { Recurrence, Stored } from '../core/ports.ts';
 import { contentOf } from './attributes.ts';
 import {
@@ -126,6 +127,20 @@ export function decideSchedule(
 
 export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean =>
   entry?.state === 'pending' || entry?.state === 'releasing';
+
+/**
+ * Whether a write ends a message that waited for another topic. A short name stands for that topic
+ * in any project.
+ */
+export const endsOtherTopic = (
+  { state, recurrence, target }: Pick<DelayRecord, 'state' | 'recurrence' | 'target'>,
+  next: Pick<DelayRecord, 'target'>,
+): boolean =>
+  // A single message that is being released is still published.
+  (recurrence ? isActive({ state }) : state === 'pending') &&
+  target !== next.target &&
+  target !== shortName(next.target) &&
+  shortName(target) !== next.target;
 
 export const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence

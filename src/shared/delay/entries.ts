@@ -15,7 +15,7 @@ import type {
 } from '../core/ports.ts';
 import { type Settled, settledGet, settledPut } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import { decideSchedule, fired, queueFor, rearmed } from './decide.ts';
+import { decideSchedule, endsOtherTopic, fired, queueFor, rearmed } from './decide.ts';
 import {
   type DelayLedger,
   type DelayRecord,
@@ -138,9 +138,25 @@ export async function scheduleEntry(
     const before = stored?.record;
     const record = await flushOlderTombstones(parts, decided, before);
     const put = await putEntry(parts, record, stored?.version ?? 'absent');
-    if (put.kind === 'applied') return { kind: 'written', record, version: put.version, before };
+    if (put.kind === 'applied') {
+      warnIfOtherTopicEnds(parts.log, before, record);
+      return { kind: 'written', record, version: put.version, before };
+    }
     stored = put.current;
   }
+}
+
+/** Ids are shared by all topics and services of a database, so this is usually an accident. */
+export function warnIfOtherTopicEnds(
+  log: Log,
+  before: DelayRecord | undefined,
+  record: DelayRecord,
+): void {
+  if (before && endsOtherTopic(before, record))
+    log.warn(
+      { delayId: record.id, topic: record.target, replacedTopic: before.target },
+      "this id was in use for another topic, whose schedule or delayed message is replaced; to keep both, give each its own id, such as TOPIC/NAME, and schedule the other topic's again",
+    );
 }
 
 /**

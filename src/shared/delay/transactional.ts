@@ -10,6 +10,7 @@ import {
   flushOlderTombstones,
   publishPendingTombstones,
   requestedEntryOf,
+  warnIfOtherTopicEnds,
 } from './entries.ts';
 import { type DelayRecord, ledgerKeyOf } from './ledger.ts';
 import { timedPayloads } from './payloads.ts';
@@ -161,6 +162,7 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
         nowMs + (isOwn ? ownMs : 0),
         given.release,
       );
+      warnIfOtherTopicEnds(log, stored?.record, record);
       return { record, markId };
     },
 
