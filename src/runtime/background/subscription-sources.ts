@@ -1,46 +1,93 @@
+import { textOf } from '../../shared/core/errors.ts';
 import { withStoreClock } from '../../shared/core/time.ts';
 import { deadLetterRetries } from '../../shared/dead-letters/retries.ts';
+import type { WaitParts } from '../../shared/retries/parts.ts';
 import { storedRetries } from '../../shared/retries/run.ts';
-import { startSources } from '../../shared/scheduling/due-source.ts';
-import { createLeasedRunner, type LeasedRunner } from '../../shared/scheduling/leased-runner.ts';
+import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
+import {
+  createLeasedRunner,
+  type LeasedRecords,
+  type LeasedRunner,
+} from '../../shared/scheduling/leased-runner.ts';
 import type { RetryListener } from '../consume/retries.ts';
 import type { SubscriptionConsumer } from '../consume/subscription.ts';
 import { parkedSource, type SweepDriver } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { takenOver } from './take-over.ts';
 
 type Transport = SweepDriver & { listenerOf(runner: LeasedRunner): RetryListener };
 
+/** A registration that failed is repeated after this long. */
+const registerAgainMs = 60_000;
+
 /**
- * Lists and starts the due work of a subscription. Stored retries join the list once there is a
- * database.
+ * Lists and starts the due work of a subscription. Stored retries, and the work of the subscriptions
+ * that it may replace, join the list once there is a database.
  */
 export function startSubscriptionSources<Transaction>(
   context: RuntimeContext<Transaction>,
   consuming: SubscriptionConsumer,
   transport: Transport,
 ) {
-  const { waits, sweep, described, deadLetterRetries: letters } = consuming;
+  const { waits, sweep, described, membership, deadLetterRetries: letters } = consuming;
   const { sources, add, stop } = startSources([]);
+  const system = withStoreClock(context.store.current()?.retries ?? {}, context.system);
+  const deadLetters = new Set<DueSource>();
+  const sourceOf = (records: LeasedRecords) => createLeasedRunner(records, transport).source;
+  const addDeadLetters = (records: LeasedRecords): void => {
+    const source = sourceOf(records);
+    deadLetters.add(source);
+    add(source);
+  };
+
+  const addOthers = async (parts: WaitParts): Promise<void> => {
+    if (!membership) return;
+    await membership.register();
+    for (const subscription of [...membership.replaces(), ...membership.siblings()]) {
+      const owner = { ...parts.owner, subscription };
+      const retries = storedRetries({ ...parts, ...consuming.storedRetries, owner });
+      add(sourceOf(takenOver(retries, subscription, membership)));
+      if (letters)
+        addDeadLetters(
+          takenOver(deadLetterRetries({ ...letters, system, owner }), subscription, membership),
+        );
+    }
+  };
+  let addingOthers: Promise<void> | undefined;
+  let cancelRepeat: (() => void) | undefined;
+  let isStopped = false;
+  const startOthers = (parts: WaitParts): void => {
+    addingOthers = addOthers(parts).catch((error: unknown) => {
+      context.log.debug({ reason: textOf(error) }, 'other subscriptions of the consumer not read');
+      if (!isStopped) cancelRepeat = system.clock.after(registerAgainMs, () => startOthers(parts));
+    });
+  };
 
   waits.start((parts) => {
-    const { replaces, ...handlers } = consuming.storedRetries;
-    const runnerOf = (subscription: string) => {
-      const owner = { ...parts.owner, subscription };
-      const runner = createLeasedRunner(storedRetries({ ...parts, ...handlers, owner }), transport);
-      add(runner.source);
-      return runner;
-    };
-    const own = runnerOf(parts.owner.subscription);
-    for (const deleted of replaces) runnerOf(deleted);
+    const own = createLeasedRunner(
+      storedRetries({ ...parts, ...consuming.storedRetries }),
+      transport,
+    );
+    add(own.source);
+    startOthers(parts);
     return transport.listenerOf(own);
   });
-  const system = withStoreClock(context.store.current()?.retries ?? {}, context.system);
-  const deadLetters =
-    letters && createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source;
   // Protection: a pass runs retried dead letters.
-  if (deadLetters) add(deadLetters);
+  if (letters) addDeadLetters(deadLetterRetries({ ...letters, system }));
   // Protection: a subscription sweeps its parked messages.
   if (sweep) add(parkedSource(context, described.consumer, sweep, transport));
 
-  return { list: () => waits.open().then(() => sources), deadLetters, stop };
+  return {
+    async list(): Promise<readonly DueSource[]> {
+      await waits.open();
+      await addingOthers;
+      return sources;
+    },
+    isOfDeadLetters: (source: DueSource): boolean => deadLetters.has(source),
+    stop(): Promise<void> {
+      isStopped = true;
+      cancelRepeat?.();
+      return stop();
+    },
+  };
 }

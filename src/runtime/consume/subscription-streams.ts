@@ -57,6 +57,15 @@ export async function streamRulesOf<Transaction>(
   if (!fifo) return undefined;
   const { config, resources } = context;
   const policy = retry?.attempts ? undefined : known?.facts.retryPolicy;
+  const receives = await subscriptionPartsOf(
+    context,
+    name,
+    known,
+    { name: consumer, mode },
+    fifo,
+    isPushed,
+  );
+  const { membership } = receives;
   return {
     ...fifo,
     ...(policy && {
@@ -71,22 +80,18 @@ export async function streamRulesOf<Transaction>(
         ),
     }),
     ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
-    receives: await subscriptionPartsOf(
-      context,
-      name,
-      known,
-      { name: consumer, mode },
-      fifo,
-      isPushed,
-    ),
+    receives,
     /**
      * A subscription that replaces a deleted one, on the same topic and under the same consumer
      * name, takes over what that one parked.
      */
     async owns({ stream }, { subscription }) {
+      const parkedBy = shortName(subscription);
       // Protection: a sweep runs only what its own subscription parked.
-      if (shortName(subscription) === shortName(name)) return true;
-      if (!known) return false;
+      if (parkedBy === shortName(name)) return true;
+      if (await membership.takesOver(parkedBy)) return true;
+      if (!known || membership.siblings().includes(parkedBy)) return false;
+      // Version 0.2.0 did not record its subscriptions, so only a counter can tell their topic.
       const { state } = await (await context.store()).streams.look(stream, []);
       const topic = 'counter' in state ? state.counter.topic : undefined;
       return (

@@ -278,6 +278,7 @@ export async function openSubscriptionConsumer<Transaction>(
     /** Takes the deliveries of the transport. */
     deliver: delivery.fromBroker,
     sweep: layers.sweep,
+    membership: rules?.receives?.membership,
     handsOver: handover.applies,
     forgetRetention,
     deadLetters,
@@ -294,7 +295,6 @@ export async function openSubscriptionConsumer<Transaction>(
       deadLetters,
       leaseMs,
       sweep: async (stream: string, slots: SweepPlaces) => layers.sweep?.(stream, slots),
-      replaces: rules?.receives?.membership.replaces().map(shortName) ?? [],
     },
     /**
      * The same for dead letters whose retry was requested; `undefined` if dead letters are not

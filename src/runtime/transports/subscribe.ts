@@ -63,16 +63,16 @@ export async function subscribe<Transaction>(
       offer: (id) => (slots.mayBegin() ? begin : run)(id, slots),
     }),
   });
-  const runDue = (except?: DueSource) =>
+  const runDue = (isLeftOut?: (source: DueSource) => boolean) =>
     controls.unlessPaused(
-      sources.list().then((all) => settleSources(all.filter((source) => source !== except))),
+      sources.list().then((all) => settleSources(all.filter((source) => !isLeftOut?.(source)))),
     );
   return {
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
     controls: controls.of(pull, consuming.slotLimits, consuming.shadowCounts),
     // Timers run retried dead letters, of which there may be too many for one request to wait for.
-    tick: () => runDue(sources.deadLetters).then(() => []),
+    tick: () => runDue(sources.isOfDeadLetters).then(() => []),
     work: {
       calls: controls.admission.calls,
       isIdle: pull.isIdle,

@@ -28,7 +28,7 @@ export type ConsumerSubscription = {
   readonly isPushed?: true;
   /**
    * The full names of deleted subscriptions of the same consumer and topic, latest last. It runs
-   * the retries of their dead letters.
+   * their stored work.
    */
   readonly replaces?: readonly string[];
 };
@@ -40,9 +40,12 @@ export type ConsumerSubscription = {
 export type ConsumerRecord = Revised & {
   readonly v?: 1;
   readonly subscriptions: readonly ConsumerSubscription[];
+  /** Deleted subscriptions that wait for a successor of their topic, latest last. */
+  readonly deleted?: readonly ConsumerSubscription[];
 };
 
 const maxReplaced = 100;
+const maxDeleted = 20;
 
 const isOfTopic = (one: ConsumerSubscription, { topic }: ConsumerSubscription): boolean =>
   topic !== '' && one.topic === topic;
@@ -54,11 +57,31 @@ export function replacing(
 ): ConsumerSubscription {
   const names = deleted
     .filter((other) => isOfTopic(other, one))
-    .flatMap(({ name, replaces = [] }) => [...replaces, name]);
+    .flatMap(({ name, replaces = [] }) => [...replaces, name])
+    .filter((name) => name !== one.name);
   return names.length === 0
     ? one
     : { ...one, replaces: [...new Set([...(one.replaces ?? []), ...names])].slice(-maxReplaced) };
 }
+
+/** A subscription that was created again runs its own work. */
+export function notReplacing(one: ConsumerSubscription, name: string): ConsumerSubscription {
+  return one.replaces?.includes(name)
+    ? { ...one, replaces: one.replaces.filter((other) => other !== name) }
+    : one;
+}
+
+/** The `deleted` of a record whose subscriptions become `listed`. */
+export const awaitingSuccessor = (
+  before: ConsumerRecord | undefined,
+  listed: readonly ConsumerSubscription[],
+): readonly ConsumerSubscription[] =>
+  [...(before?.deleted ?? []), ...(before?.subscriptions ?? [])]
+    .filter(
+      (gone) =>
+        gone.topic !== '' && !listed.some((one) => one.name === gone.name || isOfTopic(one, gone)),
+    )
+    .slice(-maxDeleted);
 
 /** The subscriptions that can replace the named subscription if it is deleted, latest first. */
 export function successorsOf(

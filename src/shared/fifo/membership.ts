@@ -2,9 +2,17 @@ import type { VerdictHandler } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { lazy } from '../core/lazy.ts';
 import { encodeName } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
 import type { Log } from '../core/ports.ts';
 import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
-import { type ConsumerRecord, type ConsumerSubscription, replacing } from './consumers.ts';
+import {
+  awaitingSuccessor,
+  type ConsumerRecord,
+  type ConsumerSubscription,
+  notReplacing,
+  replacing,
+  successorsOf,
+} from './consumers.ts';
 
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;
@@ -19,6 +27,9 @@ export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly isDeleted: (subscription: string) => Promise<boolean>;
 };
 
+/** How long the answer to whether another subscription was deleted is reused. */
+const answerMs = 30_000;
+
 export type Membership = ReturnType<typeof createMembership>;
 
 /**
@@ -31,6 +42,7 @@ export function createMembership(parts: MembershipParts) {
   const key = encodeName(parts.consumer, 'the consumer');
   const isOwn = ({ name }: ConsumerSubscription) => name === subscription.name;
   let own: ConsumerSubscription | undefined;
+  let lastListed: readonly ConsumerSubscription[] = [];
   let earliestMs = Number.POSITIVE_INFINITY;
   let firstDeliveryAtMs: number | undefined;
   /**
@@ -46,7 +58,8 @@ export function createMembership(parts: MembershipParts) {
   const read = async () => {
     const current = await settledGet(parts, key);
     if (current) refuseUnreadable(current.record, 'the record of the consumer');
-    own = current?.record.subscriptions.find(isOwn) ?? own;
+    lastListed = current?.record.subscriptions ?? [];
+    own = lastListed.find(isOwn) ?? own;
     return current;
   };
 
@@ -54,21 +67,28 @@ export function createMembership(parts: MembershipParts) {
   const update = async (
     change: (
       listed: readonly ConsumerSubscription[],
+      deleted: readonly ConsumerSubscription[],
     ) => Promise<readonly ConsumerSubscription[] | undefined>,
   ): Promise<void> => {
     for (;;) {
       const current = await read();
-      const subscriptions = await change(current?.record.subscriptions ?? []);
+      const subscriptions = await change(
+        current?.record.subscriptions ?? [],
+        current?.record.deleted ?? [],
+      );
       if (!subscriptions) return;
+      const deleted = awaitingSuccessor(current?.record, subscriptions);
       const record = {
         v: 1,
         rev: (current?.record.rev ?? 0) + 1,
         runId: '',
         opId: system.randomId(),
         subscriptions,
+        ...(deleted.length > 0 && { deleted }),
       } as const;
       const put = await settledPut(parts, key, record, current?.version ?? 'absent', 'forever');
       if (put.kind !== 'applied') continue;
+      lastListed = subscriptions;
       own = subscriptions.find(isOwn);
       return;
     }
@@ -80,7 +100,7 @@ export function createMembership(parts: MembershipParts) {
    */
   let isLate = false;
   const register = lazy(() =>
-    update(async (listed) => {
+    update(async (listed, deletedBefore) => {
       const others = listed.filter((one) => !isOwn(one));
       const deleted = await Promise.all(others.map(({ name }) => parts.isDeleted(name)));
       const gone = others.filter((_, index) => deleted[index]);
@@ -98,8 +118,11 @@ export function createMembership(parts: MembershipParts) {
       const replaces = before?.topic === topic ? before.replaces : undefined;
       const times = { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs };
       return [
-        ...kept,
-        replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, gone),
+        ...kept.map((one) => notReplacing(one, subscription.name)),
+        replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, [
+          ...deletedBefore,
+          ...gone,
+        ]),
       ];
     }).catch((error: unknown) => {
       isLate = true;
@@ -117,6 +140,21 @@ export function createMembership(parts: MembershipParts) {
     ).catch((error: unknown) => log.debug({ reason: textOf(error) }, 'backlog not recorded'));
   };
 
+  const siblingsIn = (listed: readonly ConsumerSubscription[]) =>
+    successorsOf(listed, subscription.name);
+  const replaces = (): readonly string[] => (own?.replaces ?? []).map(shortName);
+
+  /** Pub/Sub is not asked about a subscription that is already replaced. */
+  const replaceIfDeleted = async (name: string): Promise<void> => {
+    await register();
+    await update(async (listed) => {
+      const other = siblingsIn(listed).find((one) => shortName(one.name) === name);
+      if (!other || !(await parts.isDeleted(other.name))) return undefined;
+      return listed.filter((one) => one !== other).map((one) => replacing(one, [other]));
+    });
+  };
+  const checks = new Map<string, { readonly atMs: number; readonly ended: Promise<void> }>();
+
   return {
     register,
     /**
@@ -125,10 +163,31 @@ export function createMembership(parts: MembershipParts) {
      */
     existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
     /**
-     * The full names of the deleted subscriptions whose place this one has taken; empty until it is
+     * The short names of the deleted subscriptions whose place this one has taken; empty until it is
      * registered.
      */
-    replaces: (): readonly string[] => own?.replaces ?? [],
+    replaces,
+    /** The same for the consumer's other subscriptions of this topic, as last read. */
+    siblings: (): readonly string[] => siblingsIn(lastListed).map(({ name }) => shortName(name)),
+    /**
+     * Whether this subscription runs the stored work of another one, by its short name. It takes the
+     * place of a sibling that has been deleted. After a failure it answers from what it knew.
+     */
+    async takesOver(name: string): Promise<boolean> {
+      const last = checks.get(name);
+      if (!last || Math.abs(clock.nowMs() - last.atMs) >= answerMs)
+        checks.set(name, {
+          atMs: clock.nowMs(),
+          ended: replaceIfDeleted(name).catch((error: unknown) =>
+            log.warn(
+              { other: name, reason: textOf(error) },
+              'could not check whether another subscription of this consumer was deleted',
+            ),
+          ),
+        });
+      await checks.get(name)?.ended;
+      return replaces().includes(name);
+    },
     /** The time since the first delivery to this process. */
     receivingMs: (): number =>
       firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs,

@@ -89,3 +89,12 @@ export const withCheck = (
   dueAtMs: Math.ceil(Math.min(dueAtMs, checkFromMs)),
   checkFromMs: Math.ceil(checkFromMs),
 });
+
+const takeOverCheckMs = 60_000;
+
+/**
+ * When to ask whether the subscription of a record was deleted. A running subscription has claimed
+ * the record by then, so it causes no such call.
+ */
+export const takeOverCheckAtMs = (dueAtMs: number, checkedAtMs: number): number =>
+  Math.max(dueAtMs, checkedAtMs) + takeOverCheckMs;
