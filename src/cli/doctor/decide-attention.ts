@@ -2,6 +2,7 @@ import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { importWarning, reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
+import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
@@ -24,6 +25,7 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ou
     !only || !consumer || only.includes(consumer);
   const outcome = merged([
     servicesOf(attention, isAsked),
+    unownedOf(attention, isAsked),
     problemsOf(attention, isAsked, shell),
     lettersOf(attention, isAsked),
   ]);
@@ -85,6 +87,22 @@ function servicesOf({ registry, retired, isEmpty }: Attention, isAsked: IsAsked)
     ...parts,
     { notChecked: gaps.flatMap((why) => (why ? [{ what: 'services', why }] : [])) },
   ]);
+}
+
+function unownedOf({ unowned }: Attention, isAsked: IsAsked): Outcome {
+  const findings = unowned?.work.filter(isAsked).map((work): Finding => {
+    const { summary, advice, command = toolkitCommand('status') } = describeUnowned(work);
+    const what = `stored work of ${quoted(work.subscription)}`;
+    return {
+      level: 'error',
+      what,
+      why: summary,
+      consumer: work.consumer,
+      details: [advice],
+      command,
+    };
+  });
+  return { findings: findings ?? [], notChecked: unowned?.notChecked ?? [] };
 }
 
 const [relay, delayed] = ['relay', 'delayed messages'];

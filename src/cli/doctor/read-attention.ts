@@ -9,6 +9,7 @@ import {
   readProblems,
   thorough,
 } from '../../shared/diagnosis/read-problems.ts';
+import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
@@ -20,6 +21,8 @@ export type Attention = {
   readonly registry: Pick<Registry, 'subscriptions' | 'unreadable' | 'isMore'>;
   /** Registered subscriptions whose service has stopped, and which were deleted. */
   readonly retired: readonly string[];
+  /** Absent if Pub/Sub cannot be asked. */
+  readonly unowned?: Pick<UnownedReport, 'work' | 'notChecked'> | undefined;
   /** The consumers that the operator asked about; absent for all. */
   readonly only: readonly string[] | undefined;
   /** Those of them of which the database holds nothing. */
@@ -51,17 +54,27 @@ export async function readAttention(
   const stopped = hasPubsub
     ? registry.subscriptions.filter(({ status, name }) => status !== 'up' && name !== '')
     : [];
-  const [problems, letters, topics, stored, counters, delays, outbox, deleted] = await Promise.all([
-    readProblems(sources, thorough),
-    storesLetters ? readDeadLetterGroups(sources, { mostGroups }) : undefined,
-    hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
-    consumersIn(queries),
-    queries.counters('', 1),
-    queries.pendingDelays(1),
-    queries.dueEntries(queries.nowMs() + 3_600_000, 1),
-    Promise.all(stopped.map(({ name }) => runtime.resources.isDeleted(name).catch(() => false))),
-  ]);
-  const known = [...stored, ...registry.subscriptions.map(({ consumer }) => consumer)];
+  const [problems, letters, topics, stored, counters, delays, outbox, deleted, unowned] =
+    await Promise.all([
+      readProblems(sources, thorough),
+      storesLetters ? readDeadLetterGroups(sources, { mostGroups }) : undefined,
+      hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
+      consumersIn(queries),
+      queries.counters('', 1),
+      queries.pendingDelays(1),
+      queries.dueEntries(queries.nowMs() + 3_600_000, 1),
+      Promise.all(stopped.map(({ name }) => runtime.resources.isDeleted(name).catch(() => false))),
+      hasPubsub
+        ? readUnowned(sources, {
+            most: thorough.rows,
+            registered: registry.subscriptions,
+            projectId: runtime.config.projectId,
+            isDeleted: runtime.resources.isDeleted,
+          })
+        : undefined,
+    ]);
+  const named = [...registry.subscriptions, ...(unowned?.work ?? [])];
+  const known = [...stored, ...named.map(({ consumer }) => consumer)];
   const ofNamed = subscriptions.map(
     (name) =>
       registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ??
@@ -89,6 +102,7 @@ export async function readAttention(
     topics,
     registry,
     only,
+    unowned,
     retired: stopped.filter((_, index) => deleted[index]).map(({ name }) => name),
     unknown: only?.filter((consumer) => !known.includes(consumer)) ?? [],
     isEmpty: lists.every((list) => list.length === 0),

@@ -1,11 +1,13 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import type { Cause, ProblemGroup } from '../../shared/core/diagnosis.ts';
+import type { UnownedWork } from '../../shared/diagnosis/decide-unowned.ts';
+import { describeUnowned } from '../../shared/diagnosis/describe-unowned.ts';
 import { type ProblemsReport, readProblems } from '../../shared/diagnosis/read-problems.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import type { Overview } from '../../shared/overview/overview.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
-import { readSubscriptions } from '../reads/overview.ts';
+import { readSubscriptions, readUnownedWork } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
@@ -27,17 +29,23 @@ type NotChecked = ProblemsReport['notChecked'];
 
 const page: Page = async (view, query) => {
   const { registry, whyUnread } = await view.read(readRegistered);
-  const [overview, problems, topics] = await Promise.all([
+  const [overview, problems, topics, unowned] = await Promise.all([
     view.read(readSubscriptions, query.get('after') ?? undefined),
     view.read(readProblems),
     readTopicChecks(view, registry),
+    view.read(readUnownedWork),
   ]);
   const findings = [
     stoppedServices(registry, overview.nowMs),
+    unownedWork(unowned.work),
     ...problems.groups.map((group) => groupOf(group, problems.nowMs)),
     deadLetters(overview, topics),
   ].filter((finding) => finding !== undefined);
-  const notChecked = [...problems.notChecked, ...gapsOf(registry, whyUnread, overview, topics)];
+  const notChecked = [
+    ...problems.notChecked,
+    ...unowned.notChecked,
+    ...gapsOf(registry, whyUnread, overview, topics),
+  ];
   const panels = findings.map(
     ({ id, title, amount, tone = 'bad', panel }) =>
       html`<section class="why ${tone}" id="${id}"><p><b>${title}</b> <span class="badge ${tone}">${amount}</span></p>${panel}</section>`,
@@ -108,6 +116,22 @@ function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | 
     title: 'Subscriptions without a service',
     amount: String(down.length),
     panel,
+  };
+}
+
+function unownedWork(work: readonly UnownedWork[]): Finding | undefined {
+  if (work.length === 0) return undefined;
+  const items = work
+    .map(describeUnowned)
+    .map(
+      ({ summary, advice, command }) =>
+        html`<li>${summary} <span class="hint">${advice}</span>${command && html`<br><code>${command}</code>`}</li>`,
+    );
+  return {
+    id: 'unowned',
+    title: 'Work without a subscription',
+    amount: String(work.length),
+    panel: html`<ul>${items}</ul>`,
   };
 }
 

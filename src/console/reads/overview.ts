@@ -1,3 +1,5 @@
+import { quick } from '../../shared/diagnosis/read-problems.ts';
+import { readUnowned, type UnownedReport } from '../../shared/diagnosis/read-unowned.ts';
 import type { Overview } from '../../shared/overview/overview.ts';
 import { readOverview } from '../../shared/overview/read.ts';
 import type { PageSources } from './registered.ts';
@@ -14,3 +16,12 @@ export async function readSubscriptions(sources: PageSources, after?: string): P
   const overview = await readOverview(sources, { after, registry, reads: tableReads });
   return { ...overview, reads: overview.reads - registry.reads };
 }
+
+/** @throws STORE_UNAVAILABLE */
+export const readUnownedWork = (sources: PageSources): Promise<UnownedReport> =>
+  readUnowned(sources, {
+    ...sources.pubsub,
+    most: quick.rows,
+    trustsRegistry: true,
+    registered: sources.registry.subscriptions,
+  });

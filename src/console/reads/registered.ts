@@ -6,7 +6,13 @@ import type { ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../../shared/services/registry.ts';
 
 /** What a page reads from, with the registry as it was a moment ago. */
-export type PageSources = Sources & Registered;
+export type PageSources = Sources &
+  Registered & {
+    readonly pubsub: {
+      readonly projectId: string;
+      isDeleted(subscription: string): Promise<boolean>;
+    };
+  };
 
 /** `whyUnread`: the registry could not be read, and stands here as an empty one. */
 type Registered = { readonly registry: Registry; readonly whyUnread: string | undefined };
@@ -30,8 +36,9 @@ export async function readSources(
     ...runtime,
     resolvedSettings: async () => resolveSettings(runtime.config, registry),
   });
+  const pubsub = { projectId: runtime.config.projectId, isDeleted: runtime.resources.isDeleted };
   return {
-    sources: { ...sources, registry, whyUnread },
+    sources: { ...sources, registry, whyUnread, pubsub },
     reads: registry.reads,
     nowMs: sources.clock.nowMs(),
     lacksIndex: false,
