@@ -41,6 +41,7 @@ module "subscription" {
   push                          = module.function[each.key].push
   ack_deadline_seconds          = var.subscription.ack_deadline_seconds
   retention_seconds             = var.subscription.retention_seconds
+  retain_acked_messages         = var.subscription.retain_acked_messages
   minimum_backoff_seconds       = var.subscription.minimum_backoff_seconds
   maximum_backoff_seconds       = var.subscription.maximum_backoff_seconds
   max_delivery_attempts         = each.key == "fifo" ? var.fifo.max_delivery_attempts : var.subscription.max_delivery_attempts

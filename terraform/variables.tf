@@ -95,10 +95,11 @@ variable "sinks" {
 }
 
 variable "subscription" {
-  description = "Settings of the functions' push subscriptions. A message is dead-lettered after `max_delivery_attempts`; the fifo subscription uses `fifo.max_delivery_attempts`."
+  description = "Settings of the functions' push subscriptions. A message is dead-lettered after `max_delivery_attempts`; the fifo subscription uses `fifo.max_delivery_attempts`. `retain_acked_messages` also keeps acked messages for `retention_seconds`, for a seek after the database is restored."
   type = object({
     ack_deadline_seconds          = optional(number, 60)
     retention_seconds             = optional(number, 604800)
+    retain_acked_messages         = optional(bool, false)
     minimum_backoff_seconds       = optional(number, 10)
     maximum_backoff_seconds       = optional(number, 600)
     max_delivery_attempts         = optional(number, 10)
@@ -129,7 +130,7 @@ variable "subscription" {
   }
 
   validation {
-    condition     = alltrue([for number in values(var.subscription) : floor(number) == number])
+    condition     = alltrue([for name, number in var.subscription : floor(number) == number if name != "retain_acked_messages"])
     error_message = "Each value in subscription must be a whole number."
   }
 }

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { projectId } from './cases.ts';
 import { sentence } from './changes.ts';
 import { type Provider, startProvider } from './provider/server.ts';
+import { worldOf } from './rules/world.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { deploymentOf } from './tiers/deployment.ts';
 import { treeOfRepository } from './tiers/tier-b.ts';
@@ -101,6 +102,18 @@ test.each([
   ],
 ])('the plan refuses %s', async (_, change, says) => {
   expect(sentence(await withChange(change).plan())).toContain(says);
+});
+
+test('retaining acked messages changes only that subscription, in place', async () => {
+  const billing = { ...shipping, retain_acked_messages: true, retention_seconds: 1_209_600 };
+  const changed = withChange({ subscriptions: { shipping, billing } });
+  const planned = worldOf((await changed.foreseen()).shown).all('google_pubsub_subscription');
+  expect(
+    planned.map(({ values }) => values).filter((values) => values.retain_acked_messages),
+  ).toMatchObject([{ name: 'billing', message_retention_duration: '1209600s' }]);
+  expect(
+    (await changed.changes()).filter((line) => line.includes('google_pubsub_subscription.')),
+  ).toEqual(['module.subscription["billing"].google_pubsub_subscription.this: update']);
 });
 
 test('null stands for the default of an input', async () => {

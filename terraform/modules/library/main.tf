@@ -120,6 +120,7 @@ module "subscription" {
   ordering                = each.value.ordering
   ack_deadline_seconds    = each.value.ack_deadline_seconds
   retention_seconds       = each.value.retention_seconds
+  retain_acked_messages   = each.value.retain_acked_messages
   minimum_backoff_seconds = each.value.minimum_backoff_seconds
   maximum_backoff_seconds = each.value.maximum_backoff_seconds
   max_delivery_attempts   = each.value.max_delivery_attempts

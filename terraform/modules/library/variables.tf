@@ -74,7 +74,7 @@ variable "topics" {
 }
 
 variable "subscriptions" {
-  description = "Subscriptions to create, by name. `push_path`: where `receive` is mounted; null for `subscribe`, which pulls. `ordering`: Pub/Sub's ordering keys; streams do not need it. `max_delivery_attempts`: Pub/Sub's own dead-letter policy; 0 leaves attempts to the library."
+  description = "Subscriptions to create, by name. `push_path`: where `receive` is mounted; null for `subscribe`, which pulls. `ordering`: Pub/Sub's ordering keys; streams do not need it. `retain_acked_messages`: also keep acked messages for `retention_seconds`, for a seek after the database is restored. `max_delivery_attempts`: Pub/Sub's own dead-letter policy; 0 leaves attempts to the library."
   type = map(object({
     topic                   = string
     push_path               = optional(string)
@@ -82,6 +82,7 @@ variable "subscriptions" {
     ordering                = optional(bool, false)
     ack_deadline_seconds    = optional(number, 60)
     retention_seconds       = optional(number, 604800)
+    retain_acked_messages   = optional(bool, false)
     minimum_backoff_seconds = optional(number, 1)
     maximum_backoff_seconds = optional(number, 600)
     max_delivery_attempts   = optional(number, 0)

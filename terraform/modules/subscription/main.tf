@@ -9,6 +9,7 @@ resource "google_pubsub_subscription" "this" {
   topic                      = var.topic_id
   ack_deadline_seconds       = var.ack_deadline_seconds
   message_retention_duration = "${var.retention_seconds}s"
+  retain_acked_messages      = var.retain_acked_messages
   filter                     = var.filter
   enable_message_ordering    = var.ordering
   labels                     = var.labels

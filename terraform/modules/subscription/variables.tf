@@ -68,6 +68,12 @@ variable "retention_seconds" {
   type        = number
 }
 
+variable "retain_acked_messages" {
+  description = "Whether acked messages are retained for as long, so that a seek can deliver them again."
+  type        = bool
+  default     = false
+}
+
 variable "minimum_backoff_seconds" {
   description = "Minimum back-off after a nack."
   type        = number

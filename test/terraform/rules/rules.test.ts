@@ -82,6 +82,12 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     environment({ DEDUP_TTL_SECONDS: '3369599' }),
     'DEDUP_TTL_SECONDS is 3369599; retention, dead-letter retention and a day are 3369600',
   ],
+  ['acked messages that the keys outlive', subscription({ retain_acked_messages: true })],
+  [
+    'acked messages that are retained for longer than the keys allow',
+    subscription({ retain_acked_messages: true, message_retention_duration: '604801s' }),
+    'retention, dead-letter retention and a day are 3369601',
+  ],
   ['no dedup, so no keys', environment({ DEDUP_TTL_SECONDS: '60', DEDUP_MODE: 'off' })],
   [
     '99 attempts for nacked messages',
