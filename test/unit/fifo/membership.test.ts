@@ -53,3 +53,38 @@ test('such a subscription still replaces the record of a deleted one of its name
     { absentMs: 0, existedMs: 60_000 },
   ]);
 });
+
+test('a deletion is asked about once for many streams, and not again after the takeover', async () => {
+  let nowMs = 1_000_000;
+  const clock = { ...system.clock, nowMs: () => nowMs };
+  const store = memoryRecordStore<ConsumerRecord>(clock);
+  const isDeleted = vi.fn(async () => false);
+  const member = (name: string) =>
+    createMembership({
+      consumer: 'audit',
+      store,
+      system: { ...system, clock },
+      log: silentLog,
+      storeTimeoutMs: 10_000,
+      readClock: async () => nowMs,
+      isDeleted,
+      subscription: {
+        name: `projects/p/subscriptions/${name}`,
+        topic: 'projects/p/topics/orders',
+        filter: '',
+        absentMs: 0,
+      },
+    });
+  await member('old').register();
+  const next = member('new');
+  await next.register();
+  const aMinuteLater = () => {
+    nowMs += 60_000;
+    return Promise.all([next.takesOver('old'), next.takesOver('old')]);
+  };
+  isDeleted.mockClear().mockRejectedValueOnce(new Error('no answer')).mockResolvedValue(true);
+  expect(await aMinuteLater()).toEqual([false, false]);
+  expect(await aMinuteLater()).toEqual([true, true]);
+  expect(await aMinuteLater()).toEqual([true, true]);
+  expect(isDeleted).toHaveBeenCalledTimes(2);
+});
