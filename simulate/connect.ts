@@ -28,7 +28,14 @@ export function connectOn(
     ...options
   }: Pick<
     ConnectOptions,
-    'store' | 'relay' | 'numbering' | 'queues' | 'release' | 'create' | 'deadLetterTopic'
+    | 'store'
+    | 'relay'
+    | 'numbering'
+    | 'queues'
+    | 'release'
+    | 'create'
+    | 'deadLetterTopic'
+    | 'streamRetentionDays'
   >,
   variables: Environment = environment,
 ): Toolkit {

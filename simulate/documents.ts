@@ -64,6 +64,10 @@ export type Documents = {
   newId(): string;
   /** Calls the listener after each commit that writes to a collection. */
   onCommit(collection: string, listener: () => void): () => void;
+  /** @returns a function that restores the documents as they are now */
+  backUp(): () => void;
+  /** Deletes the documents whose `expireAt` has passed, as a TTL policy does. */
+  deleteExpired(): void;
   /** Collections with the documents in them. */
   readonly collections: ReadonlyMap<string, ReadonlyMap<string, Kept>>;
 };
@@ -137,6 +141,22 @@ export function createDocuments(nowMs: () => number): Documents {
       for (const [listener, collection] of listeners)
         if (writes.some(({ ref }) => ref.parent === collection)) listener();
       return times;
+    },
+    backUp() {
+      const backup = [...collections].map(([name, documents]) => [name, [...documents]] as const);
+      return () => {
+        collections.clear();
+        // Copies, so that a transaction that has read a document before the restore aborts.
+        for (const [name, documents] of backup)
+          collections.set(name, new Map(documents.map(([id, kept]) => [id, { ...kept }])));
+        for (const listener of listeners.keys()) listener();
+      };
+    },
+    deleteExpired() {
+      for (const documents of collections.values())
+        for (const [id, { fields }] of documents)
+          if (fields.expireAt instanceof Instant && fields.expireAt.toMillis() <= nowMs())
+            documents.delete(id);
     },
     onCommit(collection, listener) {
       listeners.set(listener, collection);

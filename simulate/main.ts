@@ -6,14 +6,15 @@ import { plant, readMarkedSources } from './planting/plant.ts';
 import type { Protection } from './protection.ts';
 import { protections } from './protections.ts';
 import recorded from './seeds.json' with { type: 'json' };
-import { type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
+import { runsOf, type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
 import type { Done, Job, Removal, Tested } from './worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--mixed] [--without PROTECTION]
 
 Runs the toolkit's own code in virtual time with injected faults, and checks its guarantees (docs/internals/verification.md).
 
-  --seeds N             the number of runs; 1000 by default. Then each protection is removed, which must make a run fail
+  --seeds N             the number of seeds; 1000 by default. Every fourth adds a run of the services scenario.
+                        Then each protection is removed, which must make a run fail
   --from S              the first seed; 1 by default
   --scenario NAME       only the runs and protections of one scenario: ${scenarioNames.join(', ')}
   --minutes M           run fresh seeds for M minutes
@@ -33,9 +34,6 @@ const mixedEvery = 5;
 
 const recordedSeeds: Readonly<Record<string, number>> = recorded;
 
-const range = (from: number, count: number): number[] =>
-  Array.from({ length: count }, (_, index) => from + index);
-
 const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>
   seeds.filter((seed) => scenario === undefined || scenarioNameOf(seed) === scenario);
 
@@ -50,12 +48,11 @@ const removalOf = (protection: Protection): Removal => ({
  * begins at 1.
  */
 function searchFor(without: Protection, count: number): Job {
-  const seed = recordedSeeds[without.name] ?? 1;
+  const seeds = runsOf(1, count);
+  const first = seeds.filter((seed) => seed === recordedSeeds[without.name]);
   return {
     without: removalOf(without),
-    seeds: seedsOf(without.scenario ?? 'shop', [
-      ...new Set([Math.min(seed, count), ...range(1, count)]),
-    ]),
+    seeds: seedsOf(without.scenario ?? 'shop', [...new Set([...first, ...seeds])]),
   };
 }
 
@@ -212,7 +209,7 @@ async function proof({
     for (let from = first; isLeft(from); from += seedsAtOnce) {
       const chunk = seedsOf(
         scenario,
-        range(
+        runsOf(
           from,
           minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce,
         ),

@@ -3,6 +3,7 @@ import type { Protection } from './protection.ts';
 import { retriesProtections } from './retries/protections.ts';
 import { rolloutProtections } from './rollout/protections.ts';
 import { serverlessProtections } from './serverless/protections.ts';
+import { servicesProtections } from './services/protections.ts';
 import { teamsProtections } from './teams/protections.ts';
 
 const shopProtections: readonly Protection[] = [
@@ -158,4 +159,5 @@ export const protections: readonly Protection[] = [
   ...retriesProtections.map((one): Protection => ({ ...one, scenario: 'retries' })),
   ...serverlessProtections.map((one): Protection => ({ ...one, scenario: 'serverless' })),
   ...rolloutProtections,
+  ...servicesProtections.map((one): Protection => ({ ...one, scenario: 'services' })),
 ];

@@ -15,6 +15,10 @@ import { planOf as serverlessPlanOf } from './serverless/plan.ts';
 import { promises as serverlessPromises } from './serverless/promises.ts';
 import { situations as serverlessSituations } from './serverless/situations.ts';
 import { simulate as simulateServerless } from './serverless/world.ts';
+import { planOf as servicesPlanOf } from './services/plan.ts';
+import { promises as servicesPromises } from './services/promises.ts';
+import { exemptionCounts, situations as servicesSituations } from './services/situations.ts';
+import { simulate as simulateServices } from './services/world.ts';
 import { type Cuts, shortened } from './shorten.ts';
 import { planOf as teamsPlanOf } from './teams/plan.ts';
 import { promises as teamsPromises } from './teams/promises.ts';
@@ -50,7 +54,7 @@ type AnyOutcome = {
 };
 
 type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
-  readonly planOf: (seed: number) => Plan;
+  readonly planOf: (seed: number, isMixed: boolean) => Plan;
   readonly simulate: (plan: Plan, isTold: boolean) => Promise<Outcome>;
   readonly promises: readonly SimulatedPromise<Outcome>[];
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
@@ -64,7 +68,7 @@ function scenario<
   return {
     rows: parts.promises.map(({ row }) => row),
     async run(seed, isTold = false, isMixed = false) {
-      const plan = { ...parts.planOf(seed), isMixed };
+      const plan = { ...parts.planOf(seed, isMixed), isMixed };
       const outcome = await parts.simulate(plan, isTold);
       return {
         messages: outcome.accepted.size,
@@ -80,10 +84,14 @@ function scenario<
     async shortestStory(seed, row, isMixed) {
       const brokenIn = (outcome: Outcome) =>
         parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
-      const plan = await shortened({ ...parts.planOf(seed), isMixed }, parts, async (tried) => {
-        const outcome = await parts.simulate(tried, false);
-        return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
-      });
+      const plan = await shortened(
+        { ...parts.planOf(seed, isMixed), isMixed },
+        parts,
+        async (tried) => {
+          const outcome = await parts.simulate(tried, false);
+          return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
+        },
+      );
       const outcome = await parts.simulate(plan, true);
       return [`set up with ${JSON.stringify(plan.setup)}`, ...outcome.story, ...brokenIn(outcome)];
     },
@@ -137,6 +145,14 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     situations: pushSituations,
     lists: ['items', 'disasters'],
     leastPlaces: 2,
+  }),
+  services: scenario({
+    planOf: servicesPlanOf,
+    simulate: simulateServices,
+    promises: servicesPromises,
+    situations: { ...servicesSituations, ...exemptionCounts },
+    lists: ['items', 'disasters'],
+    leastPlaces: 3,
   }),
 };
 

@@ -51,8 +51,8 @@ export function createStage(plan: Troubles, isTold: boolean) {
     all: <T>(collection: string): T[] =>
       [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
-    startMachine(name: string, skewMs: number): Machine {
-      const isOld = !rollout.isFinished && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
+    startMachine(name: string, skewMs: number, mayBeOld = !rollout.isFinished): Machine {
+      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
       if (isOld) tell(() => `${name} has version 0.3.0`);
       const library = isOld ? released('0.3.0') : currentLibrary;
       return createMachine({

@@ -9,6 +9,8 @@ export type VirtualTime = {
   /** @returns cancels it */
   at(atMs: number, run: () => void): () => void;
   pause(ms: number): Promise<undefined>;
+  /** Moves to an instant at once. Events that were due earlier happen then, in their order. */
+  jumpTo(atMs: number): void;
   /** Lets everything happen that is due until then. */
   runUntil(untilMs: number): Promise<void>;
 };
@@ -25,7 +27,7 @@ export function virtualTime(startMs: number): VirtualTime {
   const run = (untilMs: number) => {
     settle();
     for (let event = events.take(untilMs); event; event = events.take(untilMs)) {
-      nowMs = event.dueAtMs;
+      nowMs = Math.max(nowMs, event.dueAtMs);
       event.value();
       settle();
     }
@@ -39,6 +41,9 @@ export function virtualTime(startMs: number): VirtualTime {
     },
     pause: (ms) =>
       new Promise((resolve) => void events.add(nowMs + Math.max(ms, 0), () => resolve(undefined))),
+    jumpTo(atMs) {
+      nowMs = Math.max(nowMs, atMs);
+    },
     // Outside of promises: within one, no other goes on.
     runUntil: (untilMs) =>
       new Promise((resolve, reject) =>

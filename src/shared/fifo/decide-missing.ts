@@ -166,6 +166,7 @@ export function decideWithoutEntry(
  * `undefined` if it does not know its predecessor.
  */
 export const earlierUntilMs = ({ previous, late }: StreamSource): number | undefined =>
+  // Protection: a new subscription waits for an earlier message that is delayed.
   previous === undefined ? undefined : Math.max(stampMs(previous), late?.untilMs ?? 0);
 
 /** A source without its late messages if they all come before this sequence number. */
@@ -184,7 +185,6 @@ export const lateUntilMs = (later: StreamSource | undefined, seq: number): numbe
 function decideBySource(earlierMs: number, reach: SubscriptionCoverage): MissingMessageOutlook {
   const { existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs, isCreated } = reach;
   // Two databases' clocks may differ by this much.
-  // Protection: a new subscription waits for an earlier message that is delayed.
   if (earlierMs > existedMs + creationLagMs) return 'expected';
   if (reach.hasHandledPrompt && !(isCreated && earlierMs <= existedMs)) return 'expected';
   if (earlierMs + markLagMs <= horizonMs) return 'unreachable';

@@ -8,14 +8,19 @@ import { simulate as simulateRetries } from '../../../simulate/retries/world.ts'
 import { pullPlanOf, pushPlanOf } from '../../../simulate/rollout/plan.ts';
 import { isAtOnce, isOnClose } from '../../../simulate/rollout/situations.ts';
 import { scenarios } from '../../../simulate/scenarios.ts';
-import { type ScenarioName, scenarioNameOf, scenarioNames } from '../../../simulate/seeds.ts';
+import {
+  runsOf,
+  type ScenarioName,
+  scenarioNameOf,
+  scenarioNames,
+} from '../../../simulate/seeds.ts';
 import { simulate as simulateServerless } from '../../../simulate/serverless/world.ts';
 import { planOf as teamsPlanOf } from '../../../simulate/teams/plan.ts';
 import { simulate as simulateTeams } from '../../../simulate/teams/world.ts';
 
 const old = released('0.3.0');
 const seedsOf = (name: ScenarioName) =>
-  Array.from({ length: 3_200 }, (_, index) => index + 1)
+  runsOf(1, 3_200)
     .filter((seed) => scenarioNameOf(seed) === name)
     .slice(0, 50);
 

@@ -6,8 +6,9 @@ import { rolloutPromise } from '../../../simulate/rollout/promises.ts';
 import { pullSituations, pushSituations } from '../../../simulate/rollout/situations.ts';
 import { scenarioOf, scenarios } from '../../../simulate/scenarios.ts';
 import recorded from '../../../simulate/seeds.json' with { type: 'json' };
-import { scenarioNameOf } from '../../../simulate/seeds.ts';
+import { runsOf, scenarioNameOf } from '../../../simulate/seeds.ts';
 import { situations as serverlessSituations } from '../../../simulate/serverless/situations.ts';
+import { situations as servicesSituations } from '../../../simulate/services/situations.ts';
 import { situations as teamsSituations } from '../../../simulate/teams/situations.ts';
 import { simulate } from '../../../simulate/world.ts';
 
@@ -104,12 +105,13 @@ test.for([
   ['serverless', serverlessSituations, scenarios.serverless.rows],
   ['pull-rollout', pullSituations, [rolloutPromise.row]],
   ['push-rollout', pushSituations, [rolloutPromise.row]],
+  ['services', servicesSituations, scenarios.services.rows],
 ] as const)(
   'the runs of %s bring about every situation, put every promise to the test, and break none',
   { timeout: 90_000 },
   async ([name, situations, rows]) => {
     const missing = new Set([...Object.keys(situations), ...rows]);
-    for (const seed of seeds(1, 6_400)
+    for (const seed of runsOf(1, 6_400)
       .filter((one) => scenarioNameOf(one) === name)
       .slice(0, 200)) {
       const report = await scenarios[name].run(seed);
@@ -127,7 +129,7 @@ test.for([
 );
 
 test('a seed is the same run again, to the last event', async () => {
-  for (const seed of [...seeds(1, 8), 15, 32]) {
+  for (const seed of [...seeds(1, 8), 15, 32, 7_000_000_002]) {
     const [first, again] = [
       await scenarioOf(seed).run(seed, true),
       await scenarioOf(seed).run(seed, true),
