@@ -1,12 +1,12 @@
 import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { Worker } from 'node:worker_threads';
 import { plant, readMarkedSources } from './planting/plant.ts';
 import type { Protection } from './protection.ts';
 import { protections } from './protections.ts';
 import recorded from './seeds.json' with { type: 'json' };
 import { type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
+import { run } from './thread.ts';
 import type { Done, Job, Removal, Tested } from './worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--mixed] [--without PROTECTION]
@@ -58,17 +58,6 @@ function searchFor(without: Protection, count: number): Job {
     ]),
   };
 }
-
-const run = (job: Job): Promise<Done> =>
-  new Promise((resolve, reject) => {
-    const worker = new Worker(new URL('./worker.ts', import.meta.url), {
-      workerData: job,
-      // What a run leaves is garbage at once.
-      resourceLimits: { maxYoungGenerationSizeMb: 64 },
-    });
-    worker.once('message', resolve);
-    worker.once('error', reject);
-  });
 
 async function all(
   jobs: Iterator<Job>,

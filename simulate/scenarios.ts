@@ -1,4 +1,5 @@
 import type { Checked, SimulatedPromise } from './checks.ts';
+import { EndlessRun, endsRow } from './endless.ts';
 import type { Machine } from './machine.ts';
 import { planOf, type Troubles } from './plan.ts';
 import { promises } from './promises.ts';
@@ -20,7 +21,7 @@ import { planOf as teamsPlanOf } from './teams/plan.ts';
 import { promises as teamsPromises } from './teams/promises.ts';
 import { situations } from './teams/situations.ts';
 import { simulate as simulateTeams } from './teams/world.ts';
-import { simulate } from './world.ts';
+import { simulate as simulateShop } from './world.ts';
 
 /** What one run showed. */
 export type Report = {
@@ -56,16 +57,31 @@ type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
 };
 
+const reportOf = ({ message, story }: EndlessRun): Report => ({
+  messages: 0,
+  kills: 0,
+  faults: 0,
+  checks: [{ row: endsRow, tests: 1, broken: [message] }],
+  situations: {},
+  story,
+});
+
 function scenario<
   List extends string,
   Plan extends AnyPlan & Record<List, readonly unknown[]>,
   Outcome extends AnyOutcome,
 >(parts: Parts<List, Plan, Outcome>): Scenario {
+  const simulate = (plan: Plan, isTold: boolean) =>
+    parts.simulate(plan, isTold).catch((error: unknown) => {
+      if (error instanceof EndlessRun) return error;
+      throw error;
+    });
   return {
     rows: parts.promises.map(({ row }) => row),
     async run(seed, isTold = false, isMixed = false) {
       const plan = { ...parts.planOf(seed), isMixed };
-      const outcome = await parts.simulate(plan, isTold);
+      const outcome = await simulate(plan, isTold);
+      if (outcome instanceof EndlessRun) return reportOf(outcome);
       return {
         messages: outcome.accepted.size,
         kills: outcome.machines.filter((machine) => !machine.isAlive()).length,
@@ -81,7 +97,8 @@ function scenario<
       const brokenIn = (outcome: Outcome) =>
         parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
       const plan = await shortened({ ...parts.planOf(seed), isMixed }, parts, async (tried) => {
-        const outcome = await parts.simulate(tried, false);
+        const outcome = await simulate(tried, false);
+        if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
         return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
       });
       const outcome = await parts.simulate(plan, true);
@@ -93,7 +110,7 @@ function scenario<
 export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
   shop: scenario({
     planOf,
-    simulate,
+    simulate: simulateShop,
     promises,
     lists: ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'],
     leastPlaces: 1,

@@ -1,6 +1,7 @@
 import type { BrokerTrouble } from './broker.ts';
 import { createDice, type Dice } from './chance.ts';
 import { createDocuments } from './documents.ts';
+import { EndlessRun, mostSteps } from './endless.ts';
 import { currentLibrary } from './library.ts';
 import { createMachine, type Machine } from './machine.ts';
 import { startMs, type Troubles } from './plan.ts';
@@ -18,13 +19,16 @@ export type Stage = ReturnType<typeof createStage>;
  * calls go wrong as planned.
  */
 export function createStage(plan: Troubles, isTold: boolean) {
-  const time = virtualTime(startMs);
-  const sinceMs = () => time.nowMs() - startMs;
+  const story: string[] = [];
+  let steps = 0;
+  const time = virtualTime(startMs, () => {
+    if (++steps > mostSteps) throw new EndlessRun(sinceMs(), story);
+  });
+  const sinceMs = (): number => time.nowMs() - startMs;
   let troubledUntilMs = plan.troubledMs;
   const isTroubled = () => sinceMs() < troubledUntilMs;
   const misfortunes = { spared: new Set(plan.spared), struck: [] as string[] };
   const diceOf = (name: string): Dice => createDice(plan.seed, name, misfortunes);
-  const story: string[] = [];
   const tell = (text: () => string): void => {
     if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
   };

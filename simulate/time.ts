@@ -19,13 +19,16 @@ export type VirtualTime = {
  */
 const settle = (process as unknown as { readonly _tickCallback: () => void })._tickCallback;
 
-export function virtualTime(startMs: number): VirtualTime {
+/** @param onStep is called before each event and each `runUntil`, which it fails by throwing */
+export function virtualTime(startMs: number, onStep?: () => void): VirtualTime {
   const events = timerHeap<() => void>();
   let nowMs = startMs;
   const run = (untilMs: number) => {
+    onStep?.();
     settle();
     for (let event = events.take(untilMs); event; event = events.take(untilMs)) {
       nowMs = event.dueAtMs;
+      onStep?.();
       event.value();
       settle();
     }

@@ -1,6 +1,7 @@
 import { enableCompileCache, registerHooks } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
+import { endsRow } from './endless.ts';
 import type { Sources } from './planting/plant.ts';
 
 /**
@@ -19,6 +20,8 @@ export type Job = {
 };
 export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
 export type Tested = { readonly runs: number; readonly times: number };
+/** The seed whose run begins; `undefined` after the last one. */
+export type Progress = { readonly running: number | undefined };
 export type Done = {
   readonly seeds: number;
   readonly messages: number;
@@ -59,6 +62,7 @@ const count = (counts: Record<string, Tested>, name: string, more: number) => {
 };
 for (const seed of seeds) {
   if (without && broken.length > 0) break;
+  parentPort?.postMessage({ running: seed } satisfies Progress);
   const report = await scenarioOf(seed).run(seed, tells, isMixed);
   done.seeds += 1;
   for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
@@ -69,7 +73,9 @@ for (const seed of seeds) {
   for (const [name, times] of Object.entries(report.situations)) count(situations, name, times);
   ({ story } = report);
 }
+parentPort?.postMessage({ running: undefined } satisfies Progress);
 const [first] = broken;
-if (tells && first)
+// To minimize an endless run would take hundreds of runs up to the limit.
+if (tells && first && first.row !== endsRow)
   story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, isMixed);
 parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);
