@@ -11,6 +11,7 @@ import { connections, createSubscription, recorder } from '../support/connected.
 import { onPostgres } from '../support/database-under-test.ts';
 import { invocationOf } from '../support/invocation.ts';
 import { listedLetters as listed } from '../support/listed-letters.ts';
+import { secret } from '../support/secret.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime();
@@ -42,12 +43,12 @@ async function withoutTopic(options?: ConnectOptions): Promise<Toolkit> {
 
 /** A handler that fails until it is mended. */
 function flaky() {
-  const cause = Object.assign(new Error('card 4111'), { code: 'ECONNREFUSED' });
+  const cause = Object.assign(new Error(`card ${secret}`), { code: 'ECONNREFUSED' });
   const state = { isMended: false, runs: 0, got: [] as string[] };
   const handle = async (message: { text(): string }) => {
     state.runs += 1;
     if (!state.isMended)
-      throw Object.assign(new TypeError('card 4111', { cause }), { code: 'E_PAY' });
+      throw Object.assign(new TypeError(`card ${secret}`, { cause }), { code: 'E_PAY' });
     state.got.push(message.text());
   };
   return { state, handle };
@@ -98,7 +99,7 @@ describe('a dead letter', () => {
         { total: 20 },
         'x',
       ]);
-      expect(JSON.stringify(await stored(ptk).records())).not.toMatch(/card.4111/);
+      expect(JSON.stringify(await stored(ptk).records())).not.toContain(secret);
       await expect.poll(() => backlog('payments')).toBe(0);
     },
   );

@@ -15,12 +15,13 @@ import {
 } from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
 import { fetchPage } from '../support/plain-page.ts';
+import { secret } from '../support/secret.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 
 const { open, time, emulator } = await consoleWorlds();
 const second = 1_000;
 const failing = () =>
-  Promise.reject(Object.assign(new TypeError('card 4111 refused'), { code: 'CARD_REFUSED' }));
+  Promise.reject(Object.assign(new TypeError(`card ${secret} refused`), { code: 'CARD_REFUSED' }));
 
 /** A world in which messages of stream `s` were published. */
 async function published(...keys: readonly string[]) {
@@ -111,7 +112,7 @@ describe('the life of a message', () => {
       'running',
       'failed',
     ]);
-    expect(JSON.stringify(answer)).not.toMatch(/card.4111/);
+    expect(JSON.stringify(answer)).not.toContain(secret);
   });
 
   test('one that stops its stream, and one that its stream went on without', async () => {

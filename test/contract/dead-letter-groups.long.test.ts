@@ -14,6 +14,7 @@ import { databaseOptions } from '../support/database-under-test.ts';
 import { givenUp } from '../support/given-up.ts';
 import { listedLetters } from '../support/listed-letters.ts';
 import { memoryLetters } from '../support/memory-letters.ts';
+import { secret } from '../support/secret.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
 const { connectedAnew, environment } = connections({ strict: true });
@@ -46,7 +47,7 @@ describe('groups', () => {
       Array.from({ length: 1_199 }, (_, n) => idOf(100 + n)),
     );
     await add({
-      failure: { name: 'TypeError', code: 'E1', place: 'a.ts:1', message: 'card 4111' },
+      failure: { name: 'TypeError', code: 'E1', place: 'a.ts:1', message: `card ${secret}` },
     });
     await add({ reason: 'conflict' });
     await add({ state: 'retrying' });
@@ -71,7 +72,7 @@ describe('groups', () => {
       ['conflict', '', '', 1],
     ]);
     expect(found.reads).toBeLessThan(25);
-    expect(JSON.stringify(found)).not.toMatch(/card.4111/);
+    expect(JSON.stringify(found)).not.toContain(secret);
   });
 
   test('a list that is cut says so and goes on, and one subscription is filtered before the cut', async () => {

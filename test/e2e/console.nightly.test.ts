@@ -4,6 +4,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
+import { secret } from '../support/secret.ts';
 import { storeOf } from '../support/store-under-test.ts';
 import { hangMs } from '../support/until.ts';
 import { atOnce, leaveToRelay, range } from './console-fixtures.ts';
@@ -29,7 +30,7 @@ describe('a stream that stands still', () => {
     let isBroken = true;
     const handle = async (message: { text(): string }) => {
       if (isBroken && message.text() === 'order-3/4')
-        throw new RangeError('the card 4242 is refused');
+        throw new RangeError(`the card ${secret} is refused`);
     };
     await ptk.subscribe('billing', handle, {
       topic: 'orders',
@@ -56,7 +57,7 @@ describe('a stream that stands still', () => {
         /^blocked\torder-3\tbilling\tSequence number 4 failed 3 times.*\nRangeError at e2e\/console\.nightly\.test\.ts:\d+\t/,
       ),
     ]);
-    expect(await page.content()).not.toMatch(/card.4242/);
+    expect(await page.content()).not.toContain(secret);
 
     // Who asks for a message behind it finds the same button there.
     await page.goto(`${url}message?key=order-3/5`);

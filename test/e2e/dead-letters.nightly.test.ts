@@ -12,6 +12,7 @@ import { connections, createSubscription, recorder } from '../support/connected.
 import { startConsole } from '../support/console-world.ts';
 import { listedLetters } from '../support/listed-letters.ts';
 import { fetchPage, type PlainPage, pageSaying } from '../support/plain-page.ts';
+import { secret } from '../support/secret.ts';
 import { storeOf } from '../support/store-under-test.ts';
 
 const { connectedAnew, environment, emulator, backlog, waitingKeys } = connections({
@@ -29,6 +30,7 @@ async function consoleOf(ptk: Toolkit, options: ConsoleOptions = {}) {
   return { ...started, url: `${started.url}dead-letters` };
 }
 
+const bodyOrError = new RegExp(`s3cret|${secret}`);
 const keysOf = async (ptk: Toolkit) => (await listedLetters(ptk)).map(({ key }) => key).sort();
 const linkOf = (page: PlainPage, text: string) =>
   page.links.find((link) => link.text === text)?.url ?? `no link ${text}`;
@@ -50,7 +52,7 @@ async function afterOutage(keys: readonly string[], options: object = {}) {
   let isDown = true;
   const bill: typeof handle = async (message) => {
     if (isDown || message.text() === 's3cret hopeless')
-      throw Object.assign(new TypeError('card 4111'), { code: 'E_PAY' });
+      throw Object.assign(new TypeError(`card ${secret}`), { code: 'E_PAY' });
     await handle(message);
   };
   const subscribed = await ptk.subscribe('billing', bill, {
@@ -133,7 +135,7 @@ describe('the console', () => {
     expect(
       [first, second].map((page) => page.forms.filter(({ label }) => label === 'Retry').length),
     ).toEqual([50, 5]);
-    expect(overview.markup + first.markup).not.toMatch(/s3cret|card.4111/);
+    expect(overview.markup + first.markup).not.toMatch(bodyOrError);
 
     await fail('later');
     mend();
@@ -217,11 +219,11 @@ describe('the console', () => {
       ),
     ]);
     const page = await fetchPage(linkOf(await fetchPage(`${url}?key=a`), 'a'));
-    expect([page.markup.match(/s3cret|card.4111/), page.forms.map(({ label }) => label)]).toEqual([
+    expect([page.markup.match(bodyOrError), page.forms.map(({ label }) => label)]).toEqual([
       null,
       ['Show body', 'Show error'],
     ]);
-    expect((await page.submit(page.formOf('Show error'))).outcome).toContain('card 4111');
+    expect((await page.submit(page.formOf('Show error'))).outcome).toContain(secret);
     for (const action of ['retry', 'discard', 'retryAll', 'discardAll', 'import'])
       expect(
         (await page.submit({ action: `letters.${action}`, subscription: 'dead-letters' })).status,
@@ -233,7 +235,7 @@ describe('the console', () => {
     ).toEqual([0, 0]);
     const hiding = await consoleOf(ptk, { payloads: false });
     for (const { fields } of page.forms)
-      expect((await fetchPage(hiding.url, {}, fields)).markup).not.toMatch(/s3cret|card.4111/);
+      expect((await fetchPage(hiding.url, {}, fields)).markup).not.toMatch(bodyOrError);
   });
 
   test('imports, and then retries: in a service that stores dead letters, and through the topic for any other or for a waiting stream', async () => {

@@ -13,6 +13,7 @@ import { databaseEnvironment } from '../support/database-under-test.ts';
 import { context } from '../support/memory-fifo-processes.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
+import { secret } from '../support/secret.ts';
 import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -210,8 +211,8 @@ describe('without a consumer', () => {
       name: 'TypeError',
       code: '',
       place: '',
-      message: 'card 4242',
-      stack: 'at card 4242',
+      message: `card ${secret}`,
+      stack: `at card ${secret}`,
     };
     const key = cursorKeyOf('detailed', 'cards');
     const { record, version } = (await opened.store.cursors.get(key)) ?? expect.unreachable();
@@ -228,8 +229,8 @@ describe('without a consumer', () => {
       for (const words of [['blocked'], ['status', 'cards']]) {
         const text = await printed(...words, ...json);
         expect(text).toContain('TypeError');
-        expect(text).not.toContain('card 4242');
-        expect(await printed(...words, ...json, '--details')).toContain('card 4242');
+        expect(text).not.toContain(secret);
+        expect(await printed(...words, ...json, '--details')).toContain(secret);
       }
     }
   });

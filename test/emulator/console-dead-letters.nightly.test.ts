@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { connections, recorder } from '../support/connected.ts';
+import { secret } from '../support/secret.ts';
 import { hangMs } from '../support/until.ts';
 import { consolePages } from './console-page.ts';
 
@@ -18,7 +19,7 @@ async function conflict() {
   await ptk.subscribe('billing', handle, { topic: 'payments' });
   await ptk.publish('payments', { key: 'order-17', text: '20 EUR' });
   await until(1);
-  await ptk.publish('payments', { key: 'order-17', text: '21 EUR' });
+  await ptk.publish('payments', { key: 'order-17', text: `21 EUR ${secret}` });
   const name = `projects/${ptk.projectId}/subscriptions/dead-letters`;
   const letters = () =>
     emulator()
@@ -43,7 +44,7 @@ describe('dead letters, from their page', () => {
     expect(fetched.text).toContain('1 letter fetched from\ndead-letters\n');
     expect(fetched.text).toContain('billing\nconflict\n1 letter.');
     expect(fetched.text).toContain('order-17');
-    expect(fetched.text).not.toContain(' EUR');
+    expect(fetched.text).not.toContain(secret);
     expect(letters()).toBe(1);
     expect((await pages.again()).text).toContain('order-17');
   });
@@ -64,7 +65,7 @@ describe('dead letters, from their page', () => {
     });
     await until(2);
     expect(await pages.again()).toMatchObject({ kind: 'nothing', text: sent.text });
-    expect([letters(), got]).toEqual([0, ['20 EUR', '21 EUR']]);
+    expect([letters(), got]).toEqual([0, ['20 EUR', `21 EUR ${secret}`]]);
   });
 
   test('are discarded after a trial, and the handler does not run again', async () => {

@@ -16,6 +16,7 @@ import {
   checkSubscription,
   type SubscriptionFacts,
 } from '../../../src/shared/transports/subscription.ts';
+import { secret } from '../../support/secret.ts';
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
 const queueFlags =
@@ -374,8 +375,8 @@ describe('doctor', () => {
       name: 'TypeError',
       code: '',
       place: '',
-      message: 'card 4242',
-      stack: 'at card 4242',
+      message: `card ${secret}`,
+      stack: `at card ${secret}`,
     };
     const printed = JSON.stringify(
       seen(
@@ -385,7 +386,7 @@ describe('doctor', () => {
       ),
     );
     expect(printed).toContain('Last error: TypeError');
-    expect(printed).not.toMatch(/card.4242/);
+    expect(printed).not.toContain(secret);
   });
 
   test('names, errors and commands cannot drive the terminal', () => {
