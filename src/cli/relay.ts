@@ -19,7 +19,10 @@ export async function runRelay(
   const config = await commandConfig('relay', flags, environment);
   const report = (pass: BackgroundPass) =>
     print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
-  return withRuntime(config, async ({ relayOnce, runBackground, delays }) => {
+  return withRuntime(config, async ({ pubsub, relayOnce, runBackground, delays }) => {
+    // Loading the client blocks the process, so with little CPU it would make the database calls of
+    // a pass time out.
+    await pubsub();
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
       const { done, failed } = config.delays.releasesByTimer
