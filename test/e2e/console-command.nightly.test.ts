@@ -12,6 +12,7 @@ import {
   databaseOptions,
   onPostgres,
 } from '../support/database-under-test.ts';
+import { longProbe } from '../support/long-probe.ts';
 import { openNetwork } from '../support/network.ts';
 import { fetchPage } from '../support/plain-page.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -34,6 +35,7 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
       cwd: root,
       env: {
         PATH: process.env.PATH,
+        ...longProbe,
         NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
         GOOGLE_CLOUD_PROJECT: project,
         ...databaseEnvironment(project),

@@ -32,9 +32,9 @@ test.each(['deadLetter', 'block'] as const)(
       'order-17': 'dead-letter',
       '[17]': 'dead-letter',
       'order-18': 'done',
-    }))
-      expect((await runCommand(['message', key, '--json'], environment()))[1], key).toContain(
-        `"cause":"${cause}"`,
-      );
+    })) {
+      const [, stdout, stderr] = await runCommand(['message', key, '--json'], environment());
+      expect(stdout, `${key}: ${stderr}`).toContain(`"cause":"${cause}"`);
+    }
   },
 );

@@ -18,6 +18,7 @@ import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { runCommand } from '../support/command.ts';
+import { longProbe } from '../support/long-probe.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
@@ -68,7 +69,11 @@ beforeAll(async () => {
     DRAINING_QUEUES: q,
     PORT: port,
   };
-  appEngine = spawn(process.execPath, ['app.mjs'], { cwd, env: variables, stdio: 'ignore' });
+  appEngine = spawn(process.execPath, ['app.mjs'], {
+    cwd,
+    env: { ...longProbe, ...variables },
+    stdio: 'ignore',
+  });
   await untilAnswers(`http://127.0.0.1:${port}/healthz`);
 });
 

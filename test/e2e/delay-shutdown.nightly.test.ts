@@ -10,6 +10,7 @@ import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { longAckDeadline, untilAcked } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
+import { longProbe } from '../support/long-probe.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 
 const projectId = 'ptk-delay-shutdown';
@@ -36,6 +37,7 @@ beforeAll(async () => {
     TASK_QUEUES: queue,
     DELAY_HOLD_MS: '0',
     STORE_TIMEOUT_MS: '60000',
+    ...longProbe,
   };
   healthUrl = `http://127.0.0.1:${PORT}/healthz`;
   start = async () => {

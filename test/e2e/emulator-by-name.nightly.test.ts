@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startEmulator } from '../../src/entry/emulator.ts';
+import { longProbe } from '../support/long-probe.ts';
 
 const urlOf = (path: string) => new URL(path, import.meta.url);
 const app = `
@@ -43,6 +44,7 @@ test.concurrent.for(['newest', 'oldest'])(
       // A search for credentials would reach this test's server, and no other.
       GCE_METADATA_HOST: `127.0.0.1:${(metadata.address() as AddressInfo).port}`,
       METADATA_SERVER_DETECTION: 'ping-only',
+      ...longProbe,
       CLIENTS,
       GOOGLE_CLOUD_PROJECT: 'shop',
     };
@@ -52,7 +54,7 @@ test.concurrent.for(['newest', 'oldest'])(
           process.execPath,
           ['--import', urlOf('../support/named-host.ts').href, ...args],
           { env },
-        )
+        ).catch((error) => expect.unreachable(`${error.message}${error.stdout}`))
       ).stdout;
     expect(await node('--input-type=module', '-e', app)).toBe('delivered\nemulator true\n');
     expect(await node(fileURLToPath(urlOf('../../src/cli/main.ts')), 'doctor')).toMatch(

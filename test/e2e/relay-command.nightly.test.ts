@@ -6,10 +6,12 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
+import { hash } from '../../src/shared/core/message.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { databaseEnvironment, onPostgres } from '../support/database-under-test.ts';
+import { longProbe } from '../support/long-probe.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
@@ -68,6 +70,7 @@ function start(
 ): { child: ChildProcess; lines: string[]; errors: string[] } {
   const env = {
     PATH: process.env.PATH,
+    ...longProbe,
     ...emulator.env,
     GOOGLE_CLOUD_PROJECT: projectId,
     ...location,
@@ -106,13 +109,15 @@ describe('pubsub-toolkit relay', () => {
       { published: 2, failed: 0, dead: 0, streams: 1 },
       { published: 1, failed: 0, dead: 0, streams: 1 },
     ]);
-    expect((await opened.records('ptk-relays')).map(({ runId }) => runId)).toEqual(['']);
+    expect((await opened.store.relayLeases.get(hash('s1')))?.record.runId).toBe('');
+    // The relays' schedule and alert are stored beside the leases, and are never held.
+    expect((await opened.records('ptk-relays')).filter(({ runId }) => runId !== '')).toEqual([]);
   });
 
   test('--once makes one pass, and fails where something could not be published', async () => {
     await leave('s2', 'orders', 'd');
     const good = start(['--once']);
-    expect(await exitOf(good.child)).toBe(0);
+    expect([await exitOf(good.child), good.errors]).toEqual([0, []]);
     expect(good.lines).toEqual(['published 1, failed 0, dead 0, of 1 streams']);
     await leave('s3', 'no-such-topic', 'e');
     const bad = start(['--once', '--json']);

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { longProbe } from './long-probe.ts';
 
 const main = fileURLToPath(new URL('../../dist/src/cli/main.js', import.meta.url));
 
@@ -12,7 +13,13 @@ export function runCommand(
   variables: Readonly<Record<string, string>>,
 ): Promise<readonly [code: number, stdout: string, stderr: string]> {
   const { PATH, NODE_COMPILE_CACHE } = process.env;
-  const env = { PATH, NODE_COMPILE_CACHE, METADATA_SERVER_DETECTION: 'none', ...variables };
+  const env = {
+    PATH,
+    NODE_COMPILE_CACHE,
+    METADATA_SERVER_DETECTION: 'none',
+    ...longProbe,
+    ...variables,
+  };
   return new Promise((resolve) => {
     execFile(process.execPath, [main, ...args], { env }, (error, stdout, stderr) =>
       resolve([Number(error?.code ?? 0), stdout, stderr]),

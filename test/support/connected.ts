@@ -7,6 +7,7 @@ import type { Time } from '../../src/emulator/core/time.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/entry/emulator.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
 import { databaseEnvironment, databaseOptions, onPostgres } from './database-under-test.ts';
+import { longProbe } from './long-probe.ts';
 import { stretchSystemTimeouts } from './patient-system.ts';
 import { migrateSchemaOf } from './postgres-schemas.ts';
 import { newProjectId } from './unique-names.ts';
@@ -61,6 +62,7 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
     emulator: () => emulator,
     /** The variables of a command or a console for this test's project. */
     environment: () => ({
+      ...longProbe,
       ...emulator.env,
       GOOGLE_CLOUD_PROJECT: projectId,
       ...databaseEnvironment(projectId),

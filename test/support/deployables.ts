@@ -2,6 +2,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePort, type Running, run, untilAnswers } from '../../demo/processes.ts';
+import { longProbe } from './long-probe.ts';
 
 const dist = fileURLToPath(new URL('../../dist/', import.meta.url));
 const framework = join(
@@ -15,7 +16,7 @@ export type Deployed = Running & {
 };
 
 /** A busy machine can outlast the defaults, 10 s and 5 s. */
-const longTimeouts = { STORE_TIMEOUT_MS: '60000', PROBE_TIMEOUT_MS: '50000' };
+const longTimeouts = { STORE_TIMEOUT_MS: '60000', ...longProbe };
 
 /** What `npm run build` made, as a process of its own. */
 async function start(
