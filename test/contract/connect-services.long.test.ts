@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
+import type { Delivered } from '../../src/runtime/context/message.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 import { databaseOptions, onPostgres, type Project } from '../support/database-under-test.ts';
@@ -16,7 +17,7 @@ const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 function world() {
   const projectId = newProjectId();
   const errors: string[] = [];
-  const log = { ...silentLog, error: (_, text) => void errors.push(text) };
+  const log = { ...silentLog, error: (_: object, text: string) => void errors.push(text) };
   const all: Toolkit[] = [];
   const service = async (name: string, options: ConnectOptions = {}) => {
     const own = `${projectId}-${name}`;
@@ -41,7 +42,7 @@ function world() {
 async function subscribe(ptk: Toolkit, options: SubscribeOptions = {}, name = 'billing') {
   const got: string[] = [];
   const failing = new Set<string>();
-  const handle = (message) => {
+  const handle = (message: Delivered) => {
     if (failing.has(message.text())) throw new Error('down');
     got.push(message.text());
   };
@@ -143,9 +144,8 @@ test("a filter that splits another service's stream is reported once", async () 
 describe('two publishers of one stream name', () => {
   test.each([0, minute])('are ordered separately, if they start %i ms apart', async (apartMs) => {
     const { service, pass } = world();
-    const [shop, payments, billing] = await Promise.all(
-      ['shop', 'payments', 'billing'].map((name) => service(name)),
-    );
+    const [shop, payments] = [await service('shop'), await service('payments')];
+    const billing = await service('billing');
     const { got, failing } = await subscribe(billing.ptk, { retry: { attempts: 1 } });
     await pass(minute);
     failing.add('shop 2');
@@ -199,9 +199,12 @@ describe('one stream name on two topics', () => {
   test('lets a handler send in the stream of its message', async () => {
     const { service, pass } = world();
     const { ptk } = await service('shop');
-    const forward = async (message, { send }) =>
-      void (await send({ topic: 'invoices', stream: message.stream, text: message.text() }));
-    await ptk.subscribe('billing', forward, { topic: 'orders', transaction: true });
+    await ptk.subscribe(
+      'billing',
+      async ({ stream, text }, { send }) =>
+        void (await send({ topic: 'invoices', stream, text: text() })),
+      { topic: 'orders', transaction: true },
+    );
     const { got } = await subscribe(ptk, { topic: 'invoices' }, 'books');
     await pass(minute);
     await publish(ptk, 'a', 'b');
@@ -287,9 +290,8 @@ describe('with streamRetentionDays', () => {
   const retention = { streamRetentionDays: 10 };
   async function idle(before: (shop: Toolkit) => Promise<unknown>, sides = ['shop', 'billing']) {
     const { service, pass } = world();
-    const [shop, billing] = await Promise.all(
-      ['shop', 'billing'].map((name) => service(name, sides.includes(name) ? retention : {})),
-    );
+    const open = (name: string) => service(name, sides.includes(name) ? retention : {});
+    const [shop, billing] = [await open('shop'), await open('billing')];
     const { got, failing } = await subscribe(billing.ptk, { retry: { attempts: 1 } });
     failing.add('fails');
     await pass(minute);
@@ -343,7 +345,7 @@ describe('with streamRetentionDays', () => {
 
   test('a process that does no background work warns', async () => {
     const warnings: string[] = [];
-    const log = { ...silentLog, warn: (_, text) => void warnings.push(text) };
+    const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
     await world().service('shop', { ...retention, relay: false, log });
     expect(warnings).toEqual([expect.stringContaining('deletes no idle streams')]);
   });

@@ -2,10 +2,9 @@ import { decodeName, encodeName, hash } from '../core/message.ts';
 import type { RecordStore, System } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
-import type { Counter } from '../outbox/decide.ts';
+import type { Counter, RelayLease } from '../outbox/decide.ts';
 import { withLedger } from '../outbox/decide-source.ts';
-import type { Store } from '../store/store.ts';
-import type { Listed, ListedRecords } from '../store/stream-records.ts';
+import type { StreamStore } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import {
   type ExpiryRecord,
@@ -16,7 +15,9 @@ import {
   wasPublishedBy,
 } from './decide-expiry.ts';
 import { fifoOptions } from './options.ts';
+import type { FifoStore } from './store.ts';
 import { asideNameOf, originPrefixOf } from './stream-names.ts';
+import type { Listed, ListedRecords, StreamRecords } from './stream-records.ts';
 
 const pageSize = 200;
 const recordsAtOnce = 16;
@@ -27,6 +28,13 @@ const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 /** The id of an `ExpiryRecord` among the relay leases (**wire**). */
 export const expiryKeyOf = (consumer?: string): string =>
   consumer === undefined ? 'ptk-expiry' : `ptk-expiry~${hash(consumer)}`;
+
+type ExpiryStore<Transaction> = {
+  readonly streamRecords: StreamRecords<Transaction>;
+  readonly streams: StreamStore<Transaction>;
+  readonly cursors: FifoStore;
+  readonly relayLeases: RecordStore<RelayLease>;
+};
 
 /** The counters, or one consumer's cursors. */
 type Collection<R> = {
@@ -43,7 +51,7 @@ type Collection<R> = {
  * time, which needs no index. Each function handles one page.
  * @returns functions that resolve to whether more is due
  */
-export function createStreamExpiry<Transaction>(store: Store<Transaction>, system: System) {
+export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>, system: System) {
   const { clock } = system;
   const timed = <S extends object>(part: S) => withStoreTimeouts(part, clock, storeTimeoutMs);
   const [counters, cursors] = [

@@ -1,7 +1,7 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { DelayRecord } from '../delay/ledger.ts';
+import type { ListedRecords, StreamRecords } from '../fifo/stream-records.ts';
 import type { RelayLease } from '../outbox/decide.ts';
-import type { ListedRecords, StreamRecords } from '../store/stream-records.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import { idField, recordsIn, storedOf } from './records.ts';
 import { unchangedSince } from './versions.ts';

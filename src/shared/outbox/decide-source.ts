@@ -1,6 +1,10 @@
-import { attribute, type OutgoingMessage, type StreamSource } from '../core/message.ts';
+import {
+  attribute,
+  type OutgoingMessage,
+  type SequenceRef,
+  type StreamSource,
+} from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import type { DelayRecord } from '../delay/ledger.ts';
 
 // Computes the `ptk-source` attribute from the counter's existing write (protocol 3.14).
 
@@ -24,6 +28,13 @@ export type CounterSource = {
   readonly checkedMs?: number;
   /** Covers the late messages that are not in `delayed`. */
   readonly late?: NonNullable<StreamSource['late']>;
+};
+
+/** What the delay ledger says about a message. */
+export type LedgerEntry = {
+  readonly state: string;
+  readonly dueAtMs: number;
+  readonly seqRef: SequenceRef | null;
 };
 
 type Numbered = {
@@ -139,7 +150,7 @@ export const withUnpublished = (source: CounterSource, nowMs: number): CounterSo
 export function withLedger(
   { delayed: before = [], checkedMs: _, ...source }: CounterSource,
   place: { readonly stream: string; readonly epoch: number },
-  entries: readonly (Stored<DelayRecord> | undefined)[],
+  entries: readonly (Stored<LedgerEntry> | undefined)[],
   nowMs: number,
 ): CounterSource {
   let { late } = source;

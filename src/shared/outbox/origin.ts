@@ -1,12 +1,18 @@
 import { textOf } from '../core/errors.ts';
 import { hash } from '../core/message.ts';
-import type { Log, System } from '../core/ports.ts';
+import type { Log, RecordStore, Stored, System } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
-import type { Store } from '../store/store.ts';
 import type { CounterState, RelayLease } from './decide.ts';
-import { type Origin, planChecks, withLedger, withUnpublished } from './decide-source.ts';
+import {
+  type LedgerEntry,
+  type Origin,
+  planChecks,
+  withLedger,
+  withUnpublished,
+} from './decide-source.ts';
 import { outboxOptions } from './options.ts';
+import type { StreamStore } from './store.ts';
 
 /** The record that names a database (**wire**, protocol 3.14). It is stored with the relays. */
 type OriginRecord = RelayLease & { readonly origin?: string; readonly restoredMs?: number };
@@ -18,8 +24,24 @@ const originKey = 'ptk-origin';
  */
 const rereadMs = { withCounter: 60_000, alone: 900_000 };
 
+/** These reads take no locks. Given a transaction, they need no second connection. */
+export interface OriginReads<Transaction> {
+  relayRecord(key: string, transaction?: Transaction): Promise<Stored<RelayLease> | undefined>;
+  /** The ledger entries with these keys, in the given order. */
+  delays(
+    keys: readonly string[],
+    transaction?: Transaction,
+  ): Promise<readonly (Stored<LedgerEntry> | undefined)[]>;
+  /** Whether a stream has pending outbox entries. */
+  hasPending(stream: string, transaction?: Transaction): Promise<boolean>;
+}
+
 type OriginParts<Transaction> = {
-  readonly store: Pick<Store<Transaction>, 'streams' | 'streamRecords' | 'relayLeases'>;
+  readonly store: {
+    readonly streams: StreamStore<Transaction>;
+    readonly streamRecords: OriginReads<Transaction>;
+    readonly relayLeases: RecordStore<RelayLease>;
+  };
   readonly system: System;
   readonly log: Log;
   readonly retentionDays: number | undefined;

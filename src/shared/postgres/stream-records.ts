@@ -1,4 +1,4 @@
-import type { ListedRecords, StreamRecords } from '../store/stream-records.ts';
+import type { ListedRecords, StreamRecords } from '../fifo/stream-records.ts';
 import { storedName } from './decide.ts';
 import type { Queryable } from './driver.ts';
 import type { Server } from './server.ts';

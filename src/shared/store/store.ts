@@ -11,13 +11,13 @@ import type { DelayTransactions } from '../delay/transactional.ts';
 import type { Semaphore } from '../execution/semaphore.ts';
 import type { ConsumerRecord } from '../fifo/consumers.ts';
 import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
+import type { StreamRecords } from '../fifo/stream-records.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import type { StreamStore, WatchRelayLease } from '../outbox/store.ts';
 import type { RetryStore } from '../retries/store.ts';
 import type { ServiceRecord, ServiceStore } from '../services/store.ts';
 import type { Inspection } from './inspection.ts';
 import type { ProbeStore } from './probes.ts';
-import type { StreamRecords } from './stream-records.ts';
 
 /** What deduplication needs of a database. Redis and Firestore's REST API offer only this. */
 export interface KeyStore {

@@ -195,10 +195,16 @@ test('parking behind the backlog of another worker costs one read for each messa
 });
 
 describe('a stream with a parked backlog', () => {
-  async function subscribed(handle, options = {}, settings = {}) {
+  type Attempt = { readonly attempt: number; readonly signal: AbortSignal };
+  type Handle = (
+    sequence: number,
+    context: Attempt,
+    service: ReturnType<typeof virtualService>,
+  ) => unknown;
+  async function subscribed(handle: Handle, options = {}, settings = {}) {
     const service = virtualService({ callMs: 2, redeliverMs: 100, ...settings });
     const handled: number[] = [];
-    const handler = async ({ sequence }, context) => {
+    const handler = async ({ sequence }: { sequence: number }, context: Attempt) => {
       await handle(sequence, context, service);
       handled.push(sequence);
     };
@@ -222,7 +228,7 @@ describe('a stream with a parked backlog', () => {
   const underPolicy = { hasDeadLetterPolicy: true };
   const failing =
     (seq: number, times: number) =>
-    (sequence: number, { attempt }) => {
+    (sequence: number, { attempt }: Attempt) => {
       if (sequence === seq && attempt <= times) throw new Error('down');
     };
 
@@ -270,7 +276,7 @@ test('workers of a new subscription join a running stream within seconds', async
   const service = virtualService({ callMs: 2, duringCreation: () => publish('during') });
   const { ptk } = service.start({ create: true });
   const handled: string[] = [];
-  const handle = ({ key }) => void handled.push(key);
+  const handle = ({ key }: { key: string }) => void handled.push(key);
   await service.settled(publish('before'));
   await service.settled(ptk.subscribe('orders', handle, { topic: 'orders', fifo: { holdMs: 0 } }));
   await service.settled(publish('after'));
