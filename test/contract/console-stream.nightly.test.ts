@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import type { StreamRow } from '../../src/console/reads/decide-streams.ts';
 import { readStreams, readWaiting } from '../../src/console/reads/streams.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
+import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
 
@@ -310,6 +312,33 @@ describe('streams by name', () => {
     }
     expect(pages.map(({ length }) => length)).toEqual([50, 50, 20]);
     expect(new Set(pages.flat()).size).toBe(120);
+  });
+
+  test('those of other databases are listed from their cursors, each once and in order', async () => {
+    const { plant, read } = open();
+    const names = upTo(120).map((n) => `s${1_000 + n}`);
+    const every = (nth: number) => names.filter((_, index) => index % nth === 0);
+    const cursor = { ...freshCursor(100, 1), last: 1 };
+    await plant([
+      ...every(5).map(
+        (name) => [`ptk-streams/${name}`, { v: 1, next: 3, epoch: 100, rev: 1 }] as const,
+      ),
+      ...names.map((name) => [`ptk-cursors/billing~${name}`, cursor] as const),
+      ...every(2).map((name) => [`ptk-cursors/shipping~${name}`, cursor] as const),
+    ]);
+    const rows: StreamRow[] = [];
+    let after: string | undefined;
+    do {
+      const page = await read(readStreams, '', after);
+      rows.push(...page.rows);
+      after = page.next;
+    } while (after !== undefined);
+    expect(
+      rows.map(({ stream, progress }) => [stream, progress.length, progress[0]?.behind]),
+    ).toEqual(
+      names.map((name, index) => [name, index % 2 === 0 ? 2 : 1, index % 5 === 0 ? 1 : undefined]),
+    );
+    expect((await read(readStreams, 's111')).rows).toHaveLength(10);
   });
 
   test.each(['order/17', 'order.17', 'a~b_c', '"><img', 'Ä'])(

@@ -44,6 +44,7 @@ test('a delayed message of another database is a healthy wait', async () => {
     summary: 'Every message that has arrived is done.',
     isPublisherUnseen: true,
   });
+  expect(await textOf(stage, 'streams')).toMatch(/order-17.*billing.*done up to 1/s);
   await publish(shop, 'charge', { delayMs: 120 * minute });
   await publish(shop, 'ship');
   await pass(stage, billing, 20);

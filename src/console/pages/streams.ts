@@ -1,12 +1,6 @@
 import type { ParkReason } from '../../shared/fifo/store.ts';
-import {
-  type Progress,
-  readBlocked,
-  readConsumers,
-  readStreams,
-  readWaiting,
-  type StreamRow,
-} from '../reads/streams.ts';
+import type { Progress, StreamRow } from '../reads/decide-streams.ts';
+import { readBlocked, readConsumers, readStreams, readWaiting } from '../reads/streams.ts';
 import { type Html, html, link } from '../view/html.ts';
 import {
   cutNote,
@@ -103,7 +97,7 @@ async function all(
           [
             'Stream',
             'Topic',
-            numberColumn('Last sequence', 'The last sequence number that was assigned'),
+            numberColumn('Last sequence', 'The last sequence number that this database assigned'),
             'Consumers',
           ],
           rows.map(rowOf),
@@ -112,7 +106,7 @@ async function all(
   return html`
 <form class="line" role="search"><label>Name starts with <input type="search" name="prefix" value="${prefix}"></label>
 <label>Consumer <select name="consumer"><option value="">Any</option>${options}</select></label><button>Filter</button></form>
-<div id="streams" data-live>${list}${hasMoreConsumers && html`<p class="cut">Not every consumer is shown. Filter by consumer to see the others.</p>`}${pager('streams', query, next)}</div>`;
+<div id="streams" data-live>${list}${hasMoreConsumers && html`<p class="cut">Not every consumer is shown. Filter by consumer to see the others, and the streams that only they receive.</p>`}${pager('streams', query, next)}</div>`;
 }
 
 const isStopped = ({ state }: Progress): boolean => state === 'blocked' || state === 'diverted';
@@ -123,7 +117,7 @@ const rowOf = ({ stream, next, progress, topic }: StreamRow): Row => ({
   cells: [
     streamLink(stream, (progress.find(isStopped) ?? progress[0])?.consumer),
     topic !== undefined && topicName(topic),
-    grouped(next - 1),
+    next !== undefined && grouped(next - 1),
     progress.map(
       (of) =>
         html`<span class="progress">${linkTo('stream', { stream, consumer: of.consumer }, of.consumer)} ${backlogOf(of)}</span>`,
@@ -135,10 +129,10 @@ function backlogOf(progress: Progress): Html {
   const { last, state, behind } = progress;
   if (isStopped(progress))
     return stateBadge('blocked', { label: state === 'blocked' ? `blocked at ${last + 1}` : state });
+  if (state === 'following') return stateBadge('pending', { label: 'new counter' });
+  if (behind === undefined) return stateBadge('unknown', { label: `done up to ${grouped(last)}` });
   if (behind === 0) return stateBadge('done', { label: 'up to date' });
-  return stateBadge('pending', {
-    label: behind === undefined ? 'other epoch' : `backlog ${grouped(behind)}`,
-  });
+  return stateBadge('pending', { label: `backlog ${grouped(behind)}` });
 }
 
 export const streams: Section = {

@@ -27,5 +27,13 @@ export async function readBadges(sources: Sources): Promise<Badges> {
     nowMs,
     lacksIndex: lacksIndex || totals.lacksIndex,
   };
-  return { ...totals, blocked: countOf(blocked), overdue, unpublished: countOf(late), ...summary };
+  // A stream that follows a newer epoch by itself needs no operator.
+  const rows = blocked.rows.filter(({ untilMs }) => blocked.isMore || untilMs === undefined);
+  return {
+    ...totals,
+    blocked: countOf({ ...blocked, rows }),
+    overdue,
+    unpublished: countOf(late),
+    ...summary,
+  };
 }

@@ -1,10 +1,16 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
+import { originsWithCursor } from '../../shared/diagnosis/read-origins.ts';
 import { readOverdueRetries } from '../../shared/diagnosis/read-overdue.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import { maxCounted, type ReadResult, type Sources } from '../../shared/diagnosis/sources.ts';
-import type { Count, LimitedRows, RetryingRow } from '../../shared/store/inspection.ts';
+import type {
+  ConsumerStream,
+  Count,
+  LimitedRows,
+  RetryingRow,
+} from '../../shared/store/inspection.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
@@ -79,7 +85,7 @@ export async function readRunning(
     runs.map(async ({ consumer, key, stream }) =>
       stream === undefined
         ? (await diagnosed(reading, [{ consumer, key, stream }]))[0]
-        : streamProblemOf(reading, { consumer, stream }),
+        : runningIn(reading, { consumer, stream }),
     ),
   );
   return {
@@ -87,6 +93,20 @@ export async function readRunning(
     isMore,
     ...reading.summary(),
   };
+}
+
+const isRun = (problem: Problem | undefined): boolean =>
+  problem?.diagnosis.state === 'running' || problem?.diagnosis.state === 'hung';
+
+/** A dedup record names the published stream, so its run may be that of a further origin. */
+async function runningIn(reading: Reading, owner: ConsumerStream): Promise<Problem | undefined> {
+  const first = await streamProblemOf(reading, owner);
+  if (isRun(first)) return first;
+  for (const stream of await originsWithCursor(reading.queries, owner)) {
+    const further = await streamProblemOf(reading, { ...owner, stream });
+    if (isRun(further)) return further;
+  }
+  return first;
 }
 
 async function diagnosed(

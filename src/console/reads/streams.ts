@@ -1,37 +1,12 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
-import type { Stored } from '../../shared/core/ports.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import type { Page, ReadResult, Sources } from '../../shared/diagnosis/sources.ts';
-import type { Cursor } from '../../shared/fifo/cursor.ts';
-import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
-import type {
-  ConsumerStream,
-  CounterRow,
-  LimitedRows,
-  ParkedRow,
-} from '../../shared/store/inspection.ts';
-
-/** Where a consumer stands in a stream of a list. */
-export type Progress = {
-  readonly consumer: string;
-  readonly last: number;
-  readonly state: 'idle' | 'held' | 'blocked' | 'diverted';
-  /**
-   * Sequence numbers that were assigned and are not done; `undefined` if the consumer's epoch is
-   * not the publisher's.
-   */
-  readonly behind: number | undefined;
-};
-
-export type StreamRow = CounterRow & {
-  readonly stream: string;
-  /** For each consumer that has a cursor in the stream. */
-  readonly progress: readonly Progress[];
-};
+import type { ConsumerStream, LimitedRows, ParkedRow } from '../../shared/store/inspection.ts';
+import { mergedStreams, type StreamRow } from './decide-streams.ts';
 
 /** `hasMoreConsumers`: the rows leave some consumers out. */
 export type StreamsPage = Page<StreamRow> & { readonly hasMoreConsumers: boolean };
@@ -39,7 +14,8 @@ export type StreamsPage = Page<StreamRow> & { readonly hasMoreConsumers: boolean
 const streamsInPage = 50;
 
 /**
- * 50 streams whose names begin with the prefix, by name.
+ * 50 streams whose names begin with the prefix, by name: those that this database numbers, and
+ * those in which a shown consumer has a cursor.
  * @param of the consumer to show, or how many of the first ones
  * @throws MALFORMED_MESSAGE for a prefix with a lone surrogate; STORE_UNAVAILABLE
  */
@@ -50,37 +26,21 @@ export async function readStreams(
   of: string | number = 3,
 ): Promise<StreamsPage> {
   const queries = store.inspect.begin();
-  const [page, consumers] = await Promise.all([
+  const [counters, consumers] = await Promise.all([
     queries.counters(prefix, streamsInPage, after),
     typeof of === 'string' ? [of] : queries.cursorConsumers(of + 1),
   ]);
   const shown = typeof of === 'string' ? consumers : consumers.slice(0, of);
-  const cursors = await queries.progress(
-    page.rows.flatMap(({ stream }) => shown.map((consumer) => ({ consumer, stream }))),
+  const cursors = await Promise.all(
+    shown.map(async (consumer) => ({
+      consumer,
+      ...(await queries.cursors(consumer, prefix, streamsInPage, after)),
+    })),
   );
-  const rows = page.rows.map((row, index) => ({
-    ...row,
-    progress: shown.flatMap(
-      (consumer, at) => progressOf(cursors[index * shown.length + at], consumer, row) ?? [],
-    ),
-  }));
-  return { ...page, rows, hasMoreConsumers: consumers.length > shown.length, ...queries.summary() };
-}
-
-function progressOf(
-  cursor: Stored<Cursor> | undefined,
-  consumer: string,
-  { next, epoch }: CounterRow,
-): Progress | undefined {
-  if (!cursor) return undefined;
-  const { blocked, last } = cursor.record;
-  const moving = streamLeaseRemainingMs(cursor) > 0 ? 'held' : 'idle';
-  const state = !blocked ? moving : blocked.lane === undefined ? 'blocked' : 'diverted';
   return {
-    consumer,
-    last,
-    state,
-    behind: cursor.record.epoch === epoch ? Math.max(next - 1 - last, 0) : undefined,
+    ...mergedStreams(counters, cursors, streamsInPage),
+    hasMoreConsumers: consumers.length > shown.length,
+    ...queries.summary(),
   };
 }
 

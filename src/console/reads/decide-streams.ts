@@ -1,0 +1,74 @@
+import { encodeName } from '../../shared/core/message.ts';
+import { isCounterRowOf } from '../../shared/diagnosis/decide.ts';
+import { originOf } from '../../shared/fifo/cursor.ts';
+import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
+import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
+import type { CounterRow, ProgressRow, RowPage } from '../../shared/store/inspection.ts';
+
+/** Where a consumer stands in a stream of a list. */
+export type Progress = {
+  readonly consumer: string;
+  readonly last: number;
+  /** `following`: it continues in a newer epoch by itself. */
+  readonly state: 'idle' | 'held' | 'blocked' | 'diverted' | 'following';
+  /**
+   * Sequence numbers that were assigned and are not done; `undefined` if no counter in the list
+   * numbers the consumer's epoch.
+   */
+  readonly behind: number | undefined;
+};
+
+/** It has the fields of a counter if this database has one under that name. */
+export type StreamRow = Partial<CounterRow> & {
+  readonly stream: string;
+  /** For each consumer that has a cursor in the stream. */
+  readonly progress: readonly Progress[];
+};
+
+const idOf = (stream: string): string => encodeName(stream, 'the stream');
+/** The order of the store's lists. */
+const byId = (one: string, other: string): number => (idOf(one) < idOf(other) ? -1 : 1);
+
+/** Joins a page of counters with each consumer's page of cursors, which begin at the same name. */
+export function mergedStreams(
+  counters: RowPage<CounterRow & { readonly stream: string }>,
+  cursors: readonly (RowPage<ProgressRow> & { readonly consumer: string })[],
+  limit: number,
+): RowPage<StreamRow> {
+  const pages = [counters, ...cursors];
+  // Beyond the end of a truncated page, rows would be incomplete.
+  const [end] = pages.flatMap(({ next }) => next ?? []).sort(byId);
+  const names = [...new Set(pages.flatMap(({ rows }) => rows.map(({ stream }) => stream)))]
+    .filter((name) => end === undefined || idOf(name) <= idOf(end))
+    .sort(byId);
+  const counterOf = (name: string) => counters.rows.find(({ stream }) => stream === name);
+  const rows = names.slice(0, limit).map((stream) => ({
+    ...counterOf(stream),
+    stream,
+    progress: cursors.flatMap(({ consumer, rows }) => {
+      const cursor = rows.find((one) => one.stream === stream);
+      const counter = counterOf(stream) ?? counterOf(publishedNameOf(stream));
+      return cursor ? progressOf(cursor, consumer, counter) : [];
+    }),
+  }));
+  const next = names.length > limit ? rows.at(-1)?.stream : end;
+  return { rows, next, isMore: next !== undefined };
+}
+
+function progressOf(
+  cursor: ProgressRow,
+  consumer: string,
+  counter: CounterRow | undefined,
+): Progress {
+  const { last, epoch } = cursor.record;
+  const isSeen = counter && isCounterRowOf(counter, epoch, originOf(cursor.record));
+  const behind = isSeen ? Math.max(counter.next - 1 - last, 0) : undefined;
+  return { consumer, last, state: stateOf(cursor), behind };
+}
+
+function stateOf(cursor: ProgressRow): Progress['state'] {
+  const { blocked } = cursor.record;
+  if (!blocked) return streamLeaseRemainingMs(cursor) > 0 ? 'held' : 'idle';
+  if (blocked.untilMs !== undefined) return 'following';
+  return blocked.lane === undefined ? 'blocked' : 'diverted';
+}
