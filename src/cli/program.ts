@@ -26,6 +26,8 @@ const runners: Runners = {
     (await import('./message.ts')).runMessage(call, environment, print),
   migrate: async (call, { environment, print }) =>
     (await import('./migrate.ts')).runMigrate(call, environment, print),
+  restored: async (call, { environment, print }) =>
+    (await import('./restored.ts')).runRestored(call, environment, print),
   emulator: async (call, { environment, print }) =>
     (await import('./emulator.ts')).runEmulator(call, environment, print),
   console: async (call, { environment, print }) =>

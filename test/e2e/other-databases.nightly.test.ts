@@ -1,7 +1,10 @@
 /** What the operator's tools say about streams that another service's database numbers. */
 
 import { expect, test } from 'vitest';
+import { seekCommandFor } from '../../src/cli/doctor/fixes.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
+import { queueOf } from '../support/connected.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
 
@@ -131,4 +134,67 @@ test('messages that are set aside are reported, and no command gives them a curs
   ])
     expect(outcome).toMatchObject({ reason: expect.stringContaining('set aside') });
   expect(await storedIn(billing, 'cursors').count()).toBe(1);
+});
+
+test('restored resumes the streams that a restore has blocked, and no others', async () => {
+  const stage = await openStage(4 * minute);
+  const billing = await stage.service({ fifo: { maxAttempts: 1 } });
+  await billing.subscribe('audit', () => {}, { topic: 'orders' });
+  await pass(stage, billing, 1);
+  const epoch = Math.floor(stage.time.nowMs());
+  await send(billing, '10', numbered(epoch, 1, 'v1', 1, 0));
+  await send(billing, '20', numbered(epoch, 2, 'v2', 2, 1));
+  await billing.settled();
+  stage.provider.isDown = true;
+  await publish(billing, 'fails', { stream: 'other' });
+  await pass(stage, billing, 1);
+  stage.provider.isDown = false;
+  await send(billing, '5000', numbered(epoch, 2, 'v2', 50, 1));
+  await billing.settled();
+  await send(billing, '40', numbered(epoch, 3, 'v3', 51, 50));
+  await pass(stage, billing, 1);
+  expect((await stage.json('doctor')).doctor.findings).toContainEqual(
+    expect.objectContaining({ command: 'npx pubsub-toolkit restored' }),
+  );
+  expect(await textOf(stage, `stream?stream=${stream}`)).toContain('Resume the stream');
+
+  await stage.beforeFix();
+  const { restored } = await stage.json('restored');
+  expect(restored).toMatchObject({
+    resumed: ['audit', 'billing'].map((consumer) => ({ consumer, stream })),
+    refused: [],
+  });
+  await expect.poll(() => stage.catchUp().then(() => stage.effects)).toEqual(['10', '20', '40']);
+  expect(await billing.deadLetters.count({ consumer: 'billing', reason: 'conflict' })).toBe(1);
+  expect(await billing.streams.blocked()).toMatchObject([{ stream: 'other' }]);
+  expect(await stage.cli('restored')).toEqual({
+    code: 0,
+    text: expect.stringMatching(/: 0 resumed.*"billing"\)\.seek/s),
+  });
+});
+
+test('restored tells later messages of the restore, and recreates missing tasks', async () => {
+  const stage = await openStage(3 * minute);
+  const queues = [queueOf(stage.projectId)];
+  const shop = await stage.start({ queues });
+  const sources: (string | undefined)[] = [];
+  await shop.subscribe('billing', ({ attributes }) => void sources.push(attributes['ptk-source']), {
+    topic: 'orders',
+  });
+  await shop.publish('orders', { key: 'later', text: 'later', delayMs: 60 * minute });
+  await pass(stage, shop, 2);
+  const tasks = cloudTasksClient(stage.projectId, stage.emulator.tasks.address);
+  await tasks.purgeQueue({ name: queueOf(stage.projectId) });
+  await tasks.close();
+  await stage.catchUp();
+
+  expect((await stage.json('restored')).restored.repaired).toMatchObject({ rearmed: 1 });
+  await publish(await stage.start({ queues }), 'placed');
+  await expect.poll(() => sources).toEqual([expect.stringMatching(/ r=\d+/)]);
+});
+
+test('the seek that restored prints is a gcloud command outside an emulator', () => {
+  expect(seekCommandFor('shop', undefined)('billing')).toBe(
+    'gcloud pubsub subscriptions seek billing --time="$BACKUP_TIME" --project=shop',
+  );
 });

@@ -621,6 +621,16 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     ],
     activity: 'migrating',
   },
+  restored: {
+    about: 'lets streams and delayed messages continue after a database was restored',
+    flags: { ...databaseFlags, json },
+    notes: `It records the restore for the subscribers of this database's streams, resumes the streams in this database that a restore has blocked, and recreates missing tasks as delay repair does. It then prints what remains, such as a seek. It is safe to repeat and to interrupt. ${delayMakes}
+Exit code 0: done; 1: a stream was not resumed or a task was not recreated, so run it again; 2: it could not run.`,
+    examples: [
+      ['pubsub-toolkit restored', "on the restored database, or on a blocked subscriber's"],
+    ],
+    activity: 'resuming streams and checking delayed messages',
+  },
   emulator: {
     about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',
     flags: emulatorFlags,

@@ -56,7 +56,10 @@ export async function runDelay(
  * Refuses before anything is changed if neither variables nor the registry say enough.
  * @throws INVALID_SETTINGS
  */
-async function checkSettings(verb: ConnectedCommand['verb'], runtime: OpenRuntime): Promise<void> {
+export async function checkSettings(
+  verb: ConnectedCommand['verb'],
+  runtime: OpenRuntime,
+): Promise<void> {
   if (verb === 'list' || verb === 'get') return;
   const { database, delays, projectId } = runtime.config;
   const { queues, registry, releaseOf } = await runtime.resolvedSettings();

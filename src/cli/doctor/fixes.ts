@@ -39,6 +39,21 @@ const gcloudIn =
   (...args: readonly string[]) =>
     ['gcloud', ...args, `--project=${quoted(projectId)}`].join(' ');
 
+/** A call of the Pub/Sub client for an emulator, and otherwise `gcloud` with the arguments. */
+const pubsubIn =
+  (projectId: string, emulator: string | undefined) =>
+  (call: string, ...args: readonly string[]) =>
+    emulator === undefined
+      ? gcloudIn(projectId)('pubsub', ...args)
+      : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
+
+/** The command that seeks a subscription to the time in the variable BACKUP_TIME. */
+export const seekCommandFor = (projectId: string, emulator: string | undefined) => (name: string) =>
+  pubsubIn(projectId, emulator)(
+    `subscription(${js(name)}).seek(new Date(process.env.BACKUP_TIME))`,
+    ...['subscriptions seek', quoted(name), '--time="$BACKUP_TIME"'],
+  );
+
 /**
  * The shell commands that fix doctor's findings: `gcloud` in the cloud. The emulator has no REST
  * API for `gcloud`, so its fixes call Google's clients, which find the emulator through the shell's
@@ -47,10 +62,7 @@ const gcloudIn =
 export function fixesFor(place: Place) {
   const { projectId, emulators } = place;
   const gcloud = gcloudIn(projectId);
-  const pubsub = (call: string, ...args: readonly string[]) =>
-    emulators.pubsub === undefined
-      ? gcloud('pubsub', ...args)
-      : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
+  const pubsub = pubsubIn(projectId, emulators.pubsub);
 
   const fieldArguments = (collection: string, field: string) => [
     quoted(field),

@@ -154,6 +154,7 @@ export const programs: Readonly<
     variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC'],
   },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
+  restoredCommand: { preset: presets.function, variables: [...command, ...tasks] },
   // An operator's skip must not lose the message.
   fifoCommand: {
     preset: presets.withStoredDeadLetters,

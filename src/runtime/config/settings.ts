@@ -8,7 +8,14 @@ import {
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
 export const deployables = ['dedup', 'delay', 'fifo', 'appengine', 'release'] as const;
-const commands = ['redrive', 'relay', 'fifoCommand', 'statusCommand', 'delayCommand'] as const;
+const commands = [
+  'redrive',
+  'relay',
+  'fifoCommand',
+  'statusCommand',
+  'delayCommand',
+  'restoredCommand',
+] as const;
 
 export type Deployable = (typeof deployables)[number];
 /** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
@@ -19,6 +26,7 @@ const programNames: Partial<Record<Program, string>> = {
   statusCommand: 'this command',
   fifoCommand: 'the fifo command',
   delayCommand: 'the delay command',
+  restoredCommand: 'the restored command',
 };
 
 type Setting = {
