@@ -123,7 +123,7 @@ test('numbers are handled again once, however often the button is clicked', asyn
 });
 
 test('a stream follows the new counter of its publisher', async () => {
-  const { ptk, publish, says, click, handled } = await started();
+  const { ptk, publish, says, click, handled } = await started({ onNewEpoch: 'block' });
   await publish(1, 2);
   await says('Every message of the stream is done.');
   await storedIn(ptk, 'streams').clear();

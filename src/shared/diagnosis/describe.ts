@@ -217,7 +217,7 @@ const texts: Readonly<
     lastResort,
   ],
   filtered: ({ filter }, subject) => [
-    `${subject} is missing, probably because the subscription’s filter excludes it: ${filter}`,
+    `${subject} is missing, probably because the subscription’s filter (${filter}) excludes it.`,
     `${outOfSight}, so the stream cannot pass over such messages.`,
     'Subscribe without a filter and ignore them in the handler, or publish them to a separate stream.',
     seeking,
