@@ -55,8 +55,12 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   // Protection: a cursor that an earlier version has moved does not show a restore.
   const isNext = hasStamp && known.seq === cursor.last && arrival.sequence === cursor.last + 1;
   if (isNext && previous === known.stamp) return undefined;
+  const isBeforeRestore = known.restore !== undefined && stamp < known.stamp;
   // Protection: a rolled-back message does not take the place of a new message.
-  if (!isNewer) return isNext || latest - stamp > clockErrorStamps ? 'rolledBack' : undefined;
+  if (!isNewer)
+    return isNext || isBeforeRestore || latest - stamp > clockErrorStamps
+      ? 'rolledBack'
+      : undefined;
   // Protection: a message from after a restore waits for its own predecessor.
   if (isNext) return afterRestore;
   // Its predecessor is not ahead of the cursor, so it belongs to another backup.

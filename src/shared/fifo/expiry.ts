@@ -23,6 +23,8 @@ const pageSize = 200;
 const recordsAtOnce = 16;
 /** An idle stream usually has no outbox entries left, unless the database deletes them late. */
 const entriesRead = 100;
+/** Every parked message is due by then. */
+const endOfTimeMs = Date.UTC(9_000, 0);
 const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
 /** The id of an `ExpiryRecord` among the relay leases (**wire**). */
@@ -126,6 +128,14 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     return isPublished && onOtherTopics.length === 0;
   };
 
+  /** A further origin has no cursor until its first message runs. */
+  const hasParkedOrigin = async (consumer: string, stream: string): Promise<boolean> => {
+    const prefix = originPrefixOf(stream);
+    for await (const next of parked.due(consumer, endOfTimeMs, prefix))
+      return next.stream.startsWith(prefix);
+    return false;
+  };
+
   const hasCursorEnded = async (
     consumer: string,
     stream: string,
@@ -139,6 +149,8 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
       parked.lowest(consumer, asideNameOf(stream)),
       cursors.list(cursorKeyOf(consumer, originPrefixOf(stream)), 1),
     ]);
+    // Protection: a cursor does not expire while a further origin has parked messages.
+    if (await hasParkedOrigin(consumer, stream)) return false;
     // Protection: a cursor with parked messages does not expire.
     return !lowest && !aside && furtherOrigins.length === 0;
   };

@@ -436,12 +436,15 @@ export function createRunBy(layer: FifoLayer, commit: Commit): RunStream {
       arrival: arrivalOf(one.message, one.place),
       work: validWorkOf(one.message, layer.dedup.rules),
     });
+    // After a restore, a guard at this position may be another message, which is a dead letter.
+    // Protection: a rolled-back message keeps its dead letter when it guards its replacement.
+    const isOwnTurn = first.place.seq === turn.place.seq && first.verdict.kind !== 'deadLetter';
     /** The available, unfinished messages, starting at the head. */
     let items: StreamItem[] = [
       identified({
         ...turn,
         mayBeParked,
-        delivery: first.place.seq === turn.place.seq ? first : undefined,
+        delivery: isOwnTurn ? first : undefined,
       }),
     ];
     const after = ({ place }: StreamItem): StreamPosition => ({ ...place, seq: place.seq + 1 });
