@@ -1,5 +1,5 @@
 import { basename } from 'node:path';
-import { decodeName } from '../../src/shared/core/message.ts';
+import { decodeName, encodeName } from '../../src/shared/core/message.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import type { Cursor } from '../../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../../src/shared/outbox/decide.ts';
@@ -62,9 +62,14 @@ function watchPublisher(world: World, service: ServiceName): void {
   const { seen, items, sinceMs, tell } = world;
   const database = world.databases[service];
   watch<Entry>(database, 'ptk-outbox', {
-    created(_, { key, message, stream, epoch, seq }) {
+    created(id, { key, message, stream, epoch, seq }) {
+      if (stream === '') return;
+      // A publisher that marks a rolled-back entry as published creates it without the counter.
+      const { createdAt } = database.documents.get('ptk-outbox', id) ?? {};
+      const counter = database.documents.get('ptk-streams', encodeName(stream, 'the stream'));
+      if (!createdAt || !counter?.updatedAt.isEqual(createdAt)) return;
       const item = items.get(bodyOf(message) ?? '') ?? items.get(key);
-      if (!item || stream === '') return;
+      if (!item) return;
       tell(() => `${service} numbers ${item.id} as ${seq} of ${stream} in epoch ${epoch}`);
       const line = `${item.stream} on ${item.topic} from ${service} ${database.wipes}`;
       const place = { stream, epoch, seq, atMs: sinceMs() };

@@ -69,10 +69,11 @@ function isHiddenByDelay({ seen }: World, awaited: Numbering, { name, late }: Su
   );
 }
 
-const isErased = (one: Numbering): boolean => one.isRolledBack && one.publications.length === 0;
-
 /** Asks the publisher about the numbers that streams wait for, and skips those that cannot come. */
 function skipKnownGaps(world: World): void {
+  const isErased = ({ isRolledBack, publications, item }: Numbering): boolean =>
+    isRolledBack &&
+    (publications.length === 0 || world.seen.letters.some(({ id }) => id === item.id));
   const { documents, all } = world.databases.billing;
   const streams = Map.groupBy(all<StreamPosition>('ptk-parked'), ({ consumer, stream }) =>
     cursorKeyOf(consumer, stream),

@@ -19,6 +19,11 @@ function checkOrder(outcome: Outcome) {
   // A message that was numbered again after a restore has its place under the new number.
   const isReplaced = ({ item, isRolledBack }: Fate) =>
     isRolledBack && fates.some((one) => one.item === item && !one.isRolledBack);
+  const ranAfterSkip = ({ isRolledBack, effect, epoch }: Fate) =>
+    isRolledBack &&
+    outcome.commands.some(
+      (one) => one.reason === 'erased' && one.epoch === epoch && one.atMs < (effect?.atMs ?? 0),
+    );
   const ran = fates.filter(
     (one, index) =>
       ranHere(one) &&
@@ -33,7 +38,8 @@ function checkOrder(outcome: Outcome) {
           one.stream === later.stream &&
           one.subscriber === later.subscriber &&
           one.turn > later.turn &&
-          !isReplaced(one),
+          !isReplaced(one) &&
+          !ranAfterSkip(one),
       );
     return overtaken !== undefined && `${later.name} was handled before ${overtaken.item.id}`;
   });

@@ -48,7 +48,12 @@ export const servicesProtections: readonly Protection[] = [
     name: 'a run continues only with a message that names its predecessor',
     bug: setValue('() => true'),
   },
+  {
+    name: 'a rolled-back message keeps its dead letter when it guards its replacement',
+    bug: rewrite('$hasSameNumber && $_', '$hasSameNumber'),
+  },
   // Expiry
+  { name: 'a cursor does not expire while a further origin has parked messages', bug: remove },
   {
     name: 'the cursor of an unfinished stream does not expire',
     bug: rewrite('!$_ && $isIdle', '$isIdle'),

@@ -68,9 +68,10 @@ async function publish(world: World, item: Item, key: string): Promise<void> {
 
 export function startPublishers(world: World): void {
   const reused = new Set<string>();
+  const start = async (item: Item) => {
+    await publish(world, item, keyOf(world, item, reused));
+    world.seen.counts.finishedItems += 1;
+  };
   for (const item of world.plan.items)
-    world.time.at(startMs + item.atMs, async () => {
-      await publish(world, item, keyOf(world, item, reused));
-      world.seen.counts.finishedItems += 1;
-    });
+    world.time.at(startMs + item.atMs, () => void start(item));
 }

@@ -12,7 +12,14 @@ import { type App, createSubscription, startApp } from './apps.ts';
 import { createDatabase, type Database, watchDatabases } from './databases.ts';
 import { startOperator } from './operator.ts';
 import { type Effect, nothingSeen, type Outcome, type Seen } from './outcome.ts';
-import { day, type Item, type Plan, retentionDays, type ServiceName } from './plan.ts';
+import {
+  day,
+  type Item,
+  type Plan,
+  retentionDays,
+  type ServiceName,
+  serviceNames,
+} from './plan.ts';
 import { startPublishers } from './publishers.ts';
 import { originOf, runRestore } from './restores.ts';
 
@@ -126,8 +133,9 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       time.at(startMs + late.atMs - late.aheadMs, () => createSubscription(world, subscriber));
   }
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
-  // `connect` stores the origin before it resolves, so every backup has it.
-  if (restore) void originOf(world, restore.service).get();
+  // `connect` stores the origin before it resolves, so backups and expiring counters have it. Other
+  // runs leave it to the first publish, as if that write had failed.
+  for (const service of restore || idle ? serviceNames : []) void originOf(world, service).get();
   if (restore) void runRestore(world, restore);
   startPublishers(world);
   void startOperator(world);
