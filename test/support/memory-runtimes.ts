@@ -3,9 +3,12 @@ import { createDocuments, documentsClient } from '../../simulate/documents.ts';
 import { virtualTime } from '../../simulate/time.ts';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { configOfOptions, toolkitOf } from '../../src/connect/toolkit.ts';
+import { type Config, configOf } from '../../src/runtime/config/config.ts';
+import type { Sink } from '../../src/runtime/consume/layers.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
+import { fifoService } from '../../src/runtime/services.ts';
 import type { OutgoingMessage } from '../../src/shared/core/message.ts';
-import type { Clock, Publisher } from '../../src/shared/core/ports.ts';
+import type { Clock, Meter, Publisher } from '../../src/shared/core/ports.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { recordingPublisher } from './recording-publisher.ts';
@@ -91,7 +94,7 @@ export function virtualService({
     return messageIds;
   };
 
-  const start = (options: ConnectOptions = {}) => {
+  const newProcess = (config: Config, meter?: Meter) => {
     const state = {
       reads: 0,
       listeners: 0,
@@ -163,10 +166,6 @@ export function virtualService({
       },
     });
     const schedule = () => pause(callMs);
-    const config = configOfOptions(
-      { projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options },
-      {},
-    );
     const runtime = createRuntime(config, {
       store: async () => firestoreStore(firestore, clock),
       broker: {
@@ -182,9 +181,18 @@ export function virtualService({
         load: async () => {},
       } as never,
       system,
-      meter: options.meter,
+      meter,
       log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
     });
+    return { state, clock, firestore, runtime };
+  };
+
+  const start = (options: ConnectOptions = {}) => {
+    const config = configOfOptions(
+      { projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options },
+      {},
+    );
+    const { state, clock, firestore, runtime } = newProcess(config, options.meter);
     return Object.assign(state, {
       clock,
       firestore,
@@ -192,9 +200,17 @@ export function virtualService({
     });
   };
 
+  const startFifoFunction = (variables: Record<string, string>, handle: Sink) => {
+    const required = { GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'orders', SINK: 'module:./sink.js' };
+    const { runtime } = newProcess(configOf('fifo', { ...required, ...variables }));
+    return fifoService(runtime, { handle });
+  };
+
   const advance = (ms: number) => time.runUntil(time.nowMs() + ms);
   return {
     start,
+    /** An instance of the deployed `fifo` function, without its HTTP server. */
+    startFifoFunction,
     advance,
     warnings,
     /** The key of each message that was nacked. */
