@@ -20,10 +20,13 @@ export type Intake = ReturnType<typeof createIntake>;
 /**
  * The streams of a pull, from its start or a resume until the next pause or its end.
  * @param subscription not open yet
+ * @param wasConnected whether an earlier intake of the pull was connected. The client then opens a
+ * stream at once, and a backlog may be in transit before the first message arrives.
  */
 export function createIntake(
   subscription: PulledSubscription,
   { extraStream, system, ...parts }: IntakeParts,
+  wasConnected = false,
 ) {
   const { clock } = system;
   const createdAtMs = clock.monotonicMs();
@@ -58,9 +61,10 @@ export function createIntake(
     isOpening: () => isOpening,
     adjust: (load: Load) => window?.adjust(load),
     /** As `closeClient`, for all streams. */
-    close(busyMs: number): ClosingClient {
+    close(busyMs: number): ClosingClient & { readonly isConnected: boolean } {
       cancelOpening();
-      const isAccepted = clock.monotonicMs() - createdAtMs >= acceptedMs && !connection.fault();
+      const hadTime = wasConnected || clock.monotonicMs() - createdAtMs >= acceptedMs;
+      const isAccepted = hadTime && !connection.fault();
       connection.stop();
       const isConnected =
         hasReceived || isAccepted || orderingReportedByStream(subscription) !== undefined;
@@ -71,6 +75,7 @@ export function createIntake(
       const ending = clients.flatMap(({ streamsEnded }) => streamsEnded ?? []);
       const detach = () => void subscription.off('message', receive);
       return {
+        isConnected,
         streamsEnded: ending.length > 0 ? Promise.all(ending) : undefined,
         closed: Promise.all(clients.map(({ closed }) => closed)).then(detach),
         acksSent: () => Promise.all(clients.map(({ acksSent }) => acksSent())).then(detach),

@@ -213,6 +213,8 @@ export function startSharedPull(
   /** Absent during a pause. */
   let intake: Intake | undefined = createIntake(subscription, intakeParts);
   const { outstanding } = intake;
+  /** Whether the last intake was connected when it closed. */
+  let wasConnected = false;
   /** Closed streams that still extend deliveries and send their acks. */
   const draining = new Set<ClosingClient>();
   const asides = createReleasedSlots(outstanding, () => fillSlots());
@@ -387,6 +389,7 @@ export function startSharedPull(
   const stopIntake = (busyMs: number, why: string) => {
     const closing = intake?.close(busyMs);
     intake = undefined;
+    wasConnected = closing?.isConnected ?? wasConnected;
     if (closing) draining.add(closing);
     const ended: typeof ending = closing?.streamsEnded?.then(() => {
       if (ending === ended) ending = undefined;
@@ -425,7 +428,7 @@ export function startSharedPull(
       // A client that is still closing would drop the deliveries of its next stream.
       const next = extraStream?.() ?? subscription;
       asides.reopen();
-      intake = createIntake(next, intakeParts);
+      intake = createIntake(next, intakeParts, wasConnected);
       intake.open();
     }
     fillSlots();
