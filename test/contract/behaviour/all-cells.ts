@@ -1,5 +1,5 @@
 import { seed } from '../../support/seed.ts';
-import { allCells, type Cell, pairwiseCells, titleOf } from './cells.ts';
+import { alternatingCells, type Cell, pairwiseCells, titleOf } from './cells.ts';
 import { crashRows } from './rows/crashes.ts';
 import { testTable } from './table.ts';
 
@@ -9,7 +9,8 @@ import { testTable } from './table.ts';
  */
 export function testAllCellsOf(store: Cell['store']): void {
   const pairwise = pairwiseCells.map(titleOf);
-  for (const [index, cell] of allCells.filter((one) => one.store === store).entries()) {
+  const cells = alternatingCells(seed).filter((cell) => cell.store === store);
+  for (const [index, cell] of cells.entries()) {
     const hasCrashes = pairwise.includes(titleOf(cell)) || (index + seed) % 12 === 0;
     testTable([cell], (row) => hasCrashes || !crashRows.includes(row));
   }

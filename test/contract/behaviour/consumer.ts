@@ -80,7 +80,7 @@ function freezeTimeWithinTurns(): void {
  * succeeds in time.
  */
 export async function createConsumer(project: Project, cell: Cell) {
-  const { ptk, store, emulator } = project;
+  const { ptk, publisher, store, emulator } = project;
   const subscription = `${newKeyPrefix()}orders`;
   const balancer = cell.transport === 'push' ? await startLoadBalancer() : undefined;
   const [topic] = await ptk.pubsub.createTopic(subscription);
@@ -205,7 +205,8 @@ export async function createConsumer(project: Project, cell: Cell) {
     runsOf,
     attemptsOf: (name: string) => runsOf(name).map(({ context }) => context.attempt),
     deadLetters,
-    publish: (...drafts: (string | Draft)[]) => ptk.publish(subscription, drafts.map(outgoing)),
+    publish: (...drafts: (string | Draft)[]) =>
+      publisher.publish(subscription, drafts.map(outgoing)),
     /** The log lines of this test whose text or fields contain `part`. */
     logged: (part: string) =>
       project.logLines.filter((line) => JSON.stringify(line).includes(part)),
@@ -265,7 +266,7 @@ export async function createConsumer(project: Project, cell: Cell) {
       });
       balancer?.receivers.add(worker);
       await emulator.time.advance(backOffMs);
-      if (drafts.length > 0) await ptk.publish(subscription, drafts.map(outgoing));
+      if (drafts.length > 0) await publisher.publish(subscription, drafts.map(outgoing));
       await expect.poll(() => worker.started.length).toBeGreaterThanOrEqual(count);
       await worker.kill();
       balancer?.receivers.delete(worker);

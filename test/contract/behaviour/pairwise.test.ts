@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { allCells, type Cell, pairwiseCells } from './cells.ts';
+import { allCells, alternatingCells, type Cell, pairwiseCells } from './cells.ts';
 import { rows, rowsOf } from './rows.ts';
 import { testTable } from './table.ts';
 
@@ -11,8 +11,25 @@ function pairsOf(cell: Cell): string[] {
 }
 
 test('the selected cells cover every pair of values', () => {
-  expect(allCells).toHaveLength(72);
+  expect(allCells).toHaveLength(144);
   expect(new Set(pairwiseCells.flatMap(pairsOf))).toEqual(new Set(allCells.flatMap(pairsOf)));
+});
+
+test.each([0, 1])(
+  'the full table covers every pair of values with half of the cells (seed %i)',
+  (seed) => {
+    const cells = alternatingCells(seed);
+    expect(cells).toHaveLength(72);
+    expect(cells).toEqual(expect.arrayContaining([...pairwiseCells]));
+    expect(new Set(cells.flatMap(pairsOf))).toEqual(new Set(allCells.flatMap(pairsOf)));
+  },
+);
+
+test('a stream crosses from each kind of database to the other in a selected cell', () => {
+  const crossing = pairwiseCells.filter(
+    ({ order, databases }) => order === 'stream' && databases === 'separate',
+  );
+  expect(crossing.map(({ store }) => store)).toEqual(['firestore', 'postgres']);
 });
 
 test('every row runs in a selected cell', () => {

@@ -6,7 +6,7 @@ import { openStore } from './stores.ts';
 
 export type Project = Awaited<ReturnType<typeof openProject>>;
 
-/** What the tests of one cell share: an emulator in manual time, a store and a connection. */
+/** What the tests of one cell share: an emulator in manual time, the stores and the connections. */
 export async function openProject(cell: Cell) {
   const projectId = newProjectId();
   const emulator = await startEmulator({ time: manualTime() });
@@ -15,21 +15,30 @@ export async function openProject(cell: Cell) {
   const metrics: Record<string, unknown>[] = [];
   const queues = [`projects/${projectId}/locations/local/queues/ptk`];
   const keep = (fields: object, text: string) => void logLines.push({ text, fields });
-  const newConnection = (options: ConnectOptions = {}, poolSize?: number) =>
+  const connectWith = (options: ConnectOptions) =>
     connect({
       projectId,
       emulator,
       queues,
       meter: { record: (name, attributes) => void metrics.push({ ...attributes, name }) },
       log: { debug: keep, info: keep, warn: keep, error: keep },
-      ...store.options(poolSize),
       ...options,
     });
+  const newConnection = (options: ConnectOptions = {}, poolSize?: number) =>
+    connectWith({ ...store.options(poolSize), ...options });
   const ptk = await newConnection();
+  const otherKind = cell.store === 'postgres' ? 'firestore' : 'postgres';
+  const publisherStore =
+    cell.databases === 'separate'
+      ? await openStore[otherKind](projectId, emulator.time)
+      : undefined;
+  const publisher = publisherStore ? await connectWith(publisherStore.options()) : ptk;
   return {
     emulator,
     store,
     ptk,
+    /** With a shared database, this is `ptk`. */
+    publisher,
     logLines,
     metrics,
     queues,
@@ -41,8 +50,8 @@ export async function openProject(cell: Cell) {
       return exists ? emulator.pubsub.messages(path).map(({ message }) => message) : [];
     },
     async close() {
-      await ptk.close();
-      await store.close();
+      await Promise.all([ptk.close(), publisher.close()]);
+      await Promise.all([store.close(), publisherStore?.close()]);
       await emulator.close();
     },
   };
