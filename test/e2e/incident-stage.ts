@@ -6,13 +6,14 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { Firestore } from '@google-cloud/firestore';
-import { expect, onTestFinished, vi } from 'vitest';
+import { expect, inject, onTestFinished, vi } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { consoleHandler } from '../../src/console/console.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
+import { postgres } from '../../src/entry/postgres.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { serve } from '../support/console-world.ts';
@@ -22,11 +23,15 @@ import {
   onPostgres,
 } from '../support/database-under-test.ts';
 import { fetchPage } from '../support/plain-page.ts';
+import { newPool, schemaOf } from '../support/postgres-schemas.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { hangMs } from '../support/until.ts';
 
 export const minute = 60_000;
 export type Stage = Awaited<ReturnType<typeof openStage>>;
+export type Tools = ReturnType<typeof toolsOf>;
+/** With `separate`, the publisher has its own database, of the other kind. */
+export type Databases = 'shared' | 'separate';
 
 const bash = async (script: string, env: Readonly<Record<string, string>>) =>
   (
@@ -43,7 +48,7 @@ const shortestTimeoutMs = 5_000;
  * Manual time starts `agoMs` in the past and is advanced to the present, because a command reads
  * the clock of the Postgres server.
  */
-export async function openStage(agoMs: number) {
+export async function openStage(agoMs: number, databases: Databases = 'shared') {
   const time = manualTime(Date.now() - agoMs);
   const emulator = await startEmulator({ time });
   let isPatient = true;
@@ -70,7 +75,6 @@ export async function openStage(agoMs: number) {
     GOOGLE_CLOUD_PROJECT: projectId,
     ...databaseEnvironment(projectId),
   };
-  let consoleUrl: string | undefined;
   const effects: string[] = [];
   const provider = { isDown: false };
 
@@ -85,6 +89,16 @@ export async function openStage(agoMs: number) {
     open.push(ptk);
     return ptk;
   };
+  const tools = toolsOf(environment);
+  const isSeparate = databases === 'separate';
+  const publishesOnPostgres = onPostgres !== isSeparate;
+  const startPublisher = (options: ConnectOptions = {}) =>
+    start({
+      database: publishesOnPostgres
+        ? (postgres(newPool(), { schema: schemaOf(projectId) }) as never)
+        : undefined,
+      ...options,
+    });
   const charge = (message: { text(): string }) => {
     if (provider.isDown)
       throw new TypeError('fetch failed', {
@@ -93,11 +107,6 @@ export async function openStage(agoMs: number) {
     effects.push(message.text());
   };
   const catchUp = () => time.advance(Math.max(Date.now() - time.nowMs(), 0));
-  const cli = async (...args: string[]) => {
-    const lines: string[] = [];
-    const code = await runCli(args, environment, (line) => void lines.push(line));
-    return { code, text: lines.join('\n') };
-  };
 
   return {
     projectId,
@@ -116,7 +125,28 @@ export async function openStage(agoMs: number) {
       return start({ firestore });
     },
     charge,
-    cli,
+    // biome-ignore lint/nursery/noMisusedPromises: `toolsOf` returns a plain object
+    ...tools,
+    isSeparate,
+    publishesOnPostgres,
+    startPublisher,
+    /** The connection that publishes to this service. With a shared database, it is the service. */
+    publisherFor: async (service: Toolkit, options?: ConnectOptions) =>
+      isSeparate ? startPublisher(options) : service,
+    /** The tools on the publisher's database. */
+    atPublisher: isSeparate
+      ? toolsOf(
+          {
+            ...emulator.env,
+            GOOGLE_CLOUD_PROJECT: projectId,
+            ...(publishesOnPostgres && {
+              DATABASE_URL: inject('postgresUrl'),
+              DATABASE_SCHEMA: schemaOf(projectId),
+            }),
+          },
+          false,
+        )
+      : tools,
     async service(options: SubscribeOptions = {}, connecting?: ConnectOptions) {
       const ptk = await start(connecting);
       await ptk.subscribe('billing', charge, { topic: 'orders', ...options });
@@ -131,6 +161,20 @@ export async function openStage(agoMs: number) {
       await catchUp();
       isPatient = false;
     },
+  };
+}
+
+/** The commands and the console of an operator with these variables. */
+function toolsOf(environment: Readonly<Record<string, string>>, hasSubscriber = true) {
+  let consoleUrl: string | undefined;
+  const cli = async (...args: string[]) => {
+    const lines: string[] = [];
+    const code = await runCli(args, environment, (line) => void lines.push(line));
+    return { code, text: lines.join('\n') };
+  };
+  return {
+    hasSubscriber,
+    cli,
     json: async (...args: string[]) => JSON.parse((await cli(...args, '--json')).text),
     async page(path: string) {
       consoleUrl ??= await serve(consoleHandler({ environment, log: silentLog }));

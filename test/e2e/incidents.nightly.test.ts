@@ -1,9 +1,10 @@
 /**
  * For each incident, `doctor` without flags, the other commands and the console name the same
- * cause, and the fix that they offer has one effect.
+ * cause, and the fix that they offer has one effect. Each incident happens with a shared database
+ * and with separate ones, where only the tools on the publisher's database see what it has not sent.
  */
 
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
 import type { Outgoing } from '../../src/runtime/context/message.ts';
 import type { Cause, Diagnosis } from '../../src/shared/core/diagnosis.ts';
@@ -12,16 +13,34 @@ import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { queueOf } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import type { PlainPage } from '../support/plain-page.ts';
+import { dropSchemas } from '../support/postgres-schemas.ts';
 import { userData } from '../support/user-data.ts';
-import { minute, openStage, type Stage } from './incident-stage.ts';
+import { type Databases, minute, openStage, type Stage, type Tools } from './incident-stage.ts';
+
+// Beside a subscriber on Firestore, a separate publisher uses Postgres.
+afterAll(dropSchemas);
 
 const stream = "order 17's";
 const ways = ['command', 'button'] as const;
 type Way = (typeof ways)[number];
 const error = 'ECONNREFUSED';
 
-const findingsOf = async ({ json }: Stage): Promise<readonly Finding[]> =>
-  (await json('doctor')).doctor.findings;
+/**
+ * Of two variants of an incident, one has separate databases with a subscriber on Firestore, and
+ * the other with a subscriber on Postgres.
+ */
+const databasesOf = (isFirstVariant: boolean): Databases =>
+  isFirstVariant === onPostgres ? 'shared' : 'separate';
+
+/**
+ * On an emulator, `doctor` also checks the subscriptions that its database does not know. At a
+ * separate publisher those are another service's, and their findings are left out.
+ */
+async function findingsOf({ json, hasSubscriber }: Tools): Promise<readonly Finding[]> {
+  const findings: Finding[] = (await json('doctor')).doctor.findings;
+  const foreign = hasSubscriber ? [] : ['subscription billing', 'dead letters in dead-letters'];
+  return findings.filter(({ what }) => !foreign.includes(what));
+}
 const textOf = (page: PlainPage) => page.texts('main').join();
 
 /**
@@ -29,13 +48,13 @@ const textOf = (page: PlainPage) => page.texts('main').join();
  * @returns the one finding of `doctor`, and the page of the message or its stream
  */
 async function agreed(
-  stage: Stage,
+  tools: Tools,
   cause: Cause,
   key: string,
   { isInStream = false, hasError = false } = {},
 ) {
-  const { json, cli, page } = stage;
-  const findings = await findingsOf(stage);
+  const { json, cli, page } = tools;
+  const findings = await findingsOf(tools);
   expect(findings.map(({ diagnosis, why }) => diagnosis?.cause ?? why)).toEqual([cause]);
   const [finding] = findings as [Finding];
   const same = { cause, summary: finding.why, action: finding.diagnosis?.action };
@@ -86,7 +105,7 @@ async function fixed(
 }
 
 const fixesOf = (
-  { run }: Stage,
+  { run }: Tools,
   { finding, page }: Awaited<ReturnType<typeof agreed>>,
   label: string,
 ) => {
@@ -105,6 +124,7 @@ async function endsWith(stage: Stage, effects: readonly string[]) {
     [],
     0,
   ]);
+  if (stage.isSeparate) expect(await findingsOf(stage.atPublisher)).toEqual([]);
   await stage.time.advance(61 * minute);
   expect(stage.effects).toEqual(effects);
 }
@@ -113,142 +133,157 @@ const numbered = (...numbers: readonly number[]) =>
   numbers.map((number) => ({ stream, key: `k${number}`, text: `${number}` }));
 const hourly = { minMs: 60 * minute, maxMs: 60 * minute };
 
-describe.each(ways)('fixed by the %s', (way) => {
-  test.each([
-    { attempts: 5, cause: 'handler-failed', label: 'Retry now' },
-    { attempts: 1, cause: 'attempts-exhausted', label: 'Try 1 again' },
-  ] as const)('a handler throws in a stream: $cause', async ({ attempts, cause, label }) => {
-    const stage = await openStage(6 * minute);
-    const ptk = await stage.service({ retry: { attempts, ...hourly } });
-    stage.provider.isDown = true;
-    await ptk.publish('orders', numbered(1, 2, 3));
-    await ptk.settled();
-    await stage.catchUp();
-    const told = await agreed(stage, cause, 'k1', { isInStream: true, hasError: true });
-    expect((await stage.cli('fifo', 'blocked')).text).toContain(
-      attempts === 1 ? told.finding.why : 'no stream is blocked',
-    );
-    expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(
-      attempts === 1 ? ['skip'] : [],
-    );
-    stage.provider.isDown = false;
-    await fixed(stage, way, fixesOf(stage, told, label), () => stage.effects.length >= 3);
-    await endsWith(stage, ['1', '2', '3']);
-  });
-
-  test('a handler throws without a stream', async () => {
-    const stage = await openStage(minute);
-    const ptk = await stage.service({ retry: hourly });
-    stage.provider.isDown = true;
-    await ptk.publish('orders', { key: 'invoice', text: 'invoice' });
-    await stage.catchUp();
-    const told = await agreed(stage, 'handler-failed', 'invoice', { hasError: true });
-    stage.provider.isDown = false;
-    await fixed(stage, way, fixesOf(stage, told, 'Retry now'), () => stage.effects.length > 0);
-    await endsWith(stage, ['invoice']);
-  });
-
-  test('a publisher is killed after its commit', async () => {
-    const stage = await openStage(3 * minute);
-    await stage.service({}, { relay: false });
-    await diesAfterCommit(stage, { key: 'paid', text: 'paid' });
-    await stage.catchUp();
-    const told = await agreed(stage, 'unpublished', 'paid');
-    await fixed(stage, way, fixesOf(stage, told, 'Publish now'), () => stage.effects.length > 0);
-    await endsWith(stage, ['paid']);
-  });
-
-  test('a publisher is killed after its commit, before the task of a delayed message', async () => {
-    const stage = await openStage(3 * minute);
-    await stage.service({}, { relay: false });
-    await diesAfterCommit(stage, { key: 'call', text: 'call', delayMs: 30 * minute });
-    await stage.catchUp();
-    const told = await agreed(stage, 'queue-purged', 'call');
-    await fixed(
-      stage,
-      way,
-      fixesOf(stage, told, 'Recreate task'),
-      async () => (await findingsOf(stage)).length === 0,
-    );
-    await stage.service();
-    expect(stage.effects).toEqual([]);
-    await stage.time.advance(61 * minute);
-    expect(stage.effects).toEqual(['call']);
-  });
-
-  test('a queue is paused, and then purged', async () => {
-    const stage = await openStage(4 * minute);
-    const name = queueOf(stage.projectId);
-    const ptk = await stage.service({}, onPostgres ? { queues: [name] } : {});
-    const tasks = cloudTasksClient(stage.projectId, stage.emulator.tasks.address);
-    onTestFinished(() => tasks.close());
-    await ptk.publish('orders', { key: 'call', text: 'call', delayMs: minute });
-    await tasks.pauseQueue({ name });
-    await stage.catchUp();
-    const paused = await agreed(stage, 'queue-stopped', 'call');
-    expect(paused.page.forms.map(({ label }) => label)).not.toContain('Due now');
-    await tasks.purgeQueue({ name });
-    await stage.run(paused.finding.command);
-    stage.newConsole();
-    const purged = await agreed(stage, 'queue-purged', 'call');
-    await fixed(
-      stage,
-      way,
-      fixesOf(stage, purged, 'Recreate task'),
-      () => stage.effects.length > 0,
-    );
-    await endsWith(stage, ['call']);
-  });
-
-  test('a conflict', async () => {
-    const stage = await openStage(minute);
-    const ptk = await stage.service();
-    for (const text of ['pay 1000', 'pay 100']) {
-      await ptk.publish('orders', { key: 'pay', text });
+describe.each(ways.map((way) => [way, databasesOf(way === 'command')] as const))(
+  'fixed by the %s, with %s databases',
+  (way, databases) => {
+    test.each([
+      { attempts: 5, cause: 'handler-failed', label: 'Retry now' },
+      { attempts: 1, cause: 'attempts-exhausted', label: 'Try 1 again' },
+    ] as const)('a handler throws in a stream: $cause', async ({ attempts, cause, label }) => {
+      const stage = await openStage(6 * minute, databases);
+      const ptk = await stage.service({ retry: { attempts, ...hourly } });
+      const publisher = await stage.publisherFor(ptk);
+      stage.provider.isDown = true;
+      await publisher.publish('orders', numbered(1, 2, 3));
       await ptk.settled();
-    }
-    await stage.catchUp();
-    const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
-    // The recommended command only lists: whether the second message should run too is the
-    // operator's decision.
-    await stage.run(finding.command);
-    await ptk.settled();
-    expect(stage.effects).toEqual(['pay 1000']);
-    const command = finding.otherCommands?.find(({ action }) => action === 'retry')?.command ?? '';
-    const fixes = { command: () => stage.run(command), button: await retryAllOf(stage) };
-    await fixed(stage, way, fixes, () => stage.effects.length > 1);
-    await endsWith(stage, ['pay 1000', 'pay 100']);
-  });
+      await stage.catchUp();
+      const told = await agreed(stage, cause, 'k1', { isInStream: true, hasError: true });
+      expect((await stage.cli('fifo', 'blocked')).text).toContain(
+        attempts === 1 ? told.finding.why : 'no stream is blocked',
+      );
+      expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(
+        attempts === 1 ? ['skip'] : [],
+      );
+      stage.provider.isDown = false;
+      await fixed(stage, way, fixesOf(stage, told, label), () => stage.effects.length >= 3);
+      await endsWith(stage, ['1', '2', '3']);
+    });
 
-  // More than a page of the store in any case.
-  const count = way === 'button' ? 500 : 120;
+    test('a handler throws without a stream', async () => {
+      const stage = await openStage(minute, databases);
+      const ptk = await stage.service({ retry: hourly });
+      const publisher = await stage.publisherFor(ptk);
+      stage.provider.isDown = true;
+      await publisher.publish('orders', { key: 'invoice', text: 'invoice' });
+      await stage.catchUp();
+      const told = await agreed(stage, 'handler-failed', 'invoice', { hasError: true });
+      stage.provider.isDown = false;
+      await fixed(stage, way, fixesOf(stage, told, 'Retry now'), () => stage.effects.length > 0);
+      await endsWith(stage, ['invoice']);
+    });
 
-  test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
-    const stage = await openStage(minute);
-    const ptk = await stage.service({ retry: { attempts: 1 } });
-    const texts = Array.from({ length: count }, (_, index) => String(100 + index));
-    stage.provider.isDown = true;
-    await ptk.publish(
-      'orders',
-      texts.map((text) => ({ key: text, text })),
-    );
-    await ptk.settled({ timeoutMs: 4 * minute });
-    await stage.catchUp();
-    const finding = await agreedOnLetters(stage, 'attempts', count, '100');
-    expect(finding.details?.join()).toContain(error);
-    stage.provider.isDown = false;
-    const fixes = { command: () => stage.run(finding.command), button: await retryAllOf(stage) };
-    await fixed(stage, way, fixes, () => stage.effects.length >= count);
-    await ptk.settled();
-    stage.effects.sort();
-    await endsWith(stage, texts);
-  });
-});
+    test('a publisher is killed after its commit', async () => {
+      const stage = await openStage(3 * minute, databases);
+      await stage.service({}, { relay: false });
+      await diesAfterCommit(stage, { key: 'paid', text: 'paid' });
+      await stage.catchUp();
+      const told = await agreedAtPublisher(stage, 'unpublished', 'paid');
+      await fixed(
+        stage,
+        way,
+        fixesOf(stage.atPublisher, told, 'Publish now'),
+        () => stage.effects.length > 0,
+      );
+      await endsWith(stage, ['paid']);
+    });
 
-test.each([true, false])(
-  'a handler hangs (in a stream: %s): no tool offers to run or skip it, and a restart runs it once',
-  async (isInStream) => {
-    const stage = await openStage(22 * minute);
+    test('a publisher is killed after its commit, before the task of a delayed message', async () => {
+      const stage = await openStage(3 * minute, databases);
+      await stage.service({}, { relay: false });
+      await diesAfterCommit(stage, { key: 'call', text: 'call', delayMs: 30 * minute });
+      await stage.catchUp();
+      const told = await agreedAtPublisher(stage, 'queue-purged', 'call');
+      await fixed(
+        stage,
+        way,
+        fixesOf(stage.atPublisher, told, 'Recreate task'),
+        async () => (await findingsOf(stage.atPublisher)).length === 0,
+      );
+      await stage.publisherFor(await stage.service());
+      expect(stage.effects).toEqual([]);
+      await stage.time.advance(61 * minute);
+      expect(stage.effects).toEqual(['call']);
+    });
+
+    test('a queue is paused, and then purged', async () => {
+      const stage = await openStage(4 * minute, databases);
+      const name = queueOf(stage.projectId);
+      const queues = stage.publishesOnPostgres ? { queues: [name] } : {};
+      const ptk = await stage.service({}, stage.isSeparate ? {} : queues);
+      const publisher = await stage.publisherFor(ptk, queues);
+      const tasks = cloudTasksClient(stage.projectId, stage.emulator.tasks.address);
+      onTestFinished(() => tasks.close());
+      await publisher.publish('orders', { key: 'call', text: 'call', delayMs: minute });
+      await tasks.pauseQueue({ name });
+      await stage.catchUp();
+      const paused = await agreedAtPublisher(stage, 'queue-stopped', 'call');
+      expect(paused.page.forms.map(({ label }) => label)).not.toContain('Due now');
+      await tasks.purgeQueue({ name });
+      await stage.atPublisher.run(paused.finding.command);
+      stage.atPublisher.newConsole();
+      const purged = await agreedAtPublisher(stage, 'queue-purged', 'call');
+      await fixed(
+        stage,
+        way,
+        fixesOf(stage.atPublisher, purged, 'Recreate task'),
+        () => stage.effects.length > 0,
+      );
+      await endsWith(stage, ['call']);
+    });
+
+    test('a conflict', async () => {
+      const stage = await openStage(minute, databases);
+      const ptk = await stage.service();
+      const publisher = await stage.publisherFor(ptk);
+      for (const text of ['pay 1000', 'pay 100']) {
+        await publisher.publish('orders', { key: 'pay', text });
+        await ptk.settled();
+      }
+      await stage.catchUp();
+      const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
+      // The recommended command only lists: whether the second message should run too is the
+      // operator's decision.
+      await stage.run(finding.command);
+      await ptk.settled();
+      expect(stage.effects).toEqual(['pay 1000']);
+      const command =
+        finding.otherCommands?.find(({ action }) => action === 'retry')?.command ?? '';
+      const fixes = { command: () => stage.run(command), button: await retryAllOf(stage) };
+      await fixed(stage, way, fixes, () => stage.effects.length > 1);
+      await endsWith(stage, ['pay 1000', 'pay 100']);
+    });
+
+    // More than a page of the store in any case.
+    const count = way === 'button' ? 500 : 120;
+
+    test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
+      const stage = await openStage(minute, databases);
+      const ptk = await stage.service({ retry: { attempts: 1 } });
+      const publisher = await stage.publisherFor(ptk);
+      const texts = Array.from({ length: count }, (_, index) => String(100 + index));
+      stage.provider.isDown = true;
+      await publisher.publish(
+        'orders',
+        texts.map((text) => ({ key: text, text })),
+      );
+      await ptk.settled({ timeoutMs: 4 * minute });
+      await stage.catchUp();
+      const finding = await agreedOnLetters(stage, 'attempts', count, '100');
+      expect(finding.details?.join()).toContain(error);
+      stage.provider.isDown = false;
+      const fixes = { command: () => stage.run(finding.command), button: await retryAllOf(stage) };
+      await fixed(stage, way, fixes, () => stage.effects.length >= count);
+      await ptk.settled();
+      stage.effects.sort();
+      await endsWith(stage, texts);
+    });
+  },
+);
+
+test.each([true, false].map((isInStream) => [isInStream, databasesOf(isInStream)] as const))(
+  'a handler hangs (in a stream: %s, %s databases): no tool offers to run or skip it, and a restart runs it once',
+  async (isInStream, databases) => {
+    const stage = await openStage(22 * minute, databases);
     const [hung, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     onTestFinished(() => hung.resolve());
     const leases = {
@@ -262,7 +297,8 @@ test.each([true, false])(
       return hung.promise;
     };
     await ptk.subscribe('billing', hang, { ...leases, pull: { closeTimeoutMs: 0 } });
-    await ptk.publish('orders', isInStream ? numbered(1, 2) : [{ key: 'k1', text: '1' }]);
+    const publisher = await stage.publisherFor(ptk);
+    await publisher.publish('orders', isInStream ? numbered(1, 2) : [{ key: 'k1', text: '1' }]);
     await begun.promise;
     await stage.catchUp();
     await expect.poll(() => findingsOf(stage)).toHaveLength(1);
@@ -281,6 +317,47 @@ test.each([true, false])(
     expect(stage.effects).toEqual(isInStream ? ['1', '2'] : ['1']);
   },
 );
+
+test('a stream waits for a task that another database has lost: only its tools offer a fix, and none a skip', async () => {
+  const stage = await openStage(25 * minute, 'separate');
+  const name = queueOf(stage.projectId);
+  const ptk = await stage.service();
+  const publisher = await stage.startPublisher({ queues: [name], relay: false });
+  const tasks = cloudTasksClient(stage.projectId, stage.emulator.tasks.address);
+  onTestFinished(() => tasks.close());
+  await publisher.publish(
+    'orders',
+    numbered(1, 2, 3).map((message) => ({
+      ...message,
+      ...(message.key === 'k2' && { delayMs: minute }),
+    })),
+  );
+  await tasks.purgeQueue({ name });
+  await ptk.settled();
+  await stage.catchUp();
+  const findings = await findingsOf(stage);
+  expect(findings).toMatchObject([{ diagnosis: { cause: 'publisher-unseen', sequence: 2 } }]);
+  for (const text of [
+    (await stage.cli('doctor')).text,
+    (await stage.cli('status')).text,
+    (await stage.cli('fifo', 'status', stream)).text,
+    textOf(await stage.page(`stream?${new URLSearchParams({ stream, consumer: 'billing' })}`)),
+  ]) {
+    expect(text).toContain(findings[0]?.why);
+    expect(text).not.toMatch(/fifo skip|Skip 2/);
+  }
+  expect(stage.effects).toEqual(['1']);
+
+  const purged = await agreed(stage.atPublisher, 'queue-purged', 'k2');
+  await stage.startPublisher({ queues: [name] });
+  await fixed(
+    stage,
+    'command',
+    fixesOf(stage.atPublisher, purged, 'Recreate task'),
+    () => stage.effects.length >= 3,
+  );
+  await endsWith(stage, ['1', '2', '3']);
+});
 
 test('a service that has stopped is a finding until its subscription is deleted, and a subscription narrows doctor', async () => {
   const stage = await openStage(20 * minute);
@@ -323,12 +400,22 @@ test('message --retry names the consumers at which a message is failing, and an 
 });
 
 /** Without a relay of its own, closing leaves what a kill right after the commit would. */
-async function diesAfterCommit({ start }: Stage, message: Outgoing & { readonly key: string }) {
-  const publisher = await start({ relay: false });
-  await userData(publisher).transaction((transaction) =>
+async function diesAfterCommit(stage: Stage, message: Outgoing & { readonly key: string }) {
+  const publisher = await stage.startPublisher({ relay: false });
+  await userData(publisher, stage.publishesOnPostgres).transaction((transaction) =>
     publisher.publish('orders', message, { transaction }),
   );
   await publisher.close();
+}
+
+/** With separate databases, the subscriber's tools know nothing of a message that was not sent. */
+async function agreedAtPublisher(stage: Stage, cause: Cause, key: string) {
+  if (stage.isSeparate)
+    expect(await stage.cli('message', key)).toEqual({
+      code: 1,
+      text: expect.stringContaining(`Nothing is stored under ${key}`),
+    });
+  return agreed(stage.atPublisher, cause, key);
 }
 
 async function agreedOnLetters(

@@ -21,8 +21,8 @@ export type UserData = {
 
 export const alreadyExists = onPostgres ? '23505' : 6;
 
-export const userData = (ptk: Project): UserData =>
-  onPostgres ? inPostgres(ptk) : inFirestore(ptk);
+export const userData = (ptk: Project, isPostgres = onPostgres): UserData =>
+  isPostgres ? inPostgres(ptk) : inFirestore(ptk);
 
 function inFirestore({ firestore: db }: Project): UserData {
   return {
