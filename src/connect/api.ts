@@ -108,9 +108,9 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly deadLetterRetentionDays?: number | undefined;
   /**
-   * Deletes the counters and cursors of streams that have been idle for this long: 9 to 3650 days.
-   * A stream with parked, blocked, delayed or unpublished messages is kept, and a stream that
-   * continues later stays in order. Set it only once all subscribers run this version.
+   * Deletes the counters and cursors of streams that have been idle for this many days. A stream
+   * with parked, blocked, delayed or unpublished messages is kept, and a stream that continues
+   * later stays in order. Set it only once all subscribers run this version.
    * @default streams are kept forever
    */
   readonly streamRetentionDays?: number | undefined;

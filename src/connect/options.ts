@@ -71,7 +71,7 @@ const connectShape: Shape<ConnectOptions> = {
   deadLetterTopic: topic,
   deadLetterRetentionDays: is.integer(1, 3_650),
   streamRetentionDays: is.rule(
-    'an integer from 9 to 3650, because a stream must outlast its outbox entries and the messages that Pub/Sub retains',
+    'a whole number from 9 to 3650, because a stream must outlast its outbox entries and the messages that Pub/Sub retains',
     is.integer(9, 3_650).accepts,
   ),
   errorDetails: is.boolean,

@@ -8,7 +8,7 @@ const time = manualTime(Date.UTC(2031, 0, 1));
 const { emulator, connectedAnew, backlog } = connections({ time });
 
 /** `connect-forwarded-order.test.ts` covers the attributes of the derived stream. */
-const ofPosition = /^ptk-(stream|seq|epoch|origin-time)$/;
+const ofPosition = /^ptk-(stream|seq|epoch|source|origin-time)$/;
 
 /**
  * Publishes `incoming`, whose handler publishes the messages of `mailsOf` and fails once. Resolves

@@ -7,6 +7,7 @@ import { failCounterReads } from '../support/store-faults.ts';
 const { connectedAnew } = connections();
 
 type Failing = (ptk: Toolkit, ...call: Parameters<TransactionHandler>) => unknown;
+const conflicting = { key: 'paid', stream: 'order-17', text: 'other data' };
 const coded = (code: string) => Object.assign(new Error('of the user'), { code });
 
 /**
@@ -35,10 +36,7 @@ async function fateOf(fail: Failing, transaction: boolean) {
 
 describe('a failure of the handler, and no dead letter, is', () => {
   test.each<[string, Failing]>([
-    [
-      'a publish to the stream of another topic',
-      (ptk) => ptk.publish('invoices', { key: 'i', stream: 'order-17', json: {} }),
-    ],
+    ['a publish of other data under a used key', (ptk) => ptk.publish('orders', conflicting)],
     ['a publish of an invalid body', (ptk) => ptk.publish('invoices', { json: Number.NaN })],
     [
       'an invalid recurrence',
@@ -50,8 +48,8 @@ describe('a failure of the handler, and no dead letter, is', () => {
 
   test.each<[string, Failing]>([
     [
-      'a send to the stream of another topic',
-      (_, __, { send }) => send({ topic: 'invoices', stream: 'order-17', json: {} }),
+      'a send of other data under a used key',
+      (_, __, { send }) => send({ topic: 'orders', ...conflicting }),
     ],
     [
       'a send that is too large',
@@ -59,7 +57,7 @@ describe('a failure of the handler, and no dead letter, is', () => {
     ],
     [
       'a failed send that was not awaited',
-      (_, __, { send }) => void send({ topic: 'invoices', stream: 'order-17', json: {} }),
+      (_, __, { send }) => void send({ topic: 'orders', ...conflicting }),
     ],
     [
       'a publish without a key in the transaction',
@@ -95,14 +93,12 @@ describe('a dead letter at once is', () => {
 
 test('the error of publish keeps its class, code and text', async () => {
   const ptk = await connectedAnew();
-  await ptk.publish('orders', { stream: 'order-17', text: 'paid' });
-  const error = await ptk
-    .publish('invoices', { stream: 'order-17', text: 'invoice' })
-    .catch((thrown: unknown) => thrown);
+  await ptk.publish('orders', { ...conflicting, text: 'paid' });
+  const error = await ptk.publish('orders', conflicting).catch((thrown: unknown) => thrown);
   expect(error).toBeInstanceOf(ToolkitError);
   expect(error).toMatchObject({
     name: 'ToolkitError',
-    code: 'MALFORMED_MESSAGE',
-    message: expect.stringContaining('such as order-17@invoices'),
+    code: 'KEY_CONFLICT',
+    message: expect.stringContaining('order-17'),
   });
 });

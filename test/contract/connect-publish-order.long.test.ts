@@ -136,12 +136,12 @@ describe('a list of delayed messages', () => {
 
   test('loses only the message that is refused for good', async () => {
     const ptk = await connectedAnew();
-    await ptk.publish('invoices', step('first', { stream: 'taken' }));
+    await ptk.publish('orders', step('b', { stream: 'taken', text: 'other data' }));
     const list = [step('a'), step('b', { stream: 'taken' }), step('c')].map((one) => ({
       ...one,
       delayMs: hourMs,
     }));
-    expect(await codeOf(ptk.publish('orders', list))).toBe('MALFORMED_MESSAGE');
+    expect(await codeOf(ptk.publish('orders', list))).toBe('KEY_CONFLICT');
     const delayed = await Promise.all(
       ['a', 'b', 'c'].map((key) => ptk.delays.get(`orders/${key}`)),
     );

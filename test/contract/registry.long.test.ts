@@ -306,21 +306,16 @@ test('a stored retry that a push service has not run in time is a problem', asyn
 
 test('skip is not offered for a dead letter that has just been published again', async () => {
   const ptk = await connectedAnew();
+  // The first message is published before the subscription exists, so only `orders` has a copy.
+  await createSubscription(ptk, 'orders');
+  await ptk.publish('orders', { key: '1', stream: 's', text: 'x' });
+  const [first] = emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/orders`);
   const subscribed = await ptk.subscribe('billing', () => {}, {
     topic: 'orders',
     fifo: { startAt: 1, holdMs: 0 },
   });
-  const message = (seq: number, more = {}) => ({
-    data: Buffer.from('x'),
-    attributes: {
-      'ptk-key': `${seq}`,
-      'ptk-stream': 's',
-      'ptk-epoch': '1',
-      'ptk-seq': `${seq}`,
-      ...more,
-    },
-  });
-  await ptk.pubsub.topic('orders').publishMessage(message(2));
+  await ptk.publish('orders', { key: '2', stream: 's', text: 'x' });
+  await expect.poll(() => waitingKeys('billing')).toEqual([]);
   await emulator().time.advance(16 * minuteMs);
   await subscribed.close();
   const runtime = await operator();
@@ -330,9 +325,10 @@ test('skip is not offered for a dead letter that has just been published again',
 
   await createSubscription(ptk, 'dead-letters');
   const source = `projects/${ptk.projectId}/subscriptions/billing`;
-  await ptk.pubsub
-    .topic('dead-letters')
-    .publishMessage(message(1, { CloudPubSubDeadLetterSourceSubscription: source }));
+  await ptk.pubsub.topic('dead-letters').publishMessage({
+    data: Buffer.from('x'),
+    attributes: { ...first?.message.attributes, CloudPubSubDeadLetterSourceSubscription: source },
+  });
   const importLetters = await prepareImport(runtime, 'dead-letters', 1_000);
   await expect.poll(() => importLetters().then(() => ptk.deadLetters.count())).toBe(1);
   await ptk.deadLetters.retry({});

@@ -55,8 +55,8 @@ describe.each([
   test('holds up close for closeTimeoutMs at most', async () => {
     const { service, old } = await finishedInOutage();
     const startMs = old.clock.nowMs();
-    const tookMs = await service.settled(old.ptk.close().then(() => old.clock.nowMs() - startMs));
-    expect(tookMs).toBeGreaterThanOrEqual(closeTimeoutMs);
-    expect(tookMs).toBeLessThanOrEqual(closeTimeoutMs + 1_000);
+    const endMs = await service.settled(old.ptk.close().then(() => old.clock.nowMs()));
+    expect(endMs).toBeGreaterThanOrEqual(startMs + closeTimeoutMs);
+    expect(endMs).toBeLessThanOrEqual(startMs + closeTimeoutMs + 1_000);
   });
 });
