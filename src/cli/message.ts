@@ -44,7 +44,7 @@ export async function runMessage(
     const missing = found.lacksIndex
       ? ['An index is missing, so this may be incomplete; doctor names it.']
       : [];
-    const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, or was never published.`;
+    const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, or was never published. Among many parked messages of another service, it is found only with --stream.`;
     report({ lives: told.map(({ json }) => json), lacksIndex: found.lacksIndex }, [
       ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
       ...missing,

@@ -1,7 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
+import { system } from '../../src/entry/index.ts';
 import type { Outgoing, Published } from '../../src/runtime/context/message.ts';
+import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
+import { createOutbox } from '../../src/shared/outbox/outbox.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
@@ -134,19 +137,25 @@ describe('a list of delayed messages', () => {
     expect(tasks()).toHaveLength(190);
   });
 
-  test('loses only the message that is refused for good', async () => {
-    const ptk = await connectedAnew();
-    await ptk.publish('orders', step('b', { stream: 'taken', text: 'other data' }));
-    const list = [step('a'), step('b', { stream: 'taken' }), step('c')].map((one) => ({
-      ...one,
-      delayMs: hourMs,
-    }));
-    expect(await codeOf(ptk.publish('orders', list))).toBe('KEY_CONFLICT');
-    const delayed = await Promise.all(
-      ['a', 'b', 'c'].map((key) => ptk.delays.get(`orders/${key}`)),
-    );
-    expect(delayed.map((one) => one?.state)).toEqual(['pending', undefined, 'pending']);
-  });
+  // A stream without sequence numbers comes from the low-level outbox, which only Firestore has.
+  if (!onPostgres)
+    test('loses only the message that is refused for good', async () => {
+      const ptk = await connectedAnew();
+      const streams = firestoreStreamStore(ptk.firestore, system.clock);
+      const unnumbered = { topic: 'orders', stream: 'taken', key: 'first', data: 'first' };
+      await userData(ptk).transaction((transaction) =>
+        createOutbox({ streams, system }).add(transaction, unnumbered),
+      );
+      const list = [step('a'), step('b', { stream: 'taken' }), step('c')].map((one) => ({
+        ...one,
+        delayMs: hourMs,
+      }));
+      expect(await codeOf(ptk.publish('orders', list))).toBe('MALFORMED_MESSAGE');
+      const delayed = await Promise.all(
+        ['a', 'b', 'c'].map((key) => ptk.delays.get(`orders/${key}`)),
+      );
+      expect(delayed.map((one) => one?.state)).toEqual(['pending', undefined, 'pending']);
+    });
 });
 
 describe('the size limit', () => {

@@ -347,6 +347,10 @@ test('a stream waits for a task that another database has lost: only its tools o
     expect(text).not.toMatch(/fifo skip|Skip 2/);
   }
   expect(stage.effects).toEqual(['1']);
+  for (const more of [[], ['--stream', stream]])
+    expect((await stage.json('message', 'k3', ...more)).message.lives).toMatchObject([
+      { consumer: 'billing', stream, sequence: 3, diagnosis: { behind: { sequence: 2 } } },
+    ]);
 
   const purged = await agreed(stage.atPublisher, 'queue-purged', 'k2');
   await stage.startPublisher({ queues: [name] });

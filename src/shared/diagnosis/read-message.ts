@@ -15,6 +15,7 @@ import { searchConsumers } from './read-consumers.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { readFurtherOrigins } from './read-origins.ts';
+import { parkedOfKeys } from './read-parked.ts';
 import { beginReading, maxRowsPerKey, type Reading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 
@@ -111,12 +112,17 @@ export async function readMessage(
   const letters = [...dead, ...(hasFailed ? await reading.letters(['closed'], ...keyFilters) : [])];
   const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef =>
     !!place && (!stream || [stream, publishedNameOf(stream)].includes(place.stream));
+  // A message that another database numbered has no record here until it runs.
+  const isUnknown = [entries, delays, records, dead].every(({ length }) => length === 0);
+  const parkedReads = isUnknown ? Math.min(affordable(2), maxParkedReads) : 0;
+  const searched = await parkedOfKeys(queries, looked, { keys, stream }, parkedReads);
   const places = new Map(
     [
       ...entries.map(placeOf),
       ...delays.map(({ seqRef }) => seqRef),
       ...records.map(({ record }) => record.seqRef),
       ...dead.map(placeOf),
+      ...searched.map((row) => placeOf({ ...row, stream: publishedNameOf(row.stream) })),
     ]
       .filter(isAsked)
       .map((place) => [placeKey(place), place]),
@@ -231,6 +237,8 @@ export async function readMessage(
 
 /** How many pairs of cursor and parked message are looked up. */
 const maxPositions = 50;
+/** How many parked messages are searched for a key that nothing else knows. */
+const maxParkedReads = 500;
 /** What the diagnosis of a stream usually takes at most. */
 const headReads = 12;
 

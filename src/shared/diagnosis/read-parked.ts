@@ -22,6 +22,28 @@ export async function lowestParked(
   return found;
 }
 
+/**
+ * Searches the consumers' parked messages for the keys, which are not indexed. It reads about
+ * `mostReads` messages, of the named stream or else of the first streams.
+ */
+export async function parkedOfKeys(
+  queries: Queries,
+  consumers: readonly string[],
+  { keys, stream }: { readonly keys: readonly string[]; readonly stream: string | undefined },
+  mostReads: number,
+): Promise<readonly ParkedRow[]> {
+  const limit = Math.floor(mostReads / Math.max(consumers.length, 1));
+  if (limit < 1) return [];
+  const found = await Promise.all(
+    consumers.map((consumer) =>
+      stream
+        ? queries.parkedFrom({ consumer, stream, epoch: 0, seq: 0 }, limit)
+        : queries.parkedByStream({ consumer, stream: '' }, limit),
+    ),
+  );
+  return found.flat().filter(({ key }) => key !== undefined && keys.includes(key));
+}
+
 const dueFirst = 5;
 
 /**
