@@ -26,8 +26,9 @@ export type Program = {
   readonly post?: (path: string) => Promise<unknown>;
   /**
    * How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries
-   * and the retries of stored dead letters, three for the checks of the listeners that they share,
-   * and one for all registrations.
+   * and the retries of stored dead letters, two to watch the stored work of each other
+   * subscription, three for the checks of the listeners that they share, and one for all
+   * registrations.
    */
   readonly subscriberTimers: number;
 };
@@ -68,7 +69,8 @@ export function startProgram({
   };
   if (billedBy === 'connect') {
     subscribeBilling(host, toolkit, setup, handle);
-    return { ...app, subscriberTimers: billingSubscriptions(setup).length * 3 + 4 };
+    const { length } = billingSubscriptions(setup);
+    return { ...app, subscriberTimers: length * 3 + length * (length - 1) * 2 + 4 };
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));

@@ -49,8 +49,8 @@ function watch<T>(
   });
 }
 
-export const bodyOf = (message: { readonly data: Uint8Array } | null): string | undefined =>
-  message ? Buffer.from(message.data).toString() : undefined;
+export const bodyOf = (message: { readonly data: Uint8Array | null } | null): string | undefined =>
+  message?.data ? Buffer.from(message.data).toString() : undefined;
 
 function noteExpiry(world: World, kind: Expiry['kind'], name: string, unfinished: Numbering[]) {
   world.tell(() => `the ${kind} ${name} expires`);

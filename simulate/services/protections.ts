@@ -31,7 +31,7 @@ export const servicesProtections: readonly Protection[] = [
   },
   {
     name: 'a message from after a restore waits for its own predecessor',
-    bug: rewrite('afterRestore', 'undefined'),
+    bug: force(false),
   },
   { name: 'a stream finishes its old epoch before it continues in a new one', bug: remove },
   { name: 'a key that recurs after a restore blocks its stream', bug: setValue('false') },

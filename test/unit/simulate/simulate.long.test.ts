@@ -99,6 +99,9 @@ test('each program runs, under the preset of connect or of functions, and some r
   ]);
 });
 
+/** Too rare to be expected within 200 runs. */
+const rareSituation = 'without a schedule, a last tick removes copies';
+
 test.for([
   ['teams', teamsSituations, scenarios.teams.rows],
   ['retries', retriesSituations, scenarios.retries.rows],
@@ -111,6 +114,7 @@ test.for([
   { timeout: 90_000 },
   async ([name, situations, rows]) => {
     const missing = new Set([...Object.keys(situations), ...rows]);
+    missing.delete(rareSituation);
     for (const seed of runsOf(1, 6_400)
       .filter((one) => scenarioNameOf(one) === name)
       .slice(0, 200)) {
