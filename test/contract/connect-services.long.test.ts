@@ -54,10 +54,11 @@ async function publish(ptk: Toolkit, ...texts: string[]) {
   for (const text of texts) await ptk.publish('orders', { stream: 's', key: text, text });
 }
 
-const deadLetters = async (ptk: Toolkit) =>
-  (await Array.fromAsync(ptk.deadLetters.list()))
-    .map(({ key, reason }) => `${key} ${reason}`)
-    .sort();
+async function deadLetters(ptk: Toolkit) {
+  const found: string[] = [];
+  for await (const { key, reason } of ptk.deadLetters.list()) found.push(`${key} ${reason}`);
+  return found.sort();
+}
 
 /** Copies a publisher's records. @returns a function that puts the copy back */
 async function backUp({ projectId, firestore }: Project) {
@@ -286,6 +287,59 @@ describe.each([false, true])(
   },
 );
 
+// It writes a counter as 0.3.0 did.
+if (!onPostgres)
+  test('a stream continues after the restore of a backup that has no origin', async () => {
+    const { service, pass } = world();
+    const billing = await service('billing');
+    const { got } = await subscribe(billing.ptk);
+    const { ptk, database } = await service('shop');
+    await pass(minute);
+    const epoch = emulator().time.nowMs();
+    const attributes = {
+      'ptk-key': 'a',
+      'ptk-stream': 's',
+      'ptk-epoch': `${epoch}`,
+      'ptk-seq': '1',
+    };
+    await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('a'), attributes });
+    await database.firestore?.doc('ptk-streams/s').set({ v: 1, next: 2, epoch, rev: 1 });
+    await ptk.close();
+    const restore = await backUp(database);
+    for (const texts of [['b'], ['x', 'y']]) {
+      await pass(hour);
+      await restore();
+      await database.firestore?.doc('ptk-relays/ptk-origin').delete();
+      const upgraded = (await service('shop')).ptk;
+      await publish(upgraded, ...texts);
+      await upgraded.close();
+    }
+    await pass(minute);
+    expect([got, await deadLetters(billing.ptk)]).toEqual([['a', 'b', 'x', 'y'], []]);
+  });
+
+test("with onNewEpoch: 'follow', a newer epoch does not wait for a gap in the older", async () => {
+  const { service, pass } = world();
+  const [shop, billing] = [await service('shop'), await service('billing')];
+  const { got } = await subscribe(billing.ptk, { fifo: { onNewEpoch: 'follow' } });
+  await pass(minute);
+  await publish(shop.ptk, 'other');
+  await shop.ptk.flush();
+  await pass(minute);
+  const restore = await backUp(shop.database);
+  const send = (text: string, delayMs = 0) =>
+    shop.ptk.publish('orders', { stream: 't', key: text, text, ...(delayMs && { delayMs }) });
+  for (const [text, delayMs] of [['a'], ['late', 20 * day], ['b']] as const)
+    await send(text, delayMs);
+  await pass(hour);
+  await restore();
+  await send('x');
+  await pass(0);
+  expect(got).toEqual(['other', 'a', 'x']);
+  await pass(2 * hour, 4);
+  expect(await deadLetters(billing.ptk)).toEqual(['b oldEpoch']);
+});
+
 describe('with streamRetentionDays', () => {
   const retention = { streamRetentionDays: 10 };
   async function idle(before: (shop: Toolkit) => Promise<unknown>, sides = ['shop', 'billing']) {
@@ -341,6 +395,35 @@ describe('with streamRetentionDays', () => {
     await publish(shop, 'b');
     await pass(6 * day, 3);
     expect(got).toEqual(['a', 'late', 'b']);
+  });
+
+  test('in one database, a cursor stays as long as the counter of its stream', async () => {
+    const { service, pass } = world();
+    const { ptk } = await service('shop', retention);
+    const { got } = await subscribe(ptk);
+    await pass(minute);
+    await publish(ptk, 'a');
+    await ptk.publish('orders', { stream: 's', id: 'b', text: 'b', delayMs: 2 * day });
+    await ptk.publish('orders', { stream: 's', text: 'c', delayMs: 16 * day });
+    await ptk.delays.reschedule('b', { delayMs: 18 * day });
+    await pass(21 * day, 7);
+    expect([got, await deadLetters(ptk)]).toEqual([['a', 'b', 'c'], []]);
+  });
+
+  test('a stream continues although another stream has reused its delay id', async () => {
+    const { service, pass } = world();
+    const [shop, billing] = [await service('shop'), await service('billing', retention)];
+    const { got } = await subscribe(billing.ptk);
+    const remind = (stream: string) =>
+      shop.ptk.publish('orders', { stream, id: 'remind', text: stream, delayMs: hour });
+    await pass(minute);
+    await remind('s');
+    await pass(9 * day, 3);
+    await remind('other');
+    await pass(6 * day, 2);
+    await publish(shop.ptk, 'b');
+    await pass(0);
+    expect(got).toEqual(['s', 'other', 'b']);
   });
 
   test('a process that does no background work warns', async () => {

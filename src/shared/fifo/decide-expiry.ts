@@ -1,7 +1,7 @@
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { Counter, RelayLease } from '../outbox/decide.ts';
-import { type CounterSource, lateOf } from '../outbox/decide-source.ts';
+import { type CounterSource, lateOf, originOfEpoch } from '../outbox/decide-source.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, sourceOf } from './cursor.ts';
 
@@ -45,10 +45,14 @@ export function isIdleCursor({ record, writtenAtMs }: Stored<Cursor>, untilMs: n
   return !isUnfinished && Math.max(writtenAtMs, source.lateMs ?? 0) < untilMs;
 }
 
-/** Whether a counter may be deleted unless it has unpublished or delayed messages. */
+/**
+ * Whether a counter may be deleted unless it has unpublished or delayed messages. A counter whose
+ * origin is its epoch stays, because the next epoch would be another origin and not wait for it.
+ */
 export const isIdleCounter = ({ record, writtenAtMs }: Stored<Counter>, untilMs: number): boolean =>
   isReadable(record) &&
   record.source?.next === record.next &&
+  record.source.origin !== originOfEpoch(record.epoch) &&
   !record.carried &&
   writtenAtMs < untilMs;
 

@@ -122,8 +122,8 @@ export function blocksOnConflict(cursor: Cursor, source: StreamSource | undefine
 }
 
 export type NewEpochRules = {
-  /** Whether the user has chosen `onNewEpoch: 'block'`. */
-  readonly blocks: boolean;
+  /** The user's choice, if any. */
+  readonly onNewEpoch: 'block' | 'follow' | undefined;
   /** How long the subscription retains a message. */
   readonly retentionMs: number;
   /** The lowest parked message of the cursor's own epoch, if any is ahead of the cursor. */
@@ -136,7 +136,7 @@ export type NewEpochRules = {
 /**
  * Decides on a newer epoch of the cursor's own origin: its counter has expired, or was lost in a
  * restore or a wipe. The stream continues there once the old epoch can have no more messages.
- * @returns `later` if it will continue by itself; `undefined` if an operator must decide
+ * @returns `later` if it will continue by itself; `undefined` if `onNewEpoch` decides
  */
 export function decideOwnNewEpoch(
   cursor: Cursor,
@@ -148,12 +148,13 @@ export function decideOwnNewEpoch(
   const keptMs = (source.retentionDays ?? Number.POSITIVE_INFINITY) * 86_400_000;
   const hasExpired = epoch - stampMs(latest) >= keptMs;
   const isConfirmed = !hasExpired && isConfirmedSince(source, latest);
-  if (rules.blocks && !hasExpired && !isConfirmed) return undefined;
+  if (rules.onNewEpoch === 'block' && !hasExpired && !isConfirmed) return undefined;
   const isUnfinished =
     cursor.attempts > 0 ||
     cursor.started > cursor.last ||
     cursor.blocked?.reason === 'attempts' ||
     (isConfirmed ? rules.parkedSeq === cursor.last + 1 : rules.parkedSeq !== undefined);
+  if (isUnfinished && rules.onNewEpoch === 'follow' && !hasExpired) return undefined;
   // Protection: a stream finishes its old epoch before it continues in a new one.
   if (isUnfinished) return 'later';
   const mayBeInBacklog = !isConfirmed && !(hasExpired && rules.retentionMs <= keptMs);

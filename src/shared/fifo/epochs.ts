@@ -35,7 +35,7 @@ export async function meetNewEpoch(
       cursor,
       { ...arrival, source },
       {
-        blocks: onNewEpoch === 'block',
+        onNewEpoch,
         retentionMs: layer.receives?.retentionMs ?? longestRetentionMs,
         parkedSeq: parked?.epoch === cursor.epoch ? parked.seq : undefined,
         waitingMs,

@@ -2,10 +2,10 @@ import { decodeName, encodeName, hash } from '../core/message.ts';
 import type { RecordStore, System } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
-import type { Counter, RelayLease } from '../outbox/decide.ts';
+import { type Counter, isCounterOf, type RelayLease } from '../outbox/decide.ts';
 import { withLedger } from '../outbox/decide-source.ts';
 import type { StreamStore } from '../outbox/store.ts';
-import { type Cursor, cursorKeyOf } from './cursor.ts';
+import { type Cursor, cursorKeyOf, originOf } from './cursor.ts';
 import {
   type ExpiryRecord,
   hasNoLateMessage,
@@ -16,7 +16,7 @@ import {
 } from './decide-expiry.ts';
 import { fifoOptions } from './options.ts';
 import type { FifoStore } from './store.ts';
-import { asideNameOf, originPrefixOf } from './stream-names.ts';
+import { asideNameOf, originPrefixOf, publishedNameOf } from './stream-names.ts';
 import type { Listed, ListedRecords, StreamRecords } from './stream-records.ts';
 
 const pageSize = 200;
@@ -143,6 +143,11 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     untilMs: number,
   ) => {
     if (!isIdleCursor(listed, untilMs)) return false;
+    // A counter of this database knows of delayed messages that the cursor has not heard of.
+    const { state } = await streams.look(publishedNameOf(stream), []);
+    const { record } = listed;
+    if ('counter' in state && isCounterOf(state.counter, record.epoch, originOf(record)))
+      return false;
     const [lowest, aside, furtherOrigins] = await Promise.all([
       // Protection: the expiry finds the parked message of a blocked stream.
       parked.lowest(consumer, stream),

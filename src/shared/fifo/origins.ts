@@ -64,6 +64,8 @@ export async function continueForgotten(
   if (!database || !source || !mayBeForgotten(source, clock.nowMs())) return false;
   // Protection: a stream continues after its cursor has expired.
   if (!isForgotten(source, await database.expiredUntilMs())) return false;
+  // No cursor expires before the counter of its own database, so this stream never had a cursor.
+  if (await database.numbers(place, source.origin)) return false;
   const lowest = await store.lowest(consumer, stream);
   if (lowest && (lowest.epoch - epoch || lowest.seq - seq) < 0) return false;
   // No cursor expires while a message is parked, so this stream never had one.

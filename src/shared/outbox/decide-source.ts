@@ -1,5 +1,6 @@
 import {
   attribute,
+  hash,
   type OutgoingMessage,
   type SequenceRef,
   type StreamSource,
@@ -11,7 +12,11 @@ import type { Stored } from '../core/ports.ts';
 const dayMs = 86_400_000;
 
 /** The publisher's database, as its messages describe it. */
-export type Origin = Pick<StreamSource, 'restoredAtMs' | 'retentionDays'> & { readonly id: string };
+export type Origin = Pick<StreamSource, 'restoredAtMs' | 'retentionDays'> & {
+  readonly id: string;
+  /** When the database got this id. */
+  readonly sinceMs?: number | undefined;
+};
 
 /** A delayed message that may still wait. `key` is its id in the ledger. */
 type Delayed = { readonly seq: number; readonly key: string; readonly dueAtMs: number };
@@ -53,6 +58,17 @@ const idleMs = 8 * dayMs;
 export const restoreNoticeMs = 32 * dayMs;
 
 export const stampMs = (stamp: number): number => Math.floor(stamp / 1_000);
+
+/** The origin of a stream that is older than its database's id. */
+export const originOfEpoch = (epoch: number): string => hash(`${epoch}`).slice(0, 12);
+
+/**
+ * A backup from before the database got its id brings back older counters, but not the id. So their
+ * origin comes from their epoch. The margin covers a counter that was read just before the id was
+ * created.
+ */
+const originOfCounter = (epoch: number, { id, sinceMs = 0 }: Origin): string =>
+  epoch < sinceMs - 60_000 ? originOfEpoch(epoch) : id;
 
 function merged(late: StreamSource['late'], seq: number, untilMs: number) {
   return { seq: Math.max(late?.seq ?? 0, seq), untilMs: Math.max(late?.untilMs ?? 0, untilMs) };
@@ -99,12 +115,13 @@ function afterMessage(
  * @returns `undefined` if neither the counter nor the publisher has an origin
  */
 export function planSources(
-  { next, source: stored }: { readonly next: number; readonly source?: CounterSource },
+  counter: { readonly next: number; readonly epoch: number; readonly source?: CounterSource },
   group: readonly Numbered[],
   origin: Origin | undefined,
   nowMs: number,
 ): { readonly sources: readonly StreamSource[]; readonly source: CounterSource } | undefined {
-  const id = stored?.origin ?? origin?.id;
+  const { next, epoch, source: stored } = counter;
+  const id = stored?.origin ?? (origin && originOfCounter(epoch, origin));
   if (id === undefined) return undefined;
   const { restoredAtMs = 0, retentionDays } = origin ?? {};
   let source: CounterSource = { stamp: 0, ...stored, origin: id, next };
@@ -161,7 +178,8 @@ export function withLedger(
     if (isThis && (record?.state === 'pending' || record?.state === 'releasing'))
       return { ...one, dueAtMs: Math.max(record.dueAtMs, nowMs) };
     // A tombstone stays in `owed` after it is published, so that list says nothing about lateness.
-    late = merged(late, one.seq, writtenAtMs);
+    // An entry that another message has taken over may have been written long after this message.
+    late = merged(late, one.seq, isThis ? writtenAtMs : Math.min(writtenAtMs, one.dueAtMs));
     return [];
   });
   return {

@@ -15,14 +15,15 @@ import { outboxOptions } from './options.ts';
 import type { StreamStore } from './store.ts';
 
 /** The record that names a database (**wire**, protocol 3.14). It is stored with the relays. */
-type OriginRecord = RelayLease & { readonly origin?: string; readonly restoredMs?: number };
+type OriginRecord = RelayLease & {
+  readonly origin?: string;
+  readonly sinceMs?: number;
+  readonly restoredMs?: number;
+};
 
 const originKey = 'ptk-origin';
-/**
- * How soon a running publisher notices a confirmed restore, or that its database was wiped. Both
- * make it read its counters again, so a call that reads nothing else can wait longer.
- */
-const rereadMs = { withCounter: 60_000, alone: 900_000 };
+/** How soon a running publisher notices a confirmed restore, or that its database was wiped. */
+const rereadMs = 60_000;
 
 /** These reads take no locks. Given a transaction, they need no second connection. */
 export interface OriginReads<Transaction> {
@@ -61,11 +62,16 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
     transaction === undefined ? timed : store.streamRecords;
   let known: { readonly origin: Origin; atMs: number } | undefined;
   let reading: Promise<Origin> | undefined;
-  let unsavedId: string | undefined;
-  const newId = () => (unsavedId ??= hash(system.randomId()).slice(0, 12));
+  let unsaved: Pick<OriginRecord, 'origin' | 'sinceMs'> | undefined;
+  const newId = () =>
+    (unsaved ??= {
+      origin: hash(system.randomId()).slice(0, 12),
+      sinceMs: Math.floor(clock.nowMs()),
+    });
 
-  const remember = ({ origin: id = '', restoredMs: restoredAtMs }: Partial<OriginRecord>) => {
-    known = { origin: { id, restoredAtMs, retentionDays }, atMs: clock.nowMs() };
+  const remember = ({ origin: id = '', sinceMs, restoredMs }: Partial<OriginRecord>) => {
+    const origin = { id, sinceMs, restoredAtMs: restoredMs, retentionDays };
+    known = { origin, atMs: clock.nowMs() };
     return known.origin;
   };
 
@@ -82,7 +88,7 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
         runId: '',
         opId: system.randomId(),
         leaseMs: 0,
-        origin: before.origin ?? newId(),
+        ...(before.origin === undefined && newId()),
         ...change,
       };
       const expected = current?.version ?? 'absent';
@@ -90,7 +96,7 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
         (before.origin !== undefined && !change) ||
         (await settledPut(relays, originKey, record, expected, 'forever')).kind === 'applied';
       if (!isSaved) continue;
-      unsavedId = undefined;
+      unsaved = undefined;
       return remember(record);
     }
   };
@@ -111,18 +117,15 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
       await store.streamRecords.relayRecord(originKey, transaction)
     )?.record;
     if (record?.origin !== undefined) return remember(record);
-    const origin = remember({ origin: newId() });
+    const origin = remember(newId());
     read().catch((error: unknown) => log.debug({ reason: textOf(error) }, 'origin not stored yet'));
     return origin;
   };
 
   return {
-    /**
-     * @param how `alone` if the caller has not read a counter
-     * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction
-     */
-    get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin> {
-      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs[how]) return known.origin;
+    /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction */
+    get(transaction?: Transaction): Origin | Promise<Origin> {
+      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs) return known.origin;
       if (transaction === undefined) return read();
       // Concurrent transactions use the known origin meanwhile.
       if (known) known.atMs = clock.nowMs();
