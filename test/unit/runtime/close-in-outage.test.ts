@@ -54,9 +54,11 @@ describe.each([
 
   test('holds up close for closeTimeoutMs at most', async () => {
     const { service, old } = await finishedInOutage();
-    const startMs = old.clock.nowMs();
-    const tookMs = await service.settled(old.ptk.close().then(() => old.clock.nowMs() - startMs));
-    expect(tookMs).toBeGreaterThanOrEqual(closeTimeoutMs);
-    expect(tookMs).toBeLessThanOrEqual(closeTimeoutMs + 1_000);
+    const state = { isClosed: false };
+    void old.ptk.close().then(() => Object.assign(state, { isClosed: true }));
+    await service.advance(closeTimeoutMs - 1);
+    expect(state.isClosed).toBe(false);
+    await service.advance(1_000);
+    expect(state.isClosed).toBe(true);
   });
 });
