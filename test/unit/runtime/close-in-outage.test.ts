@@ -54,9 +54,11 @@ describe.each([
 
   test('holds up close for closeTimeoutMs at most', async () => {
     const { service, old } = await finishedInOutage();
-    const startMs = old.clock.nowMs();
-    const endMs = await service.settled(old.ptk.close().then(() => old.clock.nowMs()));
-    expect(endMs).toBeGreaterThanOrEqual(startMs + closeTimeoutMs);
-    expect(endMs).toBeLessThanOrEqual(startMs + closeTimeoutMs + 1_000);
+    const state = { isClosed: false };
+    void old.ptk.close().then(() => Object.assign(state, { isClosed: true }));
+    await service.advance(closeTimeoutMs - 1);
+    expect(state.isClosed).toBe(false);
+    await service.advance(1_000);
+    expect(state.isClosed).toBe(true);
   });
 });
