@@ -270,8 +270,9 @@ export function firestoreStreamStore(
 
     async *dueCounters(nowMs) {
       const behindMs = storeMs() - nowMs;
-      for (let last: DocumentSnapshot | undefined; ; ) {
-        const [atMs, aheadBeforeMs] = [storeMs() - behindMs, aheadMs()];
+      let last: DocumentSnapshot | undefined;
+      for (let atMs = nowMs; ; atMs = storeMs() - behindMs) {
+        const aheadBeforeMs = aheadMs();
         const due = counters
           .where(carriedDueAt, '<=', new Date(atMs))
           .orderBy(carriedDueAt)
@@ -309,8 +310,8 @@ export function firestoreStreamStore(
       const dueAt = (atMs: number) =>
         inOrder.where('nextAttemptAt', '<=', new Date(atMs)).select('stream', 'nextAttemptAt');
       const behindMs = storeMs() - nowMs;
-      for (let last = after; ; ) {
-        const [atMs, aheadBeforeMs] = [storeMs() - behindMs, aheadMs()];
+      for (let last = after, atMs = nowMs; ; atMs = storeMs() - behindMs) {
+        const aheadBeforeMs = aheadMs();
         // Start after all entries of the last stream.
         const page = dueAt(atMs)
           .where('stream', last === undefined ? '>=' : '>', last ?? '')
