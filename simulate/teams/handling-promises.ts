@@ -228,8 +228,10 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
         // A transaction that loses against another one runs its handler again, and `close`
         // interrupts a run.
         const failed = outcome.runs.filter((run) => isOf(delivery)(run) && run.end === 'failed');
+        // A compact stream may number a repeated publish again, and that copy has its own attempts.
+        const firstSeq = outcome.runs.find(isOf(delivery))?.seq;
         const ran = [...failed, ...outcome.effects.filter(isOf(delivery))].filter(
-          ({ beganAtMs }) => beganAtMs >= sinceMs,
+          ({ beganAtMs, seq }) => beganAtMs >= sinceMs && seq === firstSeq,
         ).length;
         if (ran > asked) return `${name} ran ${ran} times for ${asked} retries`;
         const isOwnReply = !outcome.accepted.has(delivery.id);
