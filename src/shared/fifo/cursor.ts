@@ -416,9 +416,17 @@ export function skippedNext(cursor: Cursor, writeId: string): Cursor {
  * Advances past sequence numbers that the subscription cannot receive. They count as skipped or as
  * before the start, so a message that does arrive becomes a dead letter.
  */
-export function passedOver(cursor: Cursor, writeId: string, last: number): Cursor {
+export function passedOver(cursor: Cursor, writeId: string, last: number, origin?: string): Cursor {
   const hasHandledNone = cursor.last < cursor.start;
-  const placed = { ...placedAt(cursor, writeId, last), blocked: cursor.blocked };
+  const placed = {
+    ...placedAt(cursor, writeId, last),
+    blocked: cursor.blocked,
+    // The skip holds for this origin alone, so another origin in this epoch must not take the cursor.
+    ...(origin !== undefined &&
+      originOf(cursor) === undefined && {
+        source: { origin, epoch: cursor.epoch, seq: last, stamp: 0 },
+      }),
+  };
   return hasHandledNone ? { ...placed, start: last + 1, skipped: [] } : placed;
 }
 

@@ -5,7 +5,7 @@ import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
 import { waitFor } from '../core/wait.ts';
 import type { DatedEntry } from '../outbox/store.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor, passedOver } from './cursor.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor, originOf, passedOver } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
 import {
   creationWaitMs,
@@ -210,6 +210,9 @@ export function createPassOver(
     if (seq === from) return 'expected';
     const publisher = await publisherOf({ ...place, seq });
     if (!publisher) return 'expected';
+    const origin = publisher.source?.origin;
+    // A message of another origin may be parked under this name until a sweep moves it.
+    if (origin !== undefined && (originOf(cursor) ?? origin) !== origin) return 'expected';
     const reach = await reachOf(place, cursor, waitingMs, publisher);
     if (!reach.joins && !hasFilter) return 'expected';
     const { next, fate } = await search({ ...place, seq }, from, reach, publisher);
@@ -217,7 +220,7 @@ export function createPassOver(
     if (fate === 'undecided' && isJustCreated(reach))
       await layer.wake?.(stream, waitFor(creationWaitMs));
     if (next === from) return fate === 'undecided' ? fate : 'expected';
-    const write = passedOver(cursor, layer.peers.newId(), next - 1);
+    const write = passedOver(cursor, layer.peers.newId(), next - 1, origin);
     const key = cursorKeyOf(consumer, stream);
     const put = await settledPut(layer, key, write, current?.version ?? 'absent', 'forever');
     if (put.kind === 'applied')
