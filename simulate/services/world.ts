@@ -135,7 +135,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
   // `connect` stores the origin before it resolves, so backups and expiring counters have it. Other
   // runs leave it to the first publish, as if that write had failed.
-  for (const service of restore || idle ? serviceNames : []) void originOf(world, service).get();
+  for (const service of restore || idle ? serviceNames : [])
+    void originOf(world, service).get('alone');
   if (restore) void runRestore(world, restore);
   startPublishers(world);
   void startOperator(world);

@@ -93,7 +93,7 @@ function linesOf({ restoredAtMs, resumed, refused, repaired, remaining }: Answer
   const named = ({ stream, consumer }: Answer['resumed'][number]) =>
     `stream ${quoted(stream)}, consumer ${quoted(consumer)}`;
   return [
-    `Recorded the restore at ${instant(restoredAtMs)}. Publishers notice it within a minute. In other databases, a blocked stream then continues with its next message.`,
+    `Recorded the restore at ${instant(restoredAtMs)}. A running publisher notices it within 15 minutes. In other databases, a blocked stream then continues with its next message.`,
     `Streams that a restore had blocked in this database: ${resumed.length} resumed${refused.length > 0 ? `, ${refused.length} refused` : ''}.`,
     ...fixLines({
       details: [

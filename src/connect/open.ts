@@ -118,7 +118,7 @@ export async function loadConnect(
     });
     // A transaction cannot wait for this write, which needs another connection. If it fails here,
     // the first publish to a stream repeats it.
-    const storeOrigin = async () => Promise.allSettled([(await runtime.origin()).get()]);
+    const storeOrigin = async () => Promise.allSettled([(await runtime.origin()).get('alone')]);
     const checkStore = async () => {
       // Opening the store checks its schema. An emulator needs no indexes.
       if (database) await runtime.store().then(storeOrigin);

@@ -183,7 +183,7 @@ export function createNumbering(parts: NumberingParts) {
         refuse(state, () => true);
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
         if (rest.length === 0) return ended(old.filter(isOwn));
-        const origin = await parts.origin?.get();
+        const origin = await parts.origin?.get(tries > 1 ? 'withCounter' : 'alone');
         const checked = (await parts.origin?.checked(stream, state)) ?? state;
         // A retry on the same version is identical. On a new version it gets a new timestamp, so
         // timestamps increase with sequence numbers.

@@ -22,8 +22,11 @@ type OriginRecord = RelayLease & {
 };
 
 const originKey = 'ptk-origin';
-/** How soon a running publisher notices a confirmed restore, or that its database was wiped. */
-const rereadMs = 60_000;
+/**
+ * How soon a running publisher notices a confirmed restore, or that its database was wiped. A call
+ * that reads nothing else waits longer, so that the cost of a publish does not grow with the fleet.
+ */
+const rereadMs = { withCounter: 60_000, alone: 900_000 };
 
 /** These reads take no locks. Given a transaction, they need no second connection. */
 export interface OriginReads<Transaction> {
@@ -123,9 +126,12 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
   };
 
   return {
-    /** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction */
-    get(transaction?: Transaction): Origin | Promise<Origin> {
-      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs) return known.origin;
+    /**
+     * @param how `alone` if the caller has not read a counter
+     * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction
+     */
+    get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin> {
+      if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs[how]) return known.origin;
       if (transaction === undefined) return read();
       // Concurrent transactions use the known origin meanwhile.
       if (known) known.atMs = clock.nowMs();

@@ -307,7 +307,7 @@ export function collectedIn<Transaction>(
     const writesBefore = writes.get(stream) ?? 0;
     const { state: read, entries: stored } = await streams.lookWithin(transaction, stream, known);
     const state = (await origin?.checked(stream, read, transaction)) ?? read;
-    const own = await origin?.get(transaction);
+    const own = await origin?.get('withCounter', transaction);
     const collected: Collected = byStream.get(stream) ?? {
       state,
       origin: own,
