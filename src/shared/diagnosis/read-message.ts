@@ -238,7 +238,7 @@ export async function readMessage(
 /** How many pairs of cursor and parked message are looked up. */
 const maxPositions = 50;
 /** How many parked messages are searched for a key that nothing else knows. */
-const maxParkedReads = 500;
+const maxParkedReads = 100;
 /** What the diagnosis of a stream usually takes at most. */
 const headReads = 12;
 
