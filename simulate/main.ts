@@ -172,6 +172,7 @@ async function proof({
 }: Proof): Promise<number> {
   const sum = {
     seeds: 0,
+    services: 0,
     mixed: 0,
     messages: 0,
     kills: 0,
@@ -223,6 +224,10 @@ async function proof({
     // The statistics count each seed once.
     if (isMixed || !job.isMixed) {
       for (const name of ['seeds', 'messages', 'kills', 'faults'] as const) sum[name] += done[name];
+      const services = job.seeds.filter((seed) => scenarioNameOf(seed) === 'services').length;
+      sum.services += services;
+      // `seeds` is the number that was asked for, without the runs that `runsOf` adds.
+      if (services < job.seeds.length) sum.seeds -= services;
       add(tests, done.tests);
       add(situations, done.situations);
     }
