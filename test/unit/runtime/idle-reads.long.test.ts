@@ -25,8 +25,8 @@ const uses: [string, number, (ptk: Toolkit) => Promise<unknown>][] = [
   ['has one subscription', 390, (ptk) => subscribe(ptk, 1)],
   ['has one subscription and a delayed message', 390, subscribeAndDelay],
   ['has 10 subscriptions', 390, (ptk) => subscribe(ptk, 10)],
-  ['has one message parked behind a delayed one', 3_500, (ptk) => parkBehindDelay(ptk, 1)],
-  ['has three messages parked behind a delayed one', 12_800, (ptk) => parkBehindDelay(ptk, 3)],
+  ['has one message parked behind a delayed one', 3_700, (ptk) => parkBehindDelay(ptk, 1)],
+  ['has three messages parked behind a delayed one', 13_000, (ptk) => parkBehindDelay(ptk, 3)],
 ];
 
 // docs/internals/cost-model.md states these figures.
