@@ -72,6 +72,5 @@ export function startPublishers(world: World): void {
     await publish(world, item, keyOf(world, item, reused));
     world.seen.counts.finishedItems += 1;
   };
-  for (const item of world.plan.items)
-    world.time.at(startMs + item.atMs, () => void start(item));
+  for (const item of world.plan.items) world.time.at(startMs + item.atMs, () => void start(item));
 }

@@ -222,7 +222,7 @@ describe('a stream with a parked backlog', () => {
           },
         })),
       );
-    return { ...service, handled, send };
+    return Object.assign(service, { handled, send });
   }
   const parksAtOnce = { fifo: { startAt: 1, holdMs: 0 } };
   const underPolicy = { hasDeadLetterPolicy: true };
