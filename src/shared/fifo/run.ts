@@ -331,9 +331,11 @@ export async function commitCursor(
       : group.lease.end(change, 'forever', store);
     if ((await written) === 'lost') throw streamLostError();
   };
+  // If the read fails, the message is not parked, so that its attempt still counts.
+  const mayBeTaken = (item: StreamItem) => isPositionTaken(layer, item).catch(() => true);
   try {
     // Protection: parking a failed message does not replace another parked message.
-    if (!park || !next || !(await isPositionTaken(layer, next))) {
+    if (!park || !next || !(await mayBeTaken(next))) {
       await write(park);
       return end;
     }
