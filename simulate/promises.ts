@@ -332,9 +332,11 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'Everything stored about a finished message expires',
-    check({ stored, machines, timersAtRest }) {
+    check({ stored, machines, released, timersAtRest }) {
+      // Version 0.1.0 does not know the timers of streams, so they stay after a complete rollback.
+      const isRolledBack = machines.every((one) => !one.isAlive() || released.includes(one));
       const documents = each(
-        stored,
+        stored.filter(({ collection }) => !(isRolledBack && collection === 'ptk-retries')),
         ({ collection, expires }) =>
           !expires && !lasting.includes(collection) && `a document of ${collection} stays for ever`,
       );

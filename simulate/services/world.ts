@@ -82,8 +82,13 @@ function unexpiredIn({ databases }: World, expiring: readonly ServiceName[]): st
   return expiring.flatMap((service) => {
     const { byId } = databases[service];
     // The simulator itself created the counters that have numbered nothing.
-    const counters = byId<Counter>('ptk-streams').filter(([, { next }]) => next > 1);
-    return [...counters, ...byId('ptk-cursors')].map(([id]) => `${id} of ${service}`);
+    const all = byId<Counter>('ptk-streams');
+    const counters = all.filter(([, { next }]) => next > 1);
+    // Such a counter has no origin, so it keeps the cursors of its epoch.
+    const cursors = byId<{ epoch: number }>('ptk-cursors').filter(
+      ([, { epoch }]) => !all.some(([, one]) => one.next === 1 && one.epoch === epoch),
+    );
+    return [...counters, ...cursors].map(([id]) => `${id} of ${service}`);
   });
 }
 
