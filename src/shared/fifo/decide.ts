@@ -384,7 +384,10 @@ function decideHead(
   taking: LeaseRequest,
 ): FifoDecision {
   const retryAfterMs = streamLeaseRemainingMs(current);
-  const running = cursor.started === arrival.sequence ? sourceOf(cursor)?.head : undefined;
+  const known = sourceOf(cursor);
+  // An earlier version keeps `head` while it moves the cursor on.
+  const isCurrent = known?.seq === cursor.last && cursor.started === arrival.sequence;
+  const running = isCurrent ? known.head : undefined;
   const isRival = arrival.source && running !== undefined && running !== arrival.source.stamp;
   // The run that holds the stream may park its own message at this position.
   if (retryAfterMs > 0 && isRival && running > (cursor.source?.stamp ?? 0))
