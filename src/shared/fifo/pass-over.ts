@@ -187,6 +187,19 @@ export function createPassOver(
     return { source, isOwn };
   };
 
+  /**
+   * Whether a further origin has a message from `from` to before `arrived` that was parked under
+   * the stream's own name, before that name had a cursor.
+   */
+  const hasMisplaced = async (arrived: StreamPosition, from: number, origin: string) => {
+    const stream = publishedNameOf(arrived.stream);
+    if (stream === arrived.stream) return false;
+    const place = await store.lowestFrom?.({ ...arrived, stream, seq: from });
+    if (place?.epoch !== arrived.epoch || place.seq >= arrived.seq) return false;
+    const [message] = await store.ahead(place, 1);
+    return message === undefined || streamSourceOf(message)?.origin === origin;
+  };
+
   const pass = async (
     place: StreamPosition,
     cursor: Cursor,
@@ -213,6 +226,8 @@ export function createPassOver(
     const origin = publisher.source?.origin;
     // A message of another origin may be parked under this name until a sweep moves it.
     if (origin !== undefined && (originOf(cursor) ?? origin) !== origin) return 'expected';
+    if (origin !== undefined && (await hasMisplaced({ ...place, seq }, from, origin)))
+      return 'expected';
     const reach = await reachOf(place, cursor, waitingMs, publisher);
     if (!reach.joins && !hasFilter) return 'expected';
     const { next, fate } = await search({ ...place, seq }, from, reach, publisher);
