@@ -71,6 +71,7 @@ const uses: readonly (readonly [string, string])[] = [
   ['doctor', 'error  queue projects/shop/locations/local/queues/q: Queue q is missing'],
   ['status', '1: project shop (emulator)'],
   ['message invoice-9', '1: Nothing is stored under invoice-9'],
+  ['restored', 'Recorded the restore at'],
   ['migrate --print', 'CREATE SCHEMA "pubsub_toolkit"'],
   ['completion bash', '0: # bash completion for pubsub-toolkit'],
   ['help', '0: Usage: pubsub-toolkit'],
