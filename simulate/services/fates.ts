@@ -1,11 +1,10 @@
 import { subscriptionPath } from '../teams/names.ts';
 import type { Effect, Letter, Numbering, Outcome } from './outcome.ts';
-import { day, type Subscriber } from './plan.ts';
+import type { Subscriber } from './plan.ts';
 
 /** The limits that docs/internals/protocol.md states, by which a message need not be handled. */
 export const exemptions = {
   stalled: 'a new subscription skips a message that is published over 120 s late (4.13)',
-  forgotten: 'a stream without a cursor passes a message that is over 8 days late (4.16)',
   recurringKey: 'a recurring key is a dead letter once the restore is confirmed (4.15)',
   renamedKey: 'a key recurs after a restore in a stream that has changed its name (4.15)',
 } as const;
@@ -28,11 +27,10 @@ export type Fate = Numbering & {
 };
 
 const lagMs = 120_000;
-const idleMs = 8 * day;
 
 function exemptionOf(
   { numberings, confirmedAtMs, commands, withReusedKey, subscribedAtMs }: Outcome,
-  { item, key, atMs, line, seq, stream, publications }: Numbering,
+  { item, key, atMs, stream, publications }: Numbering,
   { name, late }: Subscriber,
   letter: Letter | undefined,
 ): Fate['exemption'] {
@@ -44,23 +42,11 @@ function exemptionOf(
     const isRenamed = numberings.some((one) => one.key === key && one.stream !== stream);
     return isRenamed ? 'renamedKey' : undefined;
   }
-  if (!letter) return undefined;
+  if (!letter || !late) return undefined;
   const { atMs: publishedAtMs = 0 } =
     publications.find(({ takenBy }) => takenBy.has(subscriptionPath(name))) ?? {};
   const lateMs = publishedAtMs - Math.max(atMs, item.dueMs ?? 0);
-  if (late)
-    return atMs <= (subscribedAtMs.get(name) ?? 0) && lateMs > lagMs ? 'stalled' : undefined;
-  // Such a successor was numbered before the publisher could know, and arrives after the expiry.
-  const hasUnawareSuccessor = numberings.some(
-    (one) =>
-      one.line === line &&
-      one.seq > seq &&
-      one.atMs < atMs + idleMs &&
-      (one.publications[0]?.atMs ?? 0) > atMs + idleMs,
-  );
-  return letter.reason === 'beforeStart' && lateMs > idleMs && hasUnawareSuccessor
-    ? 'forgotten'
-    : undefined;
+  return atMs <= (subscribedAtMs.get(name) ?? 0) && lateMs > lagMs ? 'stalled' : undefined;
 }
 
 function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber): Fate {

@@ -35,7 +35,7 @@ function checkOrder(outcome: Outcome) {
       .find(
         (one) =>
           one.line === later.line &&
-          one.stream === later.stream &&
+          (one.stream === later.stream || !one.isRolledBack) &&
           one.subscriber === later.subscriber &&
           one.turn > later.turn &&
           !isReplaced(one) &&

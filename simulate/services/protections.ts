@@ -52,7 +52,13 @@ export const servicesProtections: readonly Protection[] = [
     name: 'a rolled-back message keeps its dead letter when it guards its replacement',
     bug: rewrite('$hasSameNumber && $_', '$hasSameNumber'),
   },
+  { name: 'a rolled-back message does not run once its replacement has started', bug: remove },
   // Expiry
+  { name: 'a stream that changes its name waits for its earlier messages', bug: remove },
+  {
+    name: 'a message that is published days late reports its late predecessors',
+    bug: setValue('undefined'),
+  },
   { name: 'a cursor does not expire while a further origin has parked messages', bug: remove },
   {
     name: 'the cursor of an unfinished stream does not expire',

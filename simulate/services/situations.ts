@@ -128,8 +128,9 @@ export const exemptionCounts: Readonly<Record<string, Count>> = {
   'exempt: the operator skips a number that a restore erased (4.15)': commandsFor('erased'),
   'exempt: the operator skips a number that a new subscription takes for delayed (4.13)':
     commandsFor('predates'),
-  'exempt: a stream changes its name, and overtakes its earlier messages (4.16)': handledAfter(
-    (earlier, fate) =>
-      earlier.line === fate.line && earlier.stream !== fate.stream && earlier.turn > fate.turn,
-  ),
+  'exempt: a stream changes its name in a restore, and overtakes rolled-back messages (4.15)':
+    handledAfter(
+      (earlier, fate) =>
+        earlier.line === fate.line && earlier.stream !== fate.stream && earlier.turn > fate.turn,
+    ),
 };

@@ -124,11 +124,11 @@ const skipping =
   };
 
 function riskOfSkipping(
-  { sequence, summary, action, otherActions }: Diagnosis,
+  { cause, sequence, summary, action, otherActions }: Diagnosis,
   seq: number,
 ): string | undefined {
   const isOffered = action === 'skip' || otherActions.includes('skip');
-  return sequence !== seq || isOffered
+  return (sequence !== seq && cause !== 'set-aside') || isOffered
     ? undefined
     : `${summary} After a skip, later messages run without it, and it becomes a dead letter unless it is handled first.`;
 }

@@ -254,6 +254,26 @@ describe.each([false, true])(
       expect([got.slice(3), await deadLetters(billing)]).toEqual([['x', 'y', 'z'], []]);
     });
 
+    test('an operator can skip a missing first message, which then is a dead letter', async () => {
+      const { shop, billing, got, pass } = await restored(['b', 'c']);
+      await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: hour });
+      await publish(shop, 'y', 'z');
+      await pass(10 * minute);
+      const { diagnosis } = await billing.streams.status('billing', 's');
+      expect(diagnosis?.advice).toContain('skip sequence number 2 of stream s#restored');
+      expect(await billing.streams.skip('billing', 's#restored', 3)).toMatchObject({
+        kind: 'refused',
+        reason: expect.stringContaining('wait for sequence number 2'),
+      });
+      expect(await billing.streams.skip('billing', 's#restored', 2)).toMatchObject({
+        kind: 'done',
+      });
+      await pass(0);
+      expect(got.slice(3)).toEqual(['y', 'z']);
+      await pass(hour);
+      expect([got.slice(3), await deadLetters(billing)]).toEqual([['y', 'z'], ['x skipped']]);
+    });
+
     test('a message that is published again is a duplicate', async () => {
       const { shop, got, pass } = await restored(['b', 'c']);
       await publish(shop, 'c', 'x');
@@ -395,6 +415,49 @@ describe('with streamRetentionDays', () => {
     await publish(shop, 'b');
     await pass(6 * day, 3);
     expect(got).toEqual(['a', 'late', 'b']);
+  });
+
+  test.each([
+    ['released', ['a', 'b', 'c']],
+    ['cancelled', ['a', 'b']],
+  ])('a delayed message that is %s waits for a rescheduled predecessor', async (end, expected) => {
+    const { shop, billing, got, pass, counts } = await idle(async (ptk) => {
+      await ptk.publish('orders', { stream: 's', id: 'b', text: 'b', delayMs: 2 * day });
+      await ptk.publish('orders', { stream: 's', id: 'c', text: 'c', delayMs: 16 * day });
+      await ptk.delays.reschedule('b', { delayMs: 18 * day });
+    });
+    expect(await counts()).toEqual({ counters: 1, cursors: 0 });
+    if (end === 'cancelled') await shop.delays.cancel('c');
+    await pass(4 * day, 2);
+    expect([got, await deadLetters(billing)]).toEqual([expected, []]);
+  });
+
+  test.each([
+    ['orders', 'invoices'],
+    ['invoices', 'orders'],
+  ])('a blocked stream is not overtaken when %s and %s exchange its name', async (one, other) => {
+    const { service, pass } = world();
+    const shop = (await service('shop', retention)).ptk;
+    const billing = (await service('billing', retention)).ptk;
+    const { got, failing } = await subscribe(billing, { retry: { attempts: 1 } });
+    const send = async (topics: string[], text: string) => {
+      for (const topic of topics) await shop.publish(topic, { stream: 's', key: text, text });
+    };
+    const [before, after] = one === 'orders' ? ['s', 's@orders'] : ['s@orders', 's'];
+    failing.add('a');
+    await pass(minute);
+    await send([one, other], 'a');
+    await pass(15 * day, 5);
+    await send([other, one], 'b');
+    await publish(shop, 'c');
+    await pass(hour, 2);
+    expect(got).toEqual([]);
+    const { diagnosis } = await billing.streams.status('billing', after);
+    expect(diagnosis).toMatchObject({ cause: 'epoch-ending', level: 'waiting' });
+    failing.clear();
+    await billing.streams.resume('billing', before);
+    await pass(5 * minute, 2);
+    expect(got).toEqual(['a', 'b', 'c']);
   });
 
   test('in one database, a cursor stays as long as the counter of its stream', async () => {

@@ -129,7 +129,7 @@ test('messages that are set aside are reported, and no command gives them a curs
   const { streams } = billing;
   for (const outcome of [
     await streams.reset('billing', aside, {}),
-    await streams.skip('billing', aside, 1),
+    await streams.skip('billing', aside, 2),
     await streams.resume('billing', aside),
   ])
     expect(outcome).toMatchObject({ reason: expect.stringContaining('set aside') });

@@ -6,6 +6,7 @@ import { requestRunMs } from '../../shared/core/time.ts';
 import type { TasksPass } from '../../shared/delay/missing-tasks.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { createOutboxFlush } from '../../shared/outbox/flush.ts';
+import { withCurrentSources } from '../../shared/outbox/late-sources.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import {
   createRelay,
@@ -48,12 +49,13 @@ export function createBackground<Transaction>(
   delays: RuntimeDelays<Transaction>,
   subscriptions: ReadonlySet<RunningSubscription>,
 ) {
-  const { config, publisher, ownWrites, system, log } = context;
+  const { config, ownWrites, system, log } = context;
 
   const relayParts = async (tuning = config.tuning) => {
     const options = readOptions(outboxOptions, {}, tuning);
-    const { streams, relayLeases: leases } = await context.store();
-    return { streams, leases, publisher, system, log, options };
+    const store = await context.store();
+    const publisher = withCurrentSources(context.publisher, store, system);
+    return { streams: store.streams, leases: store.relayLeases, publisher, system, log, options };
   };
 
   /** Entries that a relay has claimed are not visible anywhere else until they are published. */
@@ -97,7 +99,7 @@ export function createBackground<Transaction>(
                 ...parts.streams,
                 claimUnordered: (...call) => counted(parts.streams.claimUnordered(...call)),
               },
-              publisher: { publish: (...call) => counted(publisher.publish(...call)) },
+              publisher: { publish: (...call) => counted(parts.publisher.publish(...call)) },
             }),
             ...(onPass && { onPass }),
             ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),

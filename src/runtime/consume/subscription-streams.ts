@@ -165,6 +165,7 @@ async function subscriptionPartsOf<Transaction>(
     // Protection: a new subscription joins existing streams.
     joins: fifo.startAt === undefined,
     hasFilter: filter !== '',
+    topic,
     filter,
     hasKnownBackOff: known !== undefined,
     mayHaveSiblings: !fullName.endsWith(`/${consumer}`),

@@ -15,6 +15,7 @@ import { createLateness } from '../../shared/delay/status.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../../shared/delay/transactional.ts';
 import { oidcVerifier } from '../../shared/google/oidc.ts';
+import { withCurrentSources } from '../../shared/outbox/late-sources.ts';
 import {
   createStoredTasks,
   isStoredQueue,
@@ -39,7 +40,7 @@ export function createRuntimeDelays<Transaction>(
   context: RuntimeContext<Transaction>,
   wake: TaskCallsParts['wake'],
 ) {
-  const { config, publisher, tasks, resources, registration, system, log, meter } = context;
+  const { config, tasks, resources, registration, system, log, meter } = context;
   const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
   const releasedQueues = [...queues, ...drainingQueues];
@@ -70,11 +71,12 @@ export function createRuntimeDelays<Transaction>(
   /** The dependencies shared by the parts of the delay feature. @throws INVALID_SETTINGS */
   const services = lazy(async () => {
     const options = readOptions(delayOptions, {}, config.tuning);
-    const { delays: ledger, payloads, lateness, location } = await context.store();
+    const store = await context.store();
+    const { delays: ledger, payloads, lateness, location } = store;
     const release = releaseTargetOf(config, location);
     const scheduler = schedulerOf(release, location);
     return {
-      publisher,
+      publisher: withCurrentSources(context.publisher, store, system),
       finalTopic,
       targets,
       queues,

@@ -135,6 +135,14 @@ function ofStream(facts: StreamFacts): Finding {
   if (begun && isCrashLoop(facts, begun))
     return { sequence: seq, epoch, ...begun, level: 'problem' };
   if (begun) return { sequence: seq, epoch, ...begun };
+  if (!cursor && head?.reason === 'epoch' && !isUnswept(head, facts.nowMs))
+    return {
+      sequence: seq,
+      epoch,
+      cause: 'epoch-ending',
+      level: 'waiting',
+      sinceMs: head.parkedAtMs,
+    };
   if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
   const isSeen = seesPublisher(facts);
   const isAssigned = lowest !== undefined || (isSeen && (counter?.next ?? 0) > seq);
@@ -272,12 +280,15 @@ const ofUnswept = ({ dueAtMs }: ParkedFacts): Finding => ({
   dueAtMs,
 });
 
-/** No command helps: these messages have no position until the first one after the restore runs. */
-function ofAside({ limits, nowMs }: StreamFacts, aside: ParkedFacts): Finding {
+/** These messages have no position until the first message after the restore runs. */
+function ofAside(
+  { limits, nowMs }: StreamFacts,
+  aside: NonNullable<StreamFacts['aside']>,
+): Finding {
   const sinceMs = aside.parkedAtMs;
   const isStalled = isUnswept(aside, nowMs);
   const level = levelIf(isStalled || nowMs - sinceMs >= limits.gapTimeoutMs);
-  return { cause: 'set-aside', level, sinceMs, isStalled };
+  return { cause: 'set-aside', level, sinceMs, isStalled, aside };
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */

@@ -16,6 +16,8 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   /** The newer epoch is not that of a counter in this database. */
   readonly mayBeOtherOrigin?: boolean;
   readonly lane?: string;
+  /** The lowest message that is set aside. */
+  readonly aside?: { readonly stream?: string; readonly seq: number };
 };
 
 /**
@@ -23,8 +25,16 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
  * same ones.
  */
 export function described(finding: Finding): Diagnosis {
-  const { isStream, isStalled, isRepublished, mayBeDelayed, mayBeOtherOrigin, lane, ...decided } =
-    finding;
+  const {
+    isStream,
+    isStalled,
+    isRepublished,
+    mayBeDelayed,
+    mayBeOtherOrigin,
+    lane,
+    aside,
+    ...decided
+  } = finding;
   const subject =
     finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) =>
@@ -136,19 +146,26 @@ const texts: Readonly<
     'The publisher’s counter was recreated, and the stream waits for the last messages of the old one.',
     isStalled
       ? 'It should have continued by now. Check that the service is running, and that its version and its onNewEpoch option have not changed. Reset the stream only once the subscription has no backlog.'
-      : `It continues by itself after ${instant(dueAtMs)}. A reset before then would make those messages dead letters.`,
+      : dueAtMs === undefined
+        ? 'They are parked under the stream’s former name, which differs by @ and the name of the topic. It continues by itself once they are done.'
+        : `It continues by itself after ${instant(dueAtMs)}. A reset before then would make those messages dead letters.`,
   ],
   'publisher-restored': (_, subject) => [
     `${subject} blocks the stream: its publisher’s database was restored, and its key was handled before with other data.`,
     'Run pubsub-toolkit restored, or resume this stream. The message then becomes a dead letter (conflict) and later messages run: compare it with the first, then run it too or discard it.',
   ],
-  'set-aside': ({ isStalled, level }) => [
+  'set-aside': ({ isStalled, level, aside }) => [
     'Messages are set aside until the first message after a restore of their publisher’s database has run.',
     isStalled
       ? 'No sweep has checked them: check that the service is running.'
       : level === 'problem' &&
         'Check that the stream itself is not blocked, and look for that message in the publisher’s outbox and delayed messages, and in the backlog of the subscription.',
-    'They then run in order by themselves, and cannot be skipped.',
+    'They then run in order by themselves.',
+    level === 'problem' &&
+      !isStalled &&
+      aside &&
+      aside.seq > 1 &&
+      `Only if the publisher confirms that their predecessor is lost, skip sequence number ${aside.seq - 1} of stream ${aside.stream}.`,
   ],
   'announced-delay': ({ dueAtMs }, subject) => [
     `${subject} may be delayed until ${instant(dueAtMs)}, as a later message reports.`,

@@ -65,7 +65,7 @@ export type StreamFacts = MessageRecords & {
   /** The lowest parked message from the next sequence number on. */
   readonly lowest?: ParkedFacts | undefined;
   /** The lowest message that was set aside after a restore of the publisher's database. */
-  readonly aside?: ParkedFacts | undefined;
+  readonly aside?: (ParkedFacts & Partial<Pick<ParkedRow, 'stream'>>) | undefined;
   /** The filter of the subscription that receives the stream, if it has one. */
   readonly filter?: string | undefined;
   readonly furtherOrigins?: readonly string[] | undefined;

@@ -1,6 +1,6 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { textOf } from '../core/errors.ts';
-import { attribute, type Message } from '../core/message.ts';
+import { attribute, type Message, streamSourceOf } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, RecordStore, Stored, System } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
@@ -20,9 +20,10 @@ import {
   withLeaseReleased,
 } from './cursor.ts';
 import { restOfWaitMs, resumeWarningOf, streamLeaseRemainingMs, triedMs } from './decide.ts';
+import { decideSkipAfterRestore } from './decide-restore.ts';
 import { fifoOptions } from './options.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
-import { cursorNameOf, isAsideName } from './stream-names.ts';
+import { asideNameOf, cursorNameOf, cursorNamesOf, isAsideName } from './stream-names.ts';
 import type { Sweep } from './sweep.ts';
 
 export type FifoCommandParts = {
@@ -408,6 +409,22 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return { kind: 'done', status: await statusNow(stream) };
   };
 
+  /** Skips the missing predecessor of the messages that are set aside under this name. */
+  const skipBeforeAside = async (name: string, seq: number, force: boolean | undefined) => {
+    const lowest = await store.lowest(consumer, name);
+    const message = lowest && (await lookAt(lowest)).parked;
+    const source = message && streamSourceOf(message);
+    if (!lowest || !message || !source) return refused(`no message is set aside under ${name}`);
+    const names = cursorNamesOf(message, message.attributes[attribute.stream] ?? '');
+    const stream = names.find((one) => asideNameOf(one) === name) ?? cursorNameOf(name);
+    const outcome = await change(stream, force, (cursor) =>
+      decideSkipAfterRestore(cursor, { epoch: lowest.epoch, sequence: lowest.seq, source }, seq),
+    );
+    if (outcome.kind !== 'done') return outcome;
+    await wake(name);
+    return { ...outcome, status: await statusNow(stream) };
+  };
+
   return {
     status: statusNow,
 
@@ -429,6 +446,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     },
 
     async skip(stream, seq, { force } = {}) {
+      if ((await isAside(stream)) && !(await readCursor(stream)))
+        return skipBeforeAside(stream, seq, force);
       const first = await missingFirst(stream);
       return await change(stream, force, (cursor) => {
         if (!cursor && first?.seq === seq)

@@ -46,6 +46,8 @@ export type CursorSource = {
   readonly latest?: number;
   /** The stamp of the message that holds the stream, or held it last. */
   readonly head?: number;
+  /** That message's sequence number. Earlier versions move the cursor and keep both fields. */
+  readonly headSeq?: number;
   /** The latest due time that a completed message has announced. */
   readonly lateMs?: number;
   /** The publisher was restored. `stamp`: the latest rolled-back message that was handled. */
@@ -259,7 +261,13 @@ export function withHeadSource(cursor: Cursor, head: StreamSource | undefined): 
   if (!head) return cursor;
   const { origin, previous: stamp = 0 } = head;
   const source = sourceOf(cursor) ?? { origin, epoch: cursor.epoch, seq: cursor.last, stamp };
-  return { ...cursor, source: { ...source, head: head.stamp } };
+  return { ...cursor, source: { ...source, head: head.stamp, headSeq: cursor.last + 1 } };
+}
+
+/** The stamp of the message that has started under the cursor's next sequence number, if any. */
+export function startedStampOf(cursor: Cursor): number | undefined {
+  const source = sourceOf(cursor);
+  return source?.headSeq === cursor.last + 1 ? source.head : undefined;
 }
 
 /** Records the source of a completed message. */

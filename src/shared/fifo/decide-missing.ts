@@ -59,7 +59,7 @@ export const creationWaitMs = 3_000;
  * Such a message is marked as published within this time; a later mark is that of a relay or a
  * release.
  */
-const creationLagMs = 10_000;
+export const creationLagMs = 10_000;
 
 /**
  * How much earlier than its entry says a message may have been published, or a compact one later.

@@ -7,7 +7,9 @@ import {
   highestTouchedSequence,
   inEpoch,
   isDiverted,
+  skippedNext,
   sourceOf,
+  startedStampOf,
   withoutWait,
 } from './cursor.ts';
 
@@ -37,6 +39,10 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   const known = sourceOf(cursor);
   const { origin, stamp, previous } = arrival.source;
   if (known?.origin !== origin) return undefined;
+  const isHead = arrival.epoch === cursor.epoch && arrival.sequence === cursor.last + 1;
+  // Its replacement may have taken effect without a commit.
+  // Protection: a rolled-back message does not run once its replacement has started.
+  if (isHead && stamp < (startedStampOf(cursor) ?? 0)) return 'rolledBack';
   const rolledBackStamp = known.restore?.stamp ?? 0;
   const latest = Math.max(latestOf(known), rolledBackStamp);
   if (latest === 0) return undefined;
@@ -53,7 +59,7 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   // At the start of an epoch, 0 is the predecessor's stamp. Elsewhere it means unknown.
   const hasStamp = known.stamp > 0 || known.seq === 0;
   // Protection: a cursor that an earlier version has moved does not show a restore.
-  const isNext = hasStamp && known.seq === cursor.last && arrival.sequence === cursor.last + 1;
+  const isNext = hasStamp && known.seq === cursor.last && isHead;
   if (isNext && previous === known.stamp) return undefined;
   const isBeforeRestore = known.restore !== undefined && stamp < known.stamp;
   // Protection: a rolled-back message does not take the place of a new message.
@@ -98,6 +104,39 @@ export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped):
     },
   };
 }
+
+/**
+ * Plans the skip of a missing message from after a restore.
+ * @param next the lowest message that is set aside
+ * @returns the change of the cursor, or why the skip is refused
+ */
+export function decideSkipAfterRestore(
+  cursor: Cursor | undefined,
+  next: Stamped,
+  seq: number,
+): ((claimed: Cursor, writeId: string) => Cursor) | string {
+  if (cursor?.blocked?.reason === 'attempts' && !isDiverted(cursor))
+    return 'the messages that are set aside wait for their blocked stream; resume that stream, or skip its next message';
+  if (!cursor || relationToRestore(cursor, next) !== 'later')
+    return 'the messages that are set aside wait for no missing message; they run when their stream reaches them';
+  if (seq !== next.sequence - 1)
+    return `the messages that are set aside wait for sequence number ${next.sequence - 1}, not ${seq}`;
+  return (claimed, writeId) => {
+    const rewound = rewoundTo(claimed, next);
+    const skipped = rewound.skipped.filter((one) => one < seq);
+    return skippedNext({ ...rewound, last: seq - 1, skipped }, writeId);
+  };
+}
+
+/** Whether a message was numbered by a counter that expired before this message's counter began. */
+export const isBeforeExpiry = (
+  earlier: StreamSource | undefined,
+  { epoch, source }: Omit<Stamped, 'sequence'>,
+): boolean =>
+  earlier?.origin === source.origin && epoch - stampMs(earlier.stamp) >= keptMsOf(source);
+
+const keptMsOf = ({ retentionDays = Number.POSITIVE_INFINITY }: StreamSource): number =>
+  retentionDays * 86_400_000;
 
 /** Whether an operator has confirmed a restore since this stamp. */
 const isConfirmedSince = (source: StreamSource | undefined, stamp: number): boolean =>
@@ -145,7 +184,7 @@ export function decideOwnNewEpoch(
 ): { readonly write: (writeId: string) => Cursor } | 'later' | undefined {
   const known = sourceOf(cursor);
   const latest = known ? latestOf(known) : 0;
-  const keptMs = (source.retentionDays ?? Number.POSITIVE_INFINITY) * 86_400_000;
+  const keptMs = keptMsOf(source);
   const hasExpired = epoch - stampMs(latest) >= keptMs;
   const isConfirmed = !hasExpired && isConfirmedSince(source, latest);
   if (rules.onNewEpoch === 'block' && !hasExpired && !isConfirmed) return undefined;

@@ -28,6 +28,7 @@ import {
   originOf,
   type Recent,
   sourceOf,
+  startedStampOf,
   withAttemptStarted,
   withHeadSource,
   withoutWait,
@@ -363,6 +364,7 @@ export function decideSequence(
 function continuesFrom(cursor: Cursor, { epoch, sequence, source }: Arrival): boolean {
   const known = sourceOf(cursor);
   if (!known) return true;
+  if (startedStampOf(cursor) !== undefined) return false;
   const isNext = epoch === known.epoch && sequence === known.seq + 1;
   return isNext && source?.previous === known.stamp && !known.restore;
 }
@@ -384,10 +386,7 @@ function decideHead(
   taking: LeaseRequest,
 ): FifoDecision {
   const retryAfterMs = streamLeaseRemainingMs(current);
-  const known = sourceOf(cursor);
-  // An earlier version keeps `head` while it moves the cursor on.
-  const isCurrent = known?.seq === cursor.last && cursor.started === arrival.sequence;
-  const running = isCurrent ? known.head : undefined;
+  const running = startedStampOf(cursor);
   const isRival = arrival.source && running !== undefined && running !== arrival.source.stamp;
   // The run that holds the stream may park its own message at this position.
   if (retryAfterMs > 0 && isRival && running > (cursor.source?.stamp ?? 0))

@@ -1,10 +1,12 @@
+import { attribute, type Message, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
 import { type Cursor, cursorKeyOf, cursorOf, originOf } from './cursor.ts';
 import { type Arrival, decideNewEpoch, streamLeaseRemainingMs } from './decide.ts';
-import { decideOwnNewEpoch } from './decide-restore.ts';
+import { decideOwnNewEpoch, isBeforeExpiry } from './decide-restore.ts';
 import type { FifoLayer } from './options.ts';
 import type { StreamPosition } from './store.ts';
+import { alternateNameOf, cursorNamesOf } from './stream-names.ts';
 
 /** Assumed if the subscription is not known. */
 const longestRetentionMs = 31 * 86_400_000;
@@ -73,4 +75,31 @@ export async function meetNewEpoch(
   layer.telemetry.count('ptk.fifo.blocked', { reason: 'epoch' });
   log.error(fields, 'stream blocked: its publisher numbers in a newer epoch');
   return 'waits';
+}
+
+/**
+ * Once its counters have expired, a stream that is used on several topics may continue under its
+ * other name. Its first message must then wait for those of the former name (protocol 4.16).
+ * @returns the name under which such messages are parked, if there are any
+ * @throws STORE_UNAVAILABLE
+ */
+export async function unfinishedFormerNameOf(
+  { consumer, store, receives, owns }: FifoLayer,
+  { epoch, source }: Arrival,
+  message: Message,
+): Promise<string | undefined> {
+  if (!source || !receives?.topic) return undefined;
+  const isUnfinished = async (name: string) => {
+    const lowest = await store.lowest(consumer, name);
+    const [parked] = lowest ? await store.ahead(lowest, 1) : [];
+    // If the message has just been handled, more may follow.
+    if (!lowest || !parked) return lowest !== undefined && lowest.epoch < epoch;
+    return (
+      isBeforeExpiry(streamSourceOf(parked), { epoch, source }) &&
+      (await owns?.(lowest, parked)) !== false
+    );
+  };
+  const former = alternateNameOf(message.attributes[attribute.stream] ?? '', receives.topic);
+  const names = cursorNamesOf(message, former);
+  return names[(await Promise.all(names.map(isUnfinished))).indexOf(true)];
 }

@@ -383,6 +383,7 @@ export function createFifoHandler(
           return nackWithWait(waitOfMs(taken.retryAfterMs));
         case 'blocked':
         case 'newEpoch':
+        case 'renamed':
           return nack('blocked', 1_000);
       }
     };
@@ -454,6 +455,7 @@ function reasonToPark(taken: TurnTaken, { deliveryAttempt }: Message): ParkReaso
     case 'waiting':
       return 'busy';
     case 'newEpoch':
+    case 'renamed':
       return 'epoch';
     default:
       return undefined;

@@ -200,6 +200,8 @@ export type SubscriptionParts = {
   /** Whether it joins running streams, rather than wait for the messages from before it existed. */
   readonly joins: boolean;
   readonly hasFilter: boolean;
+  /** The full name of the subscription's topic; empty if the subscription cannot be read. */
+  readonly topic?: string;
   /** The subscription's filter, for the log. */
   readonly filter?: string;
   /** False if the subscription cannot be read. */

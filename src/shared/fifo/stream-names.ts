@@ -1,4 +1,6 @@
 import { attribute, encodeName, hash, type Message, streamSourceOf } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
+import { streamOfTopic } from '../outbox/decide.ts';
 
 // A consumer keeps a stream's first origin under the stream's own name. Further names are derived
 // from that name (**wire**, protocol 4.14 and 4.15), and commands accept them like any other.
@@ -30,6 +32,14 @@ export const cursorNameOf = (name: string): string => name.replace(/#restored$/,
 
 /** The name under which the publisher numbers a stream that a consumer keeps under this name. */
 export const publishedNameOf = (name: string): string => name.replace(suffixes, '') || name;
+
+/** A publisher numbers a topic's stream as `STREAM` or `STREAM@TOPIC`. This is the other name. */
+export function alternateNameOf(stream: string, topic: string): string {
+  const suffix = `@${shortName(topic)}`;
+  return (
+    (stream.endsWith(suffix) && stream.slice(0, -suffix.length)) || streamOfTopic(stream, topic)
+  );
+}
 
 /** The names under which a consumer may keep a message's cursor. */
 export function cursorNamesOf(message: Pick<Message, 'attributes'>, stream: string): string[] {

@@ -217,6 +217,12 @@ export function createSweep(
         case 'waiting':
           await wakeIn(leftOf(taken.retryAfterMs));
           return await checkAgainIn(taken.retryAfterMs);
+        case 'renamed':
+          found.blocked += 1;
+          return log.warn(
+            { stream, formerName: taken.formerName },
+            'stream waits for the messages that are parked under its former name',
+          );
         case 'blocked':
         case 'newEpoch':
           found.blocked += 1;

@@ -29,7 +29,7 @@ import {
   streamLeaseRemainingMs,
 } from './decide.ts';
 import { confirmsRestore } from './decide-restore.ts';
-import { meetNewEpoch } from './epochs.ts';
+import { meetNewEpoch, unfinishedFormerNameOf } from './epochs.ts';
 import type { FifoLayer } from './options.ts';
 import { continueForgotten, otherNameOf } from './origins.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
@@ -47,6 +47,8 @@ export type TurnTaken =
       { kind: 'process' | 'unstarted' | 'early' | 'old' | 'lost' | 'otherOrigin' }
     >
   | (Extract<FifoDecision, { kind: 'old' | 'lost' }> & { readonly cursor: Cursor | undefined })
+  /** Earlier messages are parked under the name that the stream had before it expired. */
+  | { readonly kind: 'renamed'; readonly formerName: string }
   /** The message has its cursor under another name. */
   | { readonly kind: 'elsewhere'; readonly stream: string }
   /**
@@ -187,6 +189,11 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       switch (decision.kind) {
         case 'process': {
           const { write } = decision;
+          const mayFollowExpiry = arrival.source?.retentionDays && write.last < write.start;
+          const formerName =
+            mayFollowExpiry && (await unfinishedFormerNameOf(layer, arrival, message));
+          // Protection: a stream that changes its name waits for its earlier messages.
+          if (formerName) return { kind: 'renamed', formerName };
           const cursor = withClockRevision(layer, {
             ...write,
             ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)),
@@ -324,6 +331,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: RunStream): D
       if (!guard.mayContinue()) return continueLater(layer, guard, place, nack('inProgress'));
       const taken = await take(place, parked, guard.place.seq, { cursor, isParked: true });
       if (taken.kind === 'turn') return taken.turn;
+      if (taken.kind === 'renamed') return guard.verdict;
     }
   };
 

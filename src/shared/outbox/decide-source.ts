@@ -154,6 +154,25 @@ export const planChecks = (
   readsOutbox: nowMs - stampMs(stamp) >= idleMs,
 });
 
+/** By when a message reports that all earlier messages were numbered and due. */
+const reportedUntilMs = ({ previous = 0, late }: StreamSource): number =>
+  Math.max(stampMs(previous), late?.untilMs ?? 0);
+
+/**
+ * Whether a subscriber may have forgotten the earlier messages by the time this message arrives,
+ * and they may have become late since it was numbered.
+ */
+export const isOutdated = (source: StreamSource, nowMs: number): boolean =>
+  Boolean(source.previous) &&
+  nowMs - stampMs(source.stamp) >= checkEveryMs &&
+  nowMs - reportedUntilMs(source) >= idleMs - dayMs;
+
+/** Reports that the messages up to `seq` may be published until this time, if that is news. */
+export const withLate = (source: StreamSource, seq: number, untilMs: number): StreamSource =>
+  untilMs > reportedUntilMs(source) + checkEveryMs
+    ? { ...source, late: merged(source.late, seq, untilMs) }
+    : source;
+
 /** Notes that earlier messages are still in the outbox, and may be published at any time. */
 export const withUnpublished = (source: CounterSource, nowMs: number): CounterSource => ({
   ...source,

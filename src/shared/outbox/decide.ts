@@ -356,12 +356,18 @@ export function isForOtherTopic(
 /** The longest encoded name of a counter. */
 const longestCounterId = 1_500;
 
-/** The message in the stream that its stream name has on a further topic (**wire**). */
-export function inStreamOfTopic(unnumbered: Unnumbered): Unnumbered {
-  const name = fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`);
+/** The name of a stream on a further topic (**wire**). */
+export function streamOfTopic(stream: string, topic: string): string {
+  const name = fittingKey(`${stream}@${shortName(topic)}`);
   const fits = encodeName(name, attribute.stream).length <= longestCounterId;
-  return { ...unnumbered, stream: fits ? name : `sha256:${hash(name)}` };
+  return fits ? name : `sha256:${hash(name)}`;
 }
+
+/** The message in the stream that its stream name has on a further topic. */
+export const inStreamOfTopic = (unnumbered: Unnumbered): Unnumbered => ({
+  ...unnumbered,
+  stream: streamOfTopic(unnumbered.stream, unnumbered.topic),
+});
 
 /** Accepts both short and full topic names. */
 export function isSameTopic(one: string, other: string): boolean {

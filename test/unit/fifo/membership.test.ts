@@ -88,3 +88,31 @@ test('a deletion is asked about once for many streams, and not again after the t
   expect(await aMinuteLater()).toEqual([true, true]);
   expect(isDeleted).toHaveBeenCalledTimes(2);
 });
+
+test.each([
+  ['storeUnavailable', 5_000, 0],
+  ['storeUnavailable', 60_000, 90_000],
+  ['early', 5_000, 90_000],
+] as const)(
+  'after a nack for %s of a message from %i ms after the first subscribe, the quiet time is %i ms',
+  async (reason, afterMs, quietMs) => {
+    const beganMs = 1_000_000;
+    let nowMs = beganMs;
+    const clock = { ...system.clock, nowMs: () => nowMs };
+    const membership = createMembership({
+      consumer: 'audit',
+      store: memoryRecordStore<ConsumerRecord>(clock),
+      system: { ...system, clock },
+      log: silentLog,
+      storeTimeoutMs: 10_000,
+      readClock: async () => nowMs,
+      isDeleted: async () => false,
+      subscription: { name: 'projects/p/subscriptions/audit', topic: '', filter: '', absentMs: 0 },
+    });
+    await membership.register();
+    nowMs += 90_000;
+    const handle = membership.watching(async () => ({ kind: 'nack', reason }), 1_000);
+    await handle({ publishTimeMs: beganMs + afterMs, attributes: {} } as never, {} as never);
+    expect(await membership.read()).toMatchObject({ quietMs });
+  },
+);

@@ -1,0 +1,42 @@
+import { expect, test } from 'vitest';
+import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { decideSequence } from '../../../src/shared/fifo/decide.ts';
+
+const origin = 'aaaaaaaaaaaa';
+
+/** Decides on sequence number 4, after another worker has started a message with stamp 200. */
+function decide(stamp: number, known: Partial<Cursor['source']>, cursor: Partial<Cursor> = {}) {
+  const source = { origin, epoch: 5, seq: 3, stamp: 100, head: 200, headSeq: 4, ...known };
+  const held = { ...freshCursor(5, 1), last: 3, started: 4, runId: 'a', leaseMs: 9, source };
+  return decideSequence(
+    { record: { ...held, ...cursor }, version: '1' as never, writtenAtMs: 0, nowMs: 0 },
+    {
+      epoch: 5,
+      sequence: 4,
+      key: 'k',
+      originMs: undefined,
+      isTombstone: false,
+      source: { origin, stamp, previous: 100 },
+    },
+    { runId: 'b', leaseMs: 9, by: 7 },
+    1,
+  ).kind;
+}
+
+test.each([
+  ['handled', 3],
+  ['skipped', 2],
+])('a newer message with the running sequence number is set aside, after a %s one', (_, seq) =>
+  expect(decide(400, { seq })).toBe('aside'),
+);
+
+test('a stamp that an earlier version has left in the cursor is ignored', () =>
+  expect(decide(400, { seq: 1, headSeq: 2 })).toBe('busy'));
+
+test.each([
+  ['is running', {}],
+  ['has lost its lease', { leaseMs: 0 }],
+  ['has failed', { runId: '', attempts: 1 }],
+])('a rolled-back message does not run once its replacement %s', (_, cursor) =>
+  expect(decide(150, {}, cursor)).toBe('lost'),
+);
