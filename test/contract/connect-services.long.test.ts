@@ -249,15 +249,16 @@ describe.each([false, true])(
       await shop.publish('orders', { stream: 's', text: 'x', delayMs: hour });
       await publish(shop, 'y', 'z');
       await pass(30 * minute, 2);
-      expect(got).toEqual(['a', 'b', 'c']);
+      expect([got, await billing.streams.blocked()]).toEqual([['a', 'b', 'c'], []]);
       await pass(hour, 4);
       expect([got.slice(3), await deadLetters(billing)]).toEqual([['x', 'y', 'z'], []]);
     });
 
     test('an operator can skip a missing first message, which then is a dead letter', async () => {
       const { shop, billing, got, pass } = await restored(['b', 'c']);
-      await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: hour });
+      await shop.publish('orders', { stream: 's', key: 'x', text: 'x', delayMs: minute });
       await publish(shop, 'y', 'z');
+      await shop.delays.reschedule('orders/x', { delayMs: hour });
       await pass(10 * minute);
       const { diagnosis } = await billing.streams.status('billing', 's');
       expect(diagnosis?.advice).toContain('skip sequence number 2 of stream s#restored');

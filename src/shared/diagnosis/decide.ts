@@ -135,7 +135,8 @@ function ofStream(facts: StreamFacts): Finding {
   if (begun && isCrashLoop(facts, begun))
     return { sequence: seq, epoch, ...begun, level: 'problem' };
   if (begun) return { sequence: seq, epoch, ...begun };
-  if (!cursor && head?.reason === 'epoch' && !isUnswept(head, facts.nowMs))
+  const hasHandledNone = !cursor || cursor.record.last < cursor.record.start;
+  if (hasHandledNone && head?.reason === 'epoch' && !isUnswept(head, facts.nowMs))
     return {
       sequence: seq,
       epoch,
@@ -287,8 +288,10 @@ function ofAside(
 ): Finding {
   const sinceMs = aside.parkedAtMs;
   const isStalled = isUnswept(aside, nowMs);
-  const level = levelIf(isStalled || nowMs - sinceMs >= limits.gapTimeoutMs);
-  return { cause: 'set-aside', level, sinceMs, isStalled, aside };
+  const lateMs = aside.source?.late?.untilMs ?? 0;
+  const level = levelIf(isStalled || nowMs - Math.max(sinceMs, lateMs) >= limits.gapTimeoutMs);
+  const dueAtMs = lateMs > nowMs ? lateMs : undefined;
+  return { cause: 'set-aside', level, sinceMs, dueAtMs, isStalled, aside };
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */

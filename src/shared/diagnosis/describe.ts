@@ -147,25 +147,26 @@ const texts: Readonly<
     isStalled
       ? 'It should have continued by now. Check that the service is running, and that its version and its onNewEpoch option have not changed. Reset the stream only once the subscription has no backlog.'
       : dueAtMs === undefined
-        ? 'They are parked under the stream’s former name, which differs by @ and the name of the topic. It continues by itself once they are done.'
+        ? 'They may be parked under the stream’s former name, which differs by @ and the name of the topic. It continues with the first sweep after they are done.'
         : `It continues by itself after ${instant(dueAtMs)}. A reset before then would make those messages dead letters.`,
   ],
   'publisher-restored': (_, subject) => [
     `${subject} blocks the stream: its publisher’s database was restored, and its key was handled before with other data.`,
     'Run pubsub-toolkit restored, or resume this stream. The message then becomes a dead letter (conflict) and later messages run: compare it with the first, then run it too or discard it.',
   ],
-  'set-aside': ({ isStalled, level, aside }) => [
+  'set-aside': ({ isStalled, level, aside, dueAtMs }) => [
     'Messages are set aside until the first message after a restore of their publisher’s database has run.',
     isStalled
       ? 'No sweep has checked them: check that the service is running.'
       : level === 'problem' &&
         'Check that the stream itself is not blocked, and look for that message in the publisher’s outbox and delayed messages, and in the backlog of the subscription.',
+    dueAtMs !== undefined && `That message may be delayed until ${instant(dueAtMs)}.`,
     'They then run in order by themselves.',
     level === 'problem' &&
       !isStalled &&
       aside &&
       aside.seq > 1 &&
-      `Only if the publisher confirms that their predecessor is lost, skip sequence number ${aside.seq - 1} of stream ${aside.stream}.`,
+      `Only if the publisher confirms that all its new messages before them are lost, skip sequence number ${aside.seq - 1} of stream ${aside.stream}.`,
   ],
   'announced-delay': ({ dueAtMs }, subject) => [
     `${subject} may be delayed until ${instant(dueAtMs)}, as a later message reports.`,

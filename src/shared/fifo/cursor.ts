@@ -50,6 +50,11 @@ export type CursorSource = {
   readonly headSeq?: number;
   /** The latest due time that a completed message has announced. */
   readonly lateMs?: number;
+  /**
+   * Ranges of stamps, without their ends, that a restore has cut out of the stream. A message from
+   * there is not a duplicate, although the cursor has passed its sequence number.
+   */
+  readonly cut?: readonly { readonly from: number; readonly to: number }[];
   /** The publisher was restored. `stamp`: the latest rolled-back message that was handled. */
   readonly restore?: { readonly stamp: number; readonly isConfirmed?: true };
 };
@@ -270,9 +275,19 @@ export function startedStampOf(cursor: Cursor): number | undefined {
   return source?.headSeq === cursor.last + 1 ? source.head : undefined;
 }
 
+const maxCuts = 4;
+
+/** A cursor's `cut` with one more range. */
+export function cutWith(cursor: Cursor, from: number, to: number): Pick<CursorSource, 'cut'> {
+  const cut = sourceOf(cursor)?.cut ?? [];
+  return { cut: cut.some((one) => one.to === to) ? cut : [...cut, { from, to }].slice(-maxCuts) };
+}
+
 /** Records the source of a completed message. */
 export function withPassedSource(cursor: Cursor, seq: number, passed: StreamSource): Cursor {
-  const { origin, stamp, late, dueAtMs = 0 } = passed;
+  const { origin, stamp, previous = 0, late, dueAtMs = 0, restoredAtMs = 0 } = passed;
+  // The time of a restore is rounded up to the second.
+  const isFirstAfterRestore = previous > 0 && previous / 1_000 <= restoredAtMs - 1_000;
   const { latest: known = 0, lateMs: knownMs = 0, ...before } = sourceOf(cursor) ?? { stamp: 0 };
   const latest = Math.max(known, before.stamp);
   const lateMs = Math.max(knownMs, late?.untilMs ?? 0, dueAtMs);
@@ -285,6 +300,7 @@ export function withPassedSource(cursor: Cursor, seq: number, passed: StreamSour
       seq,
       stamp,
       ...(latest > stamp && { latest }),
+      ...(isFirstAfterRestore && cutWith(cursor, previous, stamp)),
       ...(lateMs * 1_000 > stamp && { lateMs }),
     },
   };

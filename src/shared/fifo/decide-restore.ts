@@ -4,6 +4,7 @@ import { restoreNoticeMs, stampMs } from '../outbox/decide-source.ts';
 import {
   type Cursor,
   type CursorSource,
+  cutWith,
   highestTouchedSequence,
   inEpoch,
   isDiverted,
@@ -78,6 +79,7 @@ export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped):
   const last = sequence - 1;
   const isSameEpoch = epoch === cursor.epoch;
   const known = sourceOf(cursor);
+  const latest = Math.max(known ? latestOf(known) : 0, known?.restore?.stamp ?? 0);
   return {
     ...cursor,
     ...withoutWait(cursor),
@@ -100,7 +102,8 @@ export function rewoundTo(cursor: Cursor, { epoch, sequence, source }: Stamped):
       epoch,
       seq: last,
       stamp: source.previous ?? 0,
-      restore: { stamp: Math.max(known ? latestOf(known) : 0, known?.restore?.stamp ?? 0) },
+      restore: { stamp: latest },
+      ...cutWith(cursor, Math.min(source.previous ?? latest, latest), source.stamp),
     },
   };
 }

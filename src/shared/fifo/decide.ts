@@ -438,9 +438,10 @@ const afterWait = (cursor: Cursor, nowMs: number): Cursor =>
  * 4.8).
  */
 function decideOld(
-  { start, skipped, recent }: Cursor,
-  { sequence, key, originMs, isTombstone }: Arrival,
+  cursor: Cursor,
+  { sequence, key, originMs, isTombstone, source }: Arrival,
 ): FifoDecision {
+  const { start, skipped, recent } = cursor;
   if (isTombstone) return { kind: 'old' };
   const lost = (
     reason: 'skipped' | 'sequenceReused' | 'beforeStart',
@@ -452,6 +453,12 @@ function decideOld(
   if (skipped.includes(sequence))
     return lost('skipped', `number ${sequence} was passed over without its message`);
   const done = recent.find(({ seq }) => seq === sequence);
+  const stamp = source?.stamp ?? 0;
+  if (!done && sourceOf(cursor)?.cut?.some(({ from, to }) => from < stamp && stamp < to))
+    return lost(
+      'sequenceReused',
+      `after a restore, the stream passed number ${sequence} without this message`,
+    );
   const [oldest] = recent;
   if (key === '' || !oldest || done?.key === key) return { kind: 'old' };
   if (!done && (originMs === undefined || originMs <= oldest.originMs)) return { kind: 'old' };

@@ -126,7 +126,8 @@ export function createSweep(
         found.run += moved;
         if (!bounds.mayContinue()) break;
         if (unmoved > 0 && moved > 0) await wakeIn(afterNackMs);
-        if (unmoved > 0 && clock.nowMs() - parkedAtMs >= gapTimeoutMs)
+        const dueAtMs = Math.max(parkedAtMs, streamSourceOf(parked)?.late?.untilMs ?? 0);
+        if (unmoved > 0 && clock.nowMs() - dueAtMs >= gapTimeoutMs)
           log.error(
             { stream },
             "messages from after a restore of their publisher's database still wait",

@@ -49,7 +49,7 @@ type Numbered = {
 };
 
 /** This many delayed messages of a stream are followed in the ledger: those numbered last. */
-const maxDelayed = 5;
+const maxDelayed = 20;
 /** A stream with delayed messages reads their ledger entries at most this often. */
 const checkEveryMs = 60_000;
 /** A subscriber may have forgotten a stream that was idle for this long. */

@@ -1,0 +1,51 @@
+import { expect, test } from 'vitest';
+import { type Cursor, freshCursor, withPassedSource } from '../../../src/shared/fifo/cursor.ts';
+import { decideSequence } from '../../../src/shared/fifo/decide.ts';
+import { decideSkipAfterRestore, rewoundTo } from '../../../src/shared/fifo/decide-restore.ts';
+
+/** A message that was numbered at second `at`, after a message from second `previous`. */
+const message = (sequence: number, at: number, previous: number, restoredAtMs?: number) => ({
+  epoch: 5,
+  sequence,
+  key: `key-${at}`,
+  originMs: at * 1_000,
+  isTombstone: false,
+  source: { origin: 'aaaaaaaaaaaa', stamp: at * 1e6, previous: previous * 1e6, restoredAtMs },
+});
+type Numbered = ReturnType<typeof message>;
+
+/** Passes messages without remembering them in `recent`, as after many later messages. */
+const passed = (cursor: Cursor, ...all: Numbered[]) =>
+  all.reduce(
+    (before, { sequence, source }) =>
+      withPassedSource({ ...before, last: sequence }, sequence, source),
+    cursor,
+  );
+
+const decisionsOn = (record: Cursor, ...all: Numbered[]) =>
+  all.map((one) => {
+    const stored = { record, version: '1' as never, writtenAtMs: 0, nowMs: 0 };
+    return decideSequence(stored, one, { runId: 'a', leaseMs: 9, by: 0 }, 1).kind;
+  });
+
+const [inBackup, old2, old3] = [message(1, 10, 0), message(2, 20, 10), message(3, 30, 20)];
+const [new2, new3, new4] = [message(2, 100, 10), message(3, 110, 100), message(4, 120, 110)];
+
+test('a rolled-back message that arrives long after a rewind is not a duplicate', () => {
+  const cursor = passed(rewoundTo(passed(freshCursor(5, 1), inBackup, old2), new2), new2, new3);
+  expect(decisionsOn(cursor, old3, inBackup, new2)).toEqual(['lost', 'old', 'old']);
+});
+
+test('after a confirmed restore, that also holds for a cursor that did not have to rewind', () => {
+  const [first, second] = [message(2, 100, 10, 90_000), message(3, 110, 100, 90_000)];
+  const cursor = passed(freshCursor(5, 1), inBackup, first, second);
+  expect(decisionsOn(cursor, old2, old3, inBackup, first)).toEqual(['lost', 'lost', 'old', 'old']);
+});
+
+test('no message that a skip after a restore passes is a duplicate', () => {
+  const before = passed(freshCursor(5, 1), inBackup, old2, old3);
+  const skip = decideSkipAfterRestore(before, new4, 3);
+  if (typeof skip === 'string') throw new Error(skip);
+  const cursor = passed(skip(before, 'write'), new4);
+  expect(decisionsOn(cursor, new2, new3, inBackup)).toEqual(['lost', 'lost', 'old']);
+});
