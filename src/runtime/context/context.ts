@@ -138,6 +138,8 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
         system,
         log,
         retentionDays: config.streamRetentionDays,
+        // The probes of `doctor --live` must leave nothing behind.
+        isTemporary: config.service.program === 'connect' && !config.registers,
       }),
     ),
     readTerraformStore: ports.readTerraformStore,

@@ -49,6 +49,8 @@ type OriginParts<Transaction> = {
   readonly system: System;
   readonly log: Log;
   readonly retentionDays: number | undefined;
+  /** The streams end with this process, so their origin is not stored. */
+  readonly isTemporary?: boolean;
 };
 
 export type StreamOrigin<Transaction = unknown> = ReturnType<typeof createOrigin<Transaction>>;
@@ -131,6 +133,7 @@ export function createOrigin<Transaction>(parts: OriginParts<Transaction>) {
      * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error of the transaction
      */
     get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin> {
+      if (parts.isTemporary) return remember(newId());
       if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs[how]) return known.origin;
       if (transaction === undefined) return read();
       // Concurrent transactions use the known origin meanwhile.
