@@ -273,6 +273,12 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
     });
   };
   await park('forgotten', 1, longAgoMs);
+  // Skip is offered only for a stream that this database numbers.
+  await streams.append('gap', {
+    counter: { next: 3, epoch: 100, rev: 1 },
+    expected: 'absent',
+    entries: [],
+  });
   await park('gap', 2, system.clock.nowMs());
 
   await withWorkarounds([`stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap', 'relay'], {});

@@ -282,6 +282,12 @@ describe('without a consumer', () => {
       60_000,
     );
     await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
+    // Skip is offered only for a stream that this database numbers.
+    await opened.store.streams.append('late', {
+      counter: { next: 3, epoch: 100, rev: 1 },
+      expected: 'absent',
+      entries: [],
+    });
     const skip = ['skip', 'late', '--number', '1', '--consumer', 'four'];
     expect(await unnamed(...skip)).toEqual([
       0,
