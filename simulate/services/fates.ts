@@ -1,3 +1,5 @@
+import { creationLagMs } from '../../src/shared/fifo/decide-missing.ts';
+import { gapTimeoutMs } from '../shop.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import type { Effect, Letter, Numbering, Outcome } from './outcome.ts';
 import type { Subscriber } from './plan.ts';
@@ -5,6 +7,8 @@ import type { Subscriber } from './plan.ts';
 /** The limits that docs/internals/protocol.md states, by which a message need not be handled. */
 export const exemptions = {
   stalled: 'a new subscription skips a message that is published over 120 s late (4.13)',
+  undelivered:
+    'a message from around the first subscribe is delivered over `gapTimeoutMs` late (4.13)',
   recurringKey: 'a recurring key is a dead letter once the restore is confirmed (4.15)',
   renamedKey: 'a key recurs after a restore in a stream that has changed its name (4.15)',
 } as const;
@@ -42,11 +46,16 @@ function exemptionOf(
     const isRenamed = numberings.some((one) => one.key === key && one.stream !== stream);
     return isRenamed ? 'renamedKey' : undefined;
   }
-  if (!letter || !late) return undefined;
+  if (letter?.reason !== 'beforeStart' && letter?.reason !== 'skipped') return undefined;
   const { atMs: publishedAtMs = 0 } =
     publications.find(({ takenBy }) => takenBy.has(subscriptionPath(name))) ?? {};
   const lateMs = publishedAtMs - Math.max(atMs, item.dueMs ?? 0);
-  return atMs <= (subscribedAtMs.get(name) ?? 0) && lateMs > lagMs ? 'stalled' : undefined;
+  const subscribedMs = subscribedAtMs.get(name) ?? 0;
+  if (late && atMs <= subscribedMs && lateMs > lagMs) return 'stalled';
+  const mayPredate = publishedAtMs <= subscribedMs + creationLagMs;
+  return mayPredate && letter.atMs - Math.max(subscribedMs, publishedAtMs) > gapTimeoutMs
+    ? 'undelivered'
+    : undefined;
 }
 
 function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber): Fate {

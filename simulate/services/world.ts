@@ -150,11 +150,11 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   // The rollout ends. Only the current version publishes one stream name to two topics.
   for (const { machine, place } of world.apps.filter((app) => !isCurrent(app.machine)))
     strike({ kind: 'restart', place, forMs: 1_000 }, machine);
+  // Pub/Sub would not retain a message for days, nor would a process stay frozen.
+  const isAtRest = () =>
+    broker.waiting() === 0 &&
+    world.apps.every(({ machine }) => machine.isRunning() || !machine.isAlive());
   if (idle) {
-    // Pub/Sub would not retain a message for so long.
-    const isAtRest = () =>
-      broker.waiting() === 0 &&
-      world.apps.every(({ machine }) => machine.isRunning() || !machine.isAlive());
     await time.runUntil(startMs + plan.troubledMs + 8 * minute);
     await runUntilQuiet(world, isAtRest);
     await restUntil(world, startMs + idle.untilMs - 2 * day);
@@ -165,6 +165,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
   await runUntilQuiet(world, () => Object.values(leftIn(world)).every((count) => count === 0));
   const left = leftIn(world);
+  if (idle) await runUntilQuiet(world, isAtRest);
   for (let round = 0; idle && round < 2; round++)
     await restUntil(world, time.nowMs() + (retentionDays + 1) * day);
   const { seen, story, misfortunes } = world;
