@@ -34,7 +34,7 @@ import {
   withoutWait,
 } from './cursor.ts';
 import { relationToRestore, rewoundTo } from './decide-restore.ts';
-import type { StreamPosition } from './store.ts';
+import type { CursorProgress, StreamPosition } from './store.ts';
 
 /**
  * One attempt to lease a stream: the run, the lease duration, and the sequence number of its
@@ -200,7 +200,7 @@ export const restOfWaitMs = (current: Stored<Cursor> | undefined): number | unde
 export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <= 10_000;
 
 /** The time remaining on a stream's lease, by the store's clock; 0 if the stream is free. */
-export const streamLeaseRemainingMs = (current: Stored<Cursor> | undefined): number =>
+export const streamLeaseRemainingMs = (current: Stored<CursorProgress> | undefined): number =>
   current?.record.runId
     ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0)
     : 0;
@@ -211,7 +211,7 @@ export const streamLeaseRemainingMs = (current: Stored<Cursor> | undefined): num
  * @param workerId the prefix of this worker's run and write ids, if it has created any
  */
 export function isWrittenByPeer(
-  cursor: Stored<Cursor>,
+  cursor: Stored<CursorProgress>,
   workerId: string | undefined,
   uptimeMs: number,
 ): boolean {
@@ -239,6 +239,17 @@ export function expectedDeltaOf(
   return backlog.delta > 2 && nowMs - backlog.atMs < 1_000
     ? backlog.delta + seq - backlog.seq
     : undefined;
+}
+
+/** The delta of a message that is early in a stream which a run holds; otherwise `undefined`. */
+export function deltaBehindRun(
+  progress: Stored<CursorProgress>,
+  arrival: Arrival,
+): number | undefined {
+  const current = { ...progress, record: cursorOf(progress.record, 'of the stream') };
+  if (current.record.blocked || streamLeaseRemainingMs(current) === 0) return undefined;
+  const decision = decideSequence(current, arrival, { runId: '', leaseMs: 0, by: 0 }, 1);
+  return decision.kind === 'early' ? decision.delta : undefined;
 }
 
 /**

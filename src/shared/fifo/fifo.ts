@@ -29,6 +29,7 @@ import {
 import { cursorKeyOf } from './cursor.ts';
 import {
   arrivalOf,
+  deltaBehindRun,
   earlyRetryMs,
   haveOtherSources,
   isShortBackOff,
@@ -57,6 +58,9 @@ type Displaced = Extract<TurnTaken, { kind: 'aside' | 'elsewhere' }>;
 
 /** How long a process trusts that it knows the name of a further origin. Cursors can expire. */
 const otherNameMs = 60_000;
+
+/** A run is unlikely to reach a message this far ahead while the message is being parked. */
+const backlogDelta = 4;
 
 const otherNameKeyOf = (message: Message): string =>
   `${streamSourceOf(message)?.origin} ${message.attributes[attribute.epoch]} ${message.attributes[attribute.stream]}`;
@@ -227,6 +231,16 @@ export function createFifoHandler(
     return isTaken ? { cursor, parked: undefined } : store.look(key, head);
   };
 
+  /** Whether a parked message is still early in a held stream, whose run will therefore find it. */
+  const isBehindRun = async ({ place, message }: LocalDelivery): Promise<boolean> => {
+    const progress = await store.getProgress?.(cursorKeyOf(consumer, place.stream));
+    const delta = progress && deltaBehindRun(progress, arrivalOf(message, place));
+    if (delta === undefined) return false;
+    peers.onCursor(progress);
+    peers.onBacklog(place, delta);
+    return true;
+  };
+
   /**
    * Parks the message, then rereads the cursor in case the preceding run ended in between. That run
    * does the opposite (it moves the cursor, then checks for parked messages), so at least one sees
@@ -253,6 +267,10 @@ export function createFifoHandler(
     const conflict = there && conflictWithParked(layer, there, delivery);
     if (conflict) return conflict;
     const { delta, isHeld } = before.kind === 'early' ? before : { delta: 1, isHeld: false };
+    if (isHeld && delta >= backlogDelta && (await isBehindRun(delivery))) {
+      watched.count('ptk.fifo.parked', { reason });
+      return 'parked';
+    }
     const head = { ...place, seq: place.seq - delta + 1 };
     const { cursor, parked } = await lookAfterParking(head, isHeld);
     const taken = await take(place, message, place.seq, { cursor, isParked: true });

@@ -1,9 +1,8 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
 import { hash, type Message } from '../core/message.ts';
 import type { Stored, System } from '../core/ports.ts';
-import type { Cursor } from './cursor.ts';
 import { type Backlog, expectedDeltaOf, isWrittenByPeer } from './decide.ts';
-import type { StreamPosition } from './store.ts';
+import type { CursorProgress, StreamPosition } from './store.ts';
 
 /** After this many messages without a sign of another worker, a worker counts as alone again. */
 const aloneAfterMessages = 1_000;
@@ -45,7 +44,7 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
     onForeignParked({ publishTimeMs = 0 }: Message): void {
       if (clock.nowMs() - publishTimeMs <= uptimeMs()) found();
     },
-    onCursor(cursor: Stored<Cursor> | undefined): void {
+    onCursor(cursor: Stored<CursorProgress> | undefined): void {
       if (cursor && isWrittenByPeer(cursor, workerId, uptimeMs())) found();
     },
     /** Called after parking a message that is `delta` ahead of a held stream. */

@@ -27,6 +27,19 @@ export type Parked = StreamPosition & {
   readonly message: Message;
 };
 
+/** The fields of a cursor that say where its stream is and whether a run holds it. */
+export const progressFields = [
+  'v',
+  'epoch',
+  'last',
+  'runId',
+  'opId',
+  'leaseMs',
+  'source',
+  'blocked',
+] as const;
+export type CursorProgress = Pick<Cursor, (typeof progressFields)[number]>;
+
 type CursorAndParked = {
   readonly cursor: Stored<Cursor> | undefined;
   readonly parked: Message | undefined;
@@ -51,6 +64,8 @@ export interface FifoStore extends RecordStore<Cursor> {
    * version for `unpark`.
    */
   look(cursorKey: string, place: StreamPosition): Promise<CursorAndParked>;
+  /** Like `get`, for a store in which these few fields are cheaper to read than the cursor. */
+  getProgress?(cursorKey: string): Promise<Stored<CursorProgress> | undefined>;
   /**
    * Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the
    * place.

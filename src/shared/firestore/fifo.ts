@@ -7,10 +7,12 @@ import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { type Cursor, isSmall } from '../fifo/cursor.ts';
 import {
+  type CursorProgress,
   type FifoStore,
   type Parked,
   parkedId,
   parkedIdsFrom,
+  progressFields,
   type StreamPosition,
 } from '../fifo/store.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
@@ -61,6 +63,7 @@ export function firestoreFifoStore(
   const cursorsWith = recordStoreFactory(db, clock, collection, { known });
   const park = db.collection(`${prefix}ptk-parked`);
   const calls = sharedCallsOf(db, clock);
+  const readProgress = calls.readerOf(progressFields);
   const earliestOf = memoized((_consumer: string) => oldestFirst(clock));
   const documentOf = (place: StreamPosition) => park.doc(parkedId(place));
   const { ofConsumer, ofStream, byStream } = parkedQueries(park);
@@ -137,6 +140,12 @@ export function firestoreFifoStore(
         parked: there && parkedMessageOf(there.record),
         parkedVersion: there?.version,
       };
+    },
+    async getProgress(cursorKey) {
+      const [found] = await withStoreErrors(() =>
+        readProgress([db.collection(collection).doc(cursorKey)]),
+      );
+      return found && storedOf<CursorProgress>(found);
     },
     ahead: (place, limit, isFrequent) =>
       withStoreErrors(async () => {

@@ -2,6 +2,7 @@ import type {
   DocumentReference,
   DocumentSnapshot,
   Firestore,
+  ReadOptions,
   WriteBatch,
 } from '@google-cloud/firestore';
 import type { Version } from '../core/ports.ts';
@@ -18,6 +19,8 @@ import { committed, isInstantKnown } from './versions.ts';
 type SharedCalls = {
   /** One snapshot of the documents, in their order. */
   read(refs: readonly DocumentReference[]): Promise<readonly DocumentSnapshot[]>;
+  /** A `read` of these fields only. Its reads share calls with each other. */
+  readerOf(fields: readonly string[]): SharedCalls['read'];
   /**
    * Applies all writes of the batch or none. They may be sent twice, so a conflict may be with this
    * very commit.
@@ -52,21 +55,27 @@ export function sharedCallsOf(db: Firestore, clock: SharingClock): SharedCalls {
 function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   const isInvalid = (error: unknown) =>
     codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
-  const readAlone = (refs: readonly DocumentReference[]) => db.getAll(...refs);
+  const readerWith = (...options: ReadOptions[]): SharedCalls['read'] => {
+    const sendAlone = (refs: readonly DocumentReference[]) => db.getAll(...refs, ...options);
+    if (!clock.after) return sendAlone;
+    return shareCalls({
+      clock,
+      limits,
+      isDueToOne: isInvalid,
+      sendAlone,
+      sizeOf: (refs) => ({ items: refs.length, bytes: 0 }),
+      async sendTogether(requests) {
+        const snapshots = await sendAlone(requests.flat());
+        return requests.map((refs) => ({ response: snapshots.splice(0, refs.length) }));
+      },
+    });
+  };
+  const reads = {
+    read: readerWith(),
+    readerOf: (fields: readonly string[]) => readerWith({ fieldMask: [...fields] }),
+  };
   // Without a timer a locked document would hold up the others.
-  if (!clock.after) return { read: readAlone, commit: (batch) => committed(batch, db) };
-
-  const read = shareCalls({
-    clock,
-    limits,
-    isDueToOne: isInvalid,
-    sendAlone: readAlone,
-    sizeOf: (refs) => ({ items: refs.length, bytes: 0 }),
-    async sendTogether(requests) {
-      const snapshots = await db.getAll(...requests.flat());
-      return requests.map((refs) => ({ response: snapshots.splice(0, refs.length) }));
-    },
-  });
+  if (!clock.after) return { ...reads, commit: (batch) => committed(batch, db) };
 
   const writing = {
     clock,
@@ -99,7 +108,7 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   });
 
   return {
-    read,
+    ...reads,
     async commit(batch) {
       const writes = isInstantKnown(db) ? encodedWritesOf(batch) : undefined;
       if (!writes) return committed(batch, db);

@@ -6,6 +6,7 @@ import {
   type FifoStore,
   type Parked,
   parkedFor,
+  progressFields,
   type StreamPosition,
 } from '../../shared/fifo/store.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
@@ -112,6 +113,19 @@ export function fifoStoreContract(
     assertPlace(await store.lowest(consumer, 's'), at(8));
     assert.equal((await store.lowest(consumer, 's'))?.parkedAtMs, 1_000);
     assertStored(await store.ahead(at(8), 1), [message]);
+  });
+
+  test('the progress of a stream, if the store reads it separately, is that of its cursor', async () => {
+    const { store, key } = await begin();
+    const read = () => (store.getProgress ? store.getProgress(key) : store.get(key));
+    assert.equal(await read(), undefined);
+    const source = { origin: 'aaaaaaaaaaaa', epoch: 100, seq: 7, stamp: 5 };
+    const cursor = cursorOf(1, { runId: 'run', leaseMs: 9, source });
+    written(await store.put(key, cursor, 'absent', 'forever'));
+    const [progress, whole] = [await read(), await store.get(key)];
+    for (const name of progressFields)
+      assert.deepEqual(progress?.record[name], whole?.record[name]);
+    assert.equal(progress?.writtenAtMs, whole?.writtenAtMs);
   });
 
   test('the cursor moves and the park changes in one commit, or neither', async () => {

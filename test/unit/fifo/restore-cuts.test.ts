@@ -15,12 +15,12 @@ const message = (sequence: number, at: number, previous: number, restoredAtMs?: 
 type Numbered = ReturnType<typeof message>;
 
 /** Passes messages without remembering them in `recent`, as after many later messages. */
-const passed = (cursor: Cursor, ...all: Numbered[]) =>
-  all.reduce(
-    (before, { sequence, source }) =>
-      withPassedSource({ ...before, last: sequence }, sequence, source),
-    cursor,
-  );
+function passed(before: Cursor, ...all: Numbered[]): Cursor {
+  let cursor = before;
+  for (const { sequence, source } of all)
+    cursor = withPassedSource({ ...cursor, last: sequence }, sequence, source);
+  return cursor;
+}
 
 const decisionsOn = (record: Cursor, ...all: Numbered[]) =>
   all.map((one) => {
