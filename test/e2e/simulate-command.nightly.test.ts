@@ -7,9 +7,9 @@ test('without a protection a run is found that misses it, and told in few lines'
     'a new record never overwrites an existing one',
   );
   expect(code).toBe(1);
-  // The story is of the first promise that the run breaks.
+  // The recorded seed decides whether the repeated handler has a transaction.
   expect(lines.find((line) => line.startsWith('seed '))).toMatch(
-    /^seed \d+ breaks “The handler of a finished message has run once”: /,
+    /^seed \d+ breaks “(The handler of a finished message has run|With `transaction: true`.*) once”: /,
   );
   expect(lines.filter((line) => / publishes /.test(line)).length).toBeLessThan(5);
 });
