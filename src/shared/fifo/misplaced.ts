@@ -7,7 +7,7 @@ import { differsFromParked } from './conflicts.ts';
 import { cursorKeyOf, cursorOf } from './cursor.ts';
 import { streamLeaseRemainingMs } from './decide.ts';
 import type { FifoLayer } from './options.ts';
-import { otherNameOf } from './origins.ts';
+import { keepWaiting, otherNameOf } from './origins.ts';
 import { parkedFor, type StreamPosition } from './store.ts';
 import { asideNameOf } from './stream-names.ts';
 
@@ -81,7 +81,9 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
     return move(place, async (message) => {
       const { cursor } = await look(place);
       const name = await otherNameOf(layer, place, message, cursor?.record);
-      return name === undefined ? nack('early') : redeliver(message, context, name);
+      if (name === undefined) return nack('early');
+      await keepWaiting(layer, { ...place, stream: name }, message);
+      return redeliver(message, context, name);
     });
   };
 

@@ -71,7 +71,26 @@ export async function continueForgotten(
   // No cursor expires while a message is parked, so this stream never had one.
   // Protection: a stream that has waited for days for its first message is not taken as expired.
   if (lowest && !mayBeForgotten(source, lowest.parkedAtMs)) return false;
-  const cursor = { ...freshCursor(epoch, seq), rev: 1, opId: layer.peers.newId() };
-  await settledPut(layer, cursorKeyOf(consumer, stream), cursor, 'absent', 'forever');
+  await createCursor(layer, place);
   return true;
+}
+
+/**
+ * Prepares the move of a parked message to the name of its origin. If the message has waited for
+ * days, it would look there as if it continued an expired stream, so the stream gets its cursor.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function keepWaiting(layer: FifoLayer, place: StreamPosition, message: Message) {
+  const { clock, startAt } = layer;
+  const source = streamSourceOf(message);
+  if (!source?.previous || startAt === 'firstSeen' || !mayBeForgotten(source, clock.nowMs()))
+    return;
+  if (!mayBeForgotten(source, message.publishTimeMs ?? clock.nowMs()))
+    await createCursor(layer, { ...place, seq: startAt });
+}
+
+/** Creates a cursor whose next message is at this position, unless the stream has a cursor. */
+export async function createCursor(layer: FifoLayer, { stream, epoch, seq }: StreamPosition) {
+  const cursor = { ...freshCursor(epoch, seq), rev: 1, opId: layer.peers.newId() };
+  await settledPut(layer, cursorKeyOf(layer.consumer, stream), cursor, 'absent', 'forever');
 }

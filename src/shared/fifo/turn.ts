@@ -12,7 +12,6 @@ import {
   type Cursor,
   cursorKeyOf,
   cursorOf,
-  freshCursor,
   highestTouchedSequence,
   isSmall,
   originOf,
@@ -31,7 +30,7 @@ import {
 import { confirmsRestore } from './decide-restore.ts';
 import { meetNewEpoch, unfinishedFormerNameOf } from './epochs.ts';
 import type { FifoLayer } from './options.ts';
-import { continueForgotten, otherNameOf } from './origins.ts';
+import { continueForgotten, createCursor, otherNameOf } from './origins.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { RunStream, Turn } from './run.ts';
 import { continueLater, crashLimitOf, phaseOfNextRun, withClockRevision } from './run.ts';
@@ -106,7 +105,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
    * because messages may arrive out of order. Each message is parked first so that other deliveries
    * can see it.
    */
-  const start = async (key: string, place: StreamPosition, message: Message): Promise<void> => {
+  const start = async (place: StreamPosition, message: Message): Promise<void> => {
     await park(layer, { place, message }, 'start').catch((error: unknown) => {
       // Other deliveries cannot see a message that is too large to park, but this delivery still
       // sees them.
@@ -117,13 +116,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     const lowest =
       parked && (parked.epoch - place.epoch || parked.seq - place.seq) < 0 ? parked : place;
     // The first write wins.
-    await settledPut(
-      layer,
-      key,
-      { ...freshCursor(lowest.epoch, lowest.seq), rev: 1, opId: peers.newId() },
-      'absent',
-      'forever',
-    );
+    await createCursor(layer, lowest);
     log.info(
       { stream: place.stream, epoch: lowest.epoch, seq: lowest.seq },
       'stream starts at the first sequence number seen',
@@ -224,7 +217,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
           };
         }
         case 'unstarted':
-          await start(key, place, message);
+          await start(place, message);
           break;
         case 'early': {
           if (!current && (await continueForgotten(layer, place, message))) break;

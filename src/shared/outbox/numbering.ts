@@ -57,8 +57,6 @@ const longestPauseMs = 1_000;
 const fullLookEvery = 3;
 /** How many counters are cached. A cache miss costs a read. */
 const rememberedCounters = 10_000;
-/** A counter that was cached for longer may have expired, and been created for another topic. */
-const rememberedMs = 86_400_000;
 
 /** A publisher remembers which group a counter carries, and not its messages. */
 function withoutBodies(state: CounterState): CounterState {
@@ -84,11 +82,9 @@ export function createNumbering(parts: NumberingParts) {
   const system = withStoreClock(parts.streams, parts.system);
   const { clock } = system;
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
-  const counters = new BoundedCache<string, CounterState & { readonly seenAtMs: number }>(
-    rememberedCounters,
-  );
+  const counters = new BoundedCache<string, CounterState>(rememberedCounters);
   const remember = (stream: string, state: CounterState) =>
-    void counters.set(stream, { ...withoutBodies(state), seenAtMs: clock.nowMs() });
+    void counters.set(stream, withoutBodies(state));
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
     const seen = await streams.look(stream, isDirect ? [] : group);
@@ -177,8 +173,14 @@ export function createNumbering(parts: NumberingParts) {
     };
     for (let tries = 1; tries <= commitTries; tries++) {
       const cached = counters.get(stream);
-      const isStale = parts.origin && cached && clock.nowMs() - cached.seenAtMs > rememberedMs;
-      const state = isStale ? undefined : cached;
+      // No conditional write confirms a rejection, and an expiry or a restore may have deleted the
+      // cached counter.
+      const needsRead =
+        parts.origin &&
+        cached &&
+        tries === 1 &&
+        rest.some((one) => isForOtherTopic(cached, [], one));
+      const state = needsRead ? undefined : cached;
       if (state) {
         refuse(state, () => true);
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
