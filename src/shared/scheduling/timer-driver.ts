@@ -159,12 +159,14 @@ export function startDueWork({
   const run = async () => {
     if (firstPassMs !== undefined) await rest(clock.nowMs(), firstPassMs);
     while (!signal.aborted) {
-      const fromMs = clock.nowMs();
+      const beganMs = clock.nowMs();
       const hadWork = await pass(signal).catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, `pass of ${name} failed`);
         idlePasses = 0;
         return false;
       });
+      // The pass's reads may have corrected a clock that was ahead of the store's.
+      const fromMs = Math.min(beganMs, clock.nowMs());
       let isIdle =
         !hadWork && (await rest(fromMs, exponentialBackOff(idlePasses, recheckMs, pollMs())));
       // The rechecks after activity stay, because the watch polls rarely.
