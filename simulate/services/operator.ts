@@ -73,7 +73,8 @@ function isHiddenByDelay({ seen }: World, awaited: Numbering, { name, late }: Su
 function skipKnownGaps(world: World): void {
   const isErased = ({ isRolledBack, publications, item }: Numbering): boolean =>
     isRolledBack &&
-    (publications.length === 0 || world.seen.letters.some(({ id }) => id === item.id));
+    (publications.every(({ isTombstone }) => isTombstone) ||
+      world.seen.letters.some(({ id }) => id === item.id));
   const { documents, all } = world.databases.billing;
   const streams = Map.groupBy(all<StreamPosition>('ptk-parked'), ({ consumer, stream }) =>
     cursorKeyOf(consumer, stream),

@@ -54,6 +54,13 @@ function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
   return !isCalm(plan) && mayRepeat(first, plan);
 }
 
+/** A frozen publisher may repeat its call after the cancellation, which numbers a new message. */
+function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean {
+  const [first] = numberings.filter(({ item }) => item.id === id);
+  const hasTombstone = first?.publications.some(({ isTombstone }) => isTombstone);
+  return effects.some((one) => one.id === id && (!hasTombstone || one.seq === first?.seq));
+}
+
 export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Between separate databases, each message is handled once',
@@ -70,8 +77,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(
           [...outcome.cancelled],
-          (id) =>
-            outcome.effects.some((one) => one.id === id) && `${id} was cancelled, and handled`,
+          (id) => ranDespiteCancel(outcome, id) && `${id} was cancelled, and handled`,
         ),
         each(byDelivery(outcome.effects), (same) => {
           const [repeated] =

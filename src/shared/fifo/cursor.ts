@@ -277,6 +277,10 @@ export function startedStampOf(cursor: Cursor): number | undefined {
 
 const maxCuts = 4;
 
+/** Whether a restore has cut the message with this stamp out of the cursor's stream. */
+export const isCut = (cursor: Cursor, stamp: number): boolean =>
+  sourceOf(cursor)?.cut?.some(({ from, to }) => from < stamp && stamp < to) ?? false;
+
 /** A cursor's `cut` with one more range. */
 export function cutWith(cursor: Cursor, from: number, to: number): Pick<CursorSource, 'cut'> {
   const cut = sourceOf(cursor)?.cut ?? [];

@@ -7,6 +7,7 @@ import {
   cutWith,
   highestTouchedSequence,
   inEpoch,
+  isCut,
   isDiverted,
   skippedNext,
   sourceOf,
@@ -56,7 +57,7 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   // Protection: a message that was numbered again after a restore is not a duplicate.
   if (arrival.sequence <= known.seq) return isNewer ? afterRestore : undefined;
   if (arrival.sequence <= cursor.last || previous === undefined) return undefined;
-  if (stamp <= rolledBackStamp) return 'rolledBack';
+  if (stamp <= rolledBackStamp || isCut(cursor, stamp)) return 'rolledBack';
   // At the start of an epoch, 0 is the predecessor's stamp. Elsewhere it means unknown.
   const hasStamp = known.stamp > 0 || known.seq === 0;
   // Protection: a cursor that an earlier version has moved does not show a restore.

@@ -24,6 +24,7 @@ import {
   freshCursor,
   heldByEpoch,
   inEpoch,
+  isCut,
   isDiverted,
   originOf,
   type Recent,
@@ -464,8 +465,7 @@ function decideOld(
   if (skipped.includes(sequence))
     return lost('skipped', `number ${sequence} was passed over without its message`);
   const done = recent.find(({ seq }) => seq === sequence);
-  const stamp = source?.stamp ?? 0;
-  if (!done && sourceOf(cursor)?.cut?.some(({ from, to }) => from < stamp && stamp < to))
+  if (!done && source && isCut(cursor, source.stamp))
     return lost(
       'sequenceReused',
       `after a restore, the stream passed number ${sequence} without this message`,
