@@ -65,7 +65,7 @@ export const creationLagMs = 10_000;
  * How much earlier than its entry says a message may have been published, or a compact one later.
  * It covers a write that lands after its timeout.
  */
-const markLagMs = 4 * outboxOptions.handoffMs.default;
+export const markLagMs = 4 * outboxOptions.handoffMs.default;
 /** A published entry is kept at least this long. */
 const entryKeepMs = outboxOptions.stubTtlSeconds.min * 1_000;
 

@@ -13,7 +13,7 @@ import {
   replacing,
   successorsOf,
 } from './consumers.ts';
-import { creationLagMs } from './decide-missing.ts';
+import { markLagMs } from './decide-missing.ts';
 
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;
@@ -238,7 +238,7 @@ export function createMembership(parts: MembershipParts) {
         // A publish time is rounded down to the millisecond.
         const publishedMs = (message.publishTimeMs ?? Number.POSITIVE_INFINITY) + 1;
         earliestMs = Math.min(earliestMs, publishedMs);
-        if (!own || publishedMs > own.beganMs + creationLagMs) return handle(message, context);
+        if (!own || publishedMs > own.beganMs + markLagMs) return handle(message, context);
         // A join may skip such a message too, and no cursor shows that it was delivered.
         if (publishedMs > own.beganMs)
           return handle(message, context).then((verdict) => {

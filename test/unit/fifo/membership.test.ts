@@ -90,9 +90,9 @@ test('a deletion is asked about once for many streams, and not again after the t
 });
 
 test.each([
-  ['storeUnavailable', 5_000, 0],
-  ['storeUnavailable', 60_000, 90_000],
-  ['early', 5_000, 90_000],
+  ['storeUnavailable', 30_000, 0],
+  ['storeUnavailable', 150_000, 200_000],
+  ['early', 30_000, 200_000],
 ] as const)(
   'after a nack for %s of a message from %i ms after the first subscribe, the quiet time is %i ms',
   async (reason, afterMs, quietMs) => {
@@ -110,7 +110,7 @@ test.each([
       subscription: { name: 'projects/p/subscriptions/audit', topic: '', filter: '', absentMs: 0 },
     });
     await membership.register();
-    nowMs += 90_000;
+    nowMs += 200_000;
     const handle = membership.watching(async () => ({ kind: 'nack', reason }), 1_000);
     await handle({ publishTimeMs: beganMs + afterMs, attributes: {} } as never, {} as never);
     expect(await membership.read()).toMatchObject({ quietMs });
