@@ -256,14 +256,16 @@ export function deltaBehindRun(
 /**
  * Whether a message may take its stream on a cursor that was read some time ago, without a new
  * read. The write is conditional on that version, so only the age of the read could mislead:
- * nothing in the cursor may depend on the clock.
+ * nothing in the cursor may depend on the clock. A message of another origin, or from across a
+ * restore, may lead to no write that would reveal an outdated cursor.
  */
 export const canClaimWithCachedCursor = (
-  { epoch, last, runId, attempts, blocked, wait, ousted }: Cursor,
-  place: Pick<StreamPosition, 'epoch' | 'seq'>,
+  { epoch, last, runId, attempts, blocked, wait, ousted, source: known }: Cursor,
+  { source, ...place }: Pick<Arrival, 'epoch' | 'sequence' | 'source'>,
 ): boolean =>
   place.epoch === epoch &&
-  place.seq === last + 1 &&
+  place.sequence === last + 1 &&
+  (!source || (source.origin === known?.origin && source.previous === known.stamp)) &&
   runId === '' &&
   attempts === 0 &&
   !blocked &&

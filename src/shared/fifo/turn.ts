@@ -150,11 +150,11 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       backOffMs: layer.backOffMs,
       maxAttempts: crashLimitOf(layer),
     };
+    const arrival = arrivalOf(message, place);
     let current = seen
       ? seen.cursor
-      : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
+      : (layer.deliveries.lastCursorFor(place.stream, arrival) ?? (await settledGet(layer, key)));
     let hasPassed = false;
-    const arrival = arrivalOf(message, place);
     for (;;) {
       peers.onCursor(current);
       // A run that never started holds no lease and does not count as an attempt.

@@ -367,14 +367,11 @@ export function createLocalDeliveries(
       lastCursors.set(stream, cursor);
     },
     /**
-     * Takes the cached cursor, if the message at this position can claim the stream with it and
-     * needs no new read.
+     * Takes the cached cursor, if the message can claim the stream with it and needs no new read.
      */
-    lastCursorFor(place: StreamPosition): Stored<Cursor> | undefined {
-      const last = lastCursors.get(place.stream);
-      return last &&
-        canClaimWithCachedCursor(last.record, place) &&
-        lastCursors.delete(place.stream)
+    lastCursorFor(stream: string, arrival: Arrival): Stored<Cursor> | undefined {
+      const last = lastCursors.get(stream);
+      return last && canClaimWithCachedCursor(last.record, arrival) && lastCursors.delete(stream)
         ? last
         : undefined;
     },
