@@ -142,7 +142,8 @@ function shareEpochs({ databases, sinceMs }: World, service: ServiceName): void 
   const { client, documents } = databases[service];
   watch<Counter>(databases.sales, 'ptk-streams', {
     created(id, { source: _, ...counter }) {
-      if (sinceMs() < day && !documents.get('ptk-streams', id))
+      // An unused `STREAM@TOPIC` would keep the counter of `STREAM` from expiring.
+      if (sinceMs() < day && !id.includes('%40') && !documents.get('ptk-streams', id))
         void client.doc(`ptk-streams/${id}`).set({ ...counter, next: 1 });
     },
   });

@@ -16,9 +16,11 @@ const ranHere = ({ effect, epoch, seq }: Fate): boolean =>
 /** Compares each handled message with the earlier ones of its stream and origin. */
 function checkOrder(outcome: Outcome) {
   const fates = fatesIn(outcome);
-  // A message that was numbered again after a restore has its place under the new number.
-  const isReplaced = ({ item, isRolledBack }: Fate) =>
-    isRolledBack && fates.some((one) => one.item === item && !one.isRolledBack);
+  // A message that was numbered again after a restore or a cancellation has its place under the
+  // new number.
+  const isReplaced = (fate: Fate) =>
+    (fate.isRolledBack || fate.publications.some(({ isTombstone }) => isTombstone)) &&
+    fates.some((one) => one !== fate && one.item === fate.item && !one.isRolledBack);
   const ranAfterSkip = ({ isRolledBack, effect, epoch }: Fate) =>
     isRolledBack &&
     outcome.commands.some(
