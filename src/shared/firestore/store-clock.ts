@@ -30,6 +30,16 @@ export function storeClock(clock: Pick<Clock, 'nowMs'>) {
   };
 }
 
+const streamClocks = new WeakMap<object, WeakMap<object, ReturnType<typeof storeClock>>>();
+
+/** The clock that stamps a client's streams. Several stores correct it with their reads. */
+export function streamClockOf(db: object, clock: Pick<Clock, 'nowMs'>) {
+  const byClock = streamClocks.get(db) ?? new WeakMap<object, ReturnType<typeof storeClock>>();
+  const shared = byClock.get(clock) ?? storeClock(clock);
+  streamClocks.set(db, byClock.set(clock, shared));
+  return shared;
+}
+
 type Sentinels = { readonly FieldValue?: { serverTimestamp(): unknown } };
 
 /**

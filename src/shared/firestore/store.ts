@@ -57,7 +57,7 @@ export function firestoreStore(
     cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
     batchTransactions: firestoreBatchTransactions(db, clock, prefix),
     streams: firestoreStreamStore(db, clock, prefix),
-    streamRecords: firestoreStreamRecords(db, prefix),
+    streamRecords: firestoreStreamRecords(db, clock, prefix),
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
     watchRelayLease: (key, onNext, onError) =>
       db

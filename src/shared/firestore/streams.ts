@@ -35,7 +35,7 @@ import { unlessConflict, withStoreErrors } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { attributesOf, fieldsOf, recordsIn, storedAttributes, storedOf } from './records.ts';
 import { sharedCallsOf, slowWriteMs } from './shared-calls.ts';
-import { instantOfCommit, storeClock } from './store-clock.ts';
+import { instantOfCommit, streamClockOf } from './store-clock.ts';
 import { committed, unchangedSince } from './versions.ts';
 
 /** The page size for finding due streams, and so the most entries read from one stream. */
@@ -98,7 +98,7 @@ export function firestoreStreamStore(
   prefix = '',
 ): StreamStore<Transaction> {
   withWorkarounds(db);
-  const { nowMs: storeMs, aheadMs, asked } = storeClock(clock);
+  const { nowMs: storeMs, aheadMs, asked } = streamClockOf(db, clock);
   const calls = sharedCallsOf(db, clock);
   const contention = createContention();
   const outbox = db.collection(`${prefix}ptk-outbox`);
