@@ -1,7 +1,7 @@
 import { attribute, type StreamSource } from '../core/message.ts';
 import { type Entry, isKeptAttribute, keptAttributesOf } from '../outbox/decide.ts';
 import { stampMs } from '../outbox/decide-source.ts';
-import { outboxOptions } from '../outbox/options.ts';
+import { markLagMs, outboxOptions } from '../outbox/options.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import type { Recent } from './cursor.ts';
 import type { Filter } from './filter.ts';
@@ -61,11 +61,6 @@ export const creationWaitMs = 3_000;
  */
 export const creationLagMs = 10_000;
 
-/**
- * How much earlier than its entry says a message may have been published, or a compact one later.
- * It covers a write that lands after its timeout.
- */
-export const markLagMs = 4 * outboxOptions.handoffMs.default;
 /** A published entry is kept at least this long. */
 const entryKeepMs = outboxOptions.stubTtlSeconds.min * 1_000;
 

@@ -5,6 +5,7 @@ import { encodeName } from '../core/message.ts';
 import { shortName } from '../core/names.ts';
 import type { Log } from '../core/ports.ts';
 import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
+import { markLagMs } from '../outbox/options.ts';
 import {
   awaitingSuccessor,
   type ConsumerRecord,
@@ -13,7 +14,6 @@ import {
   replacing,
   successorsOf,
 } from './consumers.ts';
-import { markLagMs } from './decide-missing.ts';
 
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;

@@ -35,3 +35,9 @@ export const outboxOptions = {
   },
   storeTimeoutMs: storeTimeout('OUTBOX_STORE_TIMEOUT_MS'),
 } satisfies OptionTable;
+
+/**
+ * How much earlier than its entry says a message may have been published, or a compact one later.
+ * It covers a write that lands after its timeout.
+ */
+export const markLagMs = 4 * outboxOptions.handoffMs.default;
