@@ -285,6 +285,8 @@ test('two runs at once both pass, and neither relays the outbox of the service',
   await (await service.store()).transaction((transaction) =>
     service.publish('orders', messages, transaction),
   );
+  // The service stores its origin beside the transaction.
+  await (await service.origin()).settled();
   const before = emulator.firestore.storedBytes();
   const reports = await Promise.all([doctor(), doctor()]);
   expect(reports).toMatchObject([

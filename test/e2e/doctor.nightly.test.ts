@@ -275,7 +275,7 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
   await park('forgotten', 1, longAgoMs);
   // Skip is offered only for a stream that this database numbers.
   await streams.append('gap', {
-    counter: { next: 3, epoch: 100, rev: 1 },
+    counter: { next: 3, epoch: 100, rev: 1, topic: 'steps' },
     expected: 'absent',
     entries: [],
   });

@@ -284,7 +284,7 @@ describe('without a consumer', () => {
     await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
     // Skip is offered only for a stream that this database numbers.
     await opened.store.streams.append('late', {
-      counter: { next: 3, epoch: 100, rev: 1 },
+      counter: { next: 3, epoch: 100, rev: 1, topic: 'steps' },
       expected: 'absent',
       entries: [],
     });
