@@ -68,16 +68,17 @@ export function createPassOver(
 
   /**
    * False, without a read, for a stream that began after the subscription or has moved beyond that,
-   * and where an operator has placed the cursor.
+   * and where an operator has moved the cursor back.
    */
   const mayJoin = (
-    { epoch, last, round, commanded = 0, recent }: Cursor,
+    { epoch, last, round, commanded = 0, tried, recent }: Cursor,
     existedMs: number,
   ): boolean =>
     subscription.joins &&
     Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs &&
     round === 0 &&
-    last >= commanded;
+    // A resume does not move the cursor, but it clears the attempts of a message that has arrived.
+    commanded <= (tried?.seq === last + 1 ? last : last + 1);
 
   /**
    * What the last handled message proves: the subscription receives whatever was published after

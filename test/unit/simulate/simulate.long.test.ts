@@ -40,6 +40,7 @@ const seeds = (from: number, count: number) =>
  * 2104319180: a transaction outlasts both its claim and the retry of its dead letter, which the
  * check must see.
  * 2322904864: a message crashes one process after another, and no single attempt looks overdue.
+ * 5226: an operator resumes a stream while a new subscription joins it.
  * 7000125491, 7000125994: a publisher has cached another topic's counter, which a restore deletes.
  * 7000125981: a message that has been parked for days moves to the name of its origin.
  * 7000126801: a process whose clock is ahead watches for due work from a time in the future.
@@ -48,7 +49,7 @@ const seeds = (from: number, count: number) =>
  * 7000132337: a new process whose clock is behind numbers its first message in a transaction.
  */
 const rare = [
-  664, 9_171, 15_553, 17_820, 24_489, 679_830_524, 679_834_109, 679_834_169, 679_834_301,
+  664, 5_226, 9_171, 15_553, 17_820, 24_489, 679_830_524, 679_834_109, 679_834_169, 679_834_301,
   1_639_635_754, 1_974_674_881, 1_974_676_413, 1_974_677_481, 2_100_005_433, 2_100_016_183,
   2_104_319_180, 2_322_904_864, 3_259_022_506, 3_259_026_362, 1_798_392_212_406, 1_798_392_218_866,
   1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426, 7_000_125_491, 7_000_125_981,
