@@ -58,6 +58,16 @@ const broken: Broken<FifoStore>[] = [
     ({ beside }) => ({ beside: ({ unpark }) => beside({ unpark }) }),
   ],
   [
+    'the progress of a stream has no lease',
+    'the progress of a stream, if the store reads it separately, is that of its cursor',
+    ({ get }) => ({
+      async getProgress(key) {
+        const cursor = await get(key);
+        return cursor && { ...cursor, record: { ...cursor.record, runId: '' } };
+      },
+    }),
+  ],
+  [
     'the cursor is read before the message',
     'a look is one snapshot: a message is parked or its number is done',
     ({ get, look }) => ({
