@@ -434,6 +434,22 @@ describe('with streamRetentionDays', () => {
   });
 
   test.each([
+    ['before', 2],
+    ['after', 16],
+  ])('a rescheduled message stays ahead of 21 that are due %s the expiry', async (_, days) => {
+    const later = Array.from({ length: 21 }, (_, index) => `c${index}`);
+    const { billing, got, pass, counts } = await idle(async (ptk) => {
+      await ptk.publish('orders', { stream: 's', id: 'b', text: 'b', delayMs: day });
+      for (const text of later)
+        await ptk.publish('orders', { stream: 's', text, delayMs: days * day });
+      await ptk.delays.reschedule('b', { delayMs: 18 * day });
+    });
+    expect(await counts()).toMatchObject({ counters: 1 });
+    await pass(4 * day, 2);
+    expect([got, await deadLetters(billing)]).toEqual([['a', 'b', ...later], []]);
+  });
+
+  test.each([
     ['orders', 'invoices'],
     ['invoices', 'orders'],
   ])('a blocked stream is not overtaken when %s and %s exchange its name', async (one, other) => {

@@ -186,6 +186,8 @@ export type StreamSource = {
   readonly previous?: number | undefined;
   /** Earlier messages up to `seq` were delayed or unpublished, and may be published until then. */
   readonly late?: { readonly seq: number; readonly untilMs: number } | undefined;
+  /** The ledger id of the previous sequence number, if that message may still be delayed. */
+  readonly previousDelayKey?: string | undefined;
   /** The due time of this message, if it is delayed. */
   readonly dueAtMs?: number | undefined;
   /** When an operator confirmed a restore of the publisher's database. */
@@ -222,6 +224,7 @@ export function streamSourceOf({
   return {
     ...source,
     late: lateSeq ? { seq: Number(lateSeq), untilMs: Number(lateSeconds) * 1_000 } : undefined,
+    previousDelayKey: / q=([\da-f]{64})(?: |$)/.exec(rest)?.[1],
     dueAtMs: field('d', 1_000),
     restoredAtMs: field('r', 1_000),
     retentionDays: field('k'),
@@ -235,6 +238,7 @@ export function formatStreamSource(seq: number, source: StreamSource): string {
   const optional = {
     p: previous,
     w: late && `${late.seq}:${seconds(late.untilMs)}`,
+    q: source.previousDelayKey,
     d: seconds(dueAtMs),
     r: seconds(restoredAtMs),
     k: retentionDays,

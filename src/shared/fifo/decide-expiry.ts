@@ -56,9 +56,9 @@ export const isIdleCounter = ({ record, writtenAtMs }: Stored<Counter>, untilMs:
   !record.carried &&
   writtenAtMs < untilMs;
 
-/** Whether a counter's delayed messages were all released or cancelled by this time. */
+/** Whether a counter's delayed messages are all known to be released or cancelled by this time. */
 export const hasNoLateMessage = (source: CounterSource, untilMs: number): boolean =>
-  !source.delayed?.length && (lateOf(source)?.untilMs ?? 0) < untilMs;
+  !source.hasOverflowed && !source.delayed?.length && (lateOf(source)?.untilMs ?? 0) < untilMs;
 
 /** A message that a relay has published lately may still be on its way. */
 export const wasPublishedBy = ({ entry, writtenAtMs }: DatedEntry, untilMs: number): boolean =>

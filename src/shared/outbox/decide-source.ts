@@ -29,6 +29,8 @@ export type CounterSource = {
   /** The stamp of the last message. */
   readonly stamp: number;
   readonly delayed?: readonly Delayed[];
+  /** Set once `delayed` has dropped a message that may still wait, and may be rescheduled. */
+  readonly hasOverflowed?: true;
   /** When `delayed` was last compared with the ledger. */
   readonly checkedMs?: number;
   /** Covers the late messages that are not in `delayed`. */
@@ -102,6 +104,7 @@ function afterMessage(
     next: seq + 1,
     stamp,
     ...(late && { late }),
+    ...(followed.length > maxDelayed && { hasOverflowed: true }),
     ...(followed.length > 0 && {
       delayed: followed.slice(-maxDelayed),
       checkedMs: checkedMs ?? nowMs,
@@ -136,6 +139,7 @@ export function planSources(
       stamp: source.stamp,
       previous,
       late: lateOf(before),
+      previousDelayKey: before.delayed?.find(({ seq }) => seq === before.next - 1)?.key,
       dueAtMs: one.dueAtMs,
       restoredAtMs:
         restoredAtMs > 0 && nowMs - restoredAtMs < restoreNoticeMs ? restoredAtMs : undefined,
@@ -166,6 +170,21 @@ export const isOutdated = (source: StreamSource, nowMs: number): boolean =>
   Boolean(source.previous) &&
   nowMs - stampMs(source.stamp) >= checkEveryMs &&
   nowMs - reportedUntilMs(source) >= idleMs - dayMs;
+
+/**
+ * The delayed messages before a message. If the counter's list has overflowed, the predecessor is
+ * enough: a predecessor that was published long ago is either handled or parked at the subscriber.
+ */
+export function delayedBefore(
+  counter: CounterSource | undefined,
+  sequence: number,
+  { previousDelayKey: key }: StreamSource,
+): readonly Delayed[] {
+  const listed = counter?.delayed?.filter(({ seq }) => seq < sequence) ?? [];
+  return key && counter?.hasOverflowed && listed.length === 0
+    ? [{ seq: sequence - 1, key, dueAtMs: 0 }]
+    : listed;
+}
 
 /** Reports that the messages up to `seq` may be published until this time, if that is news. */
 export const withLate = (source: StreamSource, seq: number, untilMs: number): StreamSource =>

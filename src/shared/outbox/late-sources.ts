@@ -11,7 +11,7 @@ import {
 import type { Publisher, System } from '../core/ports.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import { isCounterOf, withAttributes } from './decide.ts';
-import { isOutdated, lateOf, withLate, withLedger } from './decide-source.ts';
+import { delayedBefore, isOutdated, lateOf, withLate, withLedger } from './decide-source.ts';
 import { outboxOptions } from './options.ts';
 import type { OriginReads } from './origin.ts';
 import type { StreamStore } from './store.ts';
@@ -37,11 +37,12 @@ export function withCurrentSources<Transaction>(
   const [streams, records] = [timed(store.streams), timed(store.streamRecords)];
 
   /** Until when earlier messages were or may be published; 0 if nothing is known. */
-  async function readEarlierUntilMs({ stream, epoch, sequence }: SequenceRef, origin: string) {
+  async function readEarlierUntilMs({ stream, epoch, sequence }: SequenceRef, own: StreamSource) {
+    const { origin } = own;
     const { state } = await streams.look(stream, []);
     if (!('counter' in state && isCounterOf(state.counter, epoch, origin))) return 0;
     const { source, carried } = state.counter;
-    const delayed = source?.delayed?.filter(({ seq }) => seq < sequence) ?? [];
+    const delayed = delayedBefore(source, sequence, own);
     // Read first, so that an entry which is published meanwhile is found by the next read.
     const [pending] = await streams.pending(stream, 1);
     const [entries, [previous] = []] = await Promise.all([
@@ -69,9 +70,7 @@ export function withCurrentSources<Transaction>(
     const [source, ref] = [outdatedSourceOf(message), validSequenceRefOf(message)];
     if (!source || !ref) return message;
     const isPredecessorInRequest = before?.attributes[attribute.stream] === ref.stream;
-    const untilMs = isPredecessorInRequest
-      ? clock.nowMs()
-      : await readEarlierUntilMs(ref, source.origin);
+    const untilMs = isPredecessorInRequest ? clock.nowMs() : await readEarlierUntilMs(ref, source);
     const current = withLate(source, ref.sequence - 1, untilMs);
     return current === source
       ? message
