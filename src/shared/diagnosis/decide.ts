@@ -136,7 +136,8 @@ function ofStream(facts: StreamFacts): Finding {
     return { sequence: seq, epoch, ...begun, level: 'problem' };
   if (begun) return { sequence: seq, epoch, ...begun };
   const hasHandledNone = !cursor || cursor.record.last < cursor.record.start;
-  if (hasHandledNone && head?.reason === 'epoch' && !isUnswept(head, facts.nowMs))
+  const mayBeRenamed = hasHandledNone && head?.reason === 'epoch' && head.source?.retentionDays;
+  if (mayBeRenamed && !isUnswept(head, facts.nowMs))
     return {
       sequence: seq,
       epoch,

@@ -497,6 +497,21 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     { epoch: 100 },
   ],
   [
+    'is still parked after a reset to its epoch',
+    { cursor: at3({ last: 0, started: 0 }), lowest: parked(1, { reason: 'epoch', source }) },
+    'parked waiting retry',
+    { sequence: 1 },
+  ],
+  [
+    'waits for the name that its stream had before it expired',
+    {
+      cursor: at3({ last: 0, started: 0 }),
+      lowest: parked(1, { reason: 'epoch', source: { ...source, retentionDays: 9 } }),
+    },
+    'epoch-ending waiting',
+    { sequence: 1 },
+  ],
+  [
     'is set aside after a restore',
     { cursor: undefined, aside: parked(4, { parkedAtMs: ago(1) }) },
     'set-aside waiting',
