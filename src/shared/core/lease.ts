@@ -134,6 +134,11 @@ export class Lease<R extends Leased> {
     );
   }
 
+  /** Whether the lease has expired, or another run has taken it. */
+  isLost(): boolean {
+    return this.#state === 'taken' || this.isOver();
+  }
+
   /**
    * Renews an expired lease, repeating if it expires again before the response arrives. Returns
    * false if another run has taken over.

@@ -112,7 +112,12 @@ export function createExecutor(
       if (refusal) return [refusal];
       const isInTime = !admission.rate || (await admission.waitForRate(signalOf(jobs)));
       const isStopped = admission.isStopped() && (!slot.isFinalBatch || signalOf(jobs).aborted);
-      return isInTime && !isStopped ? call(jobs, slot, transaction) : jobs.map(() => notStarted);
+      // The process may have been frozen while it began the transaction or validated the message.
+      const hasWaited = transaction !== undefined || preparing !== undefined;
+      const isLost = hasWaited && holdsOf(jobs).some(({ lease }) => lease.isLost());
+      return isInTime && !isStopped && !isLost
+        ? call(jobs, slot, transaction)
+        : jobs.map(() => notStarted);
     };
     return inScope(jobs[0], () => options.trace?.(jobs, steps) ?? steps());
   }

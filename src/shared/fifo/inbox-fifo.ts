@@ -180,7 +180,7 @@ export function transactionalFifoWith<Transaction>(
       message,
       key: claim.key,
       context: extendContext(context, { idempotencyKey }),
-      holds: [],
+      holds: [turn.hold],
     };
     one.record = async ({ kind, verdict, thrown }) => {
       if (!claimed || kind === 'deferred') return;

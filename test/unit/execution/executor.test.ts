@@ -62,3 +62,20 @@ test('a handler that blocks the event loop beyond its timeout fails', async () =
   const outcome = await execute(block, { limit: { ms: 1, graceMs: 0, option: 'timeoutMs' } });
   expect(outcome?.thrown?.failure.name).toBe('TimeoutError');
 });
+
+test('a handler does not start if its lease was lost during validation', async () => {
+  const handler = vi.fn();
+  const lease = { isOver: () => false, isLost: () => false, regain: async () => true };
+  const executor = createExecutor({ consumer: 'c', system, log: silentLog }, handler, {
+    async prepare({ message }) {
+      lease.isLost = () => true;
+      return message;
+    },
+  });
+  const holds = [{ lease }] as never;
+  const outcomes = await executor.execute([
+    { message: testMessage(), context: testContext(), holds },
+  ]);
+  expect(outcomes).toMatchObject([{ verdict: { kind: 'nack', reason: 'inProgress' } }]);
+  expect(handler).not.toHaveBeenCalled();
+});
