@@ -20,6 +20,13 @@ const uncountedCrashes = 1;
 /** Version 0.3.0 isolates no suspects, and does not count every crash. */
 const isAllCurrent = ({ machines }: Outcome): boolean => machines.every(isCurrent);
 
+/** Such a batch has failed, and is split like a batch whose handler throws. */
+const isBatchRolledBackByClose = ({ closing }: Outcome, run: Run): boolean =>
+  run.end === undefined &&
+  run.call.length > 1 &&
+  run.subscriber.transaction &&
+  closing.some(({ machine }) => machine === run.machine);
+
 /** Nothing stops a process or fails a call, except the message that crashes. */
 const hasOnlyCrashes = (outcome: Outcome): boolean =>
   isAllCurrent(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
@@ -129,6 +136,7 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
         ),
         (run) =>
           outcome.runs.findLast(isOf(run)) !== run &&
+          !isBatchRolledBackByClose(outcome, run) &&
           `${nameOf(run)} ran again after ${run.machine.name} had crashed`,
       ),
   },

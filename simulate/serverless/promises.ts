@@ -34,8 +34,10 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
       : plan.broker.detour > 0 && beganAtMs < plan.troubledMs
         ? lateTaskMs
         : 0;
-  // A dead letter is stored before it is published to its topic.
-  const letters = [...repaired.map(({ letter }) => letter), ...outcome.letters];
+  // A dead letter is stored before it is published to its topic, but 0.3.0 may only publish it.
+  const letters = [...repaired.map(({ letter }) => letter), ...outcome.letters].toSorted(
+    (a, b) => a.atMs - b.atMs,
+  );
   // A push is not extended, so a slow one causes a copy.
   const hasCopies = outcome.requests.some(
     ({ kind, tookMs = 0 }) => kind === 'push' && tookMs + wayMs >= plan.setup.leaseMs,

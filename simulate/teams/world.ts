@@ -7,6 +7,7 @@ import type { Counter, Entry } from '../../src/shared/outbox/decide.ts';
 import { type Broker, createBroker, type Published } from '../broker.ts';
 import { releaseRouteOf } from '../connect.ts';
 import { type Strike, strikesOn } from '../disasters.ts';
+import { isCurrent } from '../library.ts';
 import type { Machine } from '../machine.ts';
 import { watchEffects } from '../once.ts';
 import { minute, startMs } from '../plan.ts';
@@ -93,6 +94,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   await time.runUntil(startMs + plan.troubledMs);
   for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs; ) {
+    upgradeForDeadLetters(world);
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }
@@ -111,6 +113,16 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     parked: all('ptk-parked'),
     recordedAtMs: new Map(recorded.map(({ name, beganMs }) => [basename(name), beganMs - startMs])),
   };
+}
+
+/** With keys in Redis, 0.3.0 does not retry the dead letters that a later version has stored. */
+function upgradeForDeadLetters(world: World): void {
+  if (leftIn(world)['dead letters and retries'] === 0) return;
+  for (const { machine, service, place } of world.openApps()) {
+    if (isCurrent(machine) || world.plan.setup.stores[service] !== 'redis') continue;
+    world.rollout.isFinished = true;
+    world.strike({ kind: 'restart', place, forMs: 0 }, machine);
+  }
 }
 
 /**
