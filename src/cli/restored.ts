@@ -1,6 +1,7 @@
 import { type ResumedStreams, resumeAfterRestore } from '../runtime/admin/restored.ts';
+import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
-import { errorCodeOf, textOf } from '../shared/core/errors.ts';
+import { errorCodeOf, invalid, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -30,6 +31,7 @@ export async function runRestored(
 ): Promise<number> {
   const everyConsumer = { ...flags, consumer: undefined };
   return withShell('restoredCommand', everyConsumer, environment, async (runtime, shell) => {
+    if (!runtime.config.postgres) rejectFallback(environment);
     const { id: origin, restoredAtMs = 0 } = await (await runtime.origin()).confirmRestore();
     const { resumed, refused } = await resumeAfterRestore(runtime);
     const { repaired, why, hasFailed } = await repairDelays(runtime);
@@ -43,7 +45,7 @@ export async function runRestored(
         toRun(`Recreate the missing tasks of delayed messages. ${why}`, 'delay repair'),
       resumed.length > 0 &&
         toRun(
-          'The message that blocked each resumed stream becomes a dead letter (conflict). Run it too, or discard it.',
+          'Messages that held up the resumed streams become dead letters (conflict or oldEpoch). Run them too, or discard them.',
           'dead-letters list',
         ),
       await seekOf(runtime),
@@ -53,6 +55,15 @@ export async function runRestored(
       print(line);
     return refused.length > 0 || hasFailed ? 1 : 0;
   });
+}
+
+/** Other commands fall back to Firestore with a warning, which may be another service's database. */
+function rejectFallback(environment: Environment): void {
+  const choice = decideDatabase(environment);
+  if (choice.database === 'postgres' || choice.warning)
+    throw invalid(
+      'DATABASE_URL is set but cannot be used, so no restore was recorded; fix the cause in the warning, or unset DATABASE_URL if Firestore was restored',
+    );
 }
 
 /** Unknown queues or an unreachable Cloud Tasks must not hide what the other steps have done. */

@@ -361,6 +361,27 @@ test("with onNewEpoch: 'follow', a newer epoch does not wait for a gap in the ol
   expect(await deadLetters(billing.ptk)).toEqual(['b oldEpoch']);
 });
 
+test('a recurring key blocks a stream whose name has changed in a restore', async () => {
+  const { service, pass } = world();
+  const [shop, billing] = [await service('shop'), await service('billing')];
+  const { got } = await subscribe(billing.ptk);
+  await pass(minute);
+  await shop.ptk.publish('invoices', { stream: 'other', text: 'before the backup' });
+  await pass(minute);
+  const restore = await backUp(shop.database);
+  await publish(shop.ptk, 'paid');
+  await pass(hour);
+  await restore();
+  await shop.ptk.publish('invoices', { stream: 's', text: 'takes the name' });
+  await shop.ptk.publish('orders', { stream: 's', key: 'paid', text: 'other data' });
+  await publish(shop.ptk, 'sent');
+  await pass(minute);
+  expect(got).toEqual(['paid']);
+  await billing.ptk.streams.resume('billing', 's@orders');
+  await pass(0);
+  expect([got, await deadLetters(billing.ptk)]).toEqual([['paid', 'sent'], ['paid conflict']]);
+});
+
 describe('with streamRetentionDays', () => {
   const retention = { streamRetentionDays: 10 };
   async function idle(before: (shop: Toolkit) => Promise<unknown>, sides = ['shop', 'billing']) {

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { seekCommandFor } from '../../src/cli/doctor/fixes.ts';
+import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { queueOf } from '../support/connected.ts';
@@ -173,6 +174,30 @@ test('restored resumes the streams that a restore has blocked, and no others', a
   });
 });
 
+test('restored continues a stream that waits for a message which the restore has erased', async () => {
+  const stage = await openStage(14 * minute);
+  const billing = await stage.service();
+  await pass(stage, billing, 1);
+  const epoch = Math.floor(stage.time.nowMs());
+  await send(billing, 'placed', numbered(epoch, 1, 'v1', 1, 0));
+  await send(billing, 'rolled back', numbered(epoch, 3, 'v3', 3, 2));
+  await pass(stage, billing, 1);
+  await send(billing, 'other data', numbered(epoch + minute, 1, 'v1', 1, 0));
+  await send(billing, 'new', numbered(epoch + minute, 2, 'v2', 2, 1));
+  await pass(stage, billing, 10);
+  const { diagnosis } = await billing.streams.status('billing', stream);
+  expect.soft(diagnosis?.advice).toContain('run pubsub-toolkit restored');
+
+  await stage.beforeFix();
+  expect((await stage.json('restored')).restored.resumed).toEqual([
+    { consumer: 'billing', stream },
+  ]);
+  await expect.poll(() => stage.catchUp().then(() => stage.effects)).toEqual(['placed', 'new']);
+  await pass(stage, billing, 2);
+  for (const reason of ['conflict', 'oldEpoch'])
+    expect(await billing.deadLetters.count({ consumer: 'billing', reason })).toBe(1);
+});
+
 test('restored tells later messages of the restore, and recreates missing tasks', async () => {
   const stage = await openStage(3 * minute);
   const queues = [queueOf(stage.projectId)];
@@ -191,6 +216,20 @@ test('restored tells later messages of the restore, and recreates missing tasks'
   expect((await stage.json('restored')).restored.repaired).toMatchObject({ rearmed: 1 });
   await publish(await stage.start({ queues }), 'placed');
   await expect.poll(() => sources).toEqual([expect.stringMatching(/ r=\d+/)]);
+});
+
+test('restored does not fall back to Firestore if DATABASE_URL cannot be used', async () => {
+  const { projectId, emulator } = await openStage(minute);
+  const environment = {
+    GOOGLE_CLOUD_PROJECT: projectId,
+    FIRESTORE_EMULATOR_HOST: emulator.firestore.address,
+    PUBSUB_EMULATOR_HOST: emulator.pubsub.address,
+    CLOUD_TASKS_EMULATOR_HOST: emulator.tasks.address,
+    DATABASE_URL: 'postgress://localhost/shop',
+  };
+  await expect(runCli(['restored'], environment, () => {})).rejects.toThrow(
+    'no restore was recorded',
+  );
 });
 
 test('the seek that restored prints is a gcloud command outside an emulator', () => {

@@ -1,10 +1,13 @@
+import { textOf } from '../../shared/core/errors.ts';
 import { isReadable } from '../../shared/core/records.ts';
-import { forEachConcurrently } from '../../shared/core/time.ts';
+import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
+import { confirmNewEpoch } from '../../shared/fifo/epochs.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { ConsumerStream } from '../../shared/store/inspection.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { createOperations } from './operations.ts';
 
-type Parts = Pick<RuntimeContext, 'store'> &
+type Parts = Pick<RuntimeContext, 'store' | 'system' | 'log'> &
   Pick<ReturnType<typeof createOperations>, 'streamCommands' | 'redeliver'>;
 
 export type ResumedStreams = {
@@ -14,6 +17,7 @@ export type ResumedStreams = {
 
 const consumersAtOnce = 100;
 const streamsAtOnce = 16;
+const storeTimeoutMs = fifoOptions.storeTimeoutMs.default;
 
 /**
  * Resumes every stream in this database that a restore of its publisher has blocked (protocol 4.15).
@@ -25,13 +29,34 @@ export async function resumeAfterRestore(parts: Parts): Promise<ResumedStreams> 
   const resumed: ConsumerStream[] = [];
   const refused: ResumedStreams['refused'][number][] = [];
 
+  const continueIn = async (epoch: number, name: ConsumerStream): Promise<void> => {
+    const { system, log } = parts;
+    const cursors = withStoreTimeouts(store.cursors, system.clock, storeTimeoutMs);
+    const first = await confirmNewEpoch({ store: cursors, system, storeTimeoutMs }, name, epoch);
+    if (first === 'later')
+      refused.push({
+        ...name,
+        reason: 'a message from before the restore is running or will be retried',
+      });
+    if (typeof first !== 'object') return;
+    resumed.push(name);
+    await parts
+      .redeliver(first)
+      .catch((error: unknown) =>
+        log.warn({ ...name, reason: textOf(error) }, 'left to the next sweep'),
+      );
+  };
+
   const resumeAll = async (consumer: string): Promise<void> => {
     const blocked = (await store.cursors.blockedStreams(consumer)).filter(
-      ({ cursor: { record } }) => isReadable(record) && record.blocked?.isRestore,
+      ({ cursor: { record } }) =>
+        isReadable(record) && (record.blocked?.isRestore || record.blocked?.untilMs),
     );
     if (blocked.length === 0) return;
     const commands = await parts.streamCommands(consumer, { bring: parts.redeliver });
-    await forEachConcurrently(streamsAtOnce, blocked, async ({ stream }) => {
+    await forEachConcurrently(streamsAtOnce, blocked, async ({ stream, cursor }) => {
+      const epoch = cursor.record.blocked?.epoch;
+      if (epoch !== undefined) return continueIn(epoch, { consumer, stream });
       const outcome = await commands.resume(stream);
       if (outcome.kind === 'done') resumed.push({ consumer, stream });
       else refused.push({ consumer, stream, reason: outcome.reason });

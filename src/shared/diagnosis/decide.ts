@@ -155,7 +155,12 @@ function ofStream(facts: StreamFacts): Finding {
 
   const absent = isSeen && !isRolledBack ? ofAbsentHead(facts) : ofUnseenHead(facts, epoch, seq);
   return absent
-    ? { sequence: seq, epoch, ...absent }
+    ? {
+        sequence: seq,
+        epoch,
+        ...absent,
+        hasNewerEpoch: cursor?.record.blocked?.untilMs !== undefined,
+      }
     : { cause: 'unknown', level: 'ok', isStream: true };
 }
 

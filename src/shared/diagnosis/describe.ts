@@ -15,6 +15,8 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   readonly mayBeDelayed?: boolean | undefined;
   /** The newer epoch is not that of a counter in this database. */
   readonly mayBeOtherOrigin?: boolean;
+  /** Messages of a newer epoch of the same origin wait behind the missing message. */
+  readonly hasNewerEpoch?: boolean;
   readonly lane?: string;
   /** The lowest message that is set aside. */
   readonly aside?: { readonly stream?: string; readonly seq: number };
@@ -31,6 +33,7 @@ export function described(finding: Finding): Diagnosis {
     isRepublished,
     mayBeDelayed,
     mayBeOtherOrigin,
+    hasNewerEpoch,
     lane,
     aside,
     ...decided
@@ -40,6 +43,7 @@ export function described(finding: Finding): Diagnosis {
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) =>
     text ? [printable(text)] : [],
   );
+  if (hasNewerEpoch) advice.push(afterRestore);
   const members = Object.entries(decided).filter(([, value]) => value !== undefined);
   return {
     state: stateOfCause[finding.cause],
@@ -56,6 +60,8 @@ const times = (count = 0): string => (count === 1 ? 'once' : `${count} times`);
 const instant = (atMs = Number.NaN): string =>
   new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
+const afterRestore =
+  'Messages of a newer epoch also wait. If the publisher’s database was restored, the missing message may be erased: run pubsub-toolkit restored on this database.';
 const stalled =
   'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
 const skipping = ({ action, mayBeDelayed }: Finding) =>

@@ -475,7 +475,8 @@ export const resumed = (cursor: Cursor, writeId: string): Cursor => ({
   ...(cursor.blocked?.isRestore && withRestoreConfirmed(cursor)),
 });
 
-const withRestoreConfirmed = ({ source }: Cursor): Pick<Cursor, 'source'> =>
+/** From then on, a key that recurs with other data is a dead letter. */
+export const withRestoreConfirmed = ({ source }: Cursor): Pick<Cursor, 'source'> =>
   source?.restore
     ? { source: { ...source, restore: { ...source.restore, isConfirmed: true } } }
     : {};

@@ -13,6 +13,7 @@ import {
   sourceOf,
   startedStampOf,
   withoutWait,
+  withRestoreConfirmed,
 } from './cursor.ts';
 
 // A restore sets a counter back, so the publisher assigns sequence numbers again. Stamps never go
@@ -164,6 +165,23 @@ export function blocksOnConflict(cursor: Cursor, source: StreamSource | undefine
   );
 }
 
+/**
+ * The restore that explains why a message of a cursor's origin has a newer counter, unless the
+ * cursor's counter has expired.
+ */
+export function restoreSince(
+  former: Cursor,
+  arrival: Omit<Stamped, 'sequence'>,
+): CursorSource['restore'] {
+  const known = sourceOf(former);
+  if (known?.origin !== arrival.source.origin || former.epoch >= arrival.epoch) return undefined;
+  const stamp = latestOf(known);
+  return isBeforeExpiry({ ...known, stamp }, arrival) ? undefined : { stamp };
+}
+
+export const withRestore = (cursor: Cursor, restore: CursorSource['restore']): Cursor =>
+  restore && cursor.source ? { ...cursor, source: { ...cursor.source, restore } } : cursor;
+
 export type NewEpochRules = {
   /** The user's choice, if any. */
   readonly onNewEpoch: 'block' | 'follow' | undefined;
@@ -205,6 +223,25 @@ export function decideOwnNewEpoch(
   return {
     write: (writeId) => inOwnEpoch(cursor, writeId, { epoch, origin: source.origin }, !hasExpired),
   };
+}
+
+/**
+ * Decides on a stream that waits for the rest of its epoch, when an operator confirms a restore.
+ * @returns `later` if the old epoch has a message to run first; `undefined` if its counter expired
+ */
+export function decideConfirmedEpoch(
+  cursor: Cursor,
+  first: Stamped,
+  parkedSeq: number | undefined,
+  writeId: string,
+): Cursor | 'later' | undefined {
+  if (!restoreSince(cursor, first)) return undefined;
+  const source = { ...first.source, restoredAtMs: Number.POSITIVE_INFINITY };
+  const noWait = { onNewEpoch: undefined, retentionMs: 0, waitingMs: 0, gapTimeoutMs: 0 };
+  const decision = decideOwnNewEpoch(cursor, { ...first, source }, { ...noWait, parkedSeq });
+  if (typeof decision !== 'object') return decision;
+  const moved = decision.write(writeId);
+  return { ...moved, ...withRestoreConfirmed(moved) };
 }
 
 /**

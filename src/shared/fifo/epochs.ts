@@ -1,15 +1,34 @@
 import { attribute, type Message, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { settledPut } from '../core/records.ts';
-import { type Cursor, cursorKeyOf, cursorOf, originOf } from './cursor.ts';
+import { type StoreParts, settledGet, settledPut } from '../core/records.ts';
+import { type Cursor, type CursorSource, cursorKeyOf, cursorOf, originOf } from './cursor.ts';
 import { type Arrival, decideNewEpoch, streamLeaseRemainingMs } from './decide.ts';
-import { decideOwnNewEpoch, isBeforeExpiry } from './decide-restore.ts';
+import {
+  decideConfirmedEpoch,
+  decideOwnNewEpoch,
+  isBeforeExpiry,
+  restoreSince,
+} from './decide-restore.ts';
 import type { FifoLayer } from './options.ts';
-import type { StreamPosition } from './store.ts';
+import { cursorOfMessage } from './origins.ts';
+import type { FifoStore, StreamPosition } from './store.ts';
 import { alternateNameOf, cursorNamesOf } from './stream-names.ts';
 
 /** Assumed if the subscription is not known. */
 const longestRetentionMs = 31 * 86_400_000;
+
+type ConsumerStream = Pick<StreamPosition, 'consumer' | 'stream'>;
+
+/** The lowest sequence number that is parked ahead of a cursor, in the cursor's epoch. */
+async function lowestParkedAhead(
+  store: FifoStore,
+  { consumer, stream }: ConsumerStream,
+  { epoch, last }: Cursor,
+) {
+  const next = { consumer, stream, epoch, seq: last + 1 };
+  const parked = await (store.lowestFrom?.(next) ?? store.lowest(consumer, stream));
+  return parked?.epoch === epoch ? parked.seq : undefined;
+}
 
 /**
  * Handles a message of a newer epoch than its cursor's: the stream continues there, or is blocked
@@ -31,15 +50,13 @@ export async function meetNewEpoch(
   const follows = onNewEpoch === 'follow';
   const decideOwn = async () => {
     if (!source || originOf(cursor) !== source.origin) return undefined;
-    const next = { consumer, stream, epoch: cursor.epoch, seq: cursor.last + 1 };
-    const parked = await (store.lowestFrom?.(next) ?? store.lowest(consumer, stream));
     return decideOwnNewEpoch(
       cursor,
       { ...arrival, source },
       {
         onNewEpoch,
         retentionMs: layer.receives?.retentionMs ?? longestRetentionMs,
-        parkedSeq: parked?.epoch === cursor.epoch ? parked.seq : undefined,
+        parkedSeq: await lowestParkedAhead(store, { consumer, stream }, cursor),
         waitingMs,
         gapTimeoutMs: follows ? 0 : gapTimeoutMs,
       },
@@ -75,6 +92,56 @@ export async function meetNewEpoch(
   layer.telemetry.count('ptk.fifo.blocked', { reason: 'epoch' });
   log.error(fields, 'stream blocked: its publisher numbers in a newer epoch');
   return 'waits';
+}
+
+/**
+ * Ends a stream's wait for messages of its old epoch, which a restore has erased (protocol 4.15).
+ * @returns the first message of the newer epoch; `later` if the old epoch still has a message to
+ * run; `undefined` if no restore holds up the stream
+ * @throws STORE_UNAVAILABLE
+ */
+export async function confirmNewEpoch(
+  parts: StoreParts<Cursor> & { readonly store: FifoStore },
+  name: ConsumerStream,
+  epoch: number,
+): Promise<Message | 'later' | undefined> {
+  const { store, system } = parts;
+  const key = cursorKeyOf(name.consumer, name.stream);
+  const first = await store.lowestFrom?.({ ...name, epoch, seq: 1 });
+  if (first?.epoch !== epoch) return undefined;
+  const { cursor: current, parked } = await store.look(key, first);
+  const source = parked && streamSourceOf(parked);
+  if (!current || !source) return undefined;
+  const cursor = cursorOf(current.record, `of stream ${name.stream}`);
+  const parkedSeq = await lowestParkedAhead(store, name, cursor);
+  const arrival = { epoch, sequence: first.seq, source };
+  const write = decideConfirmedEpoch(cursor, arrival, parkedSeq, system.randomId());
+  if (typeof write !== 'object') return write;
+  if (streamLeaseRemainingMs(current) > 0) return 'later';
+  const put = await settledPut(parts, key, write, current.version, 'forever');
+  if (put.kind === 'lost') return 'later';
+  // A sweep finds a stream by its lowest message, which may have been postponed for the gap.
+  const lowest = await store.lowest(name.consumer, name.stream);
+  if (lowest) await store.postpone(lowest, system.clock.nowMs());
+  return parked;
+}
+
+/**
+ * A restore that erases the counters of a name on several topics may exchange their names. Only the
+ * cursor under the former name shows that restore (protocol 4.15).
+ * @throws STORE_UNAVAILABLE
+ */
+export async function restoreUnderFormerName(
+  layer: FifoLayer,
+  { epoch, source }: Arrival,
+  message: Message,
+): Promise<CursorSource['restore']> {
+  const { consumer, receives } = layer;
+  // With several topics, a consumer has both names without any restore.
+  if (!source || !receives?.topic || receives.membership.hasOtherTopics()) return undefined;
+  const name = alternateNameOf(message.attributes[attribute.stream] ?? '', receives.topic);
+  const former = await cursorOfMessage((key) => settledGet(layer, key), consumer, name, message);
+  return former && restoreSince(cursorOf(former.record, `of stream ${name}`), { epoch, source });
 }
 
 /**

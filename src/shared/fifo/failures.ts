@@ -18,13 +18,15 @@ import { isRecordedAsDone } from './conflicts.ts';
 import {
   type Blocked,
   type Cursor,
+  type CursorSource,
   failed,
   waitingFor,
   withLeaseReleased,
   withStreamBlocked,
 } from './cursor.ts';
 import { hasExhaustedAttempts } from './decide.ts';
-import { blocksOnConflict } from './decide-restore.ts';
+import { blocksOnConflict, withRestore } from './decide-restore.ts';
+import { restoreUnderFormerName } from './epochs.ts';
 import type { FifoLayer, Lane } from './options.ts';
 import type { StreamItem } from './waiting.ts';
 
@@ -165,14 +167,17 @@ export function createFailures(layer: FifoLayer) {
     return divert(item, { seq, reason: 'attempts', ...why, lane: lane.topic }, lane);
   };
 
-  const blockForRestore = ({ place: { stream, epoch, seq }, message }: StreamItem) => {
+  const blockForRestore = (
+    { place: { stream, epoch, seq }, message }: StreamItem,
+    restore: CursorSource['restore'],
+  ) => {
     count('ptk.fifo.blocked', { reason: 'restore' });
     log.error(
       { stream, epoch, seq, ...logIdsOf(message) },
       "stream blocked: after a restore of the publisher's database, a key recurs with other data; run pubsub-toolkit restored",
     );
     const why = { sinceMs: clock.nowMs(), isRestore: true } as const;
-    return stops(ack('parked'), (cursor) => withStreamBlocked(cursor, why));
+    return stops(ack('parked'), (cursor) => withStreamBlocked(withRestore(cursor, restore), why));
   };
 
   const afterRun = async (
@@ -181,11 +186,14 @@ export function createFailures(layer: FifoLayer) {
     outcome: Outcome,
     cursor: Cursor,
   ): Promise<SequenceDone | SequenceStopped> => {
+    const mayBlock = outcome.verdict.reason === 'conflict' && onPoison === 'block';
+    const restore =
+      mayBlock && !cursor.source?.restore
+        ? await restoreUnderFormerName(layer, item.arrival, item.message)
+        : undefined;
     // Protection: a key that recurs after a restore blocks its stream.
     const isRestore =
-      outcome.verdict.reason === 'conflict' &&
-      onPoison === 'block' &&
-      blocksOnConflict(cursor, item.arrival.source);
+      mayBlock && blocksOnConflict(withRestore(cursor, restore), item.arrival.source);
     const attempt = head.attempts + 1;
     const random = backOff ? system.random() : 0;
     const { kind, verdict } = decideNext(
@@ -201,7 +209,7 @@ export function createFailures(layer: FifoLayer) {
       outcome.kind === 'failed' ? (held: Cursor) => failed(held, failure) : withLeaseReleased;
     // Protection: a stream stops at a message that waits.
     if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change);
-    if (isRestore) return blockForRestore(item);
+    if (isRestore) return blockForRestore(item, restore);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
     const end = await (kind === 'block'
       ? block(item, failure)

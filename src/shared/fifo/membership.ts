@@ -170,6 +170,8 @@ export function createMembership(parts: MembershipParts) {
     replaces,
     /** The same for the consumer's other subscriptions of this topic, as last read. */
     siblings: (): readonly string[] => siblingsIn(lastListed).map(({ name }) => shortName(name)),
+    /** Whether the consumer also receives from other topics, as last read. */
+    hasOtherTopics: (): boolean => lastListed.some(({ topic }) => topic !== subscription.topic),
     /**
      * Whether this subscription runs the stored work of another one, by its short name. It takes the
      * place of a sibling that has been deleted. After a failure it answers from what it knew.
