@@ -63,6 +63,8 @@ export async function attempt<Client extends Queryable, T>(
   const hooks: (() => Promise<void>)[] = [];
   let failure: unknown;
   let isCommitting = false;
+  /** Ends every loan, also that of a handler which is still running. */
+  let isOver = false;
 
   const record = (error: unknown): void => {
     const state = sqlStateOf(error);
@@ -97,7 +99,9 @@ export async function attempt<Client extends Queryable, T>(
   };
 
   const attemptIn = (session: Session<Client>): PostgresAttempt<Client> => {
-    const run = oneAtATime((statement) => session.query(statementOf(statement)).catch(failOwn));
+    const run = oneAtATime((statement) =>
+      isOver ? Promise.reject(endedError()) : session.query(statementOf(statement)).catch(failOwn),
+    );
     const lend = (): BorrowedClient<Client> => {
       const calls = createTransactionCalls();
       let isEnded = false;
@@ -115,7 +119,7 @@ export async function attempt<Client extends Queryable, T>(
         afterCommit: (hook) => void hooks.push(hook),
       };
       return {
-        transaction: guarded(session.client, inside, () => isEnded, onStatement),
+        transaction: guarded(session.client, inside, () => isEnded || isOver, onStatement),
         haveAllSucceeded: () => unconfirmed === 0,
         finish: calls.finish,
         async end() {
@@ -154,11 +158,15 @@ export async function attempt<Client extends Queryable, T>(
 
   try {
     const inside = async (session: Session<Client>) => {
-      const done = await work(attemptIn(session)).catch((error: unknown) =>
-        Promise.reject(orOutage(error)),
-      );
-      isCommitting = true;
-      return done;
+      try {
+        const done = await work(attemptIn(session));
+        isCommitting = true;
+        return done;
+      } catch (error) {
+        throw orOutage(error);
+      } finally {
+        isOver = true;
+      }
     };
     const result = await server.driver.transaction(owner, inside, opening);
     await afterCommit();

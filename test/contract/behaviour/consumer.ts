@@ -219,6 +219,9 @@ export async function createConsumer(project: Project, cell: Cell) {
      */
     hang: () => released.promise,
     release: () => released.resolve(),
+    /** Makes one more effect in the transaction of a call. */
+    write: ({ context }: Call, name: string) =>
+      store.write(ptk, context.transaction, subscription, { serial: ++serial, name }),
     /** A handler that succeeds, but whose transaction cannot commit. */
     rejectCommit: async ({ context }: Call) =>
       void (await store.writeInvalid(ptk, context.transaction)),

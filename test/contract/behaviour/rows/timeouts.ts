@@ -59,6 +59,27 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
+    title: 'what a handler writes or sends in its transaction after the timeout has no effect',
+    where: ({ transaction }) => transaction,
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, calls, write, downstream, hang }) {
+      const next = await downstream();
+      await next.start();
+      await start(hang, { ...deadAfter(1), timeoutMs });
+      await publish('a');
+      await expectResult([], { a: 'attempts' });
+      const [call] = calls as [Call];
+      const sent = { topic: next.subscription, text: 'late', attributes: { name: 'late' } };
+      await Promise.allSettled([
+        write(call, 'late'),
+        (async () => call.context.send(sent, call.messages[0] as never))(),
+      ]);
+      await advance(minute);
+      await expectResult([], { a: 'attempts' });
+      await next.expectResult([]);
+    },
+  },
+  {
     title: 'timeoutMs applies to a message that was stored behind a retry',
     where: isOrdered,
     tier: 'nightly',
