@@ -344,7 +344,7 @@ export function createKeyLayer(
       return { value: notStarted, state: 'released' };
     const job = jobOf(delivery, lease, idempotencyKey);
     delivery.job = job;
-    const outcome = await strategy
+    let outcome = await strategy
       .run(job)
       .catch((error: unknown) => outcomeOf(notHandled(log, message, error)));
     if (outcome.kind === 'done') {
@@ -358,6 +358,7 @@ export function createKeyLayer(
     // The external effects of a handler that has not stopped are unknown, so the next claim
     // decides, as after a crash.
     const isUnknown = outcome.isAbandoned && job.hasExternalEffects;
+    if (isUnknown && !parts.reconcile) outcome = { ...outcome, isGivenUp: true };
     const policy = turn
       ? undefined
       : { ...policyOf(message, context), ...(isUnknown && { attempts: 0 }) };

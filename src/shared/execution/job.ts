@@ -63,6 +63,8 @@ export type Outcome = {
   readonly thrown?: { readonly error: unknown; readonly failure: Failure };
   /** The executor stopped waiting for the handler, which may still be running. */
   readonly isAbandoned?: boolean;
+  /** The next delivery makes the message a dead letter, without running it. */
+  readonly isGivenUp?: boolean;
   /** The result of a whole batch, which says nothing about this message. */
   readonly needsSplit?: boolean;
 };

@@ -179,6 +179,19 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
+    title: 'without reconcile, onError reports a timeout with external effects as a dead letter',
+    where: ({ transaction }) => !transaction,
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, hang }) {
+      const onError = vi.fn();
+      await start(hang, { ...threeAttempts, timeoutMs, effects: 'external', onError });
+      await publish('a');
+      await advance(30 * minute);
+      await expectResult([], { a: 'abandoned' });
+      expect(onError.mock.calls.map(([, { next }]) => next)).toEqual(['deadLetter']);
+    },
+  },
+  {
     title: 'dedup.maxRunMs aborts the signal of a handler',
     tier: 'nightly',
     async run({ start, publish, expectResult, calls, ptk }) {
