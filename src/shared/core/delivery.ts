@@ -289,6 +289,8 @@ export type DeliveryContext = Context & {
    * sequence number.
    */
   readonly original?: Message;
+  /** Set for a pulled delivery: when the client received it, by the monotonic clock. */
+  readonly receivedAtMs?: number;
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;
 };
@@ -348,6 +350,7 @@ const internalFields = [
   'checkOnly',
   'agedFromMs',
   'original',
+  'receivedAtMs',
   'scope',
 ] satisfies (keyof DeliveryContext)[];
 

@@ -1,11 +1,5 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import {
-  type Context,
-  type DeliveryContext,
-  nack,
-  type ReleasableSlot,
-  type Verdict,
-} from '../core/delivery.ts';
+import { type DeliveryContext, nack, type ReleasableSlot, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
@@ -192,11 +186,11 @@ export function createLocalDeliveries(
 
   return {
     /** Called before the cursor is read, so that a change after the read wakes the delivery. */
-    enter(place: StreamPosition, message: Message, context: Context): LocalDelivery {
+    enter(place: StreamPosition, message: Message, context: DeliveryContext): LocalDelivery {
       const stream = streamOf(place.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
-      const endsAtMs =
-        clock.monotonicMs() + (context.places === undefined ? requestRunMs : extensionMs / 2);
+      const { places, receivedAtMs = clock.monotonicMs() } = context;
+      const endsAtMs = receivedAtMs + (places === undefined ? requestRunMs : extensionMs / 2);
       const delivery: Entered = {
         place,
         message,

@@ -112,7 +112,11 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         if (stopped) abort.abort(stopped);
         return abort.signal;
       },
-      { places, aside: () => parts.asideOf(delivery) },
+      {
+        places,
+        receivedAtMs: clock.monotonicMs() - keptBackMs,
+        aside: () => parts.asideOf(delivery),
+      },
     ),
     isSettled: false,
     isExtended: true,

@@ -209,20 +209,21 @@ describe('a stream with a parked backlog', () => {
       handled.push(sequence);
     };
     await service.settled(service.start().ptk.subscribe('orders', handler as never, options));
-    const send = (...sequences: number[]) =>
+    const send = (...sequences: number[]) => sendTo('s', sequences);
+    const sendTo = (stream: string, sequences: number[]) =>
       service.deliver(
         'orders',
         sequences.map((seq) => ({
           data: Buffer.from('x'),
           attributes: {
-            'ptk-stream': 's',
+            'ptk-stream': stream,
             'ptk-seq': `${seq}`,
             'ptk-epoch': '1',
-            'ptk-key': `${seq}`,
+            'ptk-key': `${stream}/${seq}`,
           },
         })),
       );
-    return Object.assign(service, { handled, send });
+    return Object.assign(service, { handled, send, sendTo });
   }
   const parksAtOnce = { fifo: { startAt: 1, holdMs: 0 } };
   const underPolicy = { hasDeadLetterPolicy: true };
@@ -269,6 +270,23 @@ describe('a stream with a parked backlog', () => {
       expect([handled, aborted]).toEqual([upTo(60), []]);
     },
   );
+
+  test('aborts no handler although its delivery had to wait for a slot', async () => {
+    const aborted: number[] = [];
+    const { send, sendTo, advance, handled } = await subscribed(
+      async (sequence, { signal }, { pause }) => {
+        await pause(400);
+        if (signal.aborted) aborted.push(sequence);
+      },
+      { concurrency: 1, fifo: { startAt: 1, holdMs: 0 }, pull: { maxExtensionMs: 10_000 } },
+    );
+    const streams = ['s', 't', 'u'];
+    for (const stream of streams) await sendTo(stream, upTo(20).slice(1));
+    await advance(2_000);
+    await Promise.all([send(1), sendTo('t', [1]), sendTo('u', [1])]);
+    await advance(60_000);
+    expect([handled.length, aborted]).toEqual([60, []]);
+  });
 });
 
 test('workers of a new subscription join a running stream within seconds', async () => {
