@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
@@ -6,10 +6,12 @@ import type { Delivered } from '../../src/runtime/context/message.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 import { databaseOptions, onPostgres, type Project } from '../support/database-under-test.ts';
-import { schemaOf, testPool } from '../support/postgres-schemas.ts';
+import { dropSchemas, schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
+// The run on Firestore uses Postgres too. This hook runs after the connections have closed.
+afterAll(dropSchemas);
 const { connected, emulator } = connections({ time: manualTime() });
 const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 
@@ -19,12 +21,12 @@ function world() {
   const errors: string[] = [];
   const log = { ...silentLog, error: (_: object, text: string) => void errors.push(text) };
   const all: Toolkit[] = [];
-  const service = async (name: string, options: ConnectOptions = {}) => {
+  const service = async (name: string, options: ConnectOptions = {}, isPostgres = onPostgres) => {
     const own = `${projectId}-${name}`;
-    const firestore = onPostgres
+    const firestore = isPostgres
       ? undefined
-      : (await connected({ projectId: own, relay: false })).firestore;
-    const database = firestore ? { firestore } : databaseOptions(own);
+      : (await connected({ projectId: own, relay: false, database: undefined })).firestore;
+    const database = firestore ? { firestore, database: undefined } : databaseOptions(own, true);
     const ptk = await connected({ projectId, log, ...database, ...options });
     all.push(ptk);
     return { ptk, database: { projectId: own, firestore } as Project };
@@ -60,10 +62,10 @@ async function deadLetters(ptk: Toolkit) {
   return found.sort();
 }
 
-/** Copies a publisher's records. @returns a function that puts the copy back */
-async function backUp({ projectId, firestore }: Project) {
+/** Copies records, by default a publisher's. @returns a function that puts the copy back */
+async function backUp({ projectId, firestore }: Project, names = ['streams', 'outbox']) {
   if (onPostgres) {
-    const tables = ['streams', 'outbox'].map((name) => `${schemaOf(projectId)}.${name}`);
+    const tables = names.map((name) => `${schemaOf(projectId)}.${name}`);
     for (const table of tables)
       await testPool().query(`create table ${table}_copy as table ${table}`);
     return async () => {
@@ -72,11 +74,9 @@ async function backUp({ projectId, firestore }: Project) {
     };
   }
   const read = async () =>
-    (
-      await Promise.all(
-        ['ptk-streams', 'ptk-outbox'].map((name) => firestore.collection(name).get()),
-      )
-    ).flatMap(({ docs }) => docs);
+    (await Promise.all(names.map((name) => firestore.collection(`ptk-${name}`).get()))).flatMap(
+      ({ docs }) => docs,
+    );
   const copy = await read();
   return async () => {
     for (const { ref } of await read()) await ref.delete();
@@ -308,6 +308,95 @@ describe.each([false, true])(
   },
 );
 
+test('a cancelled message that a restore brings back is not acked as a duplicate', async () => {
+  const { service, pass } = world();
+  const [shop, billing] = [await service('shop'), await service('billing')];
+  const { got } = await subscribe(billing.ptk);
+  const later = Array.from({ length: 21 }, (_, index) => `later ${index}`);
+  await pass(minute);
+  for (const [text, delayMs] of Object.entries({ handled: minute, cancelled: hour }))
+    await shop.ptk.publish('orders', { stream: 's', id: text, key: text, text, delayMs });
+  await publish(shop.ptk, ...later);
+  await shop.ptk.flush();
+  const restore = await backUp(shop.database, ['streams', 'outbox', 'delays']);
+  await shop.ptk.delays.cancel('cancelled');
+  await pass(2 * minute);
+  await restore();
+  for (const id of ['handled', 'cancelled'])
+    expect(await shop.ptk.delays.reschedule(id, { delayMs: minute })).toBe('rescheduled');
+  await pass(2 * minute);
+  expect([got, await deadLetters(billing.ptk)]).toEqual([
+    ['handled', ...later],
+    ['cancelled sequenceReused'],
+  ]);
+});
+
+test('a publisher that moves to a database of the other kind blocks nobody', async () => {
+  const { service, pass } = world();
+  const [before, billing] = [await service('shop'), await service('billing')];
+  const { got } = await subscribe(billing.ptk);
+  await pass(minute);
+  await publish(before.ptk, 'a', 'b');
+  await pass(minute);
+  await publish((await service('moved', {}, !onPostgres)).ptk, 'c', 'd', 'e');
+  await pass(0);
+  expect([got, await deadLetters(billing.ptk)]).toEqual([['a', 'b', 'c', 'd', 'e'], []]);
+});
+
+describe("after the subscriber's database is restored, one seek recovers", () => {
+  const records = ['dedup', 'cursors', 'parked', 'consumers'];
+
+  async function retained(shop: Toolkit) {
+    const [topic] = await shop.pubsub.createTopic('orders');
+    return (await topic.createSubscription('billing', { retainAckedMessages: true }))[0];
+  }
+
+  test('the messages that a running service waits for', async () => {
+    const { service, pass } = world();
+    const [shop, first] = [await service('shop'), await service('billing')];
+    const subscription = await retained(shop.ptk);
+    const start = new Date(emulator().time.nowMs());
+    await subscribe(first.ptk);
+    await pass(minute);
+    await publish(shop.ptk, 'a');
+    await pass(minute);
+    const restore = await backUp(first.database, records);
+    await publish(shop.ptk, 'b', 'c');
+    await pass(hour);
+    await first.ptk.close();
+    await restore();
+    const billing = (await service('billing')).ptk;
+    const { got } = await subscribe(billing);
+    await publish(shop.ptk, 'd');
+    await pass(hour, 4);
+    expect(got).toEqual([]);
+    await subscription.seek(start);
+    await pass(minute);
+    expect([got, await deadLetters(billing)]).toEqual([['b', 'c', 'd'], []]);
+  });
+
+  test('a subscription that is newer than the backup, if the service starts afterwards', async () => {
+    const { service, pass } = world();
+    const [shop, first] = [await service('shop'), await service('billing')];
+    const start = new Date(emulator().time.nowMs());
+    const restore = await backUp(first.database, records);
+    const subscription = await retained(shop.ptk);
+    await subscribe(first.ptk);
+    await pass(minute);
+    await publish(shop.ptk, 'a', 'b');
+    await pass(hour);
+    await first.ptk.close();
+    await restore();
+    await publish(shop.ptk, 'c');
+    await pass(hour);
+    await subscription.seek(start);
+    const billing = (await service('billing')).ptk;
+    const { got } = await subscribe(billing);
+    await pass(hour, 4);
+    expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c'], []]);
+  });
+});
+
 // It writes a counter as 0.3.0 did.
 if (!onPostgres)
   test('a stream continues after the restore of a backup that has no origin', async () => {
@@ -525,6 +614,26 @@ describe('with streamRetentionDays', () => {
     await publish(shop.ptk, 'b');
     await pass(0);
     expect(got).toEqual(['s', 'other', 'b']);
+  });
+
+  test.each([
+    [10, 0],
+    [11, 1],
+  ])('a subscription that retains messages for %i days warns %i times', async (days, count) => {
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
+    const { service, pass } = world();
+    const [shop, billing] = [await service('shop', retention), await service('billing', { log })];
+    const [topic] = await shop.ptk.pubsub.createTopic('orders');
+    await topic.createSubscription('billing', {
+      messageRetentionDuration: { seconds: days * 86_400 },
+    });
+    await subscribe(billing.ptk);
+    for (const stream of ['s', 't']) await shop.ptk.publish('orders', { stream, text: stream });
+    await pass(minute);
+    expect(warnings.filter((text) => text.includes(`Days to at least ${days}`))).toHaveLength(
+      count,
+    );
   });
 
   test('a process that does no background work warns', async () => {

@@ -30,8 +30,11 @@ export const numberings: readonly ('outbox' | 'compact')[] = onPostgres
  * The options that make `connect` use a project's database. On Postgres each call has a new pool,
  * as another process would.
  */
-export const databaseOptions = (projectId: string): Pick<ConnectOptions, 'database'> =>
-  onPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
+export const databaseOptions = (
+  projectId: string,
+  isPostgres = onPostgres,
+): Pick<ConnectOptions, 'database'> =>
+  isPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
 
 /**
  * The variables that make a command or a console use a project's database, beside those of the

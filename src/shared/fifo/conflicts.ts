@@ -1,8 +1,10 @@
 import { type DeadLetter, deadLetter } from '../core/delivery.ts';
 import { hash, type Message, streamSourceOf } from '../core/message.ts';
+import { readOptions } from '../core/options.ts';
 import { refuseUnreadable, settledGet } from '../core/records.ts';
 import { isSameContent } from '../dedup/decide.ts';
 import { validWorkOf } from '../dedup/dedup.ts';
+import { dedupOptions } from '../dedup/options.ts';
 import type { Evidence } from '../dedup/outcomes.ts';
 import { dedupIdOf, type KeyedWork } from '../dedup/run.ts';
 import { readKeyOf } from '../dedup/senders.ts';
@@ -82,6 +84,17 @@ export async function deadLetterOfLost(
 }
 
 /**
+ * Whether a delayed message would still have a dedup record if it had run. A restore can bring back
+ * a delayed message whose cancellation the cursor has passed.
+ */
+function wouldHaveRecord({ dedup, clock }: FifoLayer, { round }: Cursor, message: Message) {
+  const { publishTimeMs = 0 } = message;
+  if (!dedup.store || round > 0 || streamSourceOf(message)?.dueAtMs === undefined) return false;
+  const ttlMs = readOptions(dedupOptions, dedup.rules.options).ttlSeconds * 1_000;
+  return clock.nowMs() - publishTimeMs < ttlMs / 2;
+}
+
+/**
  * The dead letter for a message behind the cursor that differs from the message which had its
  * sequence number. The dedup record is read only if the cursor cannot confirm a duplicate.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
@@ -98,6 +111,11 @@ export async function conflictWithPassed(
   const byCursor = compareWithRecent(cursor, place, work);
   if (byCursor === 'same') return undefined;
   const { key, record } = await readRecord(layer, cursor, message, work);
+  if (!record && byCursor === 'unknown' && wouldHaveRecord(layer, cursor, message))
+    return deadLetter(
+      'sequenceReused',
+      `number ${place.seq} was passed without this delayed message, for example as cancelled`,
+    ) as DeadLetter;
   if (!isConflictBehind(byCursor, record, work)) return undefined;
   if (record) return conflict(layer, { ...work, key }, record, cursor.round);
   return deadLetter(

@@ -1,6 +1,7 @@
 import { attribute, type Message, streamSourceOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { type StoreParts, settledGet, settledPut } from '../core/records.ts';
+import { warnOnce } from '../core/warn-once.ts';
 import { type Cursor, type CursorSource, cursorKeyOf, cursorOf, originOf } from './cursor.ts';
 import { type Arrival, decideNewEpoch, streamLeaseRemainingMs } from './decide.ts';
 import {
@@ -14,8 +15,9 @@ import { cursorOfMessage } from './origins.ts';
 import type { FifoStore, StreamPosition } from './store.ts';
 import { alternateNameOf, cursorNamesOf } from './stream-names.ts';
 
+const dayMs = 86_400_000;
 /** Assumed if the subscription is not known. */
-const longestRetentionMs = 31 * 86_400_000;
+const longestRetentionMs = 31 * dayMs;
 
 type ConsumerStream = Pick<StreamPosition, 'consumer' | 'stream'>;
 
@@ -142,6 +144,17 @@ export async function restoreUnderFormerName(
   const name = alternateNameOf(message.attributes[attribute.stream] ?? '', receives.topic);
   const former = await cursorOfMessage((key) => settledGet(layer, key), consumer, name, message);
   return former && restoreSince(cursorOf(former.record, `of stream ${name}`), { epoch, source });
+}
+
+/** A backlog or a seek can hold messages from before an expiry, which the next epoch overtakes. */
+export function warnOfShortRetention({ log, receives }: FifoLayer, { source }: Arrival): void {
+  const days = receives?.topic ? Math.ceil(receives.retentionMs / dayMs) : 0;
+  if (source?.retentionDays && source.retentionDays < days)
+    warnOnce(
+      log,
+      `the subscription retains messages for longer than the publisher keeps idle streams, so new messages may overtake an old backlog or a seek; set the publisher's streamRetentionDays to at least ${days}`,
+      { streamRetentionDays: source.retentionDays },
+    );
 }
 
 /**

@@ -28,7 +28,7 @@ import {
   streamLeaseRemainingMs,
 } from './decide.ts';
 import { confirmsRestore } from './decide-restore.ts';
-import { meetNewEpoch, unfinishedFormerNameOf } from './epochs.ts';
+import { meetNewEpoch, unfinishedFormerNameOf, warnOfShortRetention } from './epochs.ts';
 import type { FifoLayer } from './options.ts';
 import { continueForgotten, createCursor, otherNameOf } from './origins.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
@@ -183,6 +183,7 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
         case 'process': {
           const { write } = decision;
           const mayFollowExpiry = arrival.source?.retentionDays && write.last < write.start;
+          if (mayFollowExpiry) warnOfShortRetention(layer, arrival);
           const formerName =
             mayFollowExpiry && (await unfinishedFormerNameOf(layer, arrival, message));
           // Protection: a stream that changes its name waits for its earlier messages.
