@@ -38,6 +38,26 @@ describe.concurrent('the topic of a stream', () => {
     ]);
   });
 
+  test.each(['outbox', 'direct'] as const)(
+    'is that of the publisher which commits first, also for the rest of a group, in mode %s',
+    async (mode) => {
+      const { sequencer, client, streams } = setUp();
+      const [rival, store] = [sequencer({ mode }), streams(client())];
+      let race: Promise<unknown> | undefined;
+      const append: typeof store.append = async (...call) => {
+        race ??= rival.publish(draft('first'));
+        await race;
+        return store.append(...call);
+      };
+      const { publish } = sequencer({ mode, streams: { ...store, append } });
+      const given = ['u', 't'].map((topic) => publish(draft(topic, { topic })));
+      expect(await Promise.allSettled(given)).toEqual([
+        { status: 'rejected', reason: expect.objectContaining(other()) },
+        { status: 'fulfilled', value: expect.objectContaining({ sequence: 2 }) },
+      ]);
+    },
+  );
+
   test('may be given by its short name or its full one', async () => {
     const { sequencer } = setUp();
     const { publish } = sequencer();

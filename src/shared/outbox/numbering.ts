@@ -182,6 +182,7 @@ export function createNumbering(parts: NumberingParts) {
         rest.some((one) => isForOtherTopic(cached, [], one));
       const state = needsRead ? undefined : cached;
       if (state) {
+        const offered = rest;
         refuse(state, () => true);
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
         if (rest.length === 0) return ended(old.filter(isOwn));
@@ -212,6 +213,11 @@ export function createNumbering(parts: NumberingParts) {
           failure = error;
         }
         for (const entry of planned.entries) sent.set(entry.key, entry);
+        // This commit would have chosen the stream's topic, but another publisher may choose it now.
+        for (const one of offered)
+          if (isForOtherTopic(state, offered, one) && !isForOtherTopic(state, [], one))
+            refused.delete(one.key);
+        rest = offered.filter(({ key }) => !refused.has(key));
         // The back-off scales with the commit latency, because faster retries only cause more
         // conflicts.
         const tookMs = Math.max(clock.monotonicMs() - sentAtMs, 10);
@@ -219,6 +225,8 @@ export function createNumbering(parts: NumberingParts) {
       }
       const isRace = failure === undefined && tries % fullLookEvery !== 0;
       const seen = await lookAfter(stream, rest, state, isRace);
+      // The entry under such a key belongs to the message for the stream's own topic.
+      refuse(seen.state, (one) => 'counter' in seen.state && isForOtherTopic(seen.state, [], one));
       if (isDirect) {
         // The counter shows the last commit of this call. Those before it can no longer be applied:
         // they started from an older version.
@@ -226,8 +234,6 @@ export function createNumbering(parts: NumberingParts) {
         if (planned && isApplied) return ended(planned.entries);
         continue;
       }
-      // The entry under such a key belongs to the message for the stream's own topic.
-      refuse(seen.state, (one) => 'counter' in seen.state && isForOtherTopic(seen.state, [], one));
       // Protection: a key keeps its sequence number.
       old.push(...seen.entries.filter((entry) => entry !== undefined));
       rest = rest.filter((_, index) => !seen.entries[index]);
