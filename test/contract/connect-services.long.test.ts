@@ -2,6 +2,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
+import { keyFingerprint } from '../../src/entry/keys.ts';
 import type { Delivered } from '../../src/runtime/context/message.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
@@ -308,28 +309,34 @@ describe.each([false, true])(
   },
 );
 
-test('a cancelled message that a restore brings back is not acked as a duplicate', async () => {
-  const { service, pass } = world();
-  const [shop, billing] = [await service('shop'), await service('billing')];
-  const { got } = await subscribe(billing.ptk);
-  const later = Array.from({ length: 21 }, (_, index) => `later ${index}`);
-  await pass(minute);
-  for (const [text, delayMs] of Object.entries({ handled: minute, cancelled: hour }))
-    await shop.ptk.publish('orders', { stream: 's', id: text, key: text, text, delayMs });
-  await publish(shop.ptk, ...later);
-  await shop.ptk.flush();
-  const restore = await backUp(shop.database, ['streams', 'outbox', 'delays']);
-  await shop.ptk.delays.cancel('cancelled');
-  await pass(2 * minute);
-  await restore();
-  for (const id of ['handled', 'cancelled'])
-    expect(await shop.ptk.delays.reschedule(id, { delayMs: minute })).toBe('rescheduled');
-  await pass(2 * minute);
-  expect([got, await deadLetters(billing.ptk)]).toEqual([
-    ['handled', ...later],
-    ['cancelled sequenceReused'],
-  ]);
-});
+test.each([
+  ['data', {}],
+  ['keys', { fingerprint: keyFingerprint() }],
+])(
+  'a cancelled message that a restore brings back is no duplicate, comparing %s',
+  async (_, options) => {
+    const { service, pass } = world();
+    const [shop, billing] = [await service('shop'), await service('billing')];
+    const { got } = await subscribe(billing.ptk, options);
+    const later = Array.from({ length: 21 }, (_, index) => `later ${index}`);
+    await pass(minute);
+    for (const [text, delayMs] of Object.entries({ handled: minute, cancelled: hour }))
+      await shop.ptk.publish('orders', { stream: 's', id: text, key: text, text, delayMs });
+    await publish(shop.ptk, ...later);
+    await shop.ptk.flush();
+    const restore = await backUp(shop.database, ['streams', 'outbox', 'delays']);
+    await shop.ptk.delays.cancel('cancelled');
+    await pass(2 * minute);
+    await restore();
+    for (const id of ['handled', 'cancelled'])
+      expect(await shop.ptk.delays.reschedule(id, { delayMs: minute })).toBe('rescheduled');
+    await pass(2 * minute);
+    expect([got, await deadLetters(billing.ptk)]).toEqual([
+      ['handled', ...later],
+      ['cancelled sequenceReused'],
+    ]);
+  },
+);
 
 test('a publisher that moves to a database of the other kind blocks nobody', async () => {
   const { service, pass } = world();

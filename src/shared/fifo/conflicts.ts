@@ -109,14 +109,16 @@ export async function conflictWithPassed(
   if (!stored || !work) return undefined;
   const cursor = cursorOf(stored, 'of the stream');
   const byCursor = compareWithRecent(cursor, place, work);
-  if (byCursor === 'same') return undefined;
+  const needsRecord =
+    !cursor.recent.some(({ seq }) => seq === place.seq) && wouldHaveRecord(layer, cursor, message);
+  if (byCursor === 'same' && !needsRecord) return undefined;
   const { key, record } = await readRecord(layer, cursor, message, work);
-  if (!record && byCursor === 'unknown' && wouldHaveRecord(layer, cursor, message))
+  if (!record && needsRecord)
     return deadLetter(
       'sequenceReused',
-      `number ${place.seq} was passed without this delayed message, for example as cancelled`,
+      `number ${place.seq} is done, but this delayed message has no dedup record: it was cancelled before a restore, or it ran and its key has since changed or been lost`,
     ) as DeadLetter;
-  if (!isConflictBehind(byCursor, record, work)) return undefined;
+  if (byCursor === 'same' || !isConflictBehind(byCursor, record, work)) return undefined;
   if (record) return conflict(layer, { ...work, key }, record, cursor.round);
   return deadLetter(
     'conflict',
