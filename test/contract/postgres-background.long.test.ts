@@ -79,7 +79,7 @@ test('owners that share a statement each get their own due time', async () => {
 
 test('a burst of notifications causes one read at its start and one at its end', async () => {
   const [time, listen, read] = [manualTime(), vi.fn(), vi.fn(async () => () => 1)];
-  const changes = createChanges({ listen }, settingsOf({}), time);
+  const changes = createChanges({ listen, notify: vi.fn() }, settingsOf({}), time);
   changes.watchKeys('retries', read, { notifyGapMs: 100 })('a', vi.fn(), vi.fn());
   read.mockClear();
   for (let count = 0; count < 20; count++) {

@@ -310,11 +310,14 @@ describe('a handler with transaction: true', () => {
         .values({ id }),
     ));
 
-  test('a transaction of the ORM on that client is refused: its COMMIT would end the transaction of the toolkit', async () => {
-    const { ptk } = await shop(onServer.client, onServer.database);
-    const nested = ptk.transaction((client) => drizzle({ client }).transaction(async () => {}));
-    await expect(nested).rejects.toMatchObject({
-      cause: { message: expect.stringContaining('use SAVEPOINT') },
-    });
-  });
+  test('a transaction of the ORM on that client is a savepoint', async () =>
+    insertsOnce(await shop(onServer.client, onServer.database), async (client, schema, id) => {
+      const db = drizzle({ client });
+      await db.transaction((tx) => tx.insert(ordersIn(schema)).values({ id }));
+      const declined = db.transaction(async (tx) => {
+        await tx.insert(ordersIn(schema)).values({ id: 'rolled back' });
+        throw new Error('declined');
+      });
+      await expect(declined).rejects.toThrow('declined');
+    }));
 });

@@ -320,6 +320,23 @@ describe.each([
       'takes a role without privileges',
       (client: pg.PoolClient) => client.query('set local role pg_signal_backend'),
     ],
+    ['leaves a nested transaction open', (client: pg.PoolClient) => client.query('begin')],
+    [
+      'begins two nested transactions at once',
+      async (client: pg.PoolClient) => {
+        await Promise.allSettled([client.query('begin'), client.query('begin')]);
+        await client.query('commit');
+      },
+    ],
+    [
+      'asks for another isolation level in a nested transaction',
+      (client: pg.PoolClient) =>
+        client.query('begin isolation level serializable').then(() => client.query('commit')),
+    ],
+    [
+      'gets the connection error of another server, as from dblink',
+      (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate '08001'; end $$"),
+    ],
     ['commits by itself', (client: pg.PoolClient) => client.query(' Commit')],
     [
       'runs into its statement timeout',
@@ -354,6 +371,58 @@ describe.each([
         { id: 'after', n: 1 },
         { id: 'before', n: 1 },
       ]);
+  });
+
+  test('commits the nested transactions that commit, and no others', async () => {
+    const { ptk, effects, rows } = await begin();
+    const handle = async (_: unknown, { transaction }: { transaction: pg.PoolClient }) => {
+      const run = (text: string) => transaction.query(text);
+      const add = (id: string) => transaction.query(adding(effects), [id]);
+      await Promise.all([run('BEGIN;'), add('committed'), transaction.query({ text: 'COMMIT;' })]);
+      await Promise.all([run('start transaction'), add('rolled back'), run('rollback')]);
+      await Promise.allSettled([run('begin'), add('aborted'), run('select 1 / 0')]);
+      await run('commit').catch(() => run('rollback'));
+      await add('outside');
+    };
+    await ptk.subscribe('orders', handle, { ...options, retry: { attempts: 1 } });
+    await ptk.publish('orders', { key: 'a', text: '', ...place });
+    await ptk.settled();
+    expect(await rows(`select id from ${effects} order by id`)).toEqual([
+      { id: 'committed' },
+      { id: 'outside' },
+    ]);
+  });
+
+  test('commits after it has rolled back to a savepoint from an error that looks like an outage', async () => {
+    const { ptk, effects, rows } = await begin();
+    const handle = async (_: unknown, { transaction }: { transaction: pg.PoolClient }) => {
+      await transaction
+        .query("savepoint optional; do $$ begin raise sqlstate '57P03'; end $$")
+        .catch(() => transaction.query('rollback to optional'));
+      await transaction.query(adding(effects), ['a']);
+    };
+    await ptk.subscribe('orders', handle, options);
+    await ptk.publish('orders', { key: 'a', text: '', ...place });
+    await expect
+      .poll(() => rows(`select n from ${effects}`), { timeout: 20_000 })
+      .toEqual([{ n: 1 }]);
+  });
+
+  test('runs again in the same attempt after a conflict that is reported to a callback', async () => {
+    const { ptk } = await begin();
+    const attempts: number[] = [];
+    const conflict = "do $$ begin raise sqlstate '40001'; end $$";
+    const handle = (_: unknown, context: { transaction: pg.PoolClient; attempt: number }) =>
+      new Promise<void>((resolve, reject) => {
+        const text = attempts.push(context.attempt) === 1 ? conflict : 'select 1';
+        context.transaction.query({ text }, (error) =>
+          error ? reject(new Error('wrapped by an ORM')) : resolve(),
+        );
+      });
+    await ptk.subscribe('orders', handle, { ...options, retry: twice });
+    await ptk.publish('orders', { key: 'a', text: '', ...place });
+    await expect.poll(() => attempts.length).toBe(2);
+    expect(attempts).toEqual([1, 1]);
   });
 
   test('counts no attempt when its connection is lost', async () => {

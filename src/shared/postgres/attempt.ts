@@ -1,29 +1,29 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
 import { createTransactionCalls } from '../outbox/transaction-calls.ts';
 import {
-  controlsTransaction,
   isContention,
-  isOutage,
+  isOutageInTransaction,
   postgresStoreError,
   sqlState,
   sqlStateOf,
 } from './decide.ts';
 import type { Owner, Queryable, Session } from './driver.ts';
+import { endedError, lendClient } from './lent-client.ts';
 import type { Server } from './server.ts';
 import { always, statementOf } from './sql.ts';
-import { oneAtATime, type TransactionScope, transactionScopeKey } from './transaction-scope.ts';
+import { oneAtATime, type TransactionScope } from './transaction-scope.ts';
 
 /** A client that is lent to the user's code, for one attempt or one step. */
 type BorrowedClient<Client> = {
   readonly transaction: Client;
-  /** Waits for the toolkit's calls that were not awaited. @throws the error of such a call */
+  /**
+   * Waits for the toolkit's calls that were not awaited.
+   * @throws the error of such a call, or because a nested transaction is still open
+   */
   finish(): Promise<void>;
   /** After this the client rejects statements: they would land in a later transaction. */
   end(): Promise<void>;
-  /**
-   * False if a user statement has failed, is still running, or reports its result to a callback or
-   * stream.
-   */
+  /** False if a user statement has failed, is still running, or reports its result to a stream. */
   haveAllSucceeded(): boolean;
 };
 
@@ -85,7 +85,7 @@ export async function attempt<Client extends Queryable, T>(
 
   /** The user's code may have caught or wrapped the error of an outage. */
   const orOutage = (error: unknown): unknown =>
-    isOutage(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE'
+    isOutageInTransaction(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE'
       ? postgresStoreError(failure)
       : error;
 
@@ -106,10 +106,15 @@ export async function attempt<Client extends Queryable, T>(
       const calls = createTransactionCalls();
       let isEnded = false;
       let unconfirmed = 0;
-      const onStatement = (result: unknown) => {
+      const onEnd = (error: unknown) => {
+        if (error !== undefined) return record(error);
+        unconfirmed -= 1;
+        // The user's code has rolled back to a savepoint, and the server works.
+        if (isOutageInTransaction(sqlStateOf(failure))) failure = undefined;
+      };
+      const onStatement = () => {
         unconfirmed += 1;
-        if (typeof Object(result).then === 'function')
-          Object(result).then(() => (unconfirmed -= 1), record);
+        return onEnd;
       };
       const inside: TransactionScope = {
         calls,
@@ -118,10 +123,15 @@ export async function attempt<Client extends Queryable, T>(
         wrote: (table) => void tables.add(table),
         afterCommit: (hook) => void hooks.push(hook),
       };
+      const { transaction, checkNesting } = lendClient(session.client, {
+        scope: inside,
+        isEnded: () => isEnded || isOver,
+        onStatement,
+      });
       return {
-        transaction: guarded(session.client, inside, () => isEnded || isOver, onStatement),
+        transaction,
         haveAllSucceeded: () => unconfirmed === 0,
-        finish: calls.finish,
+        finish: () => calls.finish().then(checkNesting),
         async end() {
           await calls.finish().catch(() => {});
           isEnded = true;
@@ -150,7 +160,7 @@ export async function attempt<Client extends Queryable, T>(
   };
 
   const afterCommit = async () => {
-    for (const table of tables) server.changes.wake(table);
+    for (const table of tables) server.changes.announce(table);
     if (tables.size > 0) server.changes.countWrite();
     const running = Promise.all(hooks.map((hook) => hook()));
     if (awaitsHooks) await running;
@@ -187,42 +197,3 @@ const deniedError = (cause: unknown) =>
     `the toolkit may not use its tables in this transaction; after SET ROLE, reset the role before you publish or return: ${textOf(cause)}`,
     { cause },
   );
-
-const endedError = () =>
-  new Error('the transaction has ended: await every statement before the handler returns');
-
-/** Wraps the client to track its statements, and to block calls that would end the transaction. */
-function guarded<Client extends Queryable>(
-  client: Client,
-  inside: TransactionScope,
-  isEnded: () => boolean,
-  onStatement: (result: unknown) => void,
-): Client {
-  const refusalOf = (name: PropertyKey, first: unknown): Error | undefined => {
-    if (isEnded()) return endedError();
-    const text: unknown = typeof first === 'string' ? first : Object(first).text;
-    if (name !== 'rollback' && !(typeof text === 'string' && controlsTransaction(text)))
-      return undefined;
-    return new Error(
-      'the toolkit begins and ends this transaction: throw to roll it back, and use SAVEPOINT for a nested one',
-    );
-  };
-  return new Proxy(client, {
-    get(target, name) {
-      if (name === transactionScopeKey) return inside;
-      // A query builder releases the client that it has borrowed.
-      if (name === 'release' || name === 'end') return async () => {};
-      const member: unknown = Reflect.get(target, name, target);
-      if (typeof member !== 'function' || name === 'constructor') return member;
-      if (!['query', 'exec', 'sql', 'rollback'].includes(String(name))) return member.bind(target);
-      return (...args: unknown[]) => {
-        const refusal = refusalOf(name, args[0]);
-        if (refusal && typeof args.at(-1) === 'function') throw refusal;
-        if (refusal) return Promise.reject(refusal);
-        const result: unknown = member.apply(target, args);
-        onStatement(result);
-        return result;
-      };
-    },
-  });
-}

@@ -1,4 +1,5 @@
 import type { Clock } from '../core/ports.ts';
+import { pause } from '../core/time.ts';
 import type { Driver } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 
@@ -18,6 +19,9 @@ type PollRules = {
   readonly notifyGapMs?: number;
 };
 
+/** The shortest time between two notifications that commits of one process cause. */
+const announceGapMs = 50;
+
 /** Writes of all stores in this process, as `Store.writeCount` reports them. */
 let writes = 0;
 
@@ -26,7 +30,7 @@ let writes = 0;
  * and at each poll.
  */
 export function createChanges(
-  driver: Pick<Driver, 'listen'>,
+  driver: Pick<Driver, 'listen'> & { notify(tables: readonly string[]): Promise<unknown> },
   { schema, listen, pollMs }: PostgresSettings,
   clock: Clock,
 ) {
@@ -40,6 +44,21 @@ export function createChanges(
   };
   const onNotification = (table: string | undefined) => {
     for (const poll of pollsOf(table)) poll.notify();
+  };
+
+  const unannounced = new Set<string>();
+  let announcing: 'resting' | 'sending' | 'stopped' = listen ? 'resting' : 'stopped';
+  /** A notification that is lost only leaves the work to the next poll. */
+  const sendNotifications = async () => {
+    announcing = 'sending';
+    // Yield, so that the tables of one commit share a statement.
+    await undefined;
+    while (unannounced.size > 0) {
+      const tables = [...unannounced];
+      unannounced.clear();
+      await Promise.all([driver.notify(tables).catch(() => {}), pause(clock, announceGapMs)]);
+    }
+    if (announcing === 'sending') announcing = 'resting';
   };
 
   /**
@@ -131,6 +150,15 @@ export function createChanges(
   return {
     /** Reports that this process has committed new work to a table. */
     wake,
+    /**
+     * Like `wake`, but also tells other processes. A NOTIFY inside the user's transaction would
+     * hold a cluster-wide lock during its commit.
+     */
+    announce(table: string): void {
+      wake(table);
+      if (announcing !== 'stopped') unannounced.add(table);
+      if (announcing === 'resting') void sendNotifications();
+    },
     countWrite() {
       writes += 1;
     },
@@ -154,6 +182,8 @@ export function createChanges(
 
     stop(): void {
       isListening = true;
+      announcing = 'stopped';
+      unannounced.clear();
       for (const poll of polls) poll.stop();
     },
   };

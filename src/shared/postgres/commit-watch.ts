@@ -1,3 +1,4 @@
+import type { EventEmitter } from 'node:events';
 import { exponentialBackOff } from '../core/back-off.ts';
 import type { System } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
@@ -6,9 +7,11 @@ import { list, type Sql, sql } from './sql.ts';
 
 const firstPollMs = 10;
 
+type StatusClient = EventEmitter & { getTransactionStatus?(): unknown };
+
 /**
- * Observes the commits of transactions that the user has begun. Each sends a notification that only
- * this process acts on. Until one has arrived, as behind PgBouncer, it polls with back-off.
+ * Observes the commits of transactions that the user has begun. It polls their status with
+ * back-off, and reads it at once when a `pg` client reports the end of its transaction.
  */
 export function createCommitWatch(
   run: (statement: Sql) => Promise<readonly Row[]>,
@@ -17,8 +20,8 @@ export function createCommitWatch(
 ) {
   /** By transaction id, what to call after its commit. */
   const open = new Map<string, (() => void)[]>();
-  let payload: string | undefined;
-  let isNotified = false;
+  /** By transaction id, what stops listening to its client. */
+  const listeners = new Map<string, () => void>();
   let state: 'resting' | 'reading' | 'outdated' = 'resting';
   let polls = 0;
   let cancel: (() => void) | undefined;
@@ -34,12 +37,13 @@ export function createCommitWatch(
       if (!id || status === 'in progress') continue;
       if (status !== 'aborted') for (const work of open.get(id) ?? []) work();
       open.delete(id);
+      listeners.get(id)?.();
     }
   };
 
   const schedule = () => {
     cancel?.();
-    const delayMs = isNotified ? pollMs : exponentialBackOff(polls, firstPollMs, pollMs);
+    const delayMs = exponentialBackOff(polls, firstPollMs, pollMs);
     cancel = open.size > 0 ? system.clock.after(delayMs, look) : undefined;
   };
 
@@ -54,7 +58,7 @@ export function createCommitWatch(
     void read()
       .catch(() => undefined)
       // While transactions overlap, their commits share a read.
-      .then(() => (open.size > 0 && isNotified ? pause(system.clock, firstPollMs) : undefined))
+      .then(() => (listeners.size > 0 ? pause(system.clock, firstPollMs) : undefined))
       .then(() => {
         const isOutdated = state === 'outdated';
         state = 'resting';
@@ -63,17 +67,25 @@ export function createCommitWatch(
       });
   };
 
-  return {
-    /** The payload of this process's notifications. */
-    payload: (): string => (payload ??= `commit ${system.randomId()}`),
-    /** @param received `undefined` if notifications may have been missed */
-    notified(received: string | undefined): void {
-      if (received !== undefined && received !== payload) return;
-      isNotified ||= received !== undefined;
+  /** Only recent versions of `pg` report the status, and an ORM's adapter does not. */
+  const listenTo = (client: StatusClient, id: string) => {
+    if (listeners.has(id) || typeof client.getTransactionStatus !== 'function') return;
+    const onDrain = () => {
+      if (client.getTransactionStatus?.() !== 'I') return;
+      listeners.get(id)?.();
       look();
-    },
-    watch(id: string, work: () => void): void {
+    };
+    client.on('drain', onDrain);
+    listeners.set(id, () => {
+      listeners.delete(id);
+      client.off('drain', onDrain);
+    });
+  };
+
+  return {
+    watch(id: string, work: () => void, client?: object): void {
       if (isStopped) return;
+      if (client) listenTo(client as StatusClient, id);
       const calls = open.get(id) ?? [];
       calls.push(work);
       open.set(id, calls);
@@ -84,6 +96,7 @@ export function createCommitWatch(
     stop(): void {
       isStopped = true;
       open.clear();
+      for (const stopListening of listeners.values()) stopListening();
       cancel?.();
     },
   };

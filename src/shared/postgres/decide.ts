@@ -8,6 +8,7 @@ export const sqlState = {
   serializationFailure: '40001',
   deadlock: '40P01',
   denied: '42501',
+  tooManyConnections: '53300',
   lockNotAvailable: '55P03',
 } as const;
 
@@ -39,6 +40,13 @@ export const isPreparedStatementLost = (state: string | undefined): boolean =>
  */
 export const isOutage = (state: string | undefined): boolean =>
   state !== undefined && /^(?!08P01|53400|XX000)(08|53|57P|58|XX|25006)/.test(state);
+
+/**
+ * `isOutage` for a statement in the user's transaction. A connection error there comes from another
+ * server, as through dblink: the loss of this connection is detected separately.
+ */
+export const isOutageInTransaction = (state: string | undefined): boolean =>
+  isOutage(state) && !state?.startsWith('08');
 
 /**
  * Whether a statement has applied nothing, perhaps because of one of its rows: the row could not be
@@ -77,6 +85,17 @@ export const controlsTransaction = (text: string): boolean =>
   /(^|;)\s*(begin|start\s+transaction|commit|end|abort|rollback(?!(\s+(work|transaction))?\s+to\b)|prepare\s+transaction)\b/i.test(
     text.replace(notStatements, ' '),
   );
+
+/** What a string does that consists of one BEGIN, COMMIT or ROLLBACK without options. */
+export function nestedCommandOf(text: string): 'begin' | 'commit' | 'rollback' | undefined {
+  const [, begin, commit, rollback] =
+    /^\s*(?:(begin|start(?=\s+transaction))|(commit|end)|(rollback|abort))(?:\s+(?:work|transaction))?[\s;]*$/i.exec(
+      text.replace(notStatements, (part) => (/^[-/]/.test(part) ? ' ' : part)),
+    ) ?? [];
+  if (begin) return 'begin';
+  if (commit) return 'commit';
+  return rollback ? 'rollback' : undefined;
+}
 
 /**
  * A name as a `text` column holds it (**wire**). Postgres rejects NUL, so NUL and U+0001 are

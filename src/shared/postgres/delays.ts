@@ -66,13 +66,13 @@ export function postgresDelayTransactions(
       const inside = transactionScopeOf(transaction);
       const [entryKey, version] = [ledgerKeyOf(record.id), newVersion()];
       const mark = { v: 1, entryKey, attempts: 0, dueAtMs, ...(release && { release }) } as const;
-      inside.wrote(marks.tableName);
+      server.announceAfterCommit(inside, marks.tableName);
       await inside.write(
         (
           isOpen,
         ) => sql`WITH entry AS (${delays.insert([{ id: entryKey, record, keepMs: entryRetentionMs(record) }], version, 'replace', isOpen)}),
           mark AS (${marks.insert([{ id: markId, record: mark, keepMs: 'forever' }], version, 'fail', isOpen)})
-          SELECT ${server.notifying(marks.tableName)} AS notified FROM mark`,
+          SELECT 'written' AS result FROM mark`,
       );
     },
 

@@ -6,6 +6,7 @@ import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { type Backend, createCanceller } from './cancel.ts';
 import { commitStatusOf, identifyTransaction } from './commit-status.ts';
+import { createConnectionQueue } from './connection-limit.ts';
 import { isContention, isOutage, postgresStoreError, sqlState, sqlStateOf } from './decide.ts';
 import type { Driver, Row, Session, Statement } from './driver.ts';
 import { handlerSlotsOf } from './driver.ts';
@@ -19,6 +20,12 @@ const connectTimeoutMs = 10_000;
  * responding.
  */
 const ownTimeoutMs = 15_000;
+/**
+ * Ends such a statement on the server first, unless a shorter timeout is set. A statement that waits
+ * for a table lock does not notice that its connection has closed.
+ */
+const limitStatements = (isLocal: boolean) =>
+  `set_config('statement_timeout', least(nullif(extract(epoch FROM current_setting('statement_timeout')::interval) * 1000, 0), ${ownTimeoutMs - 1_000})::int::text, ${isLocal})`;
 /** For a connection of the user's pool, and for each statement of the toolkit in a transaction. */
 const sessionTimeoutMs = 75_000;
 const rollbackTimeoutMs = 5_000;
@@ -30,7 +37,7 @@ const closeTimeoutMs = 2_000;
  * announces a process id of its own, so a session that other clients share is left as it is.
  */
 const tuning = `SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false), set_config('jit', 'off', false),
-  set_config('default_transaction_isolation', 'read committed', false) WHERE pg_backend_pid() = $1`;
+  set_config('default_transaction_isolation', 'read committed', false), ${limitStatements(false)} WHERE pg_backend_pid() = $1`;
 
 /**
  * The driver for a `pg.Pool`. The user's code runs on that pool. The toolkit's statements run on
@@ -57,6 +64,10 @@ export function poolDriver(
   pool
     .setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1)
     .on('error', onIdleError);
+  const queues = {
+    own: createConnectionQueue(own, connectTimeoutMs, clock, log),
+    user: createConnectionQueue(pool, sessionTimeoutMs - connectTimeoutMs, clock, log),
+  };
   const execute = createPreparedStatements(clock, log, settings.prepare);
   const canceller = createCanceller(own, clock, log);
   const tuned = new WeakSet<PoolClient>();
@@ -67,7 +78,7 @@ export function poolDriver(
   const limitIdle = idleMs > 0 ? `; SET LOCAL idle_in_transaction_session_timeout = ${idleMs}` : '';
   const begin = {
     user: `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation}` : ''}${limitIdle}`,
-    toolkit: `BEGIN ISOLATION LEVEL READ COMMITTED${limitIdle}`,
+    toolkit: `BEGIN ISOLATION LEVEL READ COMMITTED${limitIdle}; SELECT ${limitStatements(true)}`,
   };
 
   /**
@@ -75,11 +86,14 @@ export function poolDriver(
    * packet as the end of the login.
    */
   const acquire = (from: Pool, onError: (error: unknown) => void): Promise<PoolClient> => {
-    const connecting = new Promise<PoolClient>((resolve, reject) => {
-      from.connect((error, client) =>
-        client ? resolve(client.on('error', onError)) : reject(error),
-      );
-    });
+    const connecting = (from === own ? queues.own : queues.user)(
+      () =>
+        new Promise<PoolClient>((resolve, reject) => {
+          from.connect((error, client) =>
+            client ? resolve(client.on('error', onError)) : reject(error),
+          );
+        }),
+    );
     return withTimeout(
       clock,
       sessionTimeoutMs,
@@ -92,7 +106,7 @@ export function poolDriver(
   };
 
   const query: Driver['query'] = async (statement) => {
-    const client = await own.connect();
+    const client = await queues.own(() => own.connect());
     try {
       if (!tuned.has(client)) await client.query(tuning, [Object(client).processID]);
       tuned.add(client);

@@ -9,7 +9,8 @@ import type { Driver, Queryable, Row } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 import { sharePolls } from './shared-polls.ts';
 import { shareReads } from './shared-statements.ts';
-import { millis, raw, type Sql, sql, statementOf } from './sql.ts';
+import { list, millis, raw, type Sql, sql, statementOf } from './sql.ts';
+import type { TransactionScope } from './transaction-scope.ts';
 
 /** Runs a statement: on a connection of the toolkit, or in a transaction. */
 export type RunStatement = (statement: Sql) => Promise<readonly Row[]>;
@@ -54,12 +55,9 @@ export function serverOf<Client extends Queryable>(
     if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
   };
   const commits = createCommitWatch((statement) => run(statement), system, settings.pollMs);
-  const listen: Driver['listen'] = (channel, onPayload) =>
-    driver.listen(channel, (payload) => {
-      commits.notified(payload);
-      onPayload(payload);
-    });
-  const changes = createChanges({ listen }, settings, system.clock);
+  const notify = (tables: readonly string[]) =>
+    run(sql`SELECT pg_notify(${settings.schema}, name)::text FROM unnest(${list(tables)}) AS name`);
+  const changes = createChanges({ listen: driver.listen, notify }, settings, system.clock);
 
   /**
    * Runs a statement in its own transaction. A column `now` corrects the clock.
@@ -103,7 +101,13 @@ export function serverOf<Client extends Queryable>(
     },
     /** The qualified name of a table. */
     name: (table: string): Sql => raw(`"${settings.schema}".${table}`),
-    /** A column that notifies other processes, at the commit, that a table has new work. */
+    /** Reports new work in a table to all processes, once a transaction has committed it. */
+    announceAfterCommit(inside: TransactionScope, table: string): void {
+      inside.wrote(table);
+      const id = inside.id?.();
+      if (id) commits.watch(id, () => changes.announce(table));
+    },
+    /** A column by which a statement of the toolkit tells other processes of new work in a table. */
     notifying: (table: string): Sql =>
       settings.listen ? sql`pg_notify(${settings.schema}, ${table})::text` : raw('NULL'),
   };

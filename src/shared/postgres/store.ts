@@ -67,7 +67,7 @@ export function postgresStore<Client extends Queryable>(
     },
     watchCommit(transaction, work) {
       const id = transactionScopeOf(transaction).id?.();
-      if (id) server.commits.watch(id, work);
+      if (id) server.commits.watch(id, work, transaction);
     },
     ready: () => server.run(sql`SELECT 1`),
     migrate: () => migrate(server),

@@ -120,8 +120,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       ).values(),
     ];
     const version = newVersion();
-    inside.wrote(outbox.tableName);
-    const toSelf = inside.id ? server.notifying(server.commits.payload()) : raw('NULL');
+    server.announceAfterCommit(inside, outbox.tableName);
     const [row] = await inside.write((isOpen) => {
       const mayWrite = sql`${isOpen} AND (SELECT is_current FROM checked)`;
       const counting =
@@ -130,7 +129,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
           : raw('');
       return sql`WITH checked AS (SELECT ${counters.length > 0 ? areUnchanged(counters) : always} AS is_current),
         ${counting}written AS (${outbox.insert(entries, version, 'replace', mayWrite)})
-        SELECT ${toSelf} AS watched, ${server.notifying(outbox.tableName)} AS notified, is_current::text FROM checked WHERE ${isOpen}`;
+        SELECT is_current::text FROM checked WHERE ${isOpen}`;
     });
     if (row?.is_current !== 'true')
       throw new ToolkitError(

@@ -12,7 +12,7 @@ import {
   type StoredDedupRecord,
   writeCommit,
 } from './commit-writes.ts';
-import { isContention, isOutage, postgresStoreError, sqlState } from './decide.ts';
+import { isContention, isOutageInTransaction, postgresStoreError, sqlState } from './decide.ts';
 import type { Queryable } from './driver.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import { lockTimeoutMs, type Server } from './server.ts';
@@ -180,7 +180,7 @@ export function postgresFifoTransactions<Client extends Queryable>(
           forgetFailure();
           const isLost = () =>
             isContention(failure()) ||
-            isOutage(failure()) ||
+            isOutageInTransaction(failure()) ||
             (keptCount > 0 && failure() === sqlState.lockNotAvailable);
           return {
             transaction,
