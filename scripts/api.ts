@@ -39,7 +39,7 @@ const sections = [
   section(
     'Postgres database',
     `${main}/postgres`,
-    'postgres fromDrizzle fromKysely fromPrisma',
+    'postgres fromDrizzle fromKysely fromPrisma fromKnex fromTypeOrm fromSequelize fromPostgresJs',
     'See the [options](options.md#postgres).',
   ),
   section(

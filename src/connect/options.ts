@@ -26,6 +26,7 @@ import type { Schedule } from '../shared/delay/client.ts';
 import type { DelayState } from '../shared/delay/ledger.ts';
 import type { Forced } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
+import { adapterAdviceFor } from '../shared/postgres/adapter-names.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import { adoptionHints, adoptionShape, checkAdoption } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions } from './api.ts';
@@ -340,6 +341,9 @@ export function transactionIn<Transaction>(
         'publish was given a transaction as its options; write publish(topic, message, { transaction })',
       );
   }
+  // The transactions of Knex and postgres.js are functions.
+  const advice = typeof how?.transaction === 'function' && adapterAdviceFor(how.transaction);
+  if (advice) throw invalid(advice);
   const isClientOrPromise = (value: object) =>
     'listCollections' in value || value instanceof Promise;
   const transaction = is.rule(

@@ -3,10 +3,18 @@ export {
   type DrizzleSql,
   type DrizzleTransaction,
   fromDrizzle,
+  fromKnex,
   fromKysely,
+  fromPostgresJs,
   fromPrisma,
+  fromSequelize,
+  fromTypeOrm,
+  type KnexTransaction,
   type KyselyTransaction,
+  type PostgresJsTransaction,
   type PrismaTransaction,
+  type SequelizeTransaction,
+  type TypeOrmTransaction,
 } from '../shared/postgres/adapters.ts';
 export { postgres } from '../shared/postgres/database.ts';
 export type { Queryable } from '../shared/postgres/driver.ts';

@@ -1,5 +1,6 @@
 import { invalid } from '../core/errors.ts';
 import { createTransactionCalls, type TransactionCalls } from '../outbox/transaction-calls.ts';
+import { adapterAdviceFor, allAdapters } from './adapter-names.ts';
 import type { Queryable, Row } from './driver.ts';
 import type { RunStatement } from './server.ts';
 import { type Sql, sql, statementOf } from './sql.ts';
@@ -33,7 +34,8 @@ export function transactionScopeOf(transaction: Queryable): TransactionScope {
   if (known) return known;
   if (typeof transaction.query !== 'function')
     throw invalid(
-      'the transaction is neither a pg client nor a PGlite transaction; wrap an ORM transaction with fromDrizzle(tx, sql), fromKysely(trx) or fromPrisma(tx)',
+      adapterAdviceFor(transaction) ??
+        `the transaction is neither a pg client nor a PGlite transaction; wrap an ORM transaction with one of ${allAdapters}`,
     );
   // Inside its own transaction, a statement on the instance would wait forever.
   if ('execProtocol' in transaction)
@@ -55,7 +57,13 @@ function withinUsers(client: Queryable): TransactionScope {
   const calls = createTransactionCalls();
   const send: RunStatement = async (given) => {
     const { text, values } = statementOf(given);
-    return (await client.query(text, values)).rows as readonly Row[];
+    const { rows } = Object(await client.query(text, values));
+    if (rows) return rows;
+    // Only the result tells TypeORM's `query` from that of a user's wrapper with the same members.
+    throw invalid(
+      adapterAdviceFor(client) ??
+        `the transaction's query(text, values) must resolve to { rows }; wrap an ORM transaction with one of ${allAdapters}`,
+    );
   };
   const run = oneAtATime(send);
   let id: string | null = null;
