@@ -2,6 +2,7 @@ import { invalid } from '../../shared/core/errors.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 import { defaultSchema } from '../../shared/postgres/decide.ts';
 import { schemaName, schemaNameRule } from '../../shared/postgres/options.ts';
+import { isPostgresUrl, mayMisplacePassword, urlFault } from '../../shared/postgres/url.ts';
 import { withoutSecret } from './settings.ts';
 
 /** `--database-url` and `--database-schema`. */
@@ -27,7 +28,6 @@ export type DatabaseChoice =
       readonly isImplied: boolean;
     };
 
-const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
 const storeOf = (environment: Environment): string =>
   trimAndUnquote(environment.STORE).toLowerCase();
 
@@ -54,8 +54,8 @@ export function postgresAddressOf(
   const name = flags.url === undefined ? 'DATABASE_URL' : '--database-url';
   if (url === '' && flags.url === undefined)
     throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
-  if (!isPostgresUrl(url))
-    throw invalid(`${name} is not a Postgres URL; it must begin with postgres:// or postgresql://`);
+  const fault = urlFault(url);
+  if (fault) throw invalid(`${name} ${fault}`);
   return { url, schema: schemaOf(environment, flags) };
 }
 
@@ -100,11 +100,13 @@ export function decideDatabase(
       'DATABASE_SCHEMA is not a valid schema name for the toolkit',
       'pass --database-schema',
     );
-  if (look === 'unreachable, data in Firestore')
+  if (look === 'unreachable, data in Firestore') {
+    const fault = urlFault(url);
     return ignored(
-      'that database cannot be reached and Firestore holds toolkit data',
+      `that database cannot be reached${fault ? ` (the URL ${fault})` : ''} and Firestore holds toolkit data`,
       'set STORE=postgres',
     );
+  }
   if (look === 'no driver')
     return ignored('the package pg is not installed', 'run `npm install pg`');
   if (look === 'no schema')
@@ -129,6 +131,7 @@ export function publicUrlOf(url: string): string | undefined {
   const parsed = URL.parse(url);
   // An unescaped `/`, `?` or `#` in a password moves the rest of it out of the authority.
   if (!parsed || `${parsed.pathname}${parsed.search}${parsed.hash}`.includes('@')) return undefined;
+  if (mayMisplacePassword(url)) return undefined;
   const kept = [...parsed.searchParams].filter(([name]) =>
     ['host', 'port', 'user', 'sslmode'].includes(name),
   );

@@ -1,8 +1,9 @@
-import type { PoolClient } from 'pg';
+import type { Client, ClientConfig, PoolClient } from 'pg';
 import { invalid } from '../core/errors.ts';
 import type { Database } from '../store/database.ts';
 import { postgres } from './database.ts';
 import type { PostgresOptions } from './options.ts';
+import { connectionFault, urlFault } from './url.ts';
 
 /**
  * Postgres at a URL, for the programs that are configured by variables. Each store has its own
@@ -18,12 +19,42 @@ export async function postgresAt(
   });
   return {
     openStore(parts) {
-      const pool = new pg.Pool({ connectionString: url, allowExitOnIdle: true }).on(
-        'error',
-        () => {},
-      );
+      const pool = new pg.Pool({
+        connectionString: url,
+        allowExitOnIdle: true,
+        Client: explainingClient(pg.Client, url),
+      }).on('error', () => {});
       const store = postgres(pool, options).openStore(parts);
       return { ...store, close: () => store.close().finally(() => void pool.end()) };
     },
+  };
+}
+
+/**
+ * A client for a pool, whose failure to connect names what is wrong with the URL. The replaced
+ * error is not kept as a cause, because it may quote a part of the password as a host or database.
+ */
+function explainingClient(Base: typeof Client, url: string): typeof Client {
+  const fault = urlFault(url);
+  return class extends Base {
+    constructor(config?: string | ClientConfig) {
+      super(fault ? undefined : config);
+    }
+
+    /** A pool always passes a callback. */
+    override connect(callback?: (error: never, client: never) => void): never {
+      const report = (error: Error) =>
+        callback?.((error && this.explained(error)) as never, this as never);
+      if (fault) void Promise.resolve(invalid(`the URL ${fault}`)).then(report);
+      else super.connect(report);
+      return undefined as never;
+    }
+
+    private explained(error: Error): Error {
+      // After a login that the client gives up, the server keeps the socket open for a minute.
+      this.connection.stream.destroy();
+      const reason = fault ? undefined : connectionFault(url, error, Boolean(this.password));
+      return reason ? Object.assign(new Error(reason), { code: Object(error).code }) : error;
+    }
   };
 }
