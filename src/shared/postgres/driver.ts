@@ -33,6 +33,12 @@ export type Session<Client> = {
  */
 export type Owner = 'handler' | 'user' | 'toolkit';
 
+/**
+ * Runs statements without parameters, separated by semicolons, as one transaction.
+ * @returns the rows of the last statement
+ */
+export type RunScript = (text: string) => Promise<readonly Row[]>;
+
 /** How the store reaches Postgres. */
 export interface Driver<Client extends Queryable = Queryable> {
   /**
@@ -54,6 +60,12 @@ export interface Driver<Client extends Queryable = Queryable> {
     work: (session: Session<Client>) => Promise<T>,
     opening?: string,
   ): Promise<T>;
+  /**
+   * Lends `work` a new connection on which the client sets no timeout. Absent if the database has
+   * only one connection.
+   * @throws the error of the client or of `work`
+   */
+  untimed?<T>(work: (run: RunScript) => Promise<T>): Promise<T>;
   readonly handlerSlots: Semaphore;
   /**
    * Reports the payloads of a channel until `close`, and `undefined` whenever some may have been

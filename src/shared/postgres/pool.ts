@@ -13,6 +13,7 @@ import { handlerSlotsOf } from './driver.ts';
 import { startListener } from './listener.ts';
 import type { PostgresSettings } from './options.ts';
 import { createPreparedStatements } from './prepared.ts';
+import { onUntimedConnection } from './untimed.ts';
 
 const connectTimeoutMs = 10_000;
 /**
@@ -236,6 +237,7 @@ export function poolDriver(
       if (owner === 'user') return transactForUser(beginning, work);
       return transact(pool, beginning, work, true);
     },
+    untimed: (work) => onUntimedConnection(ownPool(1), work),
     // Handlers leave one connection free, if there are two: for the rest of the program, and for a
     // handler that also queries the pool.
     handlerSlots: handlerSlotsOf(pool, Math.max(pool.options.max - 1, 1)),

@@ -1,0 +1,44 @@
+import type { Pool } from 'pg';
+import type { Row, RunScript } from './driver.ts';
+
+/** `pg` takes 0 to mean the timeout of the pool, so this is the longest delay of a timer. */
+const longestTimeoutMs = 2 ** 31 - 1;
+
+/**
+ * Changes settings for the session, unless a pooler shares it: a pooler announces a process id of
+ * its own. Settings that the server does not have are left out.
+ */
+const setting = `SELECT set_config(name, $2, false) FROM pg_catalog.pg_settings
+  WHERE name = ANY ($1) AND pg_backend_pid() = $3`;
+
+const timeouts = [
+  'statement_timeout',
+  'lock_timeout',
+  'transaction_timeout',
+  'idle_session_timeout',
+];
+
+/** Runs `work` on a connection without timeouts, and then ends `pool`. */
+export async function onUntimedConnection<T>(
+  pool: Pool,
+  work: (run: RunScript) => Promise<T>,
+): Promise<T> {
+  try {
+    const client = await pool.connect();
+    try {
+      const set = (names: readonly string[], value: string) =>
+        client.query(setting, [names, value, Object(client).processID]);
+      await set(timeouts, '0');
+      // The server then ends a statement whose client has gone. Some platforms reject this setting.
+      await set(['client_connection_check_interval'], '1000').catch(() => {});
+      return await work(async (text) => {
+        const query = { text, query_timeout: longestTimeoutMs };
+        return [await client.query<Row>(query)].flat().at(-1)?.rows ?? [];
+      });
+    } finally {
+      client.release(true);
+    }
+  } finally {
+    await pool.end();
+  }
+}
