@@ -2,7 +2,8 @@ import { postgresAddressOf, schemaOf } from '../runtime/config/decide-database.t
 import { postgresOf } from '../runtime/open.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
-import { latestVersion, migrationScript } from '../shared/postgres/migrations.ts';
+import { migrationScript } from '../shared/postgres/migration-sql.ts';
+import { latestVersion } from '../shared/postgres/migrations.ts';
 import { databaseFlagsOf } from './command-line/database-flags.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandLog } from './command-line/with-runtime.ts';
@@ -34,15 +35,25 @@ export async function runMigrate(
   const store = (await postgresOf(address)).openStore({ system, log: commandLog() });
   try {
     const before = (await store.inspect.health?.())?.version;
-    await store.migrate?.();
-    const done =
-      before === latestVersion
-        ? 'is up to date, at'
-        : before === 0
-          ? 'was created, at'
-          : `was migrated from version ${before} to`;
-    report({ previousVersion: before }, `the schema ${schema} ${done} version ${latestVersion}`);
+    let hasWorked = false;
+    const onProgress = (text: string) => {
+      hasWorked = true;
+      if (!flags.json) print(text);
+    };
+    await store.migrate?.({ isComplete: true, onProgress });
+    const version = Math.max(before ?? 0, latestVersion);
+    report(
+      { version, previousVersion: before },
+      `the schema ${schema} ${outcomeOf(before, hasWorked)} version ${version}`,
+    );
   } finally {
     await store.close();
   }
+}
+
+function outcomeOf(before: number | undefined, hasWorked: boolean): string {
+  if (before === 0) return 'was created, at';
+  if (before !== undefined && before < latestVersion)
+    return `was migrated from version ${before} to`;
+  return hasWorked ? 'was updated, and stays at' : 'is up to date, at';
 }

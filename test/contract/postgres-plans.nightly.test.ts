@@ -46,7 +46,7 @@ async function recordedTraffic() {
   return {
     schema,
     statements: [...statements].filter(
-      ([text]) => text.includes(schema) && !text.includes('schema_versions'),
+      ([text]) => text.includes(schema) && !/schema_(versions|changes)/.test(text),
     ),
   };
 }

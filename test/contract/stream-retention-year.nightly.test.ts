@@ -48,9 +48,10 @@ const ttlPolicies = fieldOverrides
   .map(({ collectionGroup, fieldPath }) => ({ collectionGroup, field: fieldPath }));
 
 async function rowsInEveryTable(schema: string): Promise<number> {
-  const tables = await testPool().query('select tablename from pg_tables where schemaname = $1', [
-    schema,
-  ]);
+  const tables = await testPool().query(
+    "select tablename from pg_tables where schemaname = $1 and tablename <> 'schema_changes'",
+    [schema],
+  );
   const counts = tables.rows.map(
     ({ tablename }) => `(select count(*) from ${schema}.${tablename})`,
   );

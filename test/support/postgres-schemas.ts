@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { inject } from 'vitest';
-import { migrationScript } from '../../src/shared/postgres/migrations.ts';
+import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
 
 const pools: pg.Pool[] = [];
 const schemas = new Set<string>();
@@ -47,7 +47,7 @@ export async function dropSchemas(): Promise<void> {
 export async function rowVersionsOf(projectId: string): Promise<string[]> {
   const schema = schemaOf(projectId);
   const tables = await testPool().query(
-    "select tablename from pg_tables where schemaname = $1 and tablename not in ('schema_versions', 'cloud_projects')",
+    "select tablename from pg_tables where schemaname = $1 and tablename not in ('schema_versions', 'schema_changes', 'cloud_projects')",
     [schema],
   );
   const selects = tables.rows.map(

@@ -5,7 +5,7 @@ import type { System } from '../../src/shared/core/ports.ts';
 import { fromWire } from '../../src/shared/firestore/records.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import type { Driver, Statement } from '../../src/shared/postgres/driver.ts';
-import { migrationScript } from '../../src/shared/postgres/migrations.ts';
+import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
 import { settingsOf } from '../../src/shared/postgres/options.ts';
 import { poolDriver } from '../../src/shared/postgres/pool.ts';
 import { serverOf } from '../../src/shared/postgres/server.ts';

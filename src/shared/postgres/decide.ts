@@ -10,6 +10,7 @@ export const sqlState = {
   denied: '42501',
   tooManyConnections: '53300',
   lockNotAvailable: '55P03',
+  cancelled: '57014',
 } as const;
 
 /** The SQLSTATE of an error or of its cause; an ORM wraps the error of its client. */
@@ -115,13 +116,15 @@ export type SchemaState = {
   readonly serverVersion: number;
   readonly encoding: string;
   readonly version: number;
+  /** The oldest version whose code may use the schema, if the schema names one. */
+  readonly compatibleFrom?: number | undefined;
 };
 
 const oldestServer = 130_000;
 
 /** Why no migration can make the database usable, or `undefined`. */
 export function serverFault(
-  { serverVersion, encoding, version }: SchemaState,
+  { serverVersion, encoding, version, compatibleFrom = version }: SchemaState,
   schema: string,
   latest: number,
 ): string | undefined {
@@ -129,7 +132,7 @@ export function serverFault(
     return `the server is Postgres ${Math.floor(serverVersion / 10_000)}; the toolkit needs 13 or later`;
   if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII')
     return `the database has the encoding ${encoding}; the toolkit needs UTF8`;
-  if (version <= latest) return undefined;
+  if (version <= latest || compatibleFrom <= latest) return undefined;
   const found = `the Postgres schema ${schema} has version ${version}, which a newer "pubsub-toolkit migrate" has written`;
   return `${found}, and this package knows version ${latest}: run "npm install pubsub-toolkit@latest"`;
 }
@@ -143,7 +146,7 @@ export function schemaFault(
   latest: number,
 ): string | undefined {
   const fault = serverFault(state, schema, latest);
-  if (fault || state.version === latest) return fault;
+  if (fault || state.version >= latest) return fault;
   const found =
     state.version === 0
       ? 'is missing'

@@ -1,5 +1,5 @@
 import type { DatabaseHealth } from '../store/inspection.ts';
-import { serverFault } from './decide.ts';
+import { schemaFault, serverFault } from './decide.ts';
 import { latestVersion } from './migrations.ts';
 import { readSchemaState } from './schema.ts';
 import type { Server } from './server.ts';
@@ -40,6 +40,8 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
     encoding: about?.encoding ?? '',
     version: 0,
   };
+  const schema = ofVersions && !isHidden ? await readSchemaState(server) : state;
+  const isUsable = schemaFault(schema, settings.schema, latestVersion) === undefined;
   return {
     server: about?.server?.split(' ')[0] ?? '',
     serverFault: serverFault(state, settings.schema, latestVersion),
@@ -48,8 +50,8 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
     hasAutovacuum: about?.autovacuum === 'true',
     hasFsync: about?.fsync !== 'off',
     hasSynchronousCommit: about?.synchronous_commit !== 'off',
-    version: isHidden ? undefined : ofVersions ? (await readSchemaState(server)).version : 0,
-    neededVersion: latestVersion,
+    version: isHidden ? undefined : schema.version,
+    neededVersion: isUsable ? schema.version : latestVersion,
     mayUseSchema,
     missingTables: names.filter((name) => !tables.some((table) => table.name === name)),
     tables,

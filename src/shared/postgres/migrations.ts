@@ -1,3 +1,6 @@
+import type { Migration, Step } from './migration-steps.ts';
+import { viewStatements } from './views.ts';
+
 /**
  * A table with the common columns. Names are compared by bytes, whatever the collation of the
  * database.
@@ -25,7 +28,7 @@ const place = [name('stream'), 'epoch bigint', 'seq bigint'];
 /**
  * A released migration must never change, so it shares no code that later migrations might edit.
  */
-function first(schema: string): string[] {
+function first(schema: string): Migration {
   const create = (
     tableName: string,
     columns: readonly string[],
@@ -38,7 +41,7 @@ function first(schema: string): string[] {
         `CREATE INDEX ${tableName}_${suffix} ON ${schema}.${tableName} ${definition}`,
     ),
   ];
-  return [
+  const statements = [
     `CREATE TABLE ${schema}.cloud_projects (id text PRIMARY KEY)`,
     ...create('dedup', [name('failure'), 'renewed_at timestamptz'], {
       failed: '(failure) WHERE failure IS NOT NULL',
@@ -111,6 +114,7 @@ function first(schema: string): string[] {
     ...create('lateness', ['hour_at timestamptz'], { hour: '(hour_at)' }),
     ...create('duplicates', ['hour_at timestamptz'], { hour: '(hour_at)' }),
   ];
+  return { version: 1, steps: [], statements };
 }
 
 /** Gives a new table the grants of an old one, so that the roles of running services may use it. */
@@ -120,68 +124,91 @@ const grantedLike = (added: string, old: string): string => `DECLARE one record;
       END LOOP;
     END`;
 
-function second(schema: string): string[] {
-  return [
-    // The registry of services.
-    table(`${schema}.services`, [], updated),
-    `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
-    grantedLike(`${schema}.services`, `${schema}.consumers`),
-    // Groups of dead letters, and the progress of "retry all" and "discard all".
-    `ALTER TABLE ${schema}.dead_letters ADD COLUMN ${name('batch')}`,
-    `CREATE INDEX dead_letters_batch ON ${schema}.dead_letters (batch, state, id) WHERE batch IS NOT NULL`,
-    `CREATE INDEX dead_letters_group ON ${schema}.dead_letters
-      (subscription, consumer, reason, coalesce(error_name, ''), coalesce(error_code, ''), written_at, id) WHERE state = 'dead'`,
-    ...inspectionColumns(schema),
-  ];
-}
+const index = (table: string, suffix: string, definition: string): Step => ({
+  kind: 'index',
+  table,
+  name: `${table}_${suffix}`,
+  definition,
+});
 
-/** For the lists of retrying messages, and the counts of the overview. */
-function inspectionColumns(schema: string): string[] {
+function second(schema: string): Migration {
   const isWaiting = "state IN ('pending', 'releasing')";
   // Without its escapes a record is still JSON, and has none that Postgres rejects.
   const json = String.raw`regexp_replace(record, E'\\\\.', '', 'g')::json`;
-  return [
-    `ALTER TABLE ${schema}.dedup ADD ${name('retrying_consumer')}, ADD ${name('retrying_kind')}, ADD retrying_until timestamptz`,
-    `UPDATE ${schema}.dedup SET retrying_kind = 'failed', retrying_until = written_at + interval '15 minutes'
-      WHERE failure IS NOT NULL AND written_at > now() - interval '15 minutes'`,
-    `CREATE INDEX dedup_retrying ON ${schema}.dedup (retrying_kind, retrying_until) WHERE retrying_kind IS NOT NULL`,
-    `CREATE INDEX dedup_retrying_consumer ON ${schema}.dedup (retrying_consumer, retrying_until) WHERE retrying_consumer IS NOT NULL`,
-    `ALTER TABLE ${schema}.delays ADD ${name('target')}`,
-    `UPDATE ${schema}.delays SET target = ${json} ->> 'target' WHERE ${isWaiting}`,
-    `CREATE INDEX delays_waiting ON ${schema}.delays (due_at, id) WHERE ${isWaiting}`,
-    `CREATE INDEX delays_target ON ${schema}.delays (target) WHERE ${isWaiting} AND target IS NOT NULL`,
-  ];
+  return {
+    version: 2,
+    steps: [
+      // Groups of dead letters, and the progress of "retry all" and "discard all".
+      { kind: 'columns', table: 'dead_letters', columns: [name('batch')] },
+      index('dead_letters', 'batch', '(batch, state, id) WHERE batch IS NOT NULL'),
+      index(
+        'dead_letters',
+        'group',
+        "(subscription, consumer, reason, coalesce(error_name, ''), coalesce(error_code, ''), written_at, id) WHERE state = 'dead'",
+      ),
+      // The lists of retrying messages, and the counts of the overview.
+      {
+        kind: 'columns',
+        table: 'dedup',
+        columns: [name('retrying_consumer'), name('retrying_kind'), 'retrying_until timestamptz'],
+      },
+      {
+        kind: 'backfill',
+        table: 'dedup',
+        set: "retrying_kind = 'failed', retrying_until = written_at + interval '15 minutes'",
+        where:
+          "failure IS NOT NULL AND written_at > now() - interval '15 minutes' AND retrying_kind IS NULL",
+      },
+      index('dedup', 'retrying', '(retrying_kind, retrying_until) WHERE retrying_kind IS NOT NULL'),
+      index(
+        'dedup',
+        'retrying_consumer',
+        '(retrying_consumer, retrying_until) WHERE retrying_consumer IS NOT NULL',
+      ),
+      { kind: 'columns', table: 'delays', columns: [name('target')] },
+      {
+        kind: 'backfill',
+        table: 'delays',
+        set: `target = ${json} ->> 'target'`,
+        where: `${isWaiting} AND target IS NULL`,
+      },
+      index('delays', 'waiting', `(due_at, id) WHERE ${isWaiting}`),
+      index('delays', 'target', `(target) WHERE ${isWaiting} AND target IS NOT NULL`),
+    ],
+    // The registry of services.
+    statements: [
+      table(`${schema}.services`, [], updated),
+      `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
+      grantedLike(`${schema}.services`, `${schema}.consumers`),
+    ],
+  };
 }
 
-/** The statements of each version, for a quoted schema name (**wire**). Add to the end. */
-const migrations = [first, second];
+const views = (schema: string): Migration => ({
+  version: 2,
+  change: 'views',
+  steps: [],
+  statements: viewStatements(schema),
+});
 
-export const latestVersion = migrations.length;
+/** Lets a later version name the oldest version whose code may use it. */
+const compatibility = (schema: string): Migration => ({
+  version: 2,
+  change: 'compatibility',
+  steps: [],
+  statements: [
+    `ALTER TABLE ${schema}.schema_versions ADD compatible_from integer`,
+    `UPDATE ${schema}.schema_versions SET compatible_from = version`,
+  ],
+});
+
+/** The version that this package needs. It works without any of the compatible changes. */
+export const latestVersion = 2;
 
 /**
- * Brings a schema to the latest version, inside a READ COMMITTED transaction. It may run twice, and
- * in many processes at once.
+ * All migrations, in order (**wire**). Add to the end, as `docs/internals/postgres-schema.md`
+ * describes.
  * @param name matches `schemaName`
  */
-export function migrationScript(name: string, toVersion = latestVersion): string {
-  const schema = `"${name}"`;
-  const steps = migrations.slice(0, toVersion).map((statementsOf, index) => {
-    const statements = [
-      ...statementsOf(schema),
-      `INSERT INTO ${schema}.schema_versions (version) VALUES (${index + 1})`,
-    ];
-    const body = statements.map((statement) => `    ${statement};\n`).join('');
-    return `  IF NOT EXISTS (SELECT FROM ${schema}.schema_versions WHERE version = ${index + 1}) THEN\n${body}  END IF;\n`;
-  });
-  // The catalogs are queried: IF NOT EXISTS needs the privilege to create, even if nothing is
-  // missing.
-  return `DO $migration$ BEGIN
-  PERFORM pg_advisory_xact_lock(hashtextextended('pubsub-toolkit migrate ${name}', 0));
-  IF NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = '${name}') THEN
-    CREATE SCHEMA ${schema};
-  END IF;
-  IF NOT EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname = '${name}' AND tablename = 'schema_versions') THEN
-    CREATE TABLE ${schema}.schema_versions (version integer PRIMARY KEY, applied_at timestamptz NOT NULL DEFAULT now());
-  END IF;
-${steps.join('')}END $migration$;`;
-}
+export const migrationsOf = (name: string): Migration[] =>
+  [first, second, views, compatibility].map((migration) => migration(`"${name}"`));

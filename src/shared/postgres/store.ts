@@ -6,12 +6,13 @@ import type { Driver, Queryable } from './driver.ts';
 import { postgresExpiry } from './expiry.ts';
 import { postgresFifoStore } from './fifo.ts';
 import { postgresInspection } from './inspection.ts';
+import { migrate } from './migrate.ts';
 import type { PostgresSettings } from './options.ts';
 import { postgresPayloadStore } from './payloads.ts';
 import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
 import { postgresRelays } from './relays.ts';
-import { checkBroker, checkSchema, migrate } from './schema.ts';
+import { checkBroker, checkSchema } from './schema.ts';
 import { serverOf } from './server.ts';
 import { postgresServiceStore } from './services.ts';
 import { sql } from './sql.ts';
@@ -70,7 +71,7 @@ export function postgresStore<Client extends Queryable>(
       if (id) server.commits.watch(id, work, transaction);
     },
     ready: () => server.run(sql`SELECT 1`),
-    migrate: () => migrate(server),
+    migrate: (options) => migrate(server, options),
     checkSchema: () => checkSchema(server).then(() => checkBroker(server, parts.broker)),
     expire: postgresExpiry(server, tables),
     writeCount: server.changes.writeCount,

@@ -45,6 +45,7 @@ export type DatabaseHealth = {
   readonly hasSynchronousCommit: boolean;
   /** 0 without the schema; `undefined` if this role may not read it. */
   readonly version: number | undefined;
+  /** Equals `version` if this package can use the schema. */
   readonly neededVersion: number;
   readonly mayUseSchema: boolean;
   readonly missingTables: readonly string[];

@@ -106,11 +106,16 @@ export interface Store<Transaction> extends KeyStore {
   /**
    * Creates or upgrades the schema; any number of processes may call it at once. Absent where the
    * database has no schema.
+   * @param options `isComplete`: also wait for the changes that this version works without, and
+   * throw if they fail. Otherwise they are tried briefly, and a failure is logged
    */
-  migrate?(): Promise<void>;
+  migrate?(options?: {
+    readonly isComplete?: boolean;
+    readonly onProgress?: (text: string) => void;
+  }): Promise<void>;
   /**
-   * @throws INVALID_SETTINGS, with the command to run, unless the schema is the one that this
-   * version needs; STORE_UNAVAILABLE
+   * @throws INVALID_SETTINGS, with the command to run, unless the schema is compatible with this
+   * version; STORE_UNAVAILABLE
    */
   checkSchema?(): Promise<void>;
   /**
