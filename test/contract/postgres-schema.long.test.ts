@@ -7,13 +7,15 @@ import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { serverFault } from '../../src/shared/postgres/decide.ts';
 import { expiryBatch } from '../../src/shared/postgres/expiry.ts';
-import { latestVersion, migrationScript } from '../../src/shared/postgres/migrations.ts';
+import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
+import { latestVersion } from '../../src/shared/postgres/migrations.ts';
 import { readRegistry } from '../../src/shared/services/registry.ts';
 import { dedupRecordOf } from '../../src/testing/contracts/record-store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { begun, postgresConnections } from '../support/postgres-connections.ts';
+import { serviceRoleUrl } from '../support/postgres-migrations.ts';
 import { newPool, testPool } from '../support/postgres-schemas.ts';
 import { emptyStore, newSchema, unmigratedStore } from '../support/postgres-stores.ts';
 
@@ -59,6 +61,45 @@ describe('the schema', () => {
     await expect(on(schema, { create })).rejects.toThrow(
       /has version \d+, which a newer "pubsub-toolkit migrate".*npm install/,
     );
+  });
+
+  test.each([true, false])(
+    'that is newer and declares itself compatible is used as it is, with create: %s',
+    async (create) => {
+      const { schema, store } = await emptyStore();
+      const next = latestVersion + 1;
+      await rows(`alter table ${schema}.dedup add added text;
+        insert into ${schema}.schema_versions (version, compatible_from) values (${next}, ${latestVersion})`);
+      await expect(on(schema, { create })).resolves.toHaveProperty('publish');
+      expect(await store.inspect.health?.()).toMatchObject({ version: next, neededVersion: next });
+      await rows(
+        `insert into ${schema}.schema_versions (version, compatible_from) values (${next + 1}, ${next})`,
+      );
+      await expect(on(schema, { create })).rejects.toThrow('npm install');
+    },
+  );
+
+  test('has the version that release 0.3.0 requires, after all compatible changes', async () => {
+    const { schema } = await emptyStore();
+    expect(await rows(`select max(version) from ${schema}.schema_versions`)).toEqual([{ max: 2 }]);
+  });
+
+  test('of release 0.3.0 works for a role that may not change it, also with create: true', async () => {
+    const schema = newSchema();
+    await rows(migrationScript(schema, 2));
+    const connectionString = await serviceRoleUrl(schema);
+    await on(schema, { create: false }, newPool({ connectionString }));
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
+    const ptk = await on(schema, { create: true, log }, newPool({ connectionString }));
+    const { handle, until } = recorder();
+    await ptk.subscribe('orders', handle, { transaction: true });
+    await ptk.publish('orders', { key: 'a', stream: 's', text: 'a', delayMs: 1 });
+    await until(1);
+    expect(warnings).toContainEqual(expect.stringContaining('lacks optional changes'));
+    await expect(
+      unmigratedStore({ schema }, newPool({ connectionString })).migrate?.({ isComplete: true }),
+    ).rejects.toThrow('as a role that may create it');
   });
 
   test.each(['connect', 'dedup'] as const)(

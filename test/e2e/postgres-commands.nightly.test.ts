@@ -13,6 +13,7 @@ import { connect } from '../../src/connect/connect.ts';
 import { consoleHandler } from '../../src/console/console.ts';
 import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
 import { postgres } from '../../src/entry/postgres.ts';
+import { migrationScript } from '../../src/shared/postgres/migration-sql.ts';
 import { latestVersion } from '../../src/shared/postgres/migrations.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { runCommand } from '../support/command.ts';
@@ -124,6 +125,34 @@ describe('migrate', () => {
     expect([code, errors]).toEqual([0, '']);
     await query(`begin; ${sql} commit`);
     await query(sql);
+    expect(await doctor()).toMatchObject({ code: 0, findings: [] });
+  });
+
+  test('reports its progress, except with --json', async () => {
+    const [first, second] = [project(), project()];
+    await query(migrationScript(first.schema, 1));
+    const [code, ...lines] = await first.run(['migrate']);
+    expect([code, lines.at(-1)]).toEqual([
+      0,
+      `the schema ${first.schema} was migrated from version 1 to version 2`,
+    ]);
+    expect(lines).toContain('version 2: checked 0 rows of delays');
+    await query(migrationScript(second.schema, 2));
+    expect(await second.run(['migrate', '--json'])).toEqual([
+      0,
+      JSON.stringify({ migrate: { schema: second.schema, version: 2, previousVersion: 2 } }),
+    ]);
+  });
+
+  test('applies compatible changes, which doctor does not require', async () => {
+    const { run, doctor, schema } = project();
+    await query(migrationScript(schema, 2));
+    expect(await doctor()).toMatchObject({ code: 0, findings: [] });
+    expect((await run(['migrate'])).at(-1)).toBe(
+      `the schema ${schema} was updated, and stays at version 2`,
+    );
+    await query(`insert into ${schema}.schema_versions (version, compatible_from) values (3, 2)`);
+    expect(await run(['migrate'])).toEqual([0, `the schema ${schema} is up to date, at version 3`]);
     expect(await doctor()).toMatchObject({ code: 0, findings: [] });
   });
 
@@ -346,7 +375,7 @@ describe('doctor', () => {
       'insert into %.schema_versions values (99)',
       /^schema .*version 99.*npm install pubsub-toolkit@latest$/,
     ],
-    ['a dropped table', 'drop table %.parked', /^schema .*lacks the tables parked/],
+    ['a dropped table', 'drop table %.parked cascade', /^schema .*lacks the tables parked/],
     [
       'a table without autovacuum',
       'alter table %.outbox set (autovacuum_enabled = off)',
