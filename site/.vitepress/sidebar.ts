@@ -48,6 +48,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
       'delivery',
       'protocol',
       'postgres',
+      'postgres-schema',
       'deployables',
       'emulator',
       'tools',
