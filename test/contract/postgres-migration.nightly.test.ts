@@ -52,10 +52,7 @@ describe('an index build that waits for an old snapshot', () => {
     );
     await rows(`delete from ${schema}.dead_letters`);
     await expect
-      .poll(() => buildsIn(schema, "query_start < now() - interval '16 s'"), {
-        timeout: 40_000,
-        interval: 500,
-      })
+      .poll(() => buildsIn(schema, "query_start < now() - interval '16 s'"))
       .toHaveLength(1);
     await endSnapshot();
     await done;

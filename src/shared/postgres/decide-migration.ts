@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { isContention, sqlState } from './decide.ts';
 import type { Migration } from './migration-steps.ts';
 
@@ -17,7 +18,8 @@ export const hasYielded = (state: string | undefined): boolean =>
   state === sqlState.lockNotAvailable || isContention(state);
 
 /** The pause after this many failures in a row, in which the application has the table to itself. */
-export const backOffMs = (failures: number): number => Math.min(100 * 2 ** failures, 5_000);
+export const lockPauseMs = (failures: number): number =>
+  exponentialBackOff(failures - 1, 200, 5_000);
 
 export const largestBatch = 1_000;
 

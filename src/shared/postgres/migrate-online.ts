@@ -1,7 +1,13 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { jittered, pause } from '../core/time.ts';
 import { sqlState, sqlStateOf } from './decide.ts';
-import { backOffMs, hasYielded, largestBatch, nextBatchSize, titleOf } from './decide-migration.ts';
+import {
+  hasYielded,
+  largestBatch,
+  lockPauseMs,
+  nextBatchSize,
+  titleOf,
+} from './decide-migration.ts';
 import type { RunScript } from './driver.ts';
 import { migrationSql } from './migration-sql.ts';
 import type { AddIndex, Backfill, Migration, Step } from './migration-steps.ts';
@@ -46,7 +52,7 @@ async function untilDone(
         `waiting for another session to unlock ${what} (${Math.round((nowMs - startMs) / 1_000)} s)`,
       );
     }
-    await pause(system.clock, jittered(system, backOffMs(failures)));
+    await pause(system.clock, jittered(system, lockPauseMs(failures)));
   }
 }
 
