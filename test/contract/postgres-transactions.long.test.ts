@@ -415,7 +415,7 @@ describe.each([
     const handle = (_: unknown, context: { transaction: pg.PoolClient; attempt: number }) =>
       new Promise<void>((resolve, reject) => {
         const text = attempts.push(context.attempt) === 1 ? conflict : 'select 1';
-        context.transaction.query({ text }, (error) =>
+        void context.transaction.query({ text }, (error) =>
           error ? reject(new Error('wrapped by an ORM')) : resolve(),
         );
       });
