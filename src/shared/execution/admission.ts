@@ -210,8 +210,9 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       isBatched: boolean,
       pool: Semaphore | undefined,
     ): Phase | undefined {
-      if (isBatched || rate || isolation.exclusive || (pool && runsOnce))
-        return runsOnce ? 'waiting' : 'queued';
+      // This is rare, so the write that makes the handler's crash count costs little.
+      if (isolation.exclusive) return 'waiting';
+      if (isBatched || rate || (pool && runsOnce)) return runsOnce ? 'waiting' : 'queued';
       if (!pool) return undefined;
       const nowMs = clock.monotonicMs();
       reservedAtMs = reservedAtMs.filter((atMs) => nowMs - atMs < reservationMs);
