@@ -40,8 +40,8 @@ type Isolation = ReturnType<typeof createIsolation>;
 export type Slot = {
   /** Set by the executor during a call: stops waiting for the handler. */
   abandon?: ((reason: Error) => void) | undefined;
-  /** Started by `close` itself. */
-  readonly isFinalBatch: boolean;
+  /** Set for a batch that `close` itself starts, until its first call. */
+  isFinalBatch: boolean;
   release(): void;
 };
 

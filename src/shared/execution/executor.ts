@@ -112,6 +112,8 @@ export function createExecutor(
       if (refusal) return [refusal];
       const isInTime = !admission.rate || (await admission.waitForRate(signalOf(jobs)));
       const isStopped = admission.isStopped() && (!slot.isFinalBatch || signalOf(jobs).aborted);
+      // A transaction that conflicts must not start the handler again after `close`.
+      slot.isFinalBatch = false;
       // The process may have been frozen while it began the transaction or validated the message.
       const hasWaited = transaction !== undefined || preparing !== undefined;
       const isLost = hasWaited && holdsOf(jobs).some(({ lease }) => lease.isLost());
