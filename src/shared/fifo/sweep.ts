@@ -167,6 +167,8 @@ export function createSweep(
           if (await misplaced.toAside(place)) continue;
           return;
         case 'turn':
+          // The last run has crashed, so this one may not live to report the stream.
+          if (cursor?.record.runId) reportIfStuck(layer, stream, cursor);
           if (await run(place, taken.turn)) continue;
           return;
         case 'old':
