@@ -108,9 +108,12 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that crashes its process is no longer retried',
     check: (outcome) =>
-      each(isAllCurrent(outcome) ? byDelivery(outcome.crashes) : [], ({ 0: run, length }) => {
+      each(isAllCurrent(outcome) ? byDelivery(outcome.crashes) : [], (crashes) => {
+        const { 0: run, length } = crashes;
+        // The cursor blames a crash in a batch on the first message of the stream.
+        const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
         const most = hasOnlyCrashes(outcome)
-          ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes
+          ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes + Number(inStreamBatch)
           : mostCrashes - 1;
         return run !== undefined && length > most && `${nameOf(run)} crashed ${length} processes`;
       }),

@@ -47,6 +47,15 @@ function checkOrder(outcome: Outcome) {
   });
 }
 
+/** A relay may publish a message again after both its dedup record and its cursor have expired. */
+function isPublishedAgainAfterExpiry({ plan, numberings }: Outcome, first: Effect): boolean {
+  const { publications = [] } = numberings.find(({ item }) => item.id === first.id) ?? {};
+  return (
+    plan.setup.idle?.expiring.includes('billing') === true &&
+    publications.some(({ atMs }) => atMs - first.atMs > 9 * day)
+  );
+}
+
 /** A backup may hold a handler's work without the record that it is done. */
 function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
   if (first.subscriber.transaction) return false;
@@ -83,7 +92,10 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(byDelivery(outcome.effects), (same) => {
           const [repeated] =
-            pairsOf(same).find(([first]) => !isRepeatAllowed(outcome, first)) ?? [];
+            pairsOf(same).find(
+              ([first]) =>
+                !isRepeatAllowed(outcome, first) && !isPublishedAgainAfterExpiry(outcome, first),
+            ) ?? [];
           return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
         }),
       ),

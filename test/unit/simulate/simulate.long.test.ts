@@ -47,13 +47,20 @@ const seeds = (from: number, count: number) =>
  * 7000127189: a rolled-back message is parked behind a rolled-back tombstone.
  * 7000128588: a worker has cached the expired cursor of another origin.
  * 7000132337: a new process whose clock is behind numbers its first message in a transaction.
+ * 7000250961: a group for two topics loses the race for a new stream.
+ * 7000252254: a relay repeats a publish after the cursor has expired, which the check must allow.
+ * 1005768: a message crashes its process directly after a suspect's last attempt.
+ * 1013036: the transaction of a batch that `close` has started conflicts.
+ * 1015416: every sweep of a stream crashes its process.
+ * 1017364: a message crashes a stream's batch and then a run of its own, which the check must allow.
  */
 const rare = [
-  664, 5_226, 9_171, 15_553, 17_820, 24_489, 504_065, 679_830_524, 679_834_109, 679_834_169,
-  679_834_301, 1_639_635_754, 1_974_674_881, 1_974_676_413, 1_974_677_481, 2_100_005_433,
-  2_100_016_183, 2_104_319_180, 2_322_904_864, 3_259_022_506, 3_259_026_362, 1_798_392_212_406,
-  1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426, 7_000_125_491,
-  7_000_125_981, 7_000_125_994, 7_000_126_801, 7_000_127_189, 7_000_128_588, 7_000_132_337,
+  664, 5_226, 9_171, 15_553, 17_820, 24_489, 504_065, 1_005_768, 1_013_036, 1_015_416, 1_017_364,
+  679_830_524, 679_834_109, 679_834_169, 679_834_301, 1_639_635_754, 1_974_674_881, 1_974_676_413,
+  1_974_677_481, 2_100_005_433, 2_100_016_183, 2_104_319_180, 2_322_904_864, 3_259_022_506,
+  3_259_026_362, 1_798_392_212_406, 1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134,
+  1_798_393_200_426, 7_000_125_491, 7_000_125_981, 7_000_125_994, 7_000_126_801, 7_000_127_189,
+  7_000_128_588, 7_000_132_337, 7_000_250_961, 7_000_252_254,
 ];
 
 test('the runs that break a promise without one of the protections break none with all of them', {
