@@ -182,6 +182,15 @@ export function restoreSince(
 export const withRestore = (cursor: Cursor, restore: CursorSource['restore']): Cursor =>
   restore && cursor.source ? { ...cursor, source: { ...cursor.source, restore } } : cursor;
 
+/**
+ * Notes the restore by which another message replaces the started head. That head may have
+ * completed its key without moving the cursor.
+ */
+export function withReplacedHead(cursor: Cursor): Cursor {
+  const stamp = startedStampOf(cursor) ?? 0;
+  return stamp > (sourceOf(cursor)?.restore?.stamp ?? 0) ? withRestore(cursor, { stamp }) : cursor;
+}
+
 export type NewEpochRules = {
   /** The user's choice, if any. */
   readonly onNewEpoch: 'block' | 'follow' | undefined;

@@ -34,7 +34,7 @@ import {
   withHeadSource,
   withoutWait,
 } from './cursor.ts';
-import { relationToRestore, rewoundTo } from './decide-restore.ts';
+import { relationToRestore, rewoundTo, withReplacedHead } from './decide-restore.ts';
 import type { CursorProgress, StreamPosition } from './store.ts';
 
 /**
@@ -425,7 +425,7 @@ function decideHead(
       : withAttemptStarted(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
   // Protection: a crash counts as an attempt in a stream.
   const write = {
-    ...withHeadSource(cursor, arrival.source),
+    ...withHeadSource(isRival ? withReplacedHead(cursor) : cursor, arrival.source),
     rev: cursor.rev + 1,
     ...holder,
     ...begun,
