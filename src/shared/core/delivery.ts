@@ -289,8 +289,8 @@ export type DeliveryContext = Context & {
    * sequence number.
    */
   readonly original?: Message;
-  /** Set for a pulled delivery: when the client received it, by the monotonic clock. */
-  readonly receivedAtMs?: number;
+  /** Set for a pulled delivery: the time since its receipt. A layer may have another clock. */
+  readonly heldMs?: () => number;
   /** The async context of the request or caller that brought this message. */
   readonly scope?: AsyncResource;
 };
@@ -350,7 +350,7 @@ const internalFields = [
   'checkOnly',
   'agedFromMs',
   'original',
-  'receivedAtMs',
+  'heldMs',
   'scope',
 ] satisfies (keyof DeliveryContext)[];
 

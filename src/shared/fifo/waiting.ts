@@ -189,8 +189,9 @@ export function createLocalDeliveries(
     enter(place: StreamPosition, message: Message, context: DeliveryContext): LocalDelivery {
       const stream = streamOf(place.stream);
       const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
-      const { places, receivedAtMs = clock.monotonicMs() } = context;
-      const endsAtMs = receivedAtMs + (places === undefined ? requestRunMs : extensionMs / 2);
+      const receivedAtMs = clock.monotonicMs() - (context.heldMs?.() ?? 0);
+      const endsAtMs =
+        receivedAtMs + (context.places === undefined ? requestRunMs : extensionMs / 2);
       const delivery: Entered = {
         place,
         message,

@@ -81,6 +81,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
   // The client records the receipt in wall-clock time and may buffer the delivery. From here on,
   // time is monotonic.
   const keptBackMs = Math.max(clock.nowMs() - received.received, 0);
+  const receivedAtMs = clock.monotonicMs() - keptBackMs;
   const cancelTimer = clock.after(Math.max(maxExtensionMs - keptBackMs, 0), () =>
     lose(
       'time',
@@ -114,7 +115,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
       },
       {
         places,
-        receivedAtMs: clock.monotonicMs() - keptBackMs,
+        heldMs: () => clock.monotonicMs() - receivedAtMs,
         aside: () => parts.asideOf(delivery),
       },
     ),
