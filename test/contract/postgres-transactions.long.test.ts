@@ -403,9 +403,7 @@ describe.each([
     };
     await ptk.subscribe('orders', handle, options);
     await ptk.publish('orders', { key: 'a', text: '', ...place });
-    await expect
-      .poll(() => rows(`select n from ${effects}`), { timeout: 20_000 })
-      .toEqual([{ n: 1 }]);
+    await expect.poll(() => rows(`select n from ${effects}`)).toEqual([{ n: 1 }]);
   });
 
   test('runs again in the same attempt after a conflict that is reported to a callback', async () => {

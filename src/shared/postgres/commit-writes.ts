@@ -5,8 +5,8 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { CursorWrite } from '../fifo/store.ts';
 import { withParking } from './fifo.ts';
 import { conditionalWrites } from './records.ts';
-import { defaultLockTimeout, type RunStatement, type Server } from './server.ts';
-import { always, list, prepared, raw, type Sql, sql } from './sql.ts';
+import { defaultLockTimeout, type Server } from './server.ts';
+import { always, list, prepared, type RunStatement, raw, type Sql, sql } from './sql.ts';
 import { hasId, newVersion, type Write } from './table.ts';
 import type { Tables } from './tables.ts';
 

@@ -5,15 +5,12 @@ import { createChanges } from './changes.ts';
 import { serverClock } from './clock.ts';
 import { createCommitWatch } from './commit-watch.ts';
 import { isContention, postgresStoreError, sqlStateOf } from './decide.ts';
-import type { Driver, Queryable, Row } from './driver.ts';
+import type { Driver, Queryable } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 import { sharePolls } from './shared-polls.ts';
 import { shareReads } from './shared-statements.ts';
-import { list, millis, raw, type Sql, sql, statementOf } from './sql.ts';
+import { list, millis, type RunStatement, raw, type Sql, sql, statementOf } from './sql.ts';
 import type { TransactionScope } from './transaction-scope.ts';
-
-/** Runs a statement: on a connection of the toolkit, or in a transaction. */
-export type RunStatement = (statement: Sql) => Promise<readonly Row[]>;
 
 export type Server<Client extends Queryable = Queryable> = ReturnType<typeof serverOf<Client>>;
 

@@ -1,4 +1,4 @@
-import type { Statement } from './driver.ts';
+import type { Row, Statement } from './driver.ts';
 
 /** Part of a statement. `parts` holds SQL text, parameters and nested parts. */
 export type Sql = {
@@ -68,3 +68,6 @@ export function statementOf(statement: Sql): Statement {
   append(statement);
   return statement.isPrepared ? { text, values, isPrepared: true } : { text, values };
 }
+
+/** Runs a statement: on a connection of the toolkit, or in a transaction. */
+export type RunStatement = (statement: Sql) => Promise<readonly Row[]>;

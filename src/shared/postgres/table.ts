@@ -5,8 +5,8 @@ import type { Stored, Version } from '../core/ports.ts';
 import type { Written } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Row } from './driver.ts';
-import type { RunStatement, Server } from './server.ts';
-import { joined, list, millis, prepared, raw, type Sql, sql } from './sql.ts';
+import type { Server } from './server.ts';
+import { joined, list, millis, prepared, type RunStatement, raw, type Sql, sql } from './sql.ts';
 
 /** A column that is derived from the record, for an index. A `time` is given in ms. */
 export type Column<R> =

@@ -2,8 +2,7 @@ import { invalid } from '../core/errors.ts';
 import { createTransactionCalls, type TransactionCalls } from '../outbox/transaction-calls.ts';
 import { adapterAdviceFor, allAdapters } from './adapter-names.ts';
 import type { Queryable, Row } from './driver.ts';
-import type { RunStatement } from './server.ts';
-import { type Sql, sql, statementOf } from './sql.ts';
+import { type RunStatement, type Sql, sql, statementOf } from './sql.ts';
 
 /** The toolkit's statements in one transaction. */
 export type TransactionScope = {
