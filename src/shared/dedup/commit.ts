@@ -1,7 +1,6 @@
 import { type LayerParts, nack } from '../core/delivery.ts';
 import type { LeaseLock } from '../core/lease.ts';
 import { readOptions } from '../core/options.ts';
-import { jittered, pause } from '../core/time.ts';
 import { timedTransaction } from '../core/timed-transaction.ts';
 import type { Slot } from '../execution/admission.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
@@ -13,10 +12,6 @@ import { dedupOptions } from './options.ts';
 import { areStillHeld, withRowLocks } from './row-locks.ts';
 import type { KeyJob, Strategy } from './strategy.ts';
 import type { CursorMove, HandlerTransactions, HandlerWork, LockRecords } from './transactions.ts';
-
-export const contentionTries = 8;
-/** The client's own back-off makes two copies of one message take seconds. */
-export const contentionPauseMs = 200;
 
 /**
  * Makes one handler call for jobs whose keys are claimed.
@@ -135,7 +130,7 @@ export function createTransactionalRun<Transaction>(
       timedTransaction(
         system.clock,
         storeTimeoutMs,
-        (timed: HandlerWork<Transaction>) => transactions.transact(ids, timed, keepMs, lock),
+        (timed: HandlerWork<Transaction>) => transactions.transact(ids, timed, keepMs, lock, slot),
         tracked,
         transactions,
       ).catch((error: unknown) => ({ error }));
@@ -190,16 +185,16 @@ export function createTransactionalRun<Transaction>(
       jobs.map(() => ({ ...outcomeOf(nack(reason, 1_000)), needsSplit: jobs.length > 1 }));
     try {
       let renews = transactions.allowsRenewals === true;
-      for (let tries = 1; tries <= contentionTries; tries++) {
+      const result = await executor.repeatOnConflict(slot, async () => {
         const before = jobs.map(({ lease }) => lease?.record());
         const result = await transactOnce(jobs, slot, renews);
-        if (result === 'lost') jobs[0].isOutdated = true;
-        if (result !== 'contended') return result === 'lost' ? unfinished('leaseLost') : result;
         // The renewal itself may be the conflict.
-        if (!rowLocks)
+        if (result === 'contended' && !rowLocks)
           renews &&= jobs.every(({ lease }, index) => lease?.record() === before[index]);
-        await pause(system.clock, jittered(system, contentionPauseMs));
-      }
+        return result;
+      });
+      if (result === 'lost') jobs[0].isOutdated = true;
+      if (result !== 'contended') return result === 'lost' ? unfinished('leaseLost') : result;
       meter?.record('ptk.dedup.in_progress', { consumer });
       return unfinished('inProgress');
     } finally {

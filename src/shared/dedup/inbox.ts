@@ -30,6 +30,7 @@ export interface InboxStore<Transaction> {
    * returns, and commits. If `work` returns `undefined`, nothing is written.
    * @param isOwn true if `work` runs no user code, and so must not wait for one of the user's
    * connections
+   * @param series the same object for each try of one transaction, which may then keep its priority
    * @returns `contended` if another transaction won or a read was aborted; nothing was written
    * @throws STORE_UNAVAILABLE, in which case the commit may have been applied; or the error from
    * `work` or one of its writes
@@ -39,6 +40,7 @@ export interface InboxStore<Transaction> {
     work: Work<Transaction>,
     keepMs: number,
     isOwn?: boolean,
+    series?: object,
   ): Promise<Transacted>;
   get(key: string): Promise<Stored<DedupRecord> | undefined>;
   /**
@@ -117,13 +119,13 @@ export function createInboxLayer<Transaction>(
   const { store: inbox } = parts;
   const transactions: HandlerTransactions<Transaction> = {
     isBusy: () => inbox.isBusy?.() ?? false,
-    transact([id = ''], work, keepMs = 0) {
+    transact([id = ''], work, keepMs = 0, _lock, series) {
       const recordOf: Work<Transaction> = async (marker, transaction) => {
         const writes = await work([marker], transaction);
         // In shadow mode a duplicate changes no record, but the store commits only with one.
         return writes && (writes.records[0]?.record ?? marker?.record);
       };
-      return inbox.transact(id, recordOf, keepMs, false);
+      return inbox.transact(id, recordOf, keepMs, false, series);
     },
   };
   const strategy = {

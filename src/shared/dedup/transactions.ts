@@ -53,6 +53,7 @@ export interface HandlerTransactions<Transaction, CursorWrite = unknown> {
    * that it returns. If it returns nothing, nothing is written. Of two transactions that read and
    * write one record, present or absent, at most one commits on the same read. Cursors are not
    * read: the commit fails unless each still has its expected version.
+   * @param series the same object for each try of one transaction, which may then keep its priority
    * @returns `contended` if another transaction won or a read was aborted; nothing was written
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work,
    * of a refused write or of a changed cursor
@@ -62,6 +63,7 @@ export interface HandlerTransactions<Transaction, CursorWrite = unknown> {
     work: HandlerWork<Transaction, CursorWrite>,
     keepMs?: number,
     lock?: LockRecords,
+    series?: object,
   ): Promise<'committed' | 'nothing' | 'contended'>;
   /** Set if `transact` accepts `lock`. */
   readonly rowLocks?: RowLocks | undefined;

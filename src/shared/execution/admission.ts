@@ -6,6 +6,7 @@ import { notStarted, outcomeOf, phaseOf, withPhase } from './decide.ts';
 import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
 import { createSemaphore, type Semaphore } from './semaphore.ts';
+import { createTurns, type Turn } from './turns.ts';
 
 /**
  * A suspect that gets no turn within this time is postponed, which frees its delivery for other
@@ -42,6 +43,13 @@ export type Slot = {
   abandon?: ((reason: Error) => void) | undefined;
   /** Set for a batch that `close` itself starts, until its first call. */
   isFinalBatch: boolean;
+  /** Set while its transaction counts towards the limit that conflicts impose. */
+  turn?: Turn | undefined;
+  hasWaitedForTurn: boolean;
+  /** Ends the turn of a transaction that has conflicted. */
+  conflicted(): void;
+  /** Waits for the back-off and the next turn. A pause or a close ends the wait. */
+  waitToRepeat(backOffMs: number): Promise<void>;
   release(): void;
 };
 
@@ -56,7 +64,7 @@ export type Admission = ReturnType<typeof createAdmission>;
 
 /**
  * Decides when the handler of one consumer may start: pause and close, the isolation of suspects,
- * database connections and the rate limit.
+ * database connections, contention and the rate limit.
  */
 export function createAdmission(clock: Clock, perSecond?: number, isolation = createIsolation()) {
   const rate = perSecond === undefined ? undefined : createRate(clock, perSecond);
@@ -67,6 +75,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
   const refusals = new Set<() => void>();
   const transactions = new Set<Slot>();
+  const turns = createTurns(clock);
   let reservedAtMs: number[] = [];
   let state: 'open' | 'paused' | 'flushing' | 'closed' = 'open';
   let cancelRollback = () => {};
@@ -103,6 +112,22 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       };
       if (isStopped() || signal?.aborted) refuse();
     });
+
+  const waitForTurn = (slot: Slot, isRepeated: boolean) =>
+    waitIn((grant) => {
+      const leave = turns.acquire((turn) => {
+        slot.turn = turn;
+        grant();
+      }, isRepeated);
+      slot.hasWaitedForTurn = slot.turn === undefined;
+      return leave;
+    });
+
+  const endTurn = (slot: Slot, hasConflicted: boolean) => {
+    const { turn } = slot;
+    slot.turn = undefined;
+    if (turn) turns.end(turn, hasConflicted);
+  };
 
   /** @returns a function that calls `release` now, unless the timer already has */
   const releaseWithin = (timeoutMs: number, release: () => void) => {
@@ -148,6 +173,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     isSingle: boolean,
     pool: Semaphore | undefined,
     releases: (() => void)[],
+    takesTurns: Slot | undefined,
   ) => {
     const isSuspect = holds.some(({ phase }) => phase === 'suspect');
     const isQueued = holds.some(({ phase }) => phase !== undefined);
@@ -177,6 +203,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (!(await waitIn((grant) => pool.acquire(refusals, grant)))) return notStarted;
       releases.push(pool.release);
     }
+    if (takesTurns && !isQueued) takesTurns.turn = turns.enter();
+    else if (takesTurns && !(await waitForTurn(takesTurns, false))) return notStarted;
     const record = (hold: Hold) => {
       hold.phase = undefined;
       // Protection: the start of a handler that had to wait is recorded.
@@ -212,7 +240,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     ): Phase | undefined {
       // This is rare, so the write that makes the handler's crash count costs little.
       if (isolation.exclusive) return 'waiting';
-      if (isBatched || rate || (pool && runsOnce)) return runsOnce ? 'waiting' : 'queued';
+      if (isBatched || rate || turns.isLimited() || (pool && runsOnce))
+        return runsOnce ? 'waiting' : 'queued';
       if (!pool) return undefined;
       const nowMs = clock.monotonicMs();
       reservedAtMs = reservedAtMs.filter((atMs) => nowMs - atMs < reservationMs);
@@ -229,10 +258,19 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     ): Slot | Outcome | Promise<Slot | Outcome> {
       if (isStopped()) return notStarted;
       const releases: (() => void)[] = [];
+      // A database with a pool queues transactions at its row locks.
+      const takesTurns = isTransactional && !pool;
       const slot: Slot = {
         isFinalBatch: state === 'flushing',
+        hasWaitedForTurn: false,
+        conflicted: () => endTurn(slot, true),
+        async waitToRepeat(backOffMs) {
+          await waitIn(() => () => {}, backOffMs);
+          if (takesTurns) await waitForTurn(slot, true);
+        },
         release() {
           slot.abandon?.(new Error('the transaction has ended'));
+          endTurn(slot, false);
           for (const release of releases.splice(0)) release();
           if (transactions.delete(slot) && transactions.size === 0) cancelRollback();
         },
@@ -240,14 +278,16 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       if (isTransactional) transactions.add(slot);
       if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isOver())) {
         releases.push(occupy());
+        if (takesTurns) slot.turn = turns.enter();
         return slot;
       }
       const granted = (refusal: Outcome | undefined) => {
         if (refusal) slot.release();
         return refusal ?? slot;
       };
-      return take(holds, isSingle, pool, releases).then(granted, (error: unknown) =>
-        granted(outcomeOf(verdictOfError(error))),
+      return take(holds, isSingle, pool, releases, takesTurns ? slot : undefined).then(
+        granted,
+        (error: unknown) => granted(outcomeOf(verdictOfError(error))),
       );
     },
     /** Waits for the rate limit, directly before a call. */

@@ -15,6 +15,7 @@ import { logIdsOf, type Message, positionOf } from '../core/message.ts';
 import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
+import { createConflictRetries } from './conflicts.ts';
 import { classify, type Next, notStarted, outcomeOf, type ResultRules } from './decide.ts';
 import { callThrough, type FailedCall, type HandlerCall, type Middleware } from './hooks.ts';
 import type { Hold, Job, Outcome } from './job.ts';
@@ -74,10 +75,12 @@ type Result = PromiseSettledResult<unknown> & { readonly isAbandoned?: boolean }
  *    separate, because a transaction may rerun its handler.
  */
 export function createExecutor(
-  { consumer, system: { clock }, log, meter }: LayerParts,
+  parts: LayerParts,
   handler: UserHandler,
   options: ExecutorOptions = {},
 ) {
+  const { consumer, log, meter } = parts;
+  const { clock } = parts.system;
   const {
     admission = createAdmission(clock),
     pool,
@@ -309,6 +312,7 @@ export function createExecutor(
   return {
     acquire,
     run,
+    repeatOnConflict: createConflictRetries(parts),
     report,
     isBatched,
     limit,

@@ -11,8 +11,6 @@ import { attribute, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
-import { jittered, pause } from '../core/time.ts';
-import { contentionPauseMs, contentionTries } from '../dedup/commit.ts';
 import {
   type DedupRecord,
   decideClaimInStream,
@@ -278,7 +276,7 @@ export function transactionalFifoWith<Transaction>(
     };
     const transact = (opening?: StreamOpening) =>
       transactions
-        .transact(cursorKeyOf(consumer, group.guard.place.stream), tracked, opening)
+        .transact(cursorKeyOf(consumer, group.guard.place.stream), tracked, opening, slot)
         .catch((error: unknown) => ({ error }));
     const leases = { records: [], cursors: [group.lease] };
     const answer = layer.locksRows
@@ -336,11 +334,9 @@ export function transactionalFifoWith<Transaction>(
     const slot = await layer.dedup.executor.acquire([group.hold]);
     if ('kind' in slot) return withoutTransaction(async () => slot);
     const transact = async () => {
-      for (let tries = 1; tries <= contentionTries; tries++) {
-        const end = await transactOnce(layer, group, slot);
-        if (end !== 'contended') return end;
-        await pause(system.clock, jittered(system, contentionPauseMs));
-      }
+      const once = () => transactOnce(layer, group, slot);
+      const end = await layer.dedup.executor.repeatOnConflict(slot, once);
+      if (end !== 'contended') return end;
       throw new ToolkitError(
         'IN_PROGRESS',
         'every attempt to commit conflicted with another transaction',

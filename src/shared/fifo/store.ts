@@ -213,6 +213,7 @@ export interface FifoTransactions<Transaction> {
   /**
    * One attempt: runs the work, then commits the kept steps and the cursor. It locks the cursor
    * only with `opening`: on Firestore, a crash would leave it locked for a minute.
+   * @param series the same object for each try of one transaction, which may then keep its priority
    * @returns `contended` if another transaction won or a read was aborted; nothing was written
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work,
    * or of a refused write
@@ -221,6 +222,7 @@ export interface FifoTransactions<Transaction> {
     cursorKey: string,
     work: (steps: Steps<Transaction>) => Promise<CursorWrite>,
     opening?: StreamOpening,
+    series?: object,
   ): Promise<'committed' | 'contended'>;
 }
 

@@ -127,6 +127,19 @@ export async function readAfterWrites(
   }
 }
 
+const lastOfSeries = new WeakMap<object, Transaction>();
+
+/**
+ * Begins a transaction as a retry of the last one in its series, so that Firestore keeps that
+ * transaction's priority for locks. The client does this only for its own retries. Call it before
+ * the first read.
+ */
+export function continueSeries(transaction: Transaction, series: object): void {
+  const last = lastOfSeries.get(series);
+  if (last) Reflect.set(transaction, '_prevTransactionId', Reflect.get(last, '_prevTransactionId'));
+  lastOfSeries.set(series, transaction);
+}
+
 /**
  * Calls the hooks before each further attempt, commit and rollback of one transaction. The client
  * reuses the object when it retries, and has no public sign of any of the three. An error of

@@ -10,7 +10,7 @@ import { attemptKey, createAttempt, type FirestoreAttempt, writeTo } from './att
 import { changedFields } from './decide.ts';
 import { isConflict, refusedWriteError, storeError, writeError } from './errors.ts';
 import { parkedFields } from './fifo.ts';
-import { readAfterWrites, withWorkarounds } from './internals.ts';
+import { continueSeries, readAfterWrites, withWorkarounds } from './internals.ts';
 import { fieldsOf, firestoreRecordStore, recordOf, storedOf } from './records.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -26,12 +26,17 @@ const nothing = new Error('rolled back: nothing to commit');
  */
 async function transactOnce(
   db: Firestore,
+  series: object | undefined,
   work: (transaction: Transaction, reads: Reads) => Promise<void>,
   fail: (error: unknown) => never,
 ) {
   const reads: Reads = { areLost: false };
+  const update = (transaction: Transaction) => {
+    if (series) continueSeries(transaction, series);
+    return work(transaction, reads);
+  };
   try {
-    await db.runTransaction((transaction) => work(transaction, reads), { maxAttempts: 1 });
+    await db.runTransaction(update, { maxAttempts: 1 });
     return 'committed';
   } catch (error) {
     if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
@@ -83,7 +88,7 @@ export function firestoreInbox(
   return {
     get,
     put,
-    async transact(key, work, keepMs) {
+    async transact(key, work, keepMs, _isOwn, series) {
       const ref = db.collection(collection).doc(key);
       let isHandling = false;
       let hasPublished = false;
@@ -99,7 +104,7 @@ export function firestoreInbox(
         // Not `create`: the read above already isolates, and an expired marker may still exist.
         transaction.set(ref, fieldsOf(record, clock, keepMs));
       };
-      return transactOnce(db, once, (error) => {
+      return transactOnce(db, series, once, (error) => {
         if (
           isConflict(error) ||
           isHandling ||
@@ -134,7 +139,7 @@ export function firestoreBatchTransactions(
     db.collection(`${prefix}${collection}`).doc(id);
   return {
     allowsRenewals: true,
-    async transact(documentIds, work) {
+    async transact(documentIds, work, _keepMs, _lock, series) {
       let isWorking = false;
       const once = async (transaction: Transaction, reads: Reads) => {
         const sinceMs = clock.nowMs();
@@ -170,7 +175,7 @@ export function firestoreBatchTransactions(
         }
         isWorking = false;
       };
-      return transactOnce(db, once, (error) => failCommit(error, isWorking));
+      return transactOnce(db, series, once, (error) => failCommit(error, isWorking));
     },
   };
 }
@@ -196,7 +201,7 @@ export function firestoreFifoTransactions(
   const cursors = db.collection(`${prefix}ptk-cursors`);
   const dedup = db.collection(`${prefix}ptk-dedup`);
   return {
-    async transact(cursorKey, work) {
+    async transact(cursorKey, work, _opening, series) {
       const cursorRef = cursors.doc(cursorKey);
       let isWorking = false;
       const once = async (transaction: Transaction, reads: Reads) => {
@@ -224,7 +229,7 @@ export function firestoreFifoTransactions(
         for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
         if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
       };
-      const outcome = await transactOnce(db, once, (error) => failCommit(error, isWorking));
+      const outcome = await transactOnce(db, series, once, (error) => failCommit(error, isWorking));
       return outcome === 'committed' ? outcome : 'contended';
     },
   };
