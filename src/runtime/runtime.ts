@@ -176,7 +176,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
 
   const runTick = () =>
     whileOpen(() => {
-      context.ticks.areExpected = true;
+      context.dueWork.isRun = true;
       // Protection: a tick runs the relay.
       return tick(background.pass(), subscriptions).finally(registration.renewed);
     });
@@ -233,6 +233,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     subscribe: (subscription: SubscriptionConfig, handler: UserHandler) =>
       whileOpen(async () => {
         await platform.pulls(subscription);
+        context.dueWork.isRun = true;
         const running = await subscribe(contextOf(subscription), subscription, partsOf(handler));
         return added(running, subscription, 'pull');
       }),
@@ -248,7 +249,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
           beforeAnswer: () => Promise.all(runningHooks).then(commits.ended),
         });
         receivers.add(running);
-        context.ticks.areExpected = true;
+        context.dueWork.isRun = true;
         const { listener, event } = running;
         const controls = added(running, subscription, 'push');
         await platform.receives(subscription);

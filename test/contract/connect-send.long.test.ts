@@ -1,4 +1,4 @@
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { system } from '../../src/entry/index.ts';
@@ -168,56 +168,29 @@ describe('send', () => {
       ]);
   });
 
-  // On Postgres a delay needs no queue.
-  if (onPostgres)
-    test('without queues keeps a delayed message in Postgres until it is due', async () => {
-      const { projectId, pubsub } = await connectedAnew();
-      const database = postgres(newPool(), { schema: newSchema() }) as never;
-      // Without an emulator in its environment, the connection has no default queue, as on Google
-      // Cloud.
-      const ptk: Toolkit = await openToolkit(
-        { projectId, pubsub, database, create: true, log: silentLog },
-        {},
-      );
-      onTestFinished(() => ptk.close());
-      const got = await listen(ptk, 'mails');
-      await handleOne(ptk, async (_, { send }) => {
-        await send({ topic: 'mails', text: 'later', delayMs: hourMs });
-        await send({ topic: 'mails', text: 'soon', delayMs: 1 });
-      });
-      await expect.poll(() => got).toEqual(['mails k>1 - - soon']);
-      expect(await delayed(ptk)).toContainEqual(
-        expect.objectContaining({ id: 'orders/mails/k>0', state: 'pending' }),
-      );
+  test('without queues keeps a delayed message in the database until it is due', async () => {
+    const first = await connectedAnew();
+    const { projectId, pubsub } = first;
+    const database = onPostgres
+      ? { database: postgres(newPool(), { schema: newSchema() }) as never }
+      : { firestore: first.firestore };
+    // Without an emulator in its environment, the connection has no default queue, as on Google
+    // Cloud.
+    const ptk: Toolkit = await openToolkit(
+      { projectId, pubsub, ...database, create: true, log: silentLog },
+      {},
+    );
+    onTestFinished(() => ptk.close());
+    const got = await listen(ptk, 'mails');
+    await handleOne(ptk, async (_, { send }) => {
+      await send({ topic: 'mails', text: 'later', delayMs: hourMs });
+      await send({ topic: 'mails', text: 'soon', delayMs: 1 });
     });
-
-  if (onFirestore)
-    test('without queues leaves the delay to a delay function, and warns', async () => {
-      const { projectId, pubsub, firestore } = await connectedAnew();
-      const warn = vi.fn();
-      // With the emulator's clients and no emulator in its environment, it has no default queue, as
-      // on Google Cloud.
-      const ptk = await openToolkit(
-        { projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } },
-        {},
-      );
-      onTestFinished(() => ptk.close());
-      await handleOne(
-        ptk,
-        ({ attributes }, { send }) =>
-          send({ topic: 'calls', json: {}, attributes, deliverAt: '2100-01-01T00:00:00Z' }),
-        's',
-      );
-      const entries = async () =>
-        (await firestore.collection('ptk-outbox').get()).docs.map((entry) => [
-          entry.get('key'),
-          entry.get('stream'),
-        ]);
-      await expect.poll(entries).toContainEqual(['k>0', '']);
-      expect(warn.mock.calls).toContainEqual([
-        { consumer: 'orders', subscription: 'orders' },
-        expect.stringContaining('pass queues to connect'),
-      ]);
-      await ptk.close();
-    });
+    await expect.poll(() => got).toEqual(['mails k>1 - - soon']);
+    expect(await delayed(ptk)).toContainEqual(
+      expect.objectContaining({ id: 'orders/mails/k>0', state: 'pending' }),
+    );
+    // Before the first connection closes the clients.
+    await ptk.close();
+  });
 });

@@ -5,16 +5,16 @@ import { connections, createSubscription } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
-const { connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({
+const { connected, connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({
   time: manualTime(),
 });
 const minute = 60_000;
 const advance = (ms: number) => emulator().time.advance(ms);
 
 describe('delayed messages without a queue', () => {
-  const withoutTasks = () => {
+  const withoutTasks = (more = {}) => {
     const { CLOUD_TASKS_EMULATOR_HOST: _, ...env } = emulator().env;
-    return { ...emulator(), env } as never;
+    return { ...emulator(), env: { ...env, ...more } } as never;
   };
   async function started() {
     // The advance of time runs no work of a connection that does not relay.
@@ -62,10 +62,21 @@ describe('delayed messages without a queue', () => {
     expect([keys().length, tasks().length]).toEqual([2, 1]);
   });
 
-  // On Postgres timers release them.
+  test('are published by the timer of any process that has CPU', async () => {
+    const publisher = await connectedAnew({ emulator: withoutTasks() });
+    await createSubscription(publisher, 'calls');
+    await publisher.publish('calls', { key: 'a', text: 'a', delayMs: minute });
+    await publisher.close();
+    await connected({ emulator: withoutTasks() });
+    await advance(minute - 1);
+    expect(waitingKeys('calls')).toEqual([]);
+    await advance(1);
+    await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
+  });
+
   if (onFirestore)
-    test('are refused where no tick is expected', async () => {
-      const ptk = await connectedAnew({ emulator: withoutTasks() });
+    test('are refused without CPU between requests, unless a tick is expected', async () => {
+      const ptk = await connectedAnew({ emulator: withoutTasks({ K_SERVICE: 'shop' }) });
       const publishing = () => ptk.publish('calls', { key: 'a', text: 'a', delayMs: minute });
       await expect(publishing()).rejects.toMatchObject({ code: 'INVALID_SETTINGS' });
       await ptk.receive('shipping', () => {});

@@ -12,6 +12,7 @@ import { patientSystem } from '../support/patient-system.ts';
 import { recordingPublisher } from '../support/recording-publisher.ts';
 
 const databases = await firestoreDatabases();
+const account = 'tasks@shop.iam.gserviceaccount.com';
 const later = { key: 'call', text: 'a', delayMs: 3_600_000 };
 
 /** Two databases as on Google Cloud: the default of `connect`, and the default of Terraform. */
@@ -94,4 +95,19 @@ describe("a program on the default database, whose release reads Terraform's", (
     await ptk.publish('calls', later);
     expect(parts.schedule).toHaveBeenCalledOnce();
   });
+});
+
+test.each([
+  ['has never started', {}, false, 1],
+  ['has never started, with a named database', { FIRESTORE_DATABASE: '(default)' }, false, 1],
+  ['has started', {}, true, 0],
+  ['has a URL', { RELEASE_URL: 'https://shop.example.com', RELEASE_ACCOUNT: account }, false, 0],
+])('a queue whose release service %s', async (_, variables, hasStarted, warnings) => {
+  const { own, release, connect, schedule } = setUp();
+  if (hasStarted) await release(own);
+  const warn = vi.fn();
+  const ptk = connect(variables, { log: { ...silentLog, warn } });
+  for (const key of ['a', 'b']) await ptk.publish('calls', { ...later, key });
+  const texts = warn.mock.calls.filter(([, text]) => text.includes('release: { url, account }'));
+  expect([texts.length, schedule.mock.calls.length]).toEqual([warnings, 2]);
 });

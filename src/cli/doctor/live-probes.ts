@@ -64,7 +64,7 @@ export function createProbes(
   const config = {
     ...given,
     isLocal: false,
-    delays: { ...given.delays, mayMissRelease: false, isOnAppEngine: standsIn },
+    delays: { ...given.delays, checksRelease: false, isOnAppEngine: standsIn },
   };
 
   /** The warnings of the library, which say why a call that resolved has not done all its work. */

@@ -255,6 +255,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const hasQueue = isLocal
     ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0)
     : queues.length > 0;
+  const checksRelease = !preset.isDeployedRelease && !emulators.pubsub && !environment.GAE_SERVICE;
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   return {
@@ -324,8 +325,11 @@ export function configOf(program: Program, environment: Environment, overrides: 
       hasQueue,
       /** Whether a delayed message waits in the database, for a timer or a tick. */
       storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
-      /** Whether timers release such messages. On Firestore only a tick does. */
-      releasesByTimer: isPostgres,
+      /**
+       * Whether timers release such messages. Firestore bills the queries, so there a process with
+       * a queue leaves them to its ticks and to the processes that store them.
+       */
+      releasesByTimer: isPostgres || !hasQueue,
       /** These get no new tasks, but their old tasks are still released. */
       drainingQueues: listOf(settings.DRAINING_QUEUES),
       finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
@@ -343,17 +347,11 @@ export function configOf(program: Program, environment: Environment, overrides: 
        * is calling.
        */
       isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
-      /**
-       * Whether its release service is deployed elsewhere on Google Cloud, and this program's
-       * database was not set explicitly.
-       */
+      /** Whether its release service is deployed elsewhere on Google Cloud. */
+      checksRelease,
+      /** Whether, in addition, this program's database was not set explicitly. */
       mayMissRelease:
-        !preset.isDeployedRelease &&
-        !isPostgres &&
-        !emulators.pubsub &&
-        !environment.GAE_SERVICE &&
-        !environment.FIRESTORE_DATABASE &&
-        !overrides.firestore,
+        checksRelease && !isPostgres && !environment.FIRESTORE_DATABASE && !overrides.firestore,
       /** The URL of the public keys for task tokens, if they are not Google's. */
       certsUrl:
         (preset.isDeployedRelease || isLocal) && emulators.tasks

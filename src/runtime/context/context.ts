@@ -144,11 +144,8 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     ),
     readTerraformStore: ports.readTerraformStore,
     ownWrites,
-    /**
-     * Whether this program is known to have `tick` called. Only then may a delayed message wait for
-     * a tick.
-     */
-    ticks: { areExpected: config.platform.cpu === 'requests' },
+    /** Whether this program is known to run due work: it has CPU, or `tick` is called. */
+    dueWork: { isRun: config.platform.cpu === 'requests' || !config.platform.isThrottled },
     redis,
     /** The dedup records. @throws INVALID_SETTINGS */
     records,
@@ -180,10 +177,3 @@ export function createRuntimeContext<Transaction>(config: Config, ports: Ports<T
     resolvedSettings: async () => resolveSettings(config, await registry()),
   };
 }
-
-/** Whether a timer or a tick will publish a delayed message that waits in the database. */
-export const releasesWithoutQueue = ({
-  config,
-  ticks,
-}: Pick<RuntimeContext, 'config' | 'ticks'>): boolean =>
-  config.delays.releasesByTimer || ticks.areExpected;

@@ -24,11 +24,11 @@ import {
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import type { Config } from '../config/config.ts';
 import { alarmOf } from '../consume/retries.ts';
-import { type RuntimeContext, releasesWithoutQueue } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf } from '../context/dead-letters.ts';
 import { type HttpHandler, httpHandlerOf } from '../context/http.ts';
 import { createDelayCommands } from './delay-commands.ts';
-import { checkReleaseDatabase } from './release-database.ts';
+import { checkReleaseDatabase, recordReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
 import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
 
@@ -160,16 +160,15 @@ export function createRuntimeDelays<Transaction>(
    * queue may exist by then.
    */
   const open = lazy(async () => {
-    if (!config.delays.hasQueue && !releasesWithoutQueue(context))
+    const mayWaitInDatabase = storesTasks && (config.database === 'postgres' || context.dueWork.isRun);
+    if (!config.delays.hasQueue && !mayWaitInDatabase)
       throw invalid(
-        config.isLocal
-          ? 'Pub/Sub is an emulator and Cloud Tasks is not, so nothing can be delayed: set CLOUD_TASKS_EMULATOR_HOST'
-          : "a delayed message needs a Cloud Tasks queue: pass queues to connect, or set TASK_QUEUES (`terraform output task_queues`); or schedule ptk.tick, and pass cpu: 'requests' to connect",
+        "without CPU between requests, a delayed message needs a Cloud Tasks queue: pass queues and release to connect, or set TASK_QUEUES (`terraform output task_queues`); or schedule ptk.tick, and pass cpu: 'requests' to connect",
       );
-    if (storesTasks && (!releasesByTimer || config.platform.isThrottled))
+    if (storesTasks && config.platform.isThrottled)
       log.warn(
         {},
-        'without a queue, a delayed message is published at the first tick after it is due: have a schedule call ptk.work, or set TASK_QUEUES',
+        'without a queue, a delayed message is published at the first tick after it is due: have a schedule call ptk.work, or pass queues and release to connect',
       );
     // A client that cannot be loaded must fail the publish, and not leave its message without a
     // task.
@@ -187,10 +186,14 @@ export function createRuntimeDelays<Transaction>(
   });
   const checkRelease = lazy(async () => (storesTasks ? undefined : checkReleaseDatabase(context)));
   let isClosed = false;
+  const recordRelease = lazy(async () =>
+    config.delays.isOnAppEngine && !storesTasks ? recordReleaseDatabase(context) : undefined,
+  );
   const release: HttpHandler = httpHandlerOf(
     async (call) => {
       if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
-      return (await open()).answer(call);
+      const [{ answer }] = await Promise.all([open(), recordRelease()]);
+      return answer(call);
     },
     {
       log,

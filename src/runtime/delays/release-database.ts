@@ -38,23 +38,28 @@ export async function recordReleaseDatabase(parts: Parts): Promise<void> {
 }
 
 /**
- * `connect` and Terraform have different default databases, and a release service cannot publish
- * what another database holds. A program that may not read Terraform's database passes this check;
- * the release service then logs the mismatch and retries the task.
+ * Without `release`, tasks go to App Engine. This warns if no release service there has recorded
+ * itself in this program's database. `connect` and Terraform have different default databases, and
+ * a release service cannot publish what another database holds, so that case is an error. A
+ * database that cannot be read passes the check.
  * @throws INVALID_SETTINGS if this program names no database, and its release service is known to
  * read Terraform's
  */
 export async function checkReleaseDatabase(parts: Parts): Promise<void> {
-  const { config, readTerraformStore } = parts;
+  const { config, readTerraformStore, log } = parts;
   const [address] = addressesOf(config);
-  if (!config.delays.mayMissRelease || !readTerraformStore || !address) return;
-  const isElsewhere = async () =>
-    !(await isReleaseRecorded((await parts.store()).releases, address)) &&
-    (await readTerraformStore(({ releases }) =>
-      inTime(parts, isReleaseRecorded(releases, address)),
-    ));
-  if (await inTime(parts, isElsewhere()).catch(() => false))
+  if (!config.delays.checksRelease || !address) return;
+  const isRecordedIn = ({ releases }: Awaited<ReturnType<Parts['store']>>) =>
+    inTime(parts, isReleaseRecorded(releases, address));
+  if (await inTime(parts, parts.store().then(isRecordedIn)).catch(() => true)) return;
+  const isElsewhere =
+    config.delays.mayMissRelease && (await readTerraformStore?.(isRecordedIn).catch(() => false));
+  if (isElsewhere)
     throw invalid(
       `the release service for ${address.queue} reads the database ${terraformDatabase} and this program writes to (default), so a delayed message would never be published: set FIRESTORE_DATABASE=${terraformDatabase}`,
     );
+  log.warn(
+    { queue: address.queue, service: address.service || 'default' },
+    'delayed messages go to a release service on App Engine that has never used this database, so they may never be published: deploy that service; or mount ptk.release and pass release: { url, account } to connect; or remove the queue, so that workers release them',
+  );
 }

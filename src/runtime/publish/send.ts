@@ -1,11 +1,10 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { attribute, fittingKey } from '../../shared/core/message.ts';
-import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import type { SendSource } from '../../shared/execution/sends.ts';
 import { withAttributes, withSender } from '../../shared/outbox/decide.ts';
-import { type RuntimeContext, releasesWithoutQueue } from '../context/context.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
 import { type Prepared, prepareMessage } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
@@ -25,7 +24,7 @@ export type SentMessage = Outgoing & {
  * `publish`. It also accepts the drafts of the low-level inbox.
  */
 export function createSentMessages(
-  context: Pick<RuntimeContext, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>,
+  context: Pick<RuntimeContext, 'config' | 'system' | 'log' | 'forwarding'>,
 ) {
   const prepare = (given: SentMessage, derivedKey: string, consumer: string): Prepared => {
     if (typeof given !== 'object' || given === null)
@@ -52,19 +51,12 @@ export function createSentMessages(
       (name) => rest.attributes?.[name] !== undefined,
     );
     // Protection: send delays its message.
-    if (!isForFunction) {
+    if (!isForFunction)
       // Two consumers of one message derive the same key. Under one id, the message of the second
       // would replace that of the first.
-      if (context.config.delays.queues.length > 0 || releasesWithoutQueue(context))
-        return rest.key === undefined
-          ? { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } }
-          : one;
-      warnOnce(
-        context.log,
-        'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; pass queues to connect',
-        { consumer },
-      );
-    }
+      return rest.key === undefined
+        ? { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } }
+        : one;
     const now = prepareMessage(
       context,
       topic,
