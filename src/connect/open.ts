@@ -52,9 +52,9 @@ export async function openToolkit<Transaction = FirestoreTransaction>(
  */
 async function checkServices(
   { pubsub, firestore, database }: ConnectOptions<unknown>,
-  { projectId, emulators, isLocal, hasDatabase, delays }: Config,
+  { projectId, emulators, isEmulated, hasDatabase, delays }: Config,
 ) {
-  if (isLocal) return;
+  if (isEmulated) return;
   if (emulators.firestore && !database && !pubsub?.isEmulator)
     throw invalid(
       'Firestore is an emulator and Pub/Sub is not, so real messages would be acked into the emulator: unset FIRESTORE_EMULATOR_HOST, or set PUBSUB_EMULATOR_HOST',

@@ -55,11 +55,11 @@ async function connectionOf(
   { environment, database, log, emulator }: ConnectionParts,
 ): Promise<Connection> {
   const { config } = runtime;
-  const { settings, projectId: project, isLocal } = config;
+  const { settings, projectId: project, isEmulated } = config;
   const { FIRESTORE_DATABASE, COLLECTION_PREFIX } = settings;
   const isPostgres = config.database === 'postgres';
   const pubsub = await runtime.pubsub();
-  if (!isLocal) await checkCredentials(pubsub);
+  if (!isEmulated) await checkCredentials(pubsub);
   const { system, publisher } = runtime;
   const store = await runtime.store();
   const where = isPostgres
@@ -70,7 +70,7 @@ async function connectionOf(
       }
     : { database: FIRESTORE_DATABASE, prefix: COLLECTION_PREFIX, unit: 'document' as const };
   return {
-    place: { kind: isLocal ? 'emulator' : 'project', project, ...where },
+    place: { kind: isEmulated ? 'emulator' : 'project', project, ...where },
     sources: await sourcesOf(runtime, {}),
     delays: await delaysOf(runtime),
     runtime,

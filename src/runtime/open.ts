@@ -221,9 +221,9 @@ function simulatedNowMs({ time }: EmbeddedEmulator): number | undefined {
 }
 
 /** @throws INVALID_SETTINGS */
-export function databaseOf({ projectId, settings, emulators, isLocal }: Config) {
+export function databaseOf({ projectId, settings, emulators, isEmulated }: Config) {
   // Otherwise a test would write its records to the real database.
-  if (isLocal && !emulators.firestore)
+  if (isEmulated && !emulators.firestore)
     throw invalid(
       'Pub/Sub is an emulator and Firestore is not: set FIRESTORE_EMULATOR_HOST, or pass firestore to connect',
     );

@@ -18,6 +18,7 @@ import type { StreamStore } from '../../shared/outbox/store.ts';
 import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
 import { allEnded, runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
 import { recheckTimeOf } from '../../shared/wake/decide.ts';
+import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
@@ -88,9 +89,10 @@ export function createBackground<Transaction>(
       nextDueAtMs: () => nextRelayAtMs(streams, delayTransactions.nowMs()),
       start() {
         // An in-process emulator is free to query, and its clock may be frozen.
-        const fleet = context.emulator
-          ? undefined
-          : { alwaysListens: !config.relays, watchLease: store.watchRelayLease };
+        const fleet =
+          context.emulator && !takesProductionPaths(context)
+            ? undefined
+            : { alwaysListens: !config.relays, watchLease: store.watchRelayLease };
         const started = startRuntimeRelay(
           {
             ...parts,
@@ -104,7 +106,7 @@ export function createBackground<Transaction>(
             ...(onPass && { onPass }),
             ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
             // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
-            ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
+            ...(config.relays && !config.takesShortcuts && { own: ownWrites }),
             // Other processes may use compact numbering even if this one does not.
             watchesCounters: true,
           },

@@ -5,6 +5,7 @@ import type { RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
+import { emulationOf } from './emulation.ts';
 import {
   deployables,
   type Program,
@@ -231,13 +232,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC, RELEASE_URL } = settings;
   const { PUSH_AUDIENCE: audience, PUSH_ACCOUNT: account } = settings;
   const { numbering = 'outbox' } = overrides;
-  /** The `host:port` of each emulator; a service without one is Google Cloud's. */
-  const emulators = {
-    pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
-    firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
-    tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
-  };
-  const isLocal = preset.setsUpEmulator && emulators.pubsub !== undefined;
+  const emulation = emulationOf(environment, preset.setsUpEmulator);
+  const { emulators, isEmulated, isLocal, takesShortcuts } = emulation;
   const full = (topic: string) => fullTopicName(topic, projectId);
   const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   const release: ReleaseTarget = RELEASE_URL
@@ -255,7 +251,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const hasQueue = isLocal
     ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0)
     : queues.length > 0;
-  const checksRelease = !preset.isDeployedRelease && !emulators.pubsub && !environment.GAE_SERVICE;
+  const checksRelease = !preset.isDeployedRelease && !takesShortcuts && !environment.GAE_SERVICE;
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   return {
@@ -265,14 +261,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
     registers: overrides.registers ?? ['connect', ...deployables].includes(program),
     service: { program, ...serviceNameOf(environment) },
     projectId,
-    emulators,
-    /**
-     * The data is an emulator's and Cloud Tasks is not. Such data must not trigger calls to Google
-     * Cloud.
-     */
-    lacksTasksEmulator: !emulators.tasks && Boolean(emulators.pubsub || emulators.firestore),
-    /** On an emulator that the runtime sets up itself. */
-    isLocal,
+    ...emulation,
     /** The variables of numeric options, for `readOptions`. */
     tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
     database,
@@ -307,10 +296,10 @@ export function configOf(program: Program, environment: Environment, overrides: 
     numbering,
     /** After how many idle days counters and cursors are deleted; by default never. */
     streamRetentionDays: overrides.streamRetentionDays,
-    platform: platformOf(environment, overrides, Boolean(emulators.pubsub)),
+    platform: platformOf(environment, overrides, takesShortcuts),
     push: {
       token: audience && account ? { audience, account } : undefined,
-      certsUrl: isLocal
+      certsUrl: isEmulated
         ? `http://${emulators.tasks ?? emulators.pubsub}/oauth2/v3/certs`
         : undefined,
     },
@@ -340,8 +329,10 @@ export function configOf(program: Program, environment: Environment, overrides: 
        * emulator's data, nor in a `connect` without queues.
        */
       mayCreateTasks:
-        Boolean(emulators.tasks) ||
-        (!emulators.pubsub && !emulators.firestore && (queues.length > 0 || !preset.hasTimers)),
+        !emulation.lacksTasksEmulator &&
+        (queues.length > 0 ||
+          !preset.hasTimers ||
+          (Boolean(emulators.tasks) && !emulation.isProduction)),
       /**
        * App Engine removes its own headers from outside requests, so there they prove that a task
        * is calling.
@@ -354,7 +345,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
         checksRelease && !isPostgres && !environment.FIRESTORE_DATABASE && !overrides.firestore,
       /** The URL of the public keys for task tokens, if they are not Google's. */
       certsUrl:
-        (preset.isDeployedRelease || isLocal) && emulators.tasks
+        (preset.isDeployedRelease || isEmulated) && emulators.tasks
           ? `http://${emulators.tasks}/oauth2/v3/certs`
           : undefined,
     },
@@ -368,7 +359,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
 function platformOf(
   { K_SERVICE, K_REVISION, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Environment,
   { cpu }: Overrides,
-  isEmulated: boolean,
+  assumesCpu: boolean,
 ) {
   const isThrottled =
     cpu === undefined ? Boolean(K_SERVICE || FUNCTION_TARGET) : cpu === 'requests';
@@ -382,7 +373,7 @@ function platformOf(
     /** The process has CPU only during requests, as far as is known. */
     isThrottled,
     /** Other platforms also freeze processes, but cannot be detected. */
-    mayThrottle: isThrottled || (cpu === undefined && !isEmulated),
+    mayThrottle: isThrottled || (cpu === undefined && !assumesCpu),
     /** SIGKILL follows SIGTERM after 10 s. */
     killsSoon: Boolean(K_SERVICE || FUNCTION_TARGET || CLOUD_RUN_WORKER_POOL),
   };

@@ -21,6 +21,7 @@ import {
   removeWait,
 } from '../../shared/retries/record.ts';
 import type { Alarm } from '../../shared/scheduling/leased-runner.ts';
+import { takesProductionPaths } from '../config/emulation.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Expiry } from './retention.ts';
@@ -241,6 +242,7 @@ export function alarmOf(
   { emulator, config, system: { clock } }: Pick<RuntimeContext, 'emulator' | 'config' | 'system'>,
   unlessPaused: (work: Promise<unknown>) => Promise<unknown>,
 ): Alarm | undefined {
+  if (takesProductionPaths({ emulator, config })) return undefined;
   if (emulator)
     return (dueAtMs, run) =>
       emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));

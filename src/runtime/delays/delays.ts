@@ -160,7 +160,8 @@ export function createRuntimeDelays<Transaction>(
    * queue may exist by then.
    */
   const open = lazy(async () => {
-    const mayWaitInDatabase = storesTasks && (config.database === 'postgres' || context.dueWork.isRun);
+    const mayWaitInDatabase =
+      storesTasks && (config.database === 'postgres' || context.dueWork.isRun);
     if (!config.delays.hasQueue && !mayWaitInDatabase)
       throw invalid(
         "without CPU between requests, a delayed message needs a Cloud Tasks queue: pass queues and release to connect, or set TASK_QUEUES (`terraform output task_queues`); or schedule ptk.tick, and pass cpu: 'requests' to connect",
