@@ -14,9 +14,7 @@ export async function postgresAt(
   url: string,
   options?: PostgresOptions,
 ): Promise<Database<PoolClient>> {
-  const { default: pg } = await import('pg').catch(() => {
-    throw invalid('Postgres needs the package pg: run "npm install pg"');
-  });
+  const { default: pg } = await importPg();
   return {
     openStore(parts) {
       const pool = new pg.Pool({
@@ -28,6 +26,15 @@ export async function postgresAt(
       return { ...store, close: () => store.close().finally(() => void pool.end()) };
     },
   };
+}
+
+/** Bundlers accept a missing package only if it is imported in a `try` block. */
+async function importPg() {
+  try {
+    return await import('pg');
+  } catch {
+    throw invalid('Postgres needs the package pg: run "npm install pg"');
+  }
 }
 
 /**

@@ -29,7 +29,7 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
       ...(username && { username: decodeURIComponent(username) }),
       ...(password && { password: decodeURIComponent(password) }),
     };
-    const { createCluster } = await import('redis').catch(withoutRedis);
+    const { createCluster } = await importRedis();
     const client = createCluster({
       rootNodes: [{ url }],
       defaults: redisClientOptions({ ...secured, ...login }),
@@ -37,7 +37,7 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
     client.on('error', onError);
     return { client, connect: () => client.connect() };
   }
-  const { createClient } = await loadClient('redis', () => import('redis').catch(withoutRedis));
+  const { createClient } = await loadClient('redis', importRedis);
   const client = createClient(redisClientOptions({ url, ...secured }));
   // A process without CPU sends no pings, so its idle connection times out when it wakes, and is
   // replaced. A cluster reports no timeout of a node.
@@ -54,10 +54,20 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
   return { client, connect: () => client.connect().then(() => client.ping()) };
 }
 
-/** The package is an optional peer dependency. @throws INVALID_SETTINGS if it is not installed */
-function withoutRedis(error: { readonly code?: string }): never {
-  if (error.code !== 'ERR_MODULE_NOT_FOUND' && error.code !== 'MODULE_NOT_FOUND') throw error;
-  throw invalid('keys in Redis need the package redis, which is not installed: npm install redis');
+/**
+ * Bundlers accept a missing package only if it is imported in a `try` block.
+ * @throws INVALID_SETTINGS if it is not installed
+ */
+async function importRedis() {
+  try {
+    return await import('redis');
+  } catch (error) {
+    const { code } = Object(error);
+    if (code !== 'ERR_MODULE_NOT_FOUND' && code !== 'MODULE_NOT_FOUND') throw error;
+    throw invalid(
+      'keys in Redis need the package redis, which is not installed: npm install redis',
+    );
+  }
 }
 
 /**
