@@ -42,7 +42,6 @@ function privateNamesIn(text: string): string[] {
 
 /** Names of that form that belong to no client. */
 const unrelated: Readonly<Record<string, readonly string[]>> = {
-  'src/shared/core/forwarded-messages.ts': ['googclient_'],
   // Where Zod documents a schema's definition, for library authors.
   'src/runtime/consume/schema-paths.ts': ['_def', '_zod'],
 };

@@ -26,8 +26,11 @@ export function forwardedKeyOf(stamped: string, key: string): string {
   return stamped.endsWith(mark) ? stamped : fittingKey(`${stamped}${mark}`);
 }
 
-/** The prefix of Google's attributes that describe a single publish attempt or a topic's schema. */
-const ofOnePublish = 'googclient_';
+/**
+ * Google's attributes describe a single publish attempt or a topic's schema, and Pub/Sub rejects
+ * every other name with this prefix.
+ */
+const reservedName = /^goog/i;
 
 /**
  * The attributes for republishing a received message. Keeps the trace context and drops attributes
@@ -37,7 +40,7 @@ export function forwardedAttributes(attributes: Message['attributes']): Record<s
   const onward: Record<string, string> = { ...forwardedTraceAttributes(attributes) };
   for (const [name, value] of Object.entries(attributes))
     if (
-      !name.startsWith(ofOnePublish) &&
+      !reservedName.test(name) &&
       name !== attribute.numberedOnce &&
       name !== attribute.formerSequence
     )

@@ -306,3 +306,11 @@ test('without a topic a dead letter ends as an error in the log, without its pay
     },
   ]);
 });
+
+test('a dead letter loses only the attributes whose names Pub/Sub reserves', async () => {
+  const { published, letters } = setUp();
+  const attributes = { googleUserId: '17', 'Google-Campaign': 'c', tenant: 't' };
+  await letters.publish({ ...testMessage(), attributes }, why);
+  const names = Object.keys(published[0]?.attributes ?? {});
+  expect(names.filter((name) => !name.startsWith('ptk-'))).toEqual(['tenant']);
+});
