@@ -1,15 +1,15 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startEmulator } from '../console/emulator.ts';
-import { checkRules, type FaultRule } from '../emulator/core/faults.ts';
+import { checkRules } from '../emulator/core/faults.ts';
 import { manualTime } from '../emulator/core/time.ts';
 import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import type { AccountDefinition } from '../emulator/iam/accounts.ts';
-import { savedJson } from '../emulator/saved-json.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
 import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { readJsonArgument } from './command-line/json-argument.ts';
 import { quoted } from './command-line/quoted.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
 
@@ -31,7 +31,7 @@ export async function runEmulator(
     throw new UsageError(
       `Unexpected argument '${operands[0]}'. This command does not take positional arguments`,
     );
-  if (verb === 'env') return print(exportsOf(variablesOf(flags), environment));
+  if (verb === 'env') return print(exportsOf(await variablesOf(flags), environment));
   const seed =
     flags.seed === undefined
       ? Math.floor(Math.random() * 2 ** 32)
@@ -42,7 +42,7 @@ export async function runEmulator(
     if (flags[flag] && !flags.strict) throw new UsageError(`--${flag} needs --strict`);
   // `startEmulator` validates them.
   const definitions = (
-    flags.accounts === undefined ? [] : readJson('--accounts', flags.accounts)
+    flags.accounts === undefined ? [] : await readJsonArgument('--accounts', flags.accounts)
   ) as readonly AccountDefinition[];
   const options: EmulatorOptions = {
     strict: flags.strict === true,
@@ -53,14 +53,22 @@ export async function runEmulator(
       firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
       tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
     },
-    faults: { seed, rules: flags.faults === undefined ? [] : readRules(flags.faults) },
+    faults: {
+      seed,
+      rules:
+        flags.faults === undefined
+          ? []
+          : checkRules(await readJsonArgument('--faults', flags.faults)),
+    },
     pubsub: { ordering: oneOf('--ordering', flags.ordering, ['batch', 'strict']) },
     ...(oneOf('--time', flags.time, ['real', 'manual']) === 'manual' && {
       time: manualTime(Date.now()),
     }),
     ...(flags['firestore-indexes'] !== undefined && {
       firestore: {
-        indexes: checkIndexes(readJson('--firestore-indexes', flags['firestore-indexes'])),
+        indexes: checkIndexes(
+          await readJsonArgument('--firestore-indexes', flags['firestore-indexes']),
+        ),
       },
     }),
     ...(appEngineUrl !== undefined && { appEngineUrl }),
@@ -123,7 +131,7 @@ function permissionsOf(emulator: Emulator, asJson: boolean): string {
  * The variables of the emulator on the given ports, or of the one that uses the data folder; as
  * `gcloud beta emulators … env-init`.
  */
-function variablesOf(flags: Invocation<'emulator'>['flags']): Variables {
+async function variablesOf(flags: Invocation<'emulator'>['flags']): Promise<Variables> {
   const folder = flags['data-dir'];
   if (folder === undefined) {
     return {
@@ -135,7 +143,7 @@ function variablesOf(flags: Invocation<'emulator'>['flags']): Variables {
   }
   const file = join(folder, addressFile);
   if (!existsSync(file)) throw new UsageError(`no emulator has used the data folder ${folder}`);
-  return readJson('--data-dir', file) as Variables;
+  return (await readJsonArgument('--data-dir', file)) as Variables;
 }
 
 /** Exported if the shell sets no project; the emulator accepts any project id. */
@@ -150,20 +158,6 @@ function exportsOf(variables: Variables, environment: Environment): string {
 
 const assignmentsOf = (variables: Variables) =>
   Object.entries(variables).map(([name, value]) => `${name}=${quoted(value)}`);
-
-function readRules(file: string): readonly FaultRule[] {
-  return checkRules(readJson('--faults', file));
-}
-
-function readJson(flag: string, file: string): unknown {
-  try {
-    return savedJson(readFileSync(file));
-  } catch (error) {
-    throw new UsageError(
-      `${flag}: ${file} cannot be read as JSON: ${error instanceof Error ? error.message : String(error)}`,
-    );
-  }
-}
 
 function whole(flag: string, text: string, most: number): number {
   const number = Number(trimAndUnquote(text));

@@ -1,8 +1,7 @@
-import { readFileSync } from 'node:fs';
-import { savedJson } from '../../emulator/saved-json.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { readJsonArgument } from '../command-line/json-argument.ts';
 import { planMonth } from './decide.ts';
 import { needOf } from './input.ts';
 import { linesOf } from './lines.ts';
@@ -13,8 +12,11 @@ import { recorded } from './recorded.ts';
  * Prints the monthly cost, the limits that are near, and the cheapest setup.
  * @returns the exit code: 1 if the setup exceeds a hard limit
  */
-export function runPlan({ flags }: Invocation<'plan'>, print: (line: string) => void): number {
-  const prices = flags.prices === undefined ? listPrices : pricesIn(flags.prices);
+export async function runPlan(
+  { flags }: Invocation<'plan'>,
+  print: (line: string) => void,
+): Promise<number> {
+  const prices = flags.prices === undefined ? listPrices : await pricesIn(flags.prices);
   if (flags['show-prices']) {
     print(JSON.stringify(prices, undefined, flags.json ? 0 : 2));
     return 0;
@@ -26,9 +28,10 @@ export function runPlan({ flags }: Invocation<'plan'>, print: (line: string) => 
   return plan.exceeds.length > 0 ? 1 : 0;
 }
 
-function pricesIn(file: string): Prices {
+async function pricesIn(file: string): Promise<Prices> {
+  const saved = await readJsonArgument('--prices', file);
   try {
-    return pricesOf(savedJson(readFileSync(file)));
+    return pricesOf(saved);
   } catch (error) {
     throw new UsageError(
       `--prices "${file}" cannot be read as a JSON file of prices: ${textOf(error)}`,

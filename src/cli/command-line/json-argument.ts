@@ -1,0 +1,19 @@
+import { readFile } from 'node:fs/promises';
+import { buffer } from 'node:stream/consumers';
+import { savedJson } from '../../emulator/saved-json.ts';
+import { textOf } from '../../shared/core/errors.ts';
+import { UsageError } from './failure.ts';
+
+/**
+ * Reads the JSON file that a flag names, however it was saved.
+ * @param path `-` for standard input
+ * @throws UsageError, which does not quote the file: it may hold secrets
+ */
+export async function readJsonArgument(flag: string, path: string): Promise<unknown> {
+  try {
+    return savedJson(await (path === '-' ? buffer(process.stdin) : readFile(path)));
+  } catch (error) {
+    const source = path === '-' ? 'standard input' : path;
+    throw new UsageError(`${flag}: ${source} cannot be read as JSON: ${textOf(error)}`);
+  }
+}
