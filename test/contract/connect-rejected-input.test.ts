@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { connections, recorder } from '../support/connected.ts';
-import { envelope, push } from '../support/pushes.ts';
+import { push } from '../support/pushes.ts';
 
 const { connectedAnew } = connections();
 
@@ -34,7 +34,7 @@ test('an event that is not from Pub/Sub is rejected by its type', async () => {
   const ptk = await connectedAnew();
   const { got, handle } = recorder();
   const receiver = await ptk.receive('chats', handle, { token: 'platform' });
-  const [type, data] = ['com.example.chat.posted', envelope('hello')];
+  const [type, data] = ['com.example.chat.posted', { message: { messageId: '1', text: 'hello' } }];
   const event = { specversion: '1.0', id: '1', type, data };
   const refusal = /com\.example\.chat\.posted.*Pub\/Sub/;
   await expect(receiver.event(event)).rejects.toThrow(refusal);

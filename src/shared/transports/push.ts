@@ -195,7 +195,7 @@ export function messageOf(
     return unwrappedMessage(headers, data);
   }
   const isBare = newId && data?.length && envelopeId === undefined && isWithoutMetadata(headers);
-  if (!isBare && !isFromSubscription(isMessageEvent(body) ? body.data : body))
+  if (!isBare && !isWholeEnvelope(isMessageEvent(body) ? body.data : body))
     refuseOtherEvent(headers['ce-type'] ?? eventTypeOf(body));
   if (isMessageEvent(body) && !isBare)
     return wrappedMessage(body.data, {
@@ -231,10 +231,18 @@ function eventTypeOf(body: unknown): unknown {
   );
 }
 
-/** A complete push envelope is from Pub/Sub, even if an event router has given it another type. */
-const isFromSubscription = (envelope: unknown): boolean =>
-  idOfEnvelope(envelope) !== undefined &&
-  /^projects\/[^/]+\/subscriptions\//.test(String(Object(envelope).subscription));
+/**
+ * An envelope with a message id, and with data or a subscription, is from Pub/Sub even if an event
+ * router has given it another type.
+ */
+function isWholeEnvelope(envelope: unknown): boolean {
+  if (idOfEnvelope(envelope) === undefined) return false;
+  const { message, subscription } = Object(envelope);
+  return (
+    (typeof message.data === 'string' && message.data !== '') ||
+    /^projects\/[^/]+\/subscriptions\//.test(String(subscription))
+  );
+}
 
 /**
  * Matches the CloudEvent type, its Knative predecessor, and both generations of background events.
@@ -296,6 +304,7 @@ function bodyOf(request: PushRequest): unknown {
 function wrappedMessage(body: unknown, headers: PushHeaders): Message {
   const { message, subscription, deliveryAttempt } = asObject(body, 'the push body');
   const pushed = asObject(message, 'message');
+  refuseOtherContent(pushed);
   const messageId = text(
     pushed.messageId ?? pushed.message_id ?? headers['ce-id'],
     'message.messageId',
@@ -311,6 +320,20 @@ function wrappedMessage(body: unknown, headers: PushHeaders): Message {
     subscription: text(subscription ?? '', 'subscription', true),
     deliveryAttempt: typeof deliveryAttempt === 'number' ? deliveryAttempt : undefined,
   };
+}
+
+const messageField = /^(data|attributes|message_?id|publish_?time|ordering_?key|@type)$/i;
+
+/**
+ * An event whose type is missing or resembles Pub/Sub's may have an unrelated `message`. Reading
+ * that as an empty message would lose its content.
+ */
+function refuseOtherContent(message: Record<string, unknown>): void {
+  if (message.data || message.attributes) return;
+  if (Object.keys(message).some((name) => !messageField.test(name)))
+    throw malformed(
+      'message is not a Pub/Sub message: it has other fields, and neither data nor attributes',
+    );
 }
 
 /** Returns `undefined` if the body is not a push envelope. */

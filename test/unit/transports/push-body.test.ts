@@ -215,3 +215,23 @@ describe('envelopeOf', () => {
     });
   });
 });
+
+describe('an event of another type', () => {
+  const event = (type: string | undefined, data: object) => ({
+    headers: json,
+    body: { id: '1', type, data },
+  });
+
+  test('is read if it holds a message with an id and data', () => {
+    expect(messageOf(event('com.example.routed', { message: pushed })).data).toEqual(message.data);
+  });
+
+  test.each([undefined, 'com.example.pubsub.published'])(
+    'is not read as an empty message if its type is %s',
+    (type) => {
+      expect(() => messageOf(event(type, { message: { text: 'hello' } }))).toThrow(
+        malformed(/not a Pub\/Sub message/),
+      );
+    },
+  );
+});
