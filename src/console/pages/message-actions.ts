@@ -1,4 +1,5 @@
 import { type Failure, malformed } from '../../shared/core/errors.ts';
+import { isNestedDeeper } from '../../shared/core/json.ts';
 import { readMessage } from '../../shared/diagnosis/read-message.ts';
 import { readStream } from '../../shared/diagnosis/read-stream.ts';
 import { failureDetails } from '../view/failure.ts';
@@ -16,10 +17,14 @@ const asWritten = (
   { source = '' }: { readonly source?: string } = {},
 ): unknown => (typeof value === 'number' ? (JSON as unknown as RawJson).rawJSON(source) : value);
 
+/** Indentation multiplies the size of deeper JSON. */
+const indentedLevels = 100;
+
 /** Bytes as indented JSON, or else as text, or else as hexadecimal. */
 export function readable(data: Uint8Array): string {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(data);
+    if (isNestedDeeper(text, indentedLevels)) return text;
     try {
       return JSON.stringify(JSON.parse(text, asWritten), null, 2);
     } catch {

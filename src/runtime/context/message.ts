@@ -1,4 +1,5 @@
 import { malformed } from '../../shared/core/errors.ts';
+import { isNestedDeeper, maxJsonLevels } from '../../shared/core/json.ts';
 import { keyOrIdOf, type Message, positionOf } from '../../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../../shared/core/message-limits.ts';
 import { didYouMean, nearestName, unsetNames } from '../../shared/core/nearest-name.ts';
@@ -154,6 +155,8 @@ function decodeBody({ data }: Message): string {
 
 function parseBody(message: Message): Parsed {
   const text = decodeBody(message);
+  if (isNestedDeeper(text, maxJsonLevels))
+    throw malformed(`the message body is nested more than ${maxJsonLevels} levels deep`);
   try {
     return JSON.parse(text);
   } catch {

@@ -1,4 +1,5 @@
 import { errorCodeOf, malformed, ToolkitError } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import { documentId, hash, type OutgoingMessage } from '../core/message.ts';
 import type { Scheduler, Task } from '../core/ports.ts';
 import { consumerScope } from '../dedup/run.ts';
@@ -143,7 +144,7 @@ export function readTask(
   text: string,
 ): { readonly body: TaskBody } | { readonly body?: undefined; readonly error: unknown } {
   try {
-    return { body: decodeTask(JSON.parse(text)) };
+    return { body: decodeTask(tryParseJson(text)) };
   } catch (error) {
     return { error: errorCodeOf(error) ? error : malformed('the task body is not a JSON object') };
   }

@@ -2,6 +2,7 @@ import canonicalize from 'canonicalize';
 import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
 import { invalid, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { describeType } from '../core/guards.ts';
+import { isNestedDeeper } from '../core/json.ts';
 import { checkedKey, type Message } from '../core/message.ts';
 import { attempted } from './key-rules.ts';
 
@@ -106,26 +107,18 @@ export function parsed(data: Uint8Array): JSONValue {
   } catch {
     throw malformed('the payload is not UTF-8');
   }
-  let payload: JSONValue | undefined;
-  try {
-    payload = mayNeedMarks.test(text) ? JSON.parse(text, marked) : JSON.parse(text);
-  } catch (error) {
-    // The original error message quotes the payload. Any error other than a SyntaxError is a stack
-    // overflow.
-    if (error instanceof SyntaxError) throw malformed('the payload is not JSON');
-  }
-  if (payload === undefined || isDeeper(payload, levels))
+  if (isNestedDeeper(text, levels))
     throw malformed(`the payload is nested more than ${levels} levels deep`);
-  return payload;
+  try {
+    return mayNeedMarks.test(text) ? JSON.parse(text, marked) : JSON.parse(text);
+  } catch {
+    // The original error message quotes the payload.
+    throw malformed('the payload is not JSON');
+  }
 }
 
-/** A message can hold millions of nesting levels, which would take seconds to serialize. */
+/** The reviver and the canonical form are recursive. */
 const levels = 500;
-
-function isDeeper(value: JSONValue, left: number): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  return left === 0 || Object.values(value).some((inner) => isDeeper(inner, left - 1));
-}
 
 /**
  * Prefixes numbers that a double cannot represent. It is doubled at the start of a string, so that

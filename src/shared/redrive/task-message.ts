@@ -1,4 +1,5 @@
 import { type ErrorCode, errorCodeOf, textOf } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import { attribute } from '../core/message.ts';
 import type { PayloadStore } from '../core/ports.ts';
 import { messageToRelease } from '../delay/attributes.ts';
@@ -21,7 +22,7 @@ const taskId = /^[\da-f]{64}$/;
 function taskOf({ deadLetter, originId }: DeadLetterInfo): TaskBody | undefined {
   if (!taskId.test(originId)) return undefined;
   try {
-    return decodeTask(JSON.parse(Buffer.from(deadLetter.message.data).toString()));
+    return decodeTask(tryParseJson(Buffer.from(deadLetter.message.data).toString()));
   } catch {
     return undefined;
   }

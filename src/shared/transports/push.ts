@@ -8,6 +8,7 @@ import {
 } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
+import { tryParseJson } from '../core/json.ts';
 import { instantMsOf, logIdsOf, type Message } from '../core/message.ts';
 import type { DeadLetters, Log, System } from '../core/ports.ts';
 import { isWithoutMetadata, type PushHeaders, unwrappedMessage } from './push-unwrapped.ts';
@@ -292,14 +293,8 @@ function bytesOf(request: PushRequest): Buffer | undefined {
 }
 
 /** The parsed body, or else the raw body parsed as JSON. */
-function bodyOf(request: PushRequest): unknown {
-  if (isObject(request.body)) return request.body;
-  try {
-    return JSON.parse(utf8.decode(bytesOf(request)));
-  } catch {
-    return undefined;
-  }
-}
+const bodyOf = (request: PushRequest): unknown =>
+  isObject(request.body) ? request.body : tryParseJson(utf8.decode(bytesOf(request)));
 
 function wrappedMessage(body: unknown, headers: PushHeaders): Message {
   const { message, subscription, deliveryAttempt } = asObject(body, 'the push body');

@@ -1,4 +1,5 @@
 import type { Verdict } from '../core/delivery.ts';
+import { tryParseJson } from '../core/json.ts';
 import { hopMs } from '../delay/tasks.ts';
 
 // A service that has CPU only during requests cannot wait for a timer. A wake-up is a Cloud Task
@@ -13,12 +14,9 @@ export const wakeBodyOf = ({ subscription, atMs }: WakeUp): string =>
 /** `undefined` for any other body. */
 export function wakeUpOf(body: string): WakeUp | undefined {
   if (!body.startsWith('{"ptkWake":')) return undefined;
-  try {
-    const { subscription, atMs } = JSON.parse(body);
-    return typeof subscription === 'string' ? { subscription, atMs: Number(atMs) || 0 } : undefined;
-  } catch {
-    return undefined;
-  }
+  const { subscription, atMs } = Object(tryParseJson(body));
+  if (typeof subscription !== 'string') return undefined;
+  return { subscription, atMs: typeof atMs === 'number' ? atMs : 0 };
 }
 
 /** Exceeds the clock skew between the database and Cloud Tasks. */
